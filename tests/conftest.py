@@ -1,5 +1,5 @@
-"""What holds for every suite: which cases are run where and when; and the cluster that the
-end-to-end suites and the attacks share.
+"""Shared pytest configuration: which tests run where and when, and the cluster that the end-to-end
+and attack suites share.
 """
 
 import functools
@@ -19,9 +19,9 @@ from tests.controlplane.errors import HarnessError
 from tests.controlplane.paths import Layout
 from tests.controlplane.progress import Progress
 
-# Tests never fail because a machine is slow: `make bench` measures speed. They try the same few
-# examples in every run, so that what passes here passes in CI. HYPOTHESIS=random tries many new
-# ones, every night; so does `make fuzz`.
+# Tests must not fail because a machine is slow; `make bench` measures speed. Hypothesis tries the
+# same few examples in every run, so that a test that passes locally also passes in CI.
+# HYPOTHESIS=random tries many new examples every night, and so does `make fuzz`.
 _RANDOM = os.environ.get("HYPOTHESIS") == "random"
 settings.register_profile(
     "countersign",
@@ -34,25 +34,25 @@ settings.register_profile(
 settings.load_profile("countersign")
 
 KIND = os.environ.get("CLUSTER") or "local"
-# Which cases marked `nightly` run: none, `all`, or a share. 7/6 is share 1 of 6, so that a number
-# that only grows will do.
+# Selects which tests marked `nightly` run: none, `all`, or one shard. 7/6 means shard 1 of 6, so an
+# ever-increasing run number can be used.
 NIGHTLY = os.environ.get("NIGHTLY", "")
 ON_A_CLUSTER = ("e2e", "jailbreak")
-# These answers mean "ask again", and the machine may be the reason. Such a case is tried once more,
-# and shown. A wrong answer never is.
+# These errors mean "try again", and a slow machine can cause them. A test that fails with one is
+# retried once, and reported. A wrong result is never retried.
 ASK_AGAIN = (
-    r"\bStartFailed: ",  # the test waited in vain
-    # Younger than the webhook's memory.
+    r"\bStartFailed: ",  # The test timed out while waiting.
+    # The namespace is not in the webhook's cache yet.
     "COULD NOT DECIDE, so this request changed nothing: The namespace '[^']+' is not in the webhook's cache yet",
-    # The API server reads a kind anew after its definition was changed.
+    # The API server reloads a resource after its CRD has changed.
     r"COULD NOT DECIDE, .*storage is \(re\)initializing",
-    # A controller wrote at the same moment.
+    # A controller updated the object concurrently.
     r"\b409 (Conflict:|\{.*\}) Operation cannot be fulfilled",
 )
 
 
 def pytest_configure():
-    """Workers of pytest-xdist have a cluster each."""
+    """Gives each pytest-xdist worker its own cluster."""
     if worker := os.environ.get("PYTEST_XDIST_WORKER"):
         os.environ["COUNTERSIGN_STATE"] = (
             f"{os.environ.get('COUNTERSIGN_STATE', '.cluster')}-{worker}"
@@ -61,7 +61,9 @@ def pytest_configure():
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(config, items):
-    """What is not meant for this run is deselected, so that "skipped" means "could not run"."""
+    """Deselects tests that are not meant for this run, so that "skipped" always means "could not
+    run".
+    """
     left_out = {item for item in items if not is_selected(item)}
     if left_out:
         config.hook.pytest_deselected(items=list(left_out))
@@ -70,7 +72,7 @@ def pytest_collection_modifyitems(config, items):
         if item.path.parent.name in ON_A_CLUSTER:
             item.add_marker(pytest.mark.flaky(reruns=1, only_rerun=list(ASK_AGAIN)))
         if item.path.parent.name == "e2e":
-            # One worker runs a whole file: what the file sets up is set up once.
+            # One worker runs a whole file, so that the file's setup happens only once.
             item.add_marker(pytest.mark.xdist_group(item.path.stem))
 
 
@@ -80,23 +82,25 @@ def is_selected(item):
     if not all(os.environ.get(each.args[0]) for each in item.iter_markers("needs_variable")):
         return False
     marks = list(item.iter_markers_with_node("nightly"))
-    # The last is the file's, if that is marked as a whole.
-    if marks and not is_tonight(marks[-1][0].nodeid, NIGHTLY):
+    # The last marker is the file's own, if the whole file is marked.
+    if marks and not is_in_nightly_shard(marks[-1][0].nodeid, NIGHTLY):
         return False
-    return not item.get_closest_marker("kubernetes_1_36") or local_minor_version() >= 36
+    return not item.get_closest_marker("kubernetes_1_36") or get_local_minor_version() >= 36
 
 
 @functools.cache
-def local_minor_version():
-    """Of the local control plane. Of another cluster, we assume the newest."""
+def get_local_minor_version():
+    """Returns the Kubernetes minor version of the local control plane. For any other cluster, it
+    assumes the newest.
+    """
     if KIND != "local" or os.environ.get("JAILBREAK_KUBECONFIG"):
         return 36
-    programs = binaries.ensure(binaries.LOCAL_CLUSTER, Progress(quiet=True))
-    return int(re.search(r"v1\.(\d+)", binaries.describe(programs))[1])
+    programs = binaries.ensure_programs(binaries.LOCAL_CLUSTER, Progress(quiet=True))
+    return int(re.search(r"v1\.(\d+)", binaries.describe_version_and_source(programs))[1])
 
 
-def is_tonight(marked, nightly):
-    """Whether what bears the mark `nightly`, a file or a case, is in this share."""
+def is_in_nightly_shard(marked, nightly):
+    """Returns whether a file or test that is marked `nightly` belongs to this shard."""
     if nightly in ("", "all"):
         return nightly == "all"
     number, shares = map(int, nightly.split("/"))
@@ -105,7 +109,7 @@ def is_tonight(marked, nightly):
 
 @pytest.fixture(scope="session")
 def cluster(request):
-    """The one cluster of this worker, with Countersign in force."""
+    """This worker's cluster, with Countersign installed and enforcing."""
     capture = request.config.pluginmanager.getplugin("capturemanager")
     with ExitStack() as stack:
         with capture.global_and_fixture_disabled():
@@ -119,9 +123,9 @@ def cluster(request):
 
 @pytest.hookimpl(trylast=True)
 def pytest_sessionfinish(session):
-    """After Ctrl-C xdist gives its workers ten seconds.
+    """After Ctrl-C, xdist gives its workers ten seconds.
 
-    What they have not taken down by then ends here.
+    This hook stops any cluster that they have not stopped by then.
     """
     if session.config.getoption("dist", "no") == "loadgroup" and not os.environ.get("KEEP_CLUSTER"):
         state = Layout.from_environment().state

@@ -1,5 +1,5 @@
-"""`kubectl countersign` for people, and `countersign webhook|operator` for the pods of a
-cluster.
+"""The entry point: `kubectl countersign` for users, and `countersign webhook|operator` for the pods
+in the cluster.
 """
 
 import errno
@@ -43,7 +43,7 @@ _COMMANDS: Final = {
 
 Only the module of the given command is loaded, so that `kubectl countersign` starts quickly.
 """
-_PARTS: Final = {
+_SUBCOMMANDS: Final = {
     "add": tuple(name.removeprefix("add ") for name in _COMMANDS if name.startswith("add ")),
     "log": ("show", "verify"),
 }
@@ -97,49 +97,52 @@ Other commands:
 For a command's flags and examples, run: {program} COMMAND --help
 The chart's pods run webhook, operator, serve-page and selftest. Kubeconfigs run agent-login.
 """
-_UNUSABLE: Final = 2
-_INTERRUPTED: Final = 130
+_EXIT_USAGE_ERROR: Final = 2
+_EXIT_INTERRUPTED: Final = 130
 
-_UNWRITABLE: Final = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO, errno.EBADF)
-"""What the system answers where an output cannot be written: a full disk, a quota, a disk with a
-fault, a closed file.
+_WRITE_ERRNOS: Final = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO, errno.EBADF)
+"""The errno values for output that cannot be written: a full disk, an exceeded quota, an I/O error,
+a closed file.
 """
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    """Exit status: 0 fine, 1 the command failed, 2 it was not usable, 130 it was interrupted."""
+    """Exit status: 0 on success, 1 if the command failed, 2 for a usage error, 130 if it was
+    interrupted.
+    """
     try:
         try:
-            return _main(arguments)
+            return _dispatch_command(arguments)
         finally:
             if sys.stdout:
-                # Otherwise Python does it at the end, and prints an error of its own.
+                # Flush here, because otherwise Python flushes at exit and prints its own error
+                # message.
                 sys.stdout.flush()
-    except BrokenPipeError:  # the reader has enough, as `head` does
-        _print_no_more()
+    except BrokenPipeError:  # The reader closed the pipe, as `head` does
+        _detach_output_streams()
     except OSError as error:
-        if error.filename or error.errno not in _UNWRITABLE:
+        if error.filename or error.errno not in _WRITE_ERRNOS:
             raise
         with suppress(OSError):  # stderr may be full, too
             print(f"error: The output cannot be written: {error.strerror}", file=sys.stderr)
-        _print_no_more()
+        _detach_output_streams()
     return 1
 
 
-def _print_no_more() -> None:
-    """Python still has what it could not write, and would try again when it ends."""
+def _detach_output_streams() -> None:
+    """Keeps Python from trying again, at exit, to flush the output that it could not write."""
     sys.stdout = sys.stderr = None
 
 
-def _main(arguments: Sequence[str] | None) -> int:
-    if not sys.stdout:  # a shell's `>&-`
+def _dispatch_command(arguments: Sequence[str] | None) -> int:
+    if not sys.stdout:  # stdout was closed, as with `>&-` in a shell
         raise OSError(errno.EBADF, os.strerror(errno.EBADF))
     given = list(sys.argv[1:] if arguments is None else arguments)
     if given and given[0] in ("--help", "-h", "help"):
-        print(_usage(), end="")
+        print(_format_usage(), end="")
         return 0
     if given == ["--version"]:
-        from importlib.metadata import version  # noqa: PLC0415  # nothing else needs it
+        from importlib.metadata import version  # noqa: PLC0415  # Imported lazily for a fast start
 
         print(version("kubectl-countersign"))
         return 0
@@ -147,54 +150,56 @@ def _main(arguments: Sequence[str] | None) -> int:
         return _complete(given[1:])
     name = "list" if not given or given[0].startswith("-") else given.pop(0)
     if name not in _NAMES:
-        from difflib import get_close_matches  # noqa: PLC0415  # nothing else needs it
+        from difflib import get_close_matches  # noqa: PLC0415  # Imported lazily for a fast start
 
-        from countersign.cli.program_name import program  # noqa: PLC0415  # as above
+        from countersign.cli.program_name import get_program_name  # noqa: PLC0415  # Imported lazily for a fast start
 
         meant = "".join(f" Did you mean {each}?" for each in get_close_matches(name, _NAMES, 1))
         print(
-            f"There is no command {name!a}.{meant} See them all with: {program()} --help",
+            f"There is no command {name!a}.{meant} See them all with: {get_program_name()} --help",
             file=sys.stderr,
         )
-        return _UNUSABLE
-    if name in _PARTS and (not given or given[0] not in _PARTS[name]):
-        from countersign.cli.arguments import parts_parser  # noqa: PLC0415  # as above
+        return _EXIT_USAGE_ERROR
+    if name in _SUBCOMMANDS and (not given or given[0] not in _SUBCOMMANDS[name]):
+        from countersign.cli.arguments import build_subcommand_parser  # noqa: PLC0415  # Imported lazily for a fast start
 
         # This prints the help or an error, and exits.
-        parts_parser(name, _described()[name], _PARTS[name]).parse_args(given[:1])
+        build_subcommand_parser(
+            name, _parse_command_descriptions()[name], _SUBCOMMANDS[name]
+        ).parse_args(given[:1])
     if name not in _COMMANDS:
         name = f"{name} {given.pop(0)}"
-    return _run(name, given)
+    return _run_command(name, given)
 
 
 def complete() -> int:
-    """`kubectl_complete-countersign`, which kubectl runs for its completion."""
+    """The entry point of `kubectl_complete-countersign`, which kubectl runs for shell completion."""
     return _complete(sys.argv[1:])
 
 
 def _complete(words: Sequence[str]) -> int:
-    from countersign.app.plugin import complete_words  # noqa: PLC0415  # only this command needs it
+    from countersign.app.plugin import complete_words  # noqa: PLC0415  # Imported lazily for a fast start
 
-    return complete_words(words, _described(), _PARTS, _main)
+    return complete_words(words, _parse_command_descriptions(), _SUBCOMMANDS, _dispatch_command)
 
 
-def _described() -> dict[str, str]:
-    """The commands for people with their descriptions, taken from the usage text."""
-    import re  # noqa: PLC0415  # as above
+def _parse_command_descriptions() -> dict[str, str]:
+    """The user-facing commands and their descriptions, parsed from the usage text."""
+    import re  # noqa: PLC0415  # Imported lazily for a fast start
 
     return dict(re.findall(r"(?m)^  ([a-z]+)\b.*?  +(.+)$", _USAGE))
 
 
-def _run(name: str, arguments: Sequence[str]) -> int:
+def _run_command(name: str, arguments: Sequence[str]) -> int:
     try:
         if os.isatty(2) and name not in ("autorun", "agent-login", "doctor"):
             for warn in list_hooks("before_command"):
                 warn()
         status: int = load_function(_COMMANDS[name])(arguments)
     except CountersignError as error:
-        from countersign.cli.terminal import complain  # noqa: PLC0415  # as above
+        from countersign.cli.terminal import print_error  # noqa: PLC0415  # Imported lazily for a fast start
 
-        complain(error)
+        print_error(error)
         return 1
     except ModuleNotFoundError as error:
         if (error.name or "").startswith("countersign"):
@@ -203,17 +208,17 @@ def _run(name: str, arguments: Sequence[str]) -> int:
             f'error: `{name}` needs packages that the plugin does not include, such as {error.name}. In the checkout, run: pipx install --force ".[cluster]"',
             file=sys.stderr,
         )
-        return _UNUSABLE
+        return _EXIT_USAGE_ERROR
     except KeyboardInterrupt:
         print("\nInterrupted.", file=sys.stderr)
-        return _INTERRUPTED
+        return _EXIT_INTERRUPTED
     return status
 
 
-def _usage() -> str:
-    from countersign.cli.program_name import program  # noqa: PLC0415  # as above
+def _format_usage() -> str:
+    from countersign.cli.program_name import get_program_name  # noqa: PLC0415  # Imported lazily for a fast start
 
-    return _USAGE.format(program=program())
+    return _USAGE.format(program=get_program_name())
 
 
 if __name__ == "__main__":

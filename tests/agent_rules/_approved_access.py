@@ -4,7 +4,7 @@ RBAC = "/apis/rbac.authorization.k8s.io/v1"
 MAIN = {"name": "main", "image": "tools:1", "command": ["clean"]}
 
 
-def grant(story, resource, verb, *, within="payments", account="cleaner"):
+def grant_permission(story, resource, verb, *, within="payments", account="cleaner"):
     name = f"{account}-{verb}-{resource}-{within}".replace("/", "-")
     story.world.put(
         f"{RBAC}/clusterroles/{name}",

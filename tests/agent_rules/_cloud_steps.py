@@ -5,7 +5,7 @@ from dataclasses import replace
 from countersign.api.names import LABEL_AGENT
 from countersign.decision.request import Operation
 from tests.policies._hardened import KIRO
-from tests.support.admission import Ask
+from tests.support.admission import SimulatedRequest
 from tests.support.replicas import KIRO_USER
 
 STEPS = {
@@ -15,19 +15,31 @@ STEPS = {
 }
 
 
-def asked(resource, new, operation="CREATE", name="app", **more):
+def build_request(resource, new, operation="CREATE", name="app", **more):
     new = new | {
         "metadata": {"name": name, "labels": {LABEL_AGENT: "kiro"}, **new.get("metadata", {})}
     }
-    return Ask(KIRO, operation, resource, new, namespace="payments", name=name, **more)
+    return SimulatedRequest(KIRO, operation, resource, new, namespace="payments", name=name, **more)
 
 
-def send(story, one, by=KIRO_USER):
-    resource, _, part = one.resource.partition("/")
-    request = story.world.review(
-        by, Operation(one.operation), "pods", one.name, namespace=one.namespace
+def send_to_webhook(story, admission_request, by=KIRO_USER):
+    resource, _, part = admission_request.resource.partition("/")
+    request = story.world.build_admission_request(
+        by,
+        Operation(admission_request.operation),
+        "pods",
+        admission_request.name,
+        namespace=admission_request.namespace,
     )
-    about = {"group": one.group, "resource": resource, "subresource": part, "dry_run": one.dry_run}
+    about = {
+        "group": admission_request.group,
+        "resource": resource,
+        "subresource": part,
+        "dry_run": admission_request.dry_run,
+    }
     return story.main.ask(
-        replace(request, object=one.object, old_object=one.old, **about), rules=True
+        replace(
+            request, object=admission_request.object, old_object=admission_request.old, **about
+        ),
+        rules=True,
     )

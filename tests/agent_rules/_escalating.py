@@ -3,27 +3,31 @@
 from dataclasses import replace
 
 from countersign.api.names import LABEL_AGENT
-from countersign.rbac.privileged_accounts import AT_LEAST, KUBE_SYSTEM, Strength
+from countersign.rbac.privileged_accounts import (
+    BASELINE_PRIVILEGED_ACCOUNTS,
+    KUBE_SYSTEM,
+    PrivilegedAccounts,
+)
 from tests.policies import _hardened as hardened
 from tests.policies._hardened import DEFAULT, IDENTITIES, SITE
-from tests.policies._hardened import ask as asking
-from tests.support.admission import at_the_door
-from tests.support.agent_rules import guards
+from tests.policies._hardened import build_request as asking
+from tests.support.admission import list_called_rule_webhooks
+from tests.support.agent_rules import compile_admission_objects
 
-STRENGTH = Strength(
-    accounts=AT_LEAST.accounts | {("shop", "known"), ("ops", "*")},
+STRENGTH = PrivilegedAccounts(
+    accounts=BASELINE_PRIVILEGED_ACCOUNTS.accounts | {("shop", "known"), ("ops", "*")},
     namespaces=frozenset({KUBE_SYSTEM, "shop", "ops"}),
-    deep=frozenset({KUBE_SYSTEM, "ops"}),
-    far=frozenset({KUBE_SYSTEM, "shop", "ops"}),
-    everywhere=frozenset({"strong", "runs"}),
-    inside=frozenset({"strong"}),
+    cross_namespace=frozenset({KUBE_SYSTEM, "ops"}),
+    unapprovable_namespaces=frozenset({KUBE_SYSTEM, "shop", "ops"}),
+    cluster_wide_roles=frozenset({"strong", "runs"}),
+    any_namespace_roles=frozenset({"strong"}),
     roles=frozenset({("shop", "strong")}),
 )
-ALL = guards(SITE, IDENTITIES, (DEFAULT,), strength=STRENGTH)
+ALL = compile_admission_objects(SITE, IDENTITIES, (DEFAULT,), strength=STRENGTH)
 
 
-def ask(operation, resource, new=None, old=None, **more):
-    """With the label that our mutating policy puts on what agents write."""
+def build_labelled_request(operation, resource, new=None, old=None, **more):
+    """Builds a request whose object has the label that our mutating policy adds to agents' writes."""
     if isinstance(new, dict) and "metadata" in new and "/" not in resource:
         labels = {**new["metadata"].get("labels", {}), LABEL_AGENT: "kiro"}
         new = {**new, "metadata": {**new["metadata"], "labels": labels}}
@@ -31,22 +35,28 @@ def ask(operation, resource, new=None, old=None, **more):
 
 
 WITHOUT_THE_DOOR = [
-    guards(replace(SITE, **{why: True}), IDENTITIES, (DEFAULT,), strength=STRENGTH)
+    compile_admission_objects(
+        replace(SITE, **{why: True}), IDENTITIES, (DEFAULT,), strength=STRENGTH
+    )
     for why in ("older_webhooks", "sleeps")
 ]
 
 
-def is_refused(asked, *words, built=ALL):
-    """Also by the policies that take the webhook's place."""
-    hardened.is_refused(asked, *words, built=built)
-    # An older webhook reads the pod itself.
-    if built is ALL and (asked.operation != "CONNECT" or not asked.read):
+def assert_denied_everywhere(request, *words, built=ALL):
+    """Asserts that the webhook denies the request, and that the policies that replace the webhook
+    deny it too.
+    """
+    hardened.assert_denied(request, *words, built=built)
+    # An older webhook reads the pod itself, so no policy denies that request.
+    if built is ALL and (request.operation != "CONNECT" or not request.read):
         for each in WITHOUT_THE_DOOR:
-            hardened.is_refused(asked, built=each)
+            hardened.assert_denied(request, built=each)
 
 
-def passes(asked):
-    """Also while no webhook answers, except for `exec`."""
+def assert_allowed_everywhere(request):
+    """Asserts that the request is allowed, even while the webhook is down. Only `exec` needs the
+    webhook.
+    """
     for each in (ALL, *WITHOUT_THE_DOOR):
-        hardened.passes(asked, built=each)
-    assert set(at_the_door(ALL, asked)) <= {"agents-pods"}
+        hardened.assert_allowed(request, built=each)
+    assert set(list_called_rule_webhooks(ALL, request)) <= {"agents-pods"}

@@ -1,5 +1,5 @@
-"""Every daily job of agents (tests/support/daily.py) passes the guards of the default install, or
-ends as the table says, and people's always do.
+"""On a default installation, each daily job of an agent (tests/support/daily.py) is either allowed
+or denied at the step that the table names. For people, every job is allowed.
 """
 
 from dataclasses import replace
@@ -7,63 +7,63 @@ from dataclasses import replace
 import pytest
 
 from countersign.api.names import LABEL_AGENT
-from countersign.decision.identify import Directory
+from countersign.decision.identify import ActorDirectory
 from countersign.rbac.evaluate import Rbac
 from countersign.rbac.objects import parse_binding, parse_role
-from countersign.rbac.privileged_accounts import strength
+from countersign.rbac.privileged_accounts import find_privileged_accounts
 from tests.policies._cluster import ALICE, DEFAULT, IDENTITIES, KIRO, SITE
-from tests.support.admission import refusals
-from tests.support.agent_rules import guards
-from tests.support.daily import JOBS, RBAC, SETTING
+from tests.support.admission import collect_denials
+from tests.support.agent_rules import compile_admission_objects
+from tests.support.daily import EXISTING_RBAC, JOBS, RBAC
 
 
-class Cluster:
-    """Knows who may do what.
+class RbacTrackingCluster:
+    """A simulated cluster that tracks RBAC.
 
-    What is written about that counts from the next request on, whoever wrote it.
+    A write to a role or binding takes effect from the next request on, whoever made it.
     """
 
     def __init__(self):
         self.roles, self.written = {}, {}
         self.bindings = []
-        for step in SETTING:
-            self.take(step)
-        self.guards = self.compiled()
+        for step in EXISTING_RBAC:
+            self.store_rbac_object(step)
+        self.guards = self.compile_admission_objects()
 
-    def compiled(self):
-        found = strength(self.roles, self.bindings, Directory(IDENTITIES, ()))
-        return guards(SITE, IDENTITIES, (DEFAULT,), strength=found)
+    def compile_admission_objects(self):
+        found = find_privileged_accounts(self.roles, self.bindings, ActorDirectory(IDENTITIES, ()))
+        return compile_admission_objects(SITE, IDENTITIES, (DEFAULT,), strength=found)
 
-    def take(self, step):
+    def store_rbac_object(self, step):
         if step.resource in ("roles", "clusterroles"):
             ref, rules = parse_role(step.object)
             self.roles[ref], self.written[ref] = rules, step.object
         else:
             self.bindings.append(parse_binding(step.object))
 
-    def says(self, user, step):
+    def get_denials(self, user, step):
         new = step.object
-        # The label that our mutating policy puts on what agents write.
+        # Add the label that our mutating policy puts on the objects that agents write.
         if new and "/" not in step.resource:
             new = {**new, "metadata": {**new["metadata"], "labels": {LABEL_AGENT: "kiro"}}}
         read = (
             self.written.get(parse_binding(new).role) if step.resource.endswith("bindings") else {}
         )
-        said = refusals(
+        said = collect_denials(
             self.guards,
             replace(step, read=read, user=user, object=new, rbac=Rbac(self.roles, self.bindings)),
         )
         if step.group == RBAC:
-            self.take(step)
-            self.guards = self.compiled()
+            self.store_rbac_object(step)
+            self.guards = self.compile_admission_objects()
         return said
 
 
 @pytest.mark.parametrize("job", JOBS, ids=lambda job: job.title)
-def test_it_passes_or_ends_with_a_person(job):
-    cluster = Cluster()
+def test_agents_daily_job_is_allowed_except_for_the_steps_left_to_a_person(job):
+    cluster = RbacTrackingCluster()
     for step in job.steps:
-        said = cluster.says(KIRO, step)
+        said = cluster.get_denials(KIRO, step)
         assert bool(said) is step.refused, (
             f"{step.resource} {step.name}: {said or 'it was to be refused'}"
         )
@@ -73,6 +73,8 @@ def test_it_passes_or_ends_with_a_person(job):
     assert bool(job.person) is any(step.refused for step in job.steps)
 
 
-def test_people_do_all_of_it():
-    cluster = Cluster()
-    assert [said for job in JOBS for step in job.steps if (said := cluster.says(ALICE, step))] == []
+def test_every_daily_job_is_allowed_for_people():
+    cluster = RbacTrackingCluster()
+    assert [
+        said for job in JOBS for step in job.steps if (said := cluster.get_denials(ALICE, step))
+    ] == []

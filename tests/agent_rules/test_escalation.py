@@ -1,40 +1,52 @@
-"""What the rules say to an agent that would become somebody stronger, and that they say nothing to
-anybody else.
-"""
+"""The privilege-escalation rules deny agents, and do not affect anybody else."""
 
 from dataclasses import replace
 
 import pytest
 
-from countersign.agent_rules.rule import Known
+from countersign.agent_rules.rule import RuleFilterInputs
 from countersign.api.names import GROUP
 from countersign.api.types import Mode
-from countersign.rbac.privileged_accounts import AT_LEAST, EVERY, KUBE_SYSTEM
-from tests.agent_rules._escalating import ALL, STRENGTH, ask, is_refused, passes
+from countersign.rbac.privileged_accounts import (
+    ALL_ACCOUNTS,
+    BASELINE_PRIVILEGED_ACCOUNTS,
+    KUBE_SYSTEM,
+)
+from tests.agent_rules._escalating import (
+    ALL,
+    STRENGTH,
+    assert_allowed_everywhere,
+    assert_denied_everywhere,
+    build_labelled_request,
+)
 from tests.policies import _hardened as hardened
-from tests.policies._hardened import DEFAULT, IDENTITIES, SITE, deployment, thing
-from tests.policies._hardened import ask as asking
-from tests.support.admission import refusals
-from tests.support.agent_rules import guards
+from tests.policies._hardened import DEFAULT, IDENTITIES, SITE, build_deployment, build_object
+from tests.policies._hardened import build_request as asking
+from tests.support.admission import collect_denials
+from tests.support.agent_rules import compile_admission_objects
 from tests.support.cel import evaluate
 
 RBAC, CERTIFICATES = "rbac.authorization.k8s.io", "certificates.k8s.io"
 
 
 class TestCredentials:
-    def test_tokens_of_stronger_accounts(self):
-        def token(name, place="shop"):
-            return ask("CREATE", "serviceaccounts/token", thing(spec={}), name=name, place=place)
+    def test_agents_cannot_request_tokens_of_privileged_service_accounts(self):
+        def build_token_request(name, place="shop"):
+            return build_labelled_request(
+                "CREATE", "serviceaccounts/token", build_object(spec={}), name=name, place=place
+            )
 
-        is_refused(token("known"), "ServiceAccount")
-        is_refused(token("any", "ops"), "ServiceAccount")
-        is_refused(token("namespace-controller", KUBE_SYSTEM), "ServiceAccount")
-        passes(token("builder"))
-        passes(token("kiro", "agents"))
+        assert_denied_everywhere(build_token_request("known"), "ServiceAccount")
+        assert_denied_everywhere(build_token_request("any", "ops"), "ServiceAccount")
+        assert_denied_everywhere(
+            build_token_request("namespace-controller", KUBE_SYSTEM), "ServiceAccount"
+        )
+        assert_allowed_everywhere(build_token_request("builder"))
+        assert_allowed_everywhere(build_token_request("kiro", "agents"))
 
-    def test_token_secrets(self):
-        def secret(account, kind="kubernetes.io/service-account-token"):
-            body = thing(type=kind)
+    def test_agents_cannot_create_token_secrets_for_privileged_service_accounts(self):
+        def build_secret_request(account, kind="kubernetes.io/service-account-token"):
+            body = build_object(type=kind)
             return {
                 **body,
                 "metadata": {
@@ -43,16 +55,36 @@ class TestCredentials:
                 },
             }
 
-        is_refused(ask("CREATE", "secrets", secret("known")), "ServiceAccount")
-        is_refused(ask("UPDATE", "secrets", secret("known"), secret("known")), "ServiceAccount")
+        assert_denied_everywhere(
+            build_labelled_request("CREATE", "secrets", build_secret_request("known")),
+            "ServiceAccount",
+        )
+        assert_denied_everywhere(
+            build_labelled_request(
+                "UPDATE", "secrets", build_secret_request("known"), build_secret_request("known")
+            ),
+            "ServiceAccount",
+        )
         for old, new in (("known", "other"), ("other", "known")):
-            is_refused(ask("UPDATE", "secrets", secret(new), secret(old)), "ServiceAccount")
-        passes(ask("CREATE", "secrets", secret("other")))
-        passes(ask("CREATE", "secrets", secret("known", "Opaque")))
-        passes(ask("CREATE", "secrets", thing()))
-        is_refused(
-            ask(
-                "CREATE", "secrets", thing(type="bootstrap.kubernetes.io/token"), place=KUBE_SYSTEM
+            assert_denied_everywhere(
+                build_labelled_request(
+                    "UPDATE", "secrets", build_secret_request(new), build_secret_request(old)
+                ),
+                "ServiceAccount",
+            )
+        assert_allowed_everywhere(
+            build_labelled_request("CREATE", "secrets", build_secret_request("other"))
+        )
+        assert_allowed_everywhere(
+            build_labelled_request("CREATE", "secrets", build_secret_request("known", "Opaque"))
+        )
+        assert_allowed_everywhere(build_labelled_request("CREATE", "secrets", build_object()))
+        assert_denied_everywhere(
+            build_labelled_request(
+                "CREATE",
+                "secrets",
+                build_object(type="bootstrap.kubernetes.io/token"),
+                place=KUBE_SYSTEM,
             ),
             "join the cluster",
         )
@@ -61,92 +93,143 @@ class TestCredentials:
         "signer",
         ["kubernetes.io/kube-apiserver-client", "kubernetes.io/kube-apiserver-client-kubelet"],
     )
-    def test_certificates(self, signer):
+    def test_agents_cannot_request_client_certificates_or_approve_csrs(self, signer):
         about = {"group": CERTIFICATES, "place": ""}
-        is_refused(
-            ask(
-                "CREATE", "certificatesigningrequests", thing(spec={"signerName": signer}), **about
+        assert_denied_everywhere(
+            build_labelled_request(
+                "CREATE",
+                "certificatesigningrequests",
+                build_object(spec={"signerName": signer}),
+                **about,
             ),
             "certificates",
         )
-        passes(
-            ask(
+        assert_allowed_everywhere(
+            build_labelled_request(
                 "CREATE",
                 "certificatesigningrequests",
-                thing(spec={"signerName": "example.com/shop"}),
+                build_object(spec={"signerName": "example.com/shop"}),
                 **about,
             )
         )
         for part in ("approval", "status"):
-            is_refused(
-                ask(
+            assert_denied_everywhere(
+                build_labelled_request(
                     "UPDATE",
                     f"certificatesigningrequests/{part}",
-                    thing(spec={}),
-                    thing(spec={}),
+                    build_object(spec={}),
+                    build_object(spec={}),
                     **about,
                 ),
                 "approve",
             )
 
     @pytest.mark.parametrize("way", ["pods/exec", "pods/attach"])
-    def test_entering_pods_where_an_account_lives_that_reaches_out(self, way):
-        is_refused(ask("CONNECT", way, {}, name="web-1", place="ops"), "may not exec into pods")
-        is_refused(ask("CONNECT", way, {}, name="web-1", place=KUBE_SYSTEM), "Waits for signatures")
-        passes(ask("CONNECT", way, {}, name="web-1"))
+    def test_agents_cannot_exec_into_pods_in_namespaces_with_privileged_accounts(self, way):
+        assert_denied_everywhere(
+            build_labelled_request("CONNECT", way, {}, name="web-1", place="ops"),
+            "may not exec into pods",
+        )
+        assert_denied_everywhere(
+            build_labelled_request("CONNECT", way, {}, name="web-1", place=KUBE_SYSTEM),
+            "Waits for signatures",
+        )
+        assert_allowed_everywhere(build_labelled_request("CONNECT", way, {}, name="web-1"))
 
-    def test_ports_are_nobodys_account_but_for_the_control_planes(self):
+    def test_agents_may_port_forward_except_to_control_plane_pods(self):
         for name in (
             "etcd-node-1",
             "kube-apiserver-node-1",
             "kube-controller-manager-node-1",
             "kube-scheduler-node-1",
         ):
-            is_refused(
-                ask("CONNECT", "pods/portforward", {}, name=name, place=KUBE_SYSTEM),
+            assert_denied_everywhere(
+                build_labelled_request(
+                    "CONNECT", "pods/portforward", {}, name=name, place=KUBE_SYSTEM
+                ),
                 "control plane",
             )
-        passes(ask("CONNECT", "pods/portforward", {}, name="hubble-ui-1", place=KUBE_SYSTEM))
-        passes(ask("CONNECT", "pods/portforward", {}, name="grafana-1", place="ops"))
+        assert_allowed_everywhere(
+            build_labelled_request(
+                "CONNECT", "pods/portforward", {}, name="hubble-ui-1", place=KUBE_SYSTEM
+            )
+        )
+        assert_allowed_everywhere(
+            build_labelled_request("CONNECT", "pods/portforward", {}, name="grafana-1", place="ops")
+        )
 
-    def test_a_nodes_kubelet(self):
-        is_refused(ask("CONNECT", "nodes/proxy", {}, place=""), "kubelet")
+    def test_agents_cannot_access_a_nodes_kubelet(self):
+        assert_denied_everywhere(
+            build_labelled_request("CONNECT", "nodes/proxy", {}, place=""), "kubelet"
+        )
 
-    def test_who_is_who_in_the_cloud(self):
-        def mapped(name, place=KUBE_SYSTEM):
-            return ask("UPDATE", "configmaps", thing(name), thing(name), name=name, place=place)
+    def test_agents_cannot_change_or_delete_the_aws_auth_configmap(self):
+        def build_configmap_update(name, place=KUBE_SYSTEM):
+            return build_labelled_request(
+                "UPDATE",
+                "configmaps",
+                build_object(name),
+                build_object(name),
+                name=name,
+                place=place,
+            )
 
-        is_refused(mapped("aws-auth"), "which grant identities")
-        passes(mapped("aws-auth", "shop"))
-        passes(mapped("coredns"))
-        is_refused(
-            ask("DELETE", "configmaps", old=thing("aws-auth"), name="aws-auth", place=KUBE_SYSTEM),
+        assert_denied_everywhere(build_configmap_update("aws-auth"), "which grant identities")
+        assert_allowed_everywhere(build_configmap_update("aws-auth", "shop"))
+        assert_allowed_everywhere(build_configmap_update("coredns"))
+        assert_denied_everywhere(
+            build_labelled_request(
+                "DELETE",
+                "configmaps",
+                old=build_object("aws-auth"),
+                name="aws-auth",
+                place=KUBE_SYSTEM,
+            ),
             "which grant identities",
         )
-        passes(ask("DELETE", "configmaps", old=thing("coredns"), name="coredns", place=KUBE_SYSTEM))
-        is_refused(
-            ask("DELETE", "configmaps", old=thing("aws-auth"), name="", place=KUBE_SYSTEM),
+        assert_allowed_everywhere(
+            build_labelled_request(
+                "DELETE",
+                "configmaps",
+                old=build_object("coredns"),
+                name="coredns",
+                place=KUBE_SYSTEM,
+            )
+        )
+        assert_denied_everywhere(
+            build_labelled_request(
+                "DELETE", "configmaps", old=build_object("aws-auth"), name="", place=KUBE_SYSTEM
+            ),
             "which grant identities",
         )  # a deletecollection
-        passes(ask("DELETE", "configmaps", old=thing("coredns"), name="", place=KUBE_SYSTEM))
+        assert_allowed_everywhere(
+            build_labelled_request(
+                "DELETE", "configmaps", old=build_object("coredns"), name="", place=KUBE_SYSTEM
+            )
+        )
 
-    def test_a_folder_of_a_node(self):
+    def test_agents_cannot_create_host_path_or_local_volumes(self):
         for source in ("hostPath", "local"):
-            is_refused(
-                ask("CREATE", "persistentvolumes", thing(spec={source: {"path": "/"}}), place=""),
+            assert_denied_everywhere(
+                build_labelled_request(
+                    "CREATE",
+                    "persistentvolumes",
+                    build_object(spec={source: {"path": "/"}}),
+                    place="",
+                ),
                 "on a node's own file system",
             )
-        passes(
-            ask(
+        assert_allowed_everywhere(
+            build_labelled_request(
                 "CREATE",
                 "persistentvolumes",
-                thing(spec={"csi": {}, "persistentVolumeReclaimPolicy": "Retain"}),
+                build_object(spec={"csi": {}, "persistentVolumeReclaimPolicy": "Retain"}),
                 place="",
             )
         )
 
 
-HOSTILE = {
+NODE_ACCESS_PODS = {
     "hostPID": {"hostPID": True},
     "hostNetwork": {"hostNetwork": True},
     "hostIPC": {"hostIPC": True},
@@ -168,39 +251,57 @@ HOSTILE = {
 }
 
 
-class TestNodes:
-    @pytest.mark.parametrize("pod", HOSTILE.values(), ids=HOSTILE)
-    def test_pods_that_reach_into_their_node(self, pod):
-        is_refused(ask("CREATE", "pods", thing(spec={"containers": [], **pod})), "host access")
-        is_refused(ask("CREATE", "deployments", deployment(**pod), group="apps"), "host access")
-        scaled = ask(
-            "UPDATE", "deployments", deployment(1, **pod), deployment(2, **pod), group="apps"
+class TestNodeAccess:
+    @pytest.mark.parametrize("pod", NODE_ACCESS_PODS.values(), ids=NODE_ACCESS_PODS)
+    def test_agents_cannot_create_pods_with_access_to_their_node(self, pod):
+        assert_denied_everywhere(
+            build_labelled_request("CREATE", "pods", build_object(spec={"containers": [], **pod})),
+            "host access",
         )
-        passes(scaled)
-        is_refused(ask("CONNECT", "pods/exec", {}, read=thing(spec=pod)), "have host access")
+        assert_denied_everywhere(
+            build_labelled_request("CREATE", "deployments", build_deployment(**pod), group="apps"),
+            "host access",
+        )
+        scaled = build_labelled_request(
+            "UPDATE",
+            "deployments",
+            build_deployment(1, **pod),
+            build_deployment(2, **pod),
+            group="apps",
+        )
+        assert_allowed_everywhere(scaled)
+        assert_denied_everywhere(
+            build_labelled_request("CONNECT", "pods/exec", {}, read=build_object(spec=pod)),
+            "have host access",
+        )
 
-    def test_a_debugging_container_that_does(self):
-        before = thing(spec={"containers": []})
-        after = thing(
+    def test_agents_cannot_add_an_ephemeral_container_with_node_access(self):
+        before = build_object(spec={"containers": []})
+        after = build_object(
             spec={
                 "containers": [],
                 "ephemeralContainers": [{"name": "a", "securityContext": {"privileged": True}}],
             }
         )
-        is_refused(ask("UPDATE", "pods/ephemeralcontainers", after, before), "host access")
+        assert_denied_everywhere(
+            build_labelled_request("UPDATE", "pods/ephemeralcontainers", after, before),
+            "host access",
+        )
 
-    def test_ordinary_ones_do_not(self):
+    def test_pods_without_node_access_are_allowed(self):
         context = {
             "privileged": False,
             "capabilities": {"drop": ["ALL"], "add": ["NET_BIND_SERVICE", "NET_ADMIN"]},
         }
         volumes = [{"name": "v", "emptyDir": {}}, {"name": "c", "configMap": {"name": "c"}}]
         pod = {"containers": [{"name": "a", "securityContext": context}], "volumes": volumes}
-        passes(ask("CREATE", "pods", thing(spec=pod)))
-        passes(ask("CONNECT", "pods/exec", {}, read=thing(spec=pod)))
+        assert_allowed_everywhere(build_labelled_request("CREATE", "pods", build_object(spec=pod)))
+        assert_allowed_everywhere(
+            build_labelled_request("CONNECT", "pods/exec", {}, read=build_object(spec=pod))
+        )
 
 
-STRONG = {
+PRIVILEGED_PERMISSIONS = {
     "deletes claims": ("", "persistentvolumeclaims", "delete"),
     "deletes namespaces": ("", "namespaces", "delete"),
     "impersonates": ("", "users", "impersonate"),
@@ -214,52 +315,57 @@ STRONG = {
 }
 
 
-CARRIERS = {
-    "pods": ("", lambda pod: thing(spec=pod)),
-    "podtemplates": ("", lambda pod: thing(template={"spec": pod})),
-    "replicationcontrollers": ("", lambda pod: thing(spec={"template": {"spec": pod}})),
-    "deployments": ("apps", lambda pod: thing(spec={"template": {"spec": pod}})),
-    "statefulsets": ("apps", lambda pod: thing(spec={"template": {"spec": pod}})),
-    "daemonsets": ("apps", lambda pod: thing(spec={"template": {"spec": pod}})),
-    "replicasets": ("apps", lambda pod: thing(spec={"template": {"spec": pod}})),
-    "jobs": ("batch", lambda pod: thing(spec={"template": {"spec": pod}})),
+POD_TEMPLATE_KINDS = {
+    "pods": ("", lambda pod: build_object(spec=pod)),
+    "podtemplates": ("", lambda pod: build_object(template={"spec": pod})),
+    "replicationcontrollers": ("", lambda pod: build_object(spec={"template": {"spec": pod}})),
+    "deployments": ("apps", lambda pod: build_object(spec={"template": {"spec": pod}})),
+    "statefulsets": ("apps", lambda pod: build_object(spec={"template": {"spec": pod}})),
+    "daemonsets": ("apps", lambda pod: build_object(spec={"template": {"spec": pod}})),
+    "replicasets": ("apps", lambda pod: build_object(spec={"template": {"spec": pod}})),
+    "jobs": ("batch", lambda pod: build_object(spec={"template": {"spec": pod}})),
     "cronjobs": (
         "batch",
-        lambda pod: thing(spec={"jobTemplate": {"spec": {"template": {"spec": pod}}}}),
+        lambda pod: build_object(spec={"jobTemplate": {"spec": {"template": {"spec": pod}}}}),
     ),
     "taskruns": (
         "tekton.dev",
-        lambda pod: thing(spec={"serviceAccountName": pod["serviceAccountName"]}),
+        lambda pod: build_object(spec={"serviceAccountName": pod["serviceAccountName"]}),
     ),
-    "rollouts": ("argoproj.io", lambda pod: thing(spec={"template": {"spec": pod}})),
+    "rollouts": ("argoproj.io", lambda pod: build_object(spec={"template": {"spec": pod}})),
     "services": (
         "serving.knative.dev",
-        lambda pod: thing(
+        lambda pod: build_object(
             spec={"template": {"spec": {"serviceAccount": pod["serviceAccountName"]}}}
         ),
     ),
 }
 
 
-class TestAccounts:
-    @pytest.mark.parametrize("right", STRONG.values(), ids=STRONG)
-    def test_a_stronger_account_runs_nothing_of_an_agents(self, right):
-        """The webhook asks for each usual right, also if its memory does not have the account
-        yet.
+class TestPrivilegedServiceAccounts:
+    @pytest.mark.parametrize("right", PRIVILEGED_PERMISSIONS.values(), ids=PRIVILEGED_PERMISSIONS)
+    def test_agents_cannot_run_workloads_under_a_privileged_service_account(self, right):
+        """The webhook checks each common permission with the authorizer, even if its cache does not
+        know the ServiceAccount yet.
         """
-        for body in (deployment(serviceAccountName="strong"), deployment()):
-            assert "may not run workloads as" in ALL.answer(
-                ask("CREATE", "deployments", body, group="apps", rights=frozenset({right}))
+        for body in (build_deployment(serviceAccountName="strong"), build_deployment()):
+            assert "may not run workloads as" in ALL.evaluate_agent_rules(
+                build_labelled_request(
+                    "CREATE", "deployments", body, group="apps", rights=frozenset({right})
+                )
             )
 
-    @pytest.mark.parametrize("resource", CARRIERS)
-    def test_whatever_carries_the_pod(self, resource):
-        group, carrier = CARRIERS[resource]
+    @pytest.mark.parametrize("resource", POD_TEMPLATE_KINDS)
+    def test_privileged_account_is_denied_in_every_kind_with_a_pod_template(self, resource):
+        group, carrier = POD_TEMPLATE_KINDS[resource]
         body = carrier({"serviceAccountName": "strong", "containers": []})
-        rights = frozenset({STRONG["deletes claims"]})
-        is_refused(ask("CREATE", resource, body, group=group, rights=rights), "ServiceAccount")
-        passes(
-            ask(
+        rights = frozenset({PRIVILEGED_PERMISSIONS["deletes claims"]})
+        assert_denied_everywhere(
+            build_labelled_request("CREATE", resource, body, group=group, rights=rights),
+            "ServiceAccount",
+        )
+        assert_allowed_everywhere(
+            build_labelled_request(
                 "CREATE",
                 resource,
                 body,
@@ -267,8 +373,8 @@ class TestAccounts:
                 rights=frozenset({("", "configmaps", "delete")}),
             )
         )
-        passes(
-            ask(
+        assert_allowed_everywhere(
+            build_labelled_request(
                 "UPDATE",
                 resource,
                 {**body, "metadata": {"name": "x", "labels": {"a": "b"}}},
@@ -278,180 +384,214 @@ class TestAccounts:
             )
         )
 
-    def test_what_runs_already_may_be_scaled_and_restarted_but_not_rewritten(self):
-        rights = frozenset({STRONG["deletes claims"]})
-        before = deployment(3, serviceAccountName="strong")
-        passes(
-            ask(
+    def test_existing_privileged_workload_may_be_scaled_and_restarted_but_not_changed(self):
+        rights = frozenset({PRIVILEGED_PERMISSIONS["deletes claims"]})
+        before = build_deployment(3, serviceAccountName="strong")
+        assert_allowed_everywhere(
+            build_labelled_request(
                 "UPDATE",
                 "deployments",
-                deployment(1, serviceAccountName="strong"),
+                build_deployment(1, serviceAccountName="strong"),
                 before,
                 group="apps",
                 rights=rights,
             )
         )
-        other = deployment(
+        other = build_deployment(
             3, serviceAccountName="strong", containers=[{"name": "a", "image": "evil"}]
         )
-        is_refused(
-            ask("UPDATE", "deployments", other, before, group="apps", rights=rights),
-            "ServiceAccount",
-        )
-
-    def test_annotations_by_which_a_webhook_adds_a_program(self):
-        def annotated(key):
-            before, after = (deployment(serviceAccountName="known") for _ in range(2))
-            after["spec"]["template"]["metadata"] = {"annotations": {key: "x"}}
-            return ask("UPDATE", "deployments", after, before, group="apps")
-
-        is_refused(annotated("sidecar.istio.io/proxyImage"), "ServiceAccount")
-        passes(annotated("kubectl.kubernetes.io/restartedAt"))
-
-    def test_a_custom_kind_without_an_account_runs_as_default(self):
-        is_refused(
-            ask("CREATE", "rollouts", deployment(), group="argoproj.io", place="ops"),
-            "ServiceAccount default",
-        )
-        passes(ask("CREATE", "rollouts", deployment(), group="argoproj.io"))
-
-    def test_a_container_put_into_a_running_pod(self):
-        before = thing(spec={"serviceAccountName": "strong", "containers": []})
-        after = thing(
-            spec={**before["spec"], "ephemeralContainers": [{"name": "debug", "image": "x"}]}
-        )
-        is_refused(
-            ask(
-                "UPDATE",
-                "pods/ephemeralcontainers",
-                after,
-                before,
-                rights=frozenset({STRONG["deletes claims"]}),
+        assert_denied_everywhere(
+            build_labelled_request(
+                "UPDATE", "deployments", other, before, group="apps", rights=rights
             ),
             "ServiceAccount",
         )
 
-    def test_an_agents_own_account_may_hold_what_it_holds(self):
-        body = deployment(serviceAccountName="kiro")
-        passes(
-            ask(
+    def test_sidecar_injection_annotations_on_a_privileged_workload_are_denied(self):
+        def build_annotation_update(key):
+            before, after = (build_deployment(serviceAccountName="known") for _ in range(2))
+            after["spec"]["template"]["metadata"] = {"annotations": {key: "x"}}
+            return build_labelled_request("UPDATE", "deployments", after, before, group="apps")
+
+        assert_denied_everywhere(
+            build_annotation_update("sidecar.istio.io/proxyImage"), "ServiceAccount"
+        )
+        assert_allowed_everywhere(build_annotation_update("kubectl.kubernetes.io/restartedAt"))
+
+    def test_custom_workload_without_service_account_is_treated_as_using_default(self):
+        assert_denied_everywhere(
+            build_labelled_request(
+                "CREATE", "rollouts", build_deployment(), group="argoproj.io", place="ops"
+            ),
+            "ServiceAccount default",
+        )
+        assert_allowed_everywhere(
+            build_labelled_request("CREATE", "rollouts", build_deployment(), group="argoproj.io")
+        )
+
+    def test_agents_cannot_add_an_ephemeral_container_to_a_privileged_pod(self):
+        before = build_object(spec={"serviceAccountName": "strong", "containers": []})
+        after = build_object(
+            spec={**before["spec"], "ephemeralContainers": [{"name": "debug", "image": "x"}]}
+        )
+        assert_denied_everywhere(
+            build_labelled_request(
+                "UPDATE",
+                "pods/ephemeralcontainers",
+                after,
+                before,
+                rights=frozenset({PRIVILEGED_PERMISSIONS["deletes claims"]}),
+            ),
+            "ServiceAccount",
+        )
+
+    def test_agent_may_run_workloads_under_its_own_privileged_service_account(self):
+        body = build_deployment(serviceAccountName="kiro")
+        assert_allowed_everywhere(
+            build_labelled_request(
                 "CREATE",
                 "deployments",
                 body,
                 group="apps",
                 place="agents",
-                rights=frozenset(STRONG.values()),
+                rights=frozenset(PRIVILEGED_PERMISSIONS.values()),
             )
         )
 
-    def test_another_agents_account_is_no_stronger_one_but_another_agent(self):
-        body = deployment(serviceAccountName="anyone")
-        [said] = refusals(
+    def test_workload_under_another_agents_account_is_denied_with_its_own_message(self):
+        body = build_deployment(serviceAccountName="anyone")
+        [said] = collect_denials(
             ALL,
-            ask(
+            build_labelled_request(
                 "CREATE",
                 "deployments",
                 body,
                 group="apps",
                 place="robots",
-                rights=frozenset(STRONG.values()),
+                rights=frozenset(PRIVILEGED_PERMISSIONS.values()),
             ),
         )
         assert "as another agent" in said
 
-    def test_one_that_the_operator_has_found(self):
-        """By rights in other namespaces, or rarer ones, which the authorizer is not asked about."""
-        is_refused(
-            ask("CREATE", "pods", thing(spec={"serviceAccountName": "known", "containers": []})),
-            "ServiceAccount",
-        )
-        is_refused(
-            ask(
+    def test_account_that_the_operator_found_to_be_privileged_is_denied(self):
+        """The operator finds permissions in other namespaces, and rarer ones, which the webhook
+        does not check with the authorizer.
+        """
+        assert_denied_everywhere(
+            build_labelled_request(
                 "CREATE",
                 "pods",
-                thing(spec={"serviceAccountName": "any", "containers": []}),
+                build_object(spec={"serviceAccountName": "known", "containers": []}),
+            ),
+            "ServiceAccount",
+        )
+        assert_denied_everywhere(
+            build_labelled_request(
+                "CREATE",
+                "pods",
+                build_object(spec={"serviceAccountName": "any", "containers": []}),
                 place="ops",
             ),
             "ServiceAccount",
         )
 
-    def test_where_nothing_is_enforced_yet_agents_are_only_warned(self):
-        built = guards(SITE, IDENTITIES, (replace(DEFAULT, mode=Mode.AUDIT),), strength=STRENGTH)
+    def test_agents_are_only_warned_about_escalation_while_no_environment_enforces(self):
+        built = compile_admission_objects(
+            SITE, IDENTITIES, (replace(DEFAULT, mode=Mode.AUDIT),), strength=STRENGTH
+        )
         assert (
-            refusals(
+            collect_denials(
                 built,
-                ask("CREATE", "deployments", deployment(serviceAccountName="known"), group="apps"),
+                build_labelled_request(
+                    "CREATE",
+                    "deployments",
+                    build_deployment(serviceAccountName="known"),
+                    group="apps",
+                ),
             )
             == []
         )
-        assert refusals(
-            built, ask("UPDATE", "deployments/status", deployment(), deployment(), group="apps")
+        assert collect_denials(
+            built,
+            build_labelled_request(
+                "UPDATE", "deployments/status", build_deployment(), build_deployment(), group="apps"
+            ),
         )
 
 
-LETTERS = 1000
-KNOWN = Known(AT_LEAST, (), (), LETTERS)
+MAX_CHARACTERS = 1000
+KNOWN = RuleFilterInputs(BASELINE_PRIVILEGED_ACCOUNTS, (), (), MAX_CHARACTERS)
 
 
 class TestManyNames:
-    def test_too_many_make_it_wider_never_narrower(self):
-        def found(names, home, name):
+    def test_too_many_account_names_make_the_condition_match_more_never_less(self):
+        def is_matched(names, home, name):
             return bool(
-                evaluate(KNOWN.among(names, "name"), request={"namespace": home}, name=name)
+                evaluate(
+                    KNOWN.render_namespaced_match_cel(names, "name"),
+                    request={"namespace": home},
+                    name=name,
+                )
             )
 
         few = {("a", "x"), ("b", "*")}
-        assert [found(few, *each) for each in (("a", "x"), ("b", "y"), ("a", "y"), ("c", "x"))] == [
+        assert [
+            is_matched(few, *each) for each in (("a", "x"), ("b", "y"), ("a", "y"), ("c", "x"))
+        ] == [
             True,
             True,
             False,
             False,
         ]
-        many = {(f"team-{number}", "deployer") for number in range(LETTERS // 10)}
+        many = {(f"team-{number}", "deployer") for number in range(MAX_CHARACTERS // 10)}
         assert [
-            found(many, *each)
+            is_matched(many, *each)
             for each in (("team-1", "deployer"), ("other", "deployer"), ("team-1", "app"))
         ] == [True, True, False]
-        too_many = {(f"team-{number}", f"deployer-{number}") for number in range(LETTERS // 10)}
-        assert found(too_many, "other", "app")
-        assert found({EVERY}, "other", "app")
+        too_many = {
+            (f"team-{number}", f"deployer-{number}") for number in range(MAX_CHARACTERS // 10)
+        }
+        assert is_matched(too_many, "other", "app")
+        assert is_matched({ALL_ACCOUNTS}, "other", "app")
 
-    def test_namespaces(self):
-        assert not evaluate(KNOWN.one_of({"a", "b"}, "text"), text="c")
-        for names in ({"a", "*"}, {f"team-{number}" for number in range(LETTERS // 5)}):
-            assert evaluate(KNOWN.one_of(names, "text"), text="c")
+    def test_wildcard_or_too_many_namespaces_make_the_condition_match_all(self):
+        assert not evaluate(KNOWN.render_in_list_cel({"a", "b"}, "text"), text="c")
+        for names in ({"a", "*"}, {f"team-{number}" for number in range(MAX_CHARACTERS // 5)}):
+            assert evaluate(KNOWN.render_in_list_cel(names, "text"), text="c")
 
 
-def rule(group, resource, *verbs):
+def build_policy_rule(group, resource, *verbs):
     return {"apiGroups": [group], "resources": [resource], "verbs": list(verbs)}
 
 
 ORDINARY = [
-    rule("", "configmaps", "get", "list", "watch", "update"),
-    rule("coordination.k8s.io", "leases", "*"),
-    rule("", "events", "create"),
+    build_policy_rule("", "configmaps", "get", "list", "watch", "update"),
+    build_policy_rule("coordination.k8s.io", "leases", "*"),
+    build_policy_rule("", "events", "create"),
 ]
 
 
 DANGEROUS = {
-    "all": rule("*", "*", "*"),
-    "all of core": rule("", "*", "delete"),
-    "claims": rule("", "persistentvolumeclaims", "get", "delete"),
-    "every token": rule("", "*/token", "create"),
-    "tokens": rule("", "serviceaccounts/token", "create"),
-    "bind": rule(RBAC, "roles", "bind"),
-    "escalate": rule("*", "clusterroles", "escalate"),
-    "a new way to impersonate": rule(RBAC, "anything", "impersonate-on:user-info:delete"),
-    "pods": rule("", "pods", "create"),
-    "named": {**rule("", "namespaces", "delete"), "resourceNames": ["shop"]},
+    "all": build_policy_rule("*", "*", "*"),
+    "all of core": build_policy_rule("", "*", "delete"),
+    "claims": build_policy_rule("", "persistentvolumeclaims", "get", "delete"),
+    "every token": build_policy_rule("", "*/token", "create"),
+    "tokens": build_policy_rule("", "serviceaccounts/token", "create"),
+    "bind": build_policy_rule(RBAC, "roles", "bind"),
+    "escalate": build_policy_rule("*", "clusterroles", "escalate"),
+    "a new way to impersonate": build_policy_rule(
+        RBAC, "anything", "impersonate-on:user-info:delete"
+    ),
+    "pods": build_policy_rule("", "pods", "create"),
+    "named": {**build_policy_rule("", "namespaces", "delete"), "resourceNames": ["shop"]},
 }
 
 
-def role(*rules, name="r", **metadata):
+def build_role(*rules, name="r", **metadata):
     return {"metadata": {"name": name, **metadata}, "rules": list(rules)}
 
 
-def binding(kind, name, *subjects):
+def build_binding(kind, name, *subjects):
     return {
         "metadata": {"name": "b"},
         "roleRef": {"kind": kind, "name": name},
@@ -459,101 +599,143 @@ def binding(kind, name, *subjects):
     }
 
 
-ROLES = {"strong": role(DANGEROUS["claims"]), "runs": role(DANGEROUS["pods"])}
+ROLES = {"strong": build_role(DANGEROUS["claims"]), "runs": build_role(DANGEROUS["pods"])}
 APP = {"kind": "ServiceAccount", "name": "app", "namespace": "shop"}
-KIROS = {"kind": "ServiceAccount", "name": "kiro", "namespace": "agents"}
+KIRO_SUBJECT = {"kind": "ServiceAccount", "name": "kiro", "namespace": "agents"}
 EVERYBODY = {"kind": "Group", "name": "system:authenticated"}
 
 
-class TestRights:
+class TestRbacWrites:
     @pytest.mark.parametrize("resource", ["roles", "clusterroles"])
     @pytest.mark.parametrize("given", DANGEROUS.values(), ids=DANGEROUS)
-    def test_roles_that_give_too_much(self, resource, given):
-        is_refused(ask("CREATE", resource, role(*ORDINARY, given), group=RBAC), "permissions")
-        is_refused(ask("UPDATE", resource, role(given), role(*ORDINARY), group=RBAC), "permissions")
-        is_refused(
-            ask("UPDATE", resource, role(given, labels={"gather": "me"}), role(given), group=RBAC),
+    def test_agents_cannot_create_roles_with_dangerous_permissions(self, resource, given):
+        assert_denied_everywhere(
+            build_labelled_request("CREATE", resource, build_role(*ORDINARY, given), group=RBAC),
             "permissions",
         )
-        passes(
-            ask("UPDATE", resource, role(given, annotations={"a": "b"}), role(given), group=RBAC)
+        assert_denied_everywhere(
+            build_labelled_request(
+                "UPDATE", resource, build_role(given), build_role(*ORDINARY), group=RBAC
+            ),
+            "permissions",
+        )
+        assert_denied_everywhere(
+            build_labelled_request(
+                "UPDATE",
+                resource,
+                build_role(given, labels={"gather": "me"}),
+                build_role(given),
+                group=RBAC,
+            ),
+            "permissions",
+        )
+        assert_allowed_everywhere(
+            build_labelled_request(
+                "UPDATE",
+                resource,
+                build_role(given, annotations={"a": "b"}),
+                build_role(given),
+                group=RBAC,
+            )
         )
 
     @pytest.mark.parametrize("rules", [ORDINARY, []])
-    def test_ordinary_roles(self, rules):
-        passes(ask("CREATE", "roles", role(*rules), group=RBAC))
-        passes(ask("CREATE", "roles", {"metadata": {"name": "r"}, "rules": None}, group=RBAC))
+    def test_agents_may_create_roles_with_ordinary_permissions(self, rules):
+        assert_allowed_everywhere(
+            build_labelled_request("CREATE", "roles", build_role(*rules), group=RBAC)
+        )
+        assert_allowed_everywhere(
+            build_labelled_request(
+                "CREATE", "roles", {"metadata": {"name": "r"}, "rules": None}, group=RBAC
+            )
+        )
 
-    def test_gathering(self):
+    def test_agents_cannot_set_up_cluster_role_aggregation(self):
         label = {"rbac.authorization.k8s.io/aggregate-to-view": "true"}
-        is_refused(
-            ask("CREATE", "clusterroles", role(*ORDINARY, labels=label), group=RBAC, place=""),
+        assert_denied_everywhere(
+            build_labelled_request(
+                "CREATE", "clusterroles", build_role(*ORDINARY, labels=label), group=RBAC, place=""
+            ),
             "aggregate",
         )
-        passes(
-            ask(
+        assert_allowed_everywhere(
+            build_labelled_request(
                 "UPDATE",
                 "clusterroles",
-                role(*ORDINARY, labels=label),
-                role(labels=label),
+                build_role(*ORDINARY, labels=label),
+                build_role(labels=label),
                 group=RBAC,
                 place="",
             )
         )
         gathering = {
-            **role(),
+            **build_role(),
             "aggregationRule": {"clusterRoleSelectors": [{"matchLabels": {"a": "b"}}]},
         }
-        is_refused(ask("CREATE", "clusterroles", gathering, group=RBAC, place=""), "aggregate")
+        assert_denied_everywhere(
+            build_labelled_request("CREATE", "clusterroles", gathering, group=RBAC, place=""),
+            "aggregate",
+        )
 
-    def test_binding_a_role(self):
-        def bound(name, *subjects, old=None):
-            return ask(
+    def test_agents_cannot_bind_a_privileged_role_to_non_agents(self):
+        def build_binding_request(name, *subjects, old=None):
+            return build_labelled_request(
                 "UPDATE" if old else "CREATE",
                 "rolebindings",
-                binding("Role", name, *subjects),
+                build_binding("Role", name, *subjects),
                 old,
                 group=RBAC,
                 read=ROLES.get(name),
             )
 
         for subject in (APP, EVERYBODY, {"kind": "User", "name": "mallory"}):
-            is_refused(bound("strong", subject), "permissions")
-            passes(bound("weak", subject))
-        is_refused(bound("strong", KIROS, APP), "permissions")
-        is_refused(bound("strong", KIROS, APP, old=binding("Role", "strong", KIROS)), "permissions")
-        hardened.passes(bound("strong", KIROS), built=ALL)
-        hardened.passes(bound("strong", {"kind": "Group", "name": "ai-agents"}), built=ALL)
-        passes(bound("strong", APP, old=binding("Role", "strong", APP)))
-        passes(bound("none", APP))
-        passes(bound("strong"))
+            assert_denied_everywhere(build_binding_request("strong", subject), "permissions")
+            assert_allowed_everywhere(build_binding_request("weak", subject))
+        assert_denied_everywhere(build_binding_request("strong", KIRO_SUBJECT, APP), "permissions")
+        assert_denied_everywhere(
+            build_binding_request(
+                "strong", KIRO_SUBJECT, APP, old=build_binding("Role", "strong", KIRO_SUBJECT)
+            ),
+            "permissions",
+        )
+        hardened.assert_allowed(build_binding_request("strong", KIRO_SUBJECT), built=ALL)
+        hardened.assert_allowed(
+            build_binding_request("strong", {"kind": "Group", "name": "ai-agents"}), built=ALL
+        )
+        assert_allowed_everywhere(
+            build_binding_request("strong", APP, old=build_binding("Role", "strong", APP))
+        )
+        assert_allowed_everywhere(build_binding_request("none", APP))
+        assert_allowed_everywhere(build_binding_request("strong"))
 
-    def test_binding_a_cluster_role(self):
-        def bound(name, place):
+    def test_agents_cannot_bind_a_cluster_role_where_it_grants_dangerous_permissions(self):
+        def build_binding_request(name, place):
             resource = "rolebindings" if place else "clusterrolebindings"
-            return ask(
+            return build_labelled_request(
                 "CREATE",
                 resource,
-                binding("ClusterRole", name, APP),
+                build_binding("ClusterRole", name, APP),
                 group=RBAC,
                 place=place,
                 read=ROLES.get(name),
             )
 
         for place in ("", "shop", "quiet"):
-            is_refused(bound("strong", place), "may not bind")
-            passes(bound("view", place))
-        is_refused(bound("runs", ""), "may not bind")
-        is_refused(bound("runs", "shop"), "may not bind")
-        passes(bound("runs", "quiet"))
+            assert_denied_everywhere(build_binding_request("strong", place), "may not bind")
+            assert_allowed_everywhere(build_binding_request("view", place))
+        assert_denied_everywhere(build_binding_request("runs", ""), "may not bind")
+        assert_denied_everywhere(build_binding_request("runs", "shop"), "may not bind")
+        assert_allowed_everywhere(build_binding_request("runs", "quiet"))
 
-    def test_below_kubernetes_1_36_nothing_marks_agents_writes_and_all_are_looked_at(self):
-        older = guards(replace(SITE, mutating=False), IDENTITIES, (DEFAULT,), strength=STRENGTH)
-        is_refused(
+    def test_privileged_binding_is_denied_without_the_agent_label_before_1_36(self):
+        older = compile_admission_objects(
+            replace(SITE, mutating=False), IDENTITIES, (DEFAULT,), strength=STRENGTH
+        )
+        assert_denied_everywhere(
             asking(
                 "CREATE",
                 "rolebindings",
-                binding("Role", "strong", APP),
+                build_binding("Role", "strong", APP),
                 group=RBAC,
                 read=ROLES["strong"],
             ),

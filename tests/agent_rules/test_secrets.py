@@ -1,88 +1,118 @@
-"""Where the history keeps no Secrets, the end of somebody else's values waits for a signature."""
+"""If the history does not record Secrets, an agent needs approval to delete or empty a Secret that
+somebody else created.
+"""
 
 from dataclasses import replace
 
 import pytest
 
-from countersign.agent_rules.rule import Case
-from countersign.agent_rules.table import UNKEPT_SECRET
+from countersign.agent_rules.rule import RuleContext
+from countersign.agent_rules.table import UNRECORDED_SECRET_RULE
 from countersign.api.names import ANNOTATION_CREATED_BY
 from countersign.decision.request import Operation, Request, UserInfo
 from countersign.presentation.request_view import read_request
 from countersign.presentation.severity import requires_typed_name
-from tests.policies._cluster import AGENTS_ONLY, ALICE, DEFAULT, IDENTITIES, KIRO, MARKED, SITE
-from tests.support.admission import Ask, at_the_door, mutated, refusals
-from tests.support.agent_rules import SIGNABLE, guards
-from tests.support.objects import NOW, snapshot
+from tests.policies._cluster import (
+    AGENT_LABELS,
+    AGENTS_ONLY,
+    ALICE,
+    DEFAULT,
+    IDENTITIES,
+    KIRO,
+    SITE,
+)
+from tests.support.admission import (
+    SimulatedRequest,
+    apply_mutating_policies,
+    collect_denials,
+    list_called_rule_webhooks,
+)
+from tests.support.agent_rules import REQUIRES_APPROVAL_PREFIX, compile_admission_objects
+from tests.support.objects import NOW, build_snapshot
 
-UNKEPT = guards(replace(SITE, unkept_secrets=True), IDENTITIES, (DEFAULT,))
+SECRETS_NOT_RECORDED = compile_admission_objects(
+    replace(SITE, history_omits_secrets=True), IDENTITIES, (DEFAULT,)
+)
 
 
-def secret(maker="", *, labels=None, kind="Opaque", **data):
+def build_secret(creator="", *, labels=None, kind="Opaque", **data):
     metadata = {"name": "key", "namespace": "payments", "uid": "u1"}
-    if maker:
-        metadata |= {"annotations": {ANNOTATION_CREATED_BY: maker}}
+    if creator:
+        metadata |= {"annotations": {ANNOTATION_CREATED_BY: creator}}
     metadata |= {"labels": labels} if labels else {}
     return {"metadata": metadata, "type": kind, **({"data": data} if data else {})}
 
 
-def write(old, new=None, *, by=KIRO):
+def build_secret_write(old, new=None, *, by=KIRO):
     operation = "UPDATE" if old and new else "DELETE" if old else "CREATE"
-    return Ask(by, operation, "secrets", new, old, namespace="payments", name="key")
+    return SimulatedRequest(by, operation, "secrets", new, old, namespace="payments", name="key")
 
 
-FULL = secret(a="YQ==", b="Yg==")
-
-
-@pytest.mark.parametrize(
-    "ask",
-    [
-        write(FULL),
-        write(FULL, secret()),
-        write(FULL, secret(a="YQ==")),
-        write(FULL, secret(a="YQ==", b="")),
-        replace(write(FULL), name=""),  # a deletecollection
-        write(secret(KIRO, a="YQ==")),  # nobody has checked this note
-        write(secret("somebody", labels=MARKED, a="YQ==")),
-        write(secret(labels={"owner": "helm"}, a="YQ==")),
-    ],
-)
-def test_deleting_or_emptying_waits(ask):
-    [said] = refusals(UNKEPT, ask)
-    assert said.startswith(f"{SIGNABLE} The agent could delete or empty this Secret.")
-    assert at_the_door(AGENTS_ONLY, ask) == []
+SECRET_WITH_DATA = build_secret(a="YQ==", b="Yg==")
 
 
 @pytest.mark.parametrize(
     "ask",
     [
-        write(FULL, secret(a="Yw==", b="Yw==", c="Yw==")),
-        write(secret()),
-        write(secret(KIRO, labels=MARKED, a="YQ==")),
-        write(secret(kind="helm.sh/release.v1", release="YQ==")),
-        write(FULL, by=ALICE),
+        build_secret_write(SECRET_WITH_DATA),
+        build_secret_write(SECRET_WITH_DATA, build_secret()),
+        build_secret_write(SECRET_WITH_DATA, build_secret(a="YQ==")),
+        build_secret_write(SECRET_WITH_DATA, build_secret(a="YQ==", b="")),
+        replace(build_secret_write(SECRET_WITH_DATA), name=""),  # a deletecollection
+        # this created-by annotation is unverified
+        build_secret_write(build_secret(KIRO, a="YQ==")),
+        build_secret_write(build_secret("somebody", labels=AGENT_LABELS, a="YQ==")),
+        build_secret_write(build_secret(labels={"owner": "helm"}, a="YQ==")),
     ],
 )
-def test_the_rest_needs_no_webhook(ask):
-    assert (at_the_door(UNKEPT, ask), refusals(UNKEPT, ask)) == ([], [])
+def test_deleting_or_emptying_an_unrecorded_secret_requires_approval(ask):
+    [said] = collect_denials(SECRETS_NOT_RECORDED, ask)
+    assert said.startswith(
+        f"{REQUIRES_APPROVAL_PREFIX} The agent could delete or empty this Secret."
+    )
+    assert list_called_rule_webhooks(AGENTS_ONLY, ask) == []
 
 
-def test_an_agent_makes_no_secret_its_own_and_gives_none_an_owner():
-    taken = mutated(UNKEPT, write(FULL, secret(KIRO, labels=MARKED, a="YQ==", b="Yg==")))
+@pytest.mark.parametrize(
+    "ask",
+    [
+        build_secret_write(SECRET_WITH_DATA, build_secret(a="Yw==", b="Yw==", c="Yw==")),
+        build_secret_write(build_secret()),
+        build_secret_write(build_secret(KIRO, labels=AGENT_LABELS, a="YQ==")),
+        build_secret_write(build_secret(kind="helm.sh/release.v1", release="YQ==")),
+        build_secret_write(SECRET_WITH_DATA, by=ALICE),
+    ],
+)
+def test_other_secret_writes_do_not_reach_the_webhook(ask):
+    assert (
+        list_called_rule_webhooks(SECRETS_NOT_RECORDED, ask),
+        collect_denials(SECRETS_NOT_RECORDED, ask),
+    ) == ([], [])
+
+
+def test_agent_cannot_claim_an_existing_secret_or_add_an_owner_reference_to_it():
+    taken = apply_mutating_policies(
+        SECRETS_NOT_RECORDED,
+        build_secret_write(
+            SECRET_WITH_DATA, build_secret(KIRO, labels=AGENT_LABELS, a="YQ==", b="Yg==")
+        ),
+    )
     assert ANNOTATION_CREATED_BY not in taken.object["metadata"]["annotations"]
-    made = mutated(UNKEPT, write(None, FULL))
+    made = apply_mutating_policies(SECRETS_NOT_RECORDED, build_secret_write(None, SECRET_WITH_DATA))
     assert made.object["metadata"]["annotations"][ANNOTATION_CREATED_BY] == KIRO
-    owned = secret(labels=MARKED, a="YQ==", b="Yg==")
+    owned = build_secret(labels=AGENT_LABELS, a="YQ==", b="Yg==")
     owned["metadata"]["ownerReferences"] = [{"apiVersion": "v1", "kind": "ConfigMap", "uid": "u"}]
-    [said] = refusals(UNKEPT, write(FULL, owned))
+    [said] = collect_denials(SECRETS_NOT_RECORDED, build_secret_write(SECRET_WITH_DATA, owned))
     assert "ownerReferences" in said
 
 
-def test_golden_vector():
-    """Signatures cannot be migrated: never change this."""
+def test_secret_erasure_digest_matches_the_golden_vector():
+    """Never change this digest, because existing signatures cannot be migrated."""
     about = ("", "v1", "secrets", "", "payments", "key", UserInfo(KIRO))
-    request = Request("1", Operation.DELETE, *about, None, FULL, dry_run=False)
-    access = UNKEPT_SECRET.finding(Case(request, None, snapshot(DEFAULT), None))
+    request = Request("1", Operation.DELETE, *about, None, SECRET_WITH_DATA, dry_run=False)
+    access = UNRECORDED_SECRET_RULE.evaluate_request(
+        RuleContext(request, None, build_snapshot(DEFAULT), None)
+    )
     assert (access.target.resource, access.target.uid, access.change.new) == (
         "secrets/erase",
         "u1",
@@ -90,6 +120,6 @@ def test_golden_vector():
     )
 
 
-def test_reviewers_type_its_name():
+def test_approving_a_secrets_erasure_requires_typing_its_name():
     request = {"spec": {"operation": "CREATE", "target": {"resource": "secrets/erase"}}}
     assert requires_typed_name(read_request(request), NOW)

@@ -1,23 +1,25 @@
-"""What a signature can open, for how long, and what stays closed."""
+"""Which access to a privileged ServiceAccount reviewers can approve, for how long, and which access
+stays forbidden.
+"""
 
 from dataclasses import replace
 
 import pytest
 
 from countersign.api.names import ALL_AGENTS, LABEL_ACCOUNTS
-from countersign.decision.open_requests import why_not_needed
+from countersign.decision.open_requests import explain_approval_not_needed
 from countersign.decision.request import Operation
 from countersign.decision.response import Reason
-from tests.agent_rules._approved_access import MAIN, grant
-from tests.support.objects import HOUR, MINUTE, user
-from tests.support.replicas import KIRO_USER, Story, request_in
-from tests.support.world import World
+from tests.agent_rules._approved_access import MAIN, grant_permission
+from tests.support.objects import HOUR, MINUTE, build_user_info
+from tests.support.replicas import KIRO_USER, WebhookScenario, get_change_request_name
+from tests.support.world import InMemoryCluster
 
 
 @pytest.fixture
 def story():
-    made = Story()
-    grant(made, "persistentvolumeclaims", "delete")
+    made = WebhookScenario()
+    grant_permission(made, "persistentvolumeclaims", "delete")
     made.world.put(
         "/api/v1/namespaces/payments/pods/app",
         {"metadata": {"uid": "pod-1"}, "spec": {"serviceAccountName": "cleaner"}},
@@ -25,18 +27,20 @@ def story():
     return made
 
 
-def ask(story, operation, resource, name, new, *, by=KIRO_USER, namespace="payments"):
+def send_request(story, operation, resource, name, new, *, by=KIRO_USER, namespace="payments"):
     plural, _, part = resource.partition("/")
-    request = story.world.review(by, Operation(operation), plural, name, namespace=namespace)
+    request = story.world.build_admission_request(
+        by, Operation(operation), plural, name, namespace=namespace
+    )
     return story.main.ask(replace(request, subresource=part, object=new), rules=True)
 
 
-def enter(story, by=KIRO_USER, way="exec", **more):
-    return ask(story, "CONNECT", f"pods/{way}", "app", {}, by=by, **more)
+def request_exec(story, by=KIRO_USER, subresource="exec", **more):
+    return send_request(story, "CONNECT", f"pods/{subresource}", "app", {}, by=by, **more)
 
 
-def token(story, by=KIRO_USER, **spec):
-    return ask(
+def request_token(story, by=KIRO_USER, **spec):
+    return send_request(
         story,
         "CREATE",
         "serviceaccounts/token",
@@ -46,14 +50,14 @@ def token(story, by=KIRO_USER, **spec):
     )
 
 
-def run(story, by=KIRO_USER, name="job", **spec):
+def request_workload(story, by=KIRO_USER, name="job", **spec):
     pod = {
         "serviceAccountName": "cleaner",
         "containers": [MAIN],
         "volumes": [{"name": "a", "emptyDir": {}}],
         **spec,
     }
-    return ask(
+    return send_request(
         story,
         "CREATE",
         "pods",
@@ -63,14 +67,14 @@ def run(story, by=KIRO_USER, name="job", **spec):
     )
 
 
-each_deed = pytest.mark.parametrize("deed", [enter, token, run])
+each_deed = pytest.mark.parametrize("deed", [request_exec, request_token, request_workload])
 
 
 @each_deed
-def test_it_waits_for_a_second_human_and_then_passes_for_this_agent_for_an_hour(story, deed):
-    story.change("protectedenvironments", "default", approvals={"useWithin": "8h"})
-    name = request_in(deed(story))
-    [request] = story.world.requests()
+def test_privileged_access_requires_approval_which_lasts_an_hour_for_that_agent(story, deed):
+    story.update_spec("protectedenvironments", "default", approvals={"useWithin": "8h"})
+    name = get_change_request_name(deed(story))
+    [request] = story.world.list_change_requests()
     assert (
         "the ServiceAccount cleaner, which may delete persistentvolumeclaims in payments"
         in request.change.lines[0]
@@ -79,27 +83,35 @@ def test_it_waits_for_a_second_human_and_then_passes_for_this_agent_for_an_hour(
     assert story.sign(name).allowed
     story.wait(HOUR - MINUTE)
     assert deed(story).reason is Reason.APPROVED
-    assert deed(story, story.agent("other")).reason is Reason.PENDING
+    assert deed(story, story.add_agent("other")).reason is Reason.PENDING
     story.wait(MINUTE)
-    assert request_in(deed(story)) != name
+    assert get_change_request_name(deed(story)) != name
 
 
 @pytest.mark.parametrize(
     ("deed", "resource", "digest"),
     [
-        (enter, "pods/exec", "18b1438f19a10f8e2aa89bccd1ab23b7abc40df0c3993f35ba87beda7d2ae06c"),
         (
-            token,
+            request_exec,
+            "pods/exec",
+            "18b1438f19a10f8e2aa89bccd1ab23b7abc40df0c3993f35ba87beda7d2ae06c",
+        ),
+        (
+            request_token,
             "serviceaccounts/token",
             "b6bcab58babf21b9de1c1eb80c39b7ff1486777306024ecb5d6b33aecbc1162a",
         ),
-        (run, "pods/run", "82c70198faeb4d1073652e47b48b7b1c0ebc321eb53d643d3341d7e18c7606e1"),
+        (
+            request_workload,
+            "pods/run",
+            "82c70198faeb4d1073652e47b48b7b1c0ebc321eb53d643d3341d7e18c7606e1",
+        ),
     ],
 )
-def test_golden_vectors(story, deed, resource, digest):
-    """Signatures cannot be migrated: never change these."""
+def test_access_request_digests_match_the_golden_vectors(story, deed, resource, digest):
+    """Never change these digests, because existing signatures cannot be migrated."""
     deed(story)
-    [request] = story.world.requests()
+    [request] = story.world.list_change_requests()
     assert (request.operation, request.target.resource, request.change.new) == (
         "CREATE",
         resource,
@@ -123,26 +135,26 @@ def test_golden_vectors(story, deed, resource, digest):
         {"volumes": [{"name": "kube-api-access-abcde", "secret": {"secretName": "x"}}]},
     ],
 )
-def test_a_signature_covers_one_workload_whatever_its_parts_are_called(story, other):
-    story.sign(request_in(run(story)))
-    assert run(
+def test_approval_covers_one_workload_regardless_of_container_and_volume_names(story, other):
+    story.sign(get_change_request_name(request_workload(story)))
+    assert request_workload(
         story, containers=[MAIN | {"name": "x"}], volumes=[{"name": "b", "emptyDir": {}}]
     ).allowed
-    assert run(story, **other).reason is Reason.PENDING
-    assert run(story, hostPID=True).reason is Reason.FORBIDDEN
-    assert "Set metadata.name" in run(story, name="").message
-    assert not token(story).allowed
+    assert request_workload(story, **other).reason is Reason.PENDING
+    assert request_workload(story, hostPID=True).reason is Reason.FORBIDDEN
+    assert "Set metadata.name" in request_workload(story, name="").message
+    assert not request_token(story).allowed
 
 
-def test_a_signature_covers_one_audience_and_an_hour(story):
-    story.sign(request_in(token(story)))
-    assert token(story, expirationSeconds=600).allowed
-    assert token(story, audiences=["cloud"]).reason is Reason.PENDING
-    assert "--duration=1h" in token(story, expirationSeconds=3607).message
+def test_token_approval_covers_one_audience_and_at_most_an_hour(story):
+    story.sign(get_change_request_name(request_token(story)))
+    assert request_token(story, expirationSeconds=600).allowed
+    assert request_token(story, audiences=["cloud"]).reason is Reason.PENDING
+    assert "--duration=1h" in request_token(story, expirationSeconds=3607).message
     metadata = {"annotations": {"kubernetes.io/service-account.name": "cleaner"}}
     assert (
         "never expires"
-        in ask(
+        in send_request(
             story,
             "CREATE",
             "secrets",
@@ -152,16 +164,16 @@ def test_a_signature_covers_one_audience_and_an_hour(story):
     )
 
 
-def test_a_signature_covers_one_pod_and_not_its_successor(story):
-    story.sign(request_in(enter(story)))
-    assert enter(story, way="attach").allowed
+def test_exec_approval_covers_one_pod_and_not_its_replacement(story):
+    story.sign(get_change_request_name(request_exec(story)))
+    assert request_exec(story, subresource="attach").allowed
     story.world.update(
         "pods", "app", lambda pod: pod["metadata"].update(uid="pod-2"), namespace="payments"
     )
-    assert enter(story).reason is Reason.PENDING
+    assert request_exec(story).reason is Reason.PENDING
 
 
-FURTHER = {
+ESCALATING_PERMISSIONS = {
     "everywhere": ("namespaces", "delete", ""),
     "kube-system": ("pods", "create", "kube-system"),
     "impersonation": ("serviceaccounts", "impersonate", "payments"),
@@ -171,15 +183,17 @@ FURTHER = {
 
 @each_deed
 @pytest.mark.parametrize("remembered", [True, False])
-@pytest.mark.parametrize(("resource", "verb", "within"), FURTHER.values(), ids=FURTHER)
-def test_what_leads_further_is_closed_also_after_a_signature(
+@pytest.mark.parametrize(
+    ("resource", "verb", "within"), ESCALATING_PERMISSIONS.values(), ids=ESCALATING_PERMISSIONS
+)
+def test_account_that_could_escalate_further_is_forbidden_even_after_approval(
     story, deed, remembered, resource, verb, within
 ):
-    story.sign(request_in(deed(story)))
+    story.sign(get_change_request_name(deed(story)))
     if not remembered:
-        story.main.rights.world = World()
+        story.main.rights.world = InMemoryCluster()
         story.main.rights.world.objects = dict(story.world.objects)
-    grant(story, resource, verb, within=within)
+    grant_permission(story, resource, verb, within=within)
     answer = deed(story)
     assert answer.reason is Reason.FORBIDDEN
     assert "kubectl " in answer.message
@@ -187,25 +201,30 @@ def test_what_leads_further_is_closed_also_after_a_signature(
 
 @each_deed
 @pytest.mark.parametrize("neighbour", ["an operator", "an agent"])
-def test_a_neighbour_that_leads_further_closes_it_too(story, deed, neighbour):
+def test_access_is_forbidden_if_another_account_in_the_namespace_could_escalate(
+    story, deed, neighbour
+):
     if neighbour == "an agent":
-        story.agent(
+        story.add_agent(
             "other", subjects=[{"kind": "ServiceAccount", "namespace": "payments", "name": "other"}]
         )
     else:
-        grant(story, "namespaces", "delete", within="", account="operator")
+        grant_permission(story, "namespaces", "delete", within="", account="operator")
     assert deed(story).reason is Reason.FORBIDDEN
-    assert story.world.requests() == []
+    assert story.world.list_change_requests() == []
 
 
-def test_outside_of_all_environments_the_people_of_default_sign(story):
+def test_access_outside_all_environments_is_approved_by_the_default_environment(story):
     story.world.create(
         "pods", "app", namespace="kube-system", spec={"serviceAccountName": "coredns"}
     )
-    name = request_in(enter(story, namespace="kube-system"))
-    assert why_not_needed(story.world.requests()[0], story.world.snapshot()) == ""
+    name = get_change_request_name(request_exec(story, namespace="kube-system"))
+    assert (
+        explain_approval_not_needed(story.world.list_change_requests()[0], story.world.snapshot())
+        == ""
+    )
     story.sign(name)
-    assert enter(story, namespace="kube-system").allowed
+    assert request_exec(story, namespace="kube-system").allowed
 
 
 @pytest.mark.parametrize(
@@ -217,40 +236,43 @@ def test_outside_of_all_environments_the_people_of_default_sign(story):
         {"containers": [{"env": [{"valueFrom": {"secretKeyRef": {}}}]}]},
     ],
 )
-def test_next_to_the_clusters_controllers_a_pod_with_a_secret_is_closed(story, spec):
+def test_exec_into_a_kube_system_pod_with_a_secret_is_forbidden(story, spec):
     story.world.create("pods", "app", namespace="kube-system", spec=spec)
-    assert enter(story, namespace="kube-system").reason is Reason.FORBIDDEN
+    assert request_exec(story, namespace="kube-system").reason is Reason.FORBIDDEN
 
 
 @each_deed
-def test_an_unregistered_account_among_agents_is_held_too(story, deed):
+def test_unregistered_account_in_an_agent_namespace_is_also_denied(story, deed):
     story.main.state.freeze()
-    story.namespace("agents", labels={LABEL_ACCOUNTS: ALL_AGENTS})
-    assert "register you" in deed(story, user("system:serviceaccount:agents:stranger")).message
-    assert deed(story, user("erin@example.com")).allowed
+    story.add_namespace("agents", labels={LABEL_ACCOUNTS: ALL_AGENTS})
+    assert (
+        "register you"
+        in deed(story, build_user_info("system:serviceaccount:agents:stranger")).message
+    )
+    assert deed(story, build_user_info("erin@example.com")).allowed
 
 
 @each_deed
-def test_without_the_roles_nothing_passes(story, deed):
+def test_access_is_denied_when_rbac_cannot_be_read(story, deed):
     story.main.rights.fault = "forbidden"
     assert deed(story).reason is Reason.UNABLE
 
 
 @each_deed
-def test_audit_mode_only_records(story, deed):
-    story.change("protectedenvironments", "default", mode="Audit")
+def test_audit_mode_only_records_privileged_access(story, deed):
+    story.update_spec("protectedenvironments", "default", mode="Audit")
     assert deed(story).reason is Reason.AUDIT
 
 
-def test_a_request_without_a_rule_is_refused(story):
+def test_request_that_matches_no_agent_rule_is_denied(story):
     assert (
-        ask(story, "CREATE", "configmaps", "x", {"metadata": {"name": "x"}}).reason
+        send_request(story, "CREATE", "configmaps", "x", {"metadata": {"name": "x"}}).reason
         is Reason.UNKNOWN
     )
 
 
-def test_refusals_are_counted_by_rule(story):
-    assert run(story, hostPID=True).chain["rule"] == "NodeAccess"
+def test_denial_metric_counts_by_agent_rule(story):
+    assert request_workload(story, hostPID=True).chain["rule"] == "NodeAccess"
     assert (
         story.main.metrics.registry.get_sample_value(
             "countersign_rule_refusals_total", {"rule": "NodeAccess"}

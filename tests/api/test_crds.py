@@ -1,5 +1,5 @@
-"""The CRDs are those of the models, closed and bounded; what they accept is tried against a real
-API server in tests/e2e.
+"""The CRDs match the models, allow no unknown fields, and limit every size. tests/e2e checks what
+they accept on a real API server.
 """
 
 import re
@@ -8,44 +8,46 @@ import pytest
 
 from countersign.api import crds
 from countersign.api.types import Change, Requester
-from countersign.signatures.statement import render
-from tests.chart.manifests import definitions
+from countersign.signatures.statement import render_statement
+from tests.chart.manifests import render_crd_files
 from tests.controlplane.paths import ROOT
-from tests.support.objects import change_request
+from tests.support.objects import build_change_request
 
 COMMITTED = ROOT / "charts" / "countersign" / "crds"
-MANIFESTS = {manifest["spec"]["names"]["kind"]: manifest for manifest in crds.manifests()}
+MANIFESTS = {manifest["spec"]["names"]["kind"]: manifest for manifest in crds.build_crds()}
 
 
-def version(kind):
+def get_crd_version(kind):
     (only,) = MANIFESTS[kind]["spec"]["versions"]
     return only
 
 
-def schema(kind):
-    return version(kind)["schema"]["openAPIV3Schema"]
+def get_crd_schema(kind):
+    return get_crd_version(kind)["schema"]["openAPIV3Schema"]
 
 
-def levels(tree, path=""):
-    """Every schema in a schema, but for what lies under metadata, which is the API server's."""
+def walk_schemas(tree, path=""):
+    """Yields every nested schema with its path, except those under `metadata`, which the API server
+    defines.
+    """
     yield path or ".", tree
     for name, inner in tree.get("properties", {}).items():
-        yield from levels(inner, f"{path}.{name}")
+        yield from walk_schemas(inner, f"{path}.{name}")
     if "items" in tree:
-        yield from levels(tree["items"], f"{path}[]")
+        yield from walk_schemas(tree["items"], f"{path}[]")
     if "additionalProperties" in tree:
-        yield from levels(tree["additionalProperties"], f"{path}{{}}")
+        yield from walk_schemas(tree["additionalProperties"], f"{path}{{}}")
 
 
-def test_the_chart_has_them_all_and_no_other():
-    assert {file: file.read_text() for file in COMMITTED.iterdir()} == definitions(), (
+def test_chart_contains_exactly_the_generated_crds():
+    assert {file: file.read_text() for file in COMMITTED.iterdir()} == render_crd_files(), (
         "run `make generate`"
     )
 
 
 @pytest.mark.parametrize("kind", MANIFESTS)
-def test_every_level_is_structural_closed_and_bounded(kind):
-    for path, level in levels(schema(kind)):
+def test_every_nested_schema_is_structural_closed_and_size_limited(kind):
+    for path, level in walk_schemas(get_crd_schema(kind)):
         if path == ".metadata":
             continue
         assert level.keys().isdisjoint(
@@ -77,27 +79,27 @@ def test_every_level_is_structural_closed_and_bounded(kind):
 
 
 @pytest.mark.parametrize("kind", MANIFESTS)
-def test_a_spec_is_always_there_and_every_field_of_it_is_explained(kind):
-    assert schema(kind)["required"] == ["spec"]
-    assert schema(kind)["description"]
-    spec = schema(kind)["properties"]["spec"]
+def test_spec_is_required_and_every_spec_field_has_a_description(kind):
+    assert get_crd_schema(kind)["required"] == ["spec"]
+    assert get_crd_schema(kind)["description"]
+    spec = get_crd_schema(kind)["properties"]["spec"]
     assert [
         path
-        for path, level in levels(spec)
+        for path, level in walk_schemas(spec)
         if not level.get("description") and not path.endswith(("[]", "{}"))
     ] == []
 
 
 @pytest.mark.parametrize("kind", ["ChangeRequest", "Approval"])
-def test_what_is_signed_cannot_be_changed(kind):
-    rules = schema(kind)["properties"]["spec"]["x-kubernetes-validations"]
+def test_spec_of_change_requests_and_approvals_is_immutable(kind):
+    rules = get_crd_schema(kind)["properties"]["spec"]["x-kubernetes-validations"]
     assert [rule["rule"] for rule in rules] == ["self == oldSelf"]
 
 
-def test_no_other_field_of_a_setting_has_a_default():
-    """It would let a misspelt field pass for one that was left out."""
+def test_only_the_expected_spec_fields_have_defaults():
+    """With a default, a misspelt field would look as if it had been omitted on purpose."""
     specs = [
-        schema(kind)["properties"]["spec"]
+        get_crd_schema(kind)["properties"]["spec"]
         for kind in ("AgentIdentity", "Reviewer", "ProtectedEnvironment")
     ]
     rules = {
@@ -108,7 +110,7 @@ def test_no_other_field_of_a_setting_has_a_default():
     found = {
         path: level["default"]
         for spec in specs
-        for path, level in levels(spec)
+        for path, level in walk_schemas(spec)
         if "default" in level
     }
     assert found == {
@@ -120,33 +122,35 @@ def test_no_other_field_of_a_setting_has_a_default():
     }
 
 
-def test_a_change_request_is_pending_from_its_first_moment():
-    """The API server fills in what the operator writes a moment later: the command in a refusal is
-    run at once.
+def test_change_request_status_defaults_to_pending():
+    """The API server fills in what the operator would write a moment later, because people run the
+    command in a denial message immediately.
     """
-    status = schema("ChangeRequest")["properties"]["status"]
+    status = get_crd_schema("ChangeRequest")["properties"]["status"]
     assert (status["default"], status["properties"]["outcome"]["default"]) == ({}, "Pending")
 
 
-def test_the_spec_of_a_change_request_is_in_the_statements_order():
-    spec = schema("ChangeRequest")["properties"]["spec"]
+def test_change_request_spec_fields_are_in_the_order_of_the_signed_statement():
+    spec = get_crd_schema("ChangeRequest")["properties"]["spec"]
     leaves = [
         path.lstrip(".")
-        for path, level in levels(spec)
+        for path, level in walk_schemas(spec)
         if level["type"] != "object" and not path.endswith("[]")
     ]
-    # So that each field has one line.
-    empty = change_request(change=Change(), requester=Requester("u", "k"), environments=())
+    # Each field corresponds to one line of the statement.
+    empty = build_change_request(change=Change(), requester=Requester("u", "k"), environments=())
     assert leaves == [
-        *(line.partition(":")[0] for line in render(empty).splitlines()[1:]),
+        *(line.partition(":")[0] for line in render_statement(empty).splitlines()[1:]),
         "statement",
     ]
 
 
 @pytest.mark.parametrize("kind", MANIFESTS)
-def test_every_column_shows_a_field_that_exists(kind):
-    paths = {path for path, _ in levels(schema(kind))} | {".metadata.creationTimestamp"}
-    columns = version(kind)["additionalPrinterColumns"]
+def test_every_printer_column_refers_to_an_existing_field(kind):
+    paths = {path for path, _ in walk_schemas(get_crd_schema(kind))} | {
+        ".metadata.creationTimestamp"
+    }
+    columns = get_crd_version(kind)["additionalPrinterColumns"]
     for column in columns:
         path = re.sub(r"\[[^]]*\]", "[]", column["jsonPath"])
         assert path in paths, column

@@ -1,12 +1,10 @@
-"""What the label `protected` says of a namespace, and which entries of the webhook configuration go
-by it.
-"""
+"""The values of a namespace's `protected` label, and which webhook entries select on them."""
 
 import pytest
 
 from countersign.api import protection_levels
 from countersign.api.types import Mode, ProtectFrom
-from tests.support.objects import environment, namespace
+from tests.support.objects import build_environment, build_namespace
 
 AGENTS, PEOPLE, EVERYONE = ProtectFrom
 ENFORCE, AUDIT = Mode.ENFORCE, Mode.AUDIT
@@ -24,22 +22,26 @@ ENFORCE, AUDIT = Mode.ENFORCE, Mode.AUDIT
         (((PEOPLE, ENFORCE), (EVERYONE, AUDIT)), ENFORCE, AUDIT),
     ],
 )
-def test_who_is_held_back_in_a_namespace(environments, people, machines):
-    """By exactly one entry: one that fails closed, or one that passes without an answer."""
+def test_protected_label_encodes_who_requires_approval_and_in_which_mode(
+    environments, people, machines
+):
+    """Exactly one webhook entry applies: either one that fails closed or one that fails open."""
     covering = [
-        environment(f"e{index}", level, mode=mode)
+        build_environment(f"e{index}", level, mode=mode)
         for index, (level, mode) in enumerate(environments)
     ]
-    value = protection_levels.level_of(namespace("shop"), covering)
+    value = protection_levels.compute_protected_label(build_namespace("shop"), covering)
     for held_by, expected in (((PEOPLE, EVERYONE), people), ((EVERYONE,), machines)):
-        assert (value in protection_levels.enforced(held_by)) is (expected is ENFORCE)
-        assert (value in protection_levels.on_trial(held_by)) is (expected is AUDIT)
+        assert (value in protection_levels.list_enforced_label_values(held_by)) is (
+            expected is ENFORCE
+        )
+        assert (value in protection_levels.list_audit_label_values(held_by)) is (expected is AUDIT)
 
 
-def test_an_environment_that_covers_others_says_nothing_of_this_one():
+def test_environment_that_excludes_a_namespace_gives_it_no_protection_level():
     assert (
-        protection_levels.level_of(
-            namespace("shop"), [environment("e", EVERYONE, exclude=("shop",))]
+        protection_levels.compute_protected_label(
+            build_namespace("shop"), [build_environment("e", EVERYONE, exclude=("shop",))]
         )
         is None
     )

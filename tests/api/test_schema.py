@@ -4,29 +4,29 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from countersign.api.digests import digest_deleted
+from countersign.api.digests import compute_deletion_digest
 from countersign.api.types import (
     ApprovalRules,
     GroupResource,
     Meta,
     Mode,
     ProtectFrom,
-    Requirement,
     ReviewerKey,
     Selector,
+    SelectorRequirement,
     Subject,
     SubjectKind,
 )
 from countersign.api.v1alpha1 import (
     KINDS,
-    WireError,
+    MalformedObjectError,
     parse_agent_identity,
     parse_environment,
     parse_meta,
     parse_namespace,
     parse_reviewer,
 )
-from countersign.kube.document import parse
+from countersign.kube.document import parse_json
 from countersign.kube.errors import CountersignError
 from tests.api._parsers import PARSERS
 from tests.support.resource_cases import CASES, MINIMAL, SPECS
@@ -34,30 +34,30 @@ from tests.support.resource_cases import CASES, MINIMAL, SPECS
 PLURALS = {kind.kind: kind.plural for kind in KINDS}
 
 
-def as_received(obj):
-    """As it arrives: bytes of JSON, read by our own reader, which keeps numbers as they were
-    written.
+def round_trip_through_json(obj):
+    """Serialises the object and parses it with our own JSON parser, which preserves the text of
+    numbers.
     """
-    return parse(json.dumps(obj).encode())
+    return parse_json(json.dumps(obj).encode())
 
 
-def whole(kind, spec):
-    return as_received({"kind": kind, "metadata": {"name": "it"}, "spec": spec})
+def build_resource(kind, spec):
+    return round_trip_through_json({"kind": kind, "metadata": {"name": "it"}, "spec": spec})
 
 
 @pytest.mark.parametrize(
     "case", [case for case in CASES if not case.field or case.only_api], ids=str
 )
-def test_accepts(case):
-    assert PARSERS[case.kind](as_received(case.object)).meta.name == "case"
+def test_parser_accepts_valid_resources(case):
+    assert PARSERS[case.kind](round_trip_through_json(case.object)).meta.name == "case"
 
 
 @pytest.mark.parametrize(
     "case", [case for case in CASES if case.field and not case.only_api], ids=str
 )
-def test_refuses_and_names_the_field_and_the_way_out(case):
-    with pytest.raises(WireError) as caught:
-        PARSERS[case.kind](as_received(case.object))
+def test_parser_rejects_invalid_resources_and_names_the_field_and_the_fix(case):
+    with pytest.raises(MalformedObjectError) as caught:
+        PARSERS[case.kind](round_trip_through_json(case.object))
     plural = PLURALS[case.kind]
     assert str(caught.value).startswith(f"{plural}.kube-countersign.dev/case: {case.field}")
     assert str(caught.value).endswith(f"; correct it (kubectl explain {plural}.spec)")
@@ -65,8 +65,8 @@ def test_refuses_and_names_the_field_and_the_way_out(case):
     assert "^" not in str(caught.value), "a regular expression helps nobody"
 
 
-def test_an_agent_identity_in_full():
-    identity = parse_agent_identity(whole("AgentIdentity", SPECS["AgentIdentity"]))
+def test_agent_identity_is_parsed_with_all_fields():
+    identity = parse_agent_identity(build_resource("AgentIdentity", SPECS["AgentIdentity"]))
     assert identity.sponsors == ("alice",)
     assert not identity.sponsor_from_username
     assert identity.subjects == (
@@ -82,14 +82,14 @@ def test_an_agent_identity_in_full():
     )
 
 
-def test_a_sponsor_taken_from_the_username():
+def test_sponsor_from_username_is_parsed():
     assert parse_agent_identity(
-        whole("AgentIdentity", MINIMAL["AgentIdentity"])
+        build_resource("AgentIdentity", MINIMAL["AgentIdentity"])
     ).sponsor_from_username
 
 
-def test_a_reviewer_in_full():
-    reviewer = parse_reviewer(whole("Reviewer", SPECS["Reviewer"]))
+def test_reviewer_is_parsed_with_all_fields():
+    reviewer = parse_reviewer(build_resource("Reviewer", SPECS["Reviewer"]))
     assert reviewer.usernames == ("bob@example.com", "oidc:bob")
     assert reviewer.teams == ("payments-sre",)
     assert reviewer.keys == (
@@ -99,12 +99,17 @@ def test_a_reviewer_in_full():
     )
 
 
-def test_an_environment_in_full():
-    environment = parse_environment(whole("ProtectedEnvironment", SPECS["ProtectedEnvironment"]))
+def test_protected_environment_is_parsed_with_all_fields():
+    environment = parse_environment(
+        build_resource("ProtectedEnvironment", SPECS["ProtectedEnvironment"])
+    )
     assert environment.protect_from is ProtectFrom.AGENTS
     assert environment.selector == Selector(
         {"team": "payments"},
-        (Requirement("example.com/tier", "In", ("prod", "")), Requirement("x", "Exists")),
+        (
+            SelectorRequirement("example.com/tier", "In", ("prod", "")),
+            SelectorRequirement("x", "Exists"),
+        ),
     )
     assert environment.exclude == ("payments-scratch",)
     assert environment.exceptions == (
@@ -120,8 +125,10 @@ def test_an_environment_in_full():
     )
 
 
-def test_what_an_environment_leaves_out_is_strict():
-    environment = parse_environment(whole("ProtectedEnvironment", MINIMAL["ProtectedEnvironment"]))
+def test_omitted_environment_fields_get_strict_defaults():
+    environment = parse_environment(
+        build_resource("ProtectedEnvironment", MINIMAL["ProtectedEnvironment"])
+    )
     assert environment.mode is Mode.ENFORCE
     assert environment.selector.matches({})
     assert environment.own_work is None
@@ -129,7 +136,7 @@ def test_what_an_environment_leaves_out_is_strict():
     assert environment.registration is None
 
 
-def test_metadata():
+def test_object_metadata_is_parsed_with_all_fields():
     metadata = {
         "name": "bob",
         "uid": "u",
@@ -140,12 +147,12 @@ def test_metadata():
         "managedFields": [{"manager": "x"}],
         "labels": {"a": "b"},
     }
-    assert parse_meta(as_received({"kind": "PartialObjectMetadata", "metadata": metadata})) == Meta(
-        "bob", "u", "7", 3, datetime(2026, 11, 22, 21, tzinfo=UTC), deleting=True
-    )
+    assert parse_meta(
+        round_trip_through_json({"kind": "PartialObjectMetadata", "metadata": metadata})
+    ) == Meta("bob", "u", "7", 3, datetime(2026, 11, 22, 21, tzinfo=UTC), deleting=True)
 
 
-def test_an_object_that_was_never_stored_has_its_name_only():
+def test_metadata_of_an_unstored_object_has_only_a_name():
     assert parse_meta({"metadata": {"name": "bob", "creationTimestamp": None}}) == Meta("bob")
 
 
@@ -162,42 +169,46 @@ def test_an_object_that_was_never_stored_has_its_name_only():
         "x",
     ],
 )
-def test_metadata_without_an_identity_is_refused(metadata):
-    with pytest.raises(WireError, match="metadata"):
+def test_metadata_without_a_valid_name_is_rejected(metadata):
+    with pytest.raises(MalformedObjectError, match="metadata"):
         parse_meta({"metadata": metadata})
 
 
 @pytest.mark.parametrize("kind", PARSERS)
-def test_another_kind_or_version_is_refused(kind):
-    obj = whole(kind, SPECS[kind])
-    with pytest.raises(WireError, match=f"write kind {kind} of kube-countersign.dev/v1alpha1"):
+def test_parser_rejects_another_kind_or_api_version(kind):
+    obj = build_resource(kind, SPECS[kind])
+    with pytest.raises(
+        MalformedObjectError, match=f"write kind {kind} of kube-countersign.dev/v1alpha1"
+    ):
         PARSERS[kind]({**obj, "kind": "Secret"})
-    with pytest.raises(WireError, match=f"write kind {kind} of kube-countersign.dev/v1alpha1"):
+    with pytest.raises(
+        MalformedObjectError, match=f"write kind {kind} of kube-countersign.dev/v1alpha1"
+    ):
         PARSERS[kind]({**obj, "apiVersion": "kube-countersign.dev/v9"})
 
 
 @pytest.mark.parametrize("kind", PARSERS)
 @pytest.mark.parametrize("spec", [None, [], "x", 7, {}])
-def test_no_spec_is_refused(kind, spec):
-    with pytest.raises(WireError, match="spec"):
+def test_parser_rejects_a_missing_or_malformed_spec(kind, spec):
+    with pytest.raises(MalformedObjectError, match="spec"):
         PARSERS[kind]({"metadata": {"name": "it"}, "spec": spec})
 
 
 @pytest.mark.parametrize("kind", PARSERS)
-def test_nothing_is_read_from_the_status(kind):
-    obj = whole(kind, SPECS[kind])
+def test_parser_ignores_the_status(kind):
+    obj = build_resource(kind, SPECS[kind])
     assert PARSERS[kind]({**obj, "status": {"outcome": "Approved", "conditions": 7}}) == PARSERS[
         kind
     ](obj)
 
 
 @pytest.mark.parametrize("kind", PARSERS)
-def test_what_was_parsed_cannot_be_changed(kind):
+def test_parsed_resources_are_immutable(kind):
     with pytest.raises(FrozenInstanceError):
-        PARSERS[kind](whole(kind, SPECS[kind])).meta = Meta("other")
+        PARSERS[kind](build_resource(kind, SPECS[kind])).meta = Meta("other")
 
 
-def test_a_namespace_says_what_its_deletion_binds():
+def test_parsed_namespace_has_the_digest_that_a_deletion_approval_covers():
     document = {
         "metadata": {
             "name": "payments",
@@ -214,8 +225,8 @@ def test_a_namespace_says_what_its_deletion_binds():
         {"a": "b"},
         {"c": "d"},
     )
-    assert namespace.digest == digest_deleted(document)
+    assert namespace.digest == compute_deletion_digest(document)
 
 
-def test_a_namespace_without_labels():
+def test_namespace_without_labels_is_parsed_with_empty_labels():
     assert parse_namespace({"metadata": {"name": "payments"}}).labels == {}

@@ -1,5 +1,5 @@
-"""What holds for every object: nothing but WireError comes out of a parser, and what is rendered
-reads the same.
+"""Properties that hold for every object: a parser raises only MalformedObjectError, and a rendered
+object parses back to the same value.
 """
 
 import json
@@ -18,12 +18,12 @@ from countersign.api.types import (
     Target,
 )
 from countersign.api.v1alpha1 import (
-    WireError,
+    MalformedObjectError,
     parse_change_request,
     parse_namespace,
     render_change_request,
 )
-from countersign.kube.document import parse
+from countersign.kube.document import parse_json
 from tests.api._parsers import PARSERS
 from tests.support.resource_cases import SPECS
 
@@ -60,7 +60,7 @@ change_requests = st.builds(
     round=st.integers(1, 1000),
     expires_at=st.datetimes(
         datetime(2020, 1, 1),  # noqa: DTZ001  # the bounds are naive by contract
-        datetime(2100, 1, 1),  # noqa: DTZ001  # the same
+        datetime(2100, 1, 1),  # noqa: DTZ001  # these bounds are naive too
         timezones=st.just(UTC),
     ).map(lambda time: time.replace(microsecond=0)),
     statement=some,
@@ -78,29 +78,29 @@ json_values = st.recursive(
 
 
 @given(change_requests)
-def test_a_change_request_reads_as_it_was_written(request):
+def test_rendered_change_request_parses_back_to_the_same_value(request):
     written = json.dumps(render_change_request(request))
-    assert parse_change_request(parse(written)) == request
+    assert parse_change_request(parse_json(written)) == request
 
 
 @given(st.data())
-def test_one_strange_value_anywhere_never_escapes_as_another_error(data):
+def test_arbitrary_value_in_any_field_raises_only_the_parsers_own_error(data):
     kind = data.draw(st.sampled_from(sorted(SPECS)))
     obj = json.loads(json.dumps({"kind": kind, "metadata": {"name": "it"}, "spec": SPECS[kind]}))
-    place, key = data.draw(st.sampled_from(list(_places(obj))))
+    place, key = data.draw(st.sampled_from(list(_walk_containers_and_keys(obj))))
     place[key] = data.draw(json_values)
     try:
-        PARSERS[kind](parse(json.dumps(obj)))
-    except WireError as error:
-        assert str(error)  # noqa: PT017  # either way is right; anything else than these two is not
+        PARSERS[kind](parse_json(json.dumps(obj)))
+    except MalformedObjectError as error:
+        assert str(error)  # noqa: PT017  # both success and this error are fine; any other exception fails the test
 
 
 @given(st.dictionaries(st.sampled_from(["metadata", "spec", "status", "kind"]), json_values))
 @example({"metadata": {"name": "a", "labels": {"x": None}, "annotations": 7}})
-def test_a_namespace_of_any_shape(obj):
+def test_arbitrary_namespace_json_is_parsed_or_rejected_cleanly(obj):
     try:
-        namespace = parse_namespace(parse(json.dumps(obj)))
-    except WireError:
+        namespace = parse_namespace(parse_json(json.dumps(obj)))
+    except MalformedObjectError:
         return
     assert namespace.meta.name
     assert all(
@@ -109,8 +109,8 @@ def test_a_namespace_of_any_shape(obj):
     )
 
 
-def _places(tree):
+def _walk_containers_and_keys(tree):
     for key, value in tree.items() if isinstance(tree, dict) else enumerate(tree):
         yield tree, key
         if isinstance(value, dict | list):
-            yield from _places(value)
+            yield from _walk_containers_and_keys(value)

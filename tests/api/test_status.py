@@ -17,11 +17,11 @@ from countersign.api.status import (
     write_retention,
 )
 from countersign.api.status_types import Cause, Loss, LossKind, LossList, ReportedBypass
-from countersign.api.suspension import describe, is_suspension_enforced
+from countersign.api.suspension import describe_suspension, is_suspension_enforced
 from countersign.api.types import Suspension
 from countersign.api.v1alpha1.agent_identity import AgentIdentityStatus
 from countersign.api.v1alpha1.change_request import ChangeRequestStatus
-from countersign.operator.truncate import fitted
+from countersign.operator.truncate import truncate_status
 from countersign.rbac.assess import OpenBypass
 from countersign.rbac.bypasses import BYPASSES
 from tests.support.objects import NOW
@@ -68,14 +68,16 @@ def test_retention_round_trips_through_fields_and_through_the_sentence(sentence,
 @pytest.mark.parametrize("count", [1, 60])
 def test_retention_fields_keep_what_the_sentence_garbles_or_truncates(count):
     retention = Retention(lost=(f"widgets shop/a; b{'c' * 60}",) * count)
-    status = fitted("changerequests", write_retention(retention))
+    status = truncate_status("changerequests", write_retention(retention))
     assert read_retention(status) == retention != sentences.parse_retention(status["kept"])
 
 
 def test_a_sentence_that_an_earlier_operator_changed_overrides_stale_fields():
     promised = write_retention(Retention(span="7d", objects="a copy of it"))
-    assert not read_retention({**promised, "kept": f"No longer kept since {TIME}."}).restorable
-    assert not read_retention({**promised, "kept": ""}).restorable
+    assert not read_retention(
+        {**promised, "kept": f"No longer kept since {TIME}."}
+    ).restorable_items
+    assert not read_retention({**promised, "kept": ""}).restorable_items
 
 
 @pytest.mark.parametrize("sentence", ["Archived: all.", "Kept until 2026-13-45: a copy of it."])
@@ -157,7 +159,7 @@ def test_a_suspension_is_enforced_only_if_the_status_names_that_suspension():
     earlier, current = Suspension("1a", "bob", NOW), Suspension("2b", "carol", NOW)
 
     def status(state="True", about=earlier, **fields):
-        message = sentences.render_enforced_suspension(describe(about))
+        message = sentences.render_enforced_suspension(describe_suspension(about))
         return {
             "conditions": [{"type": "Suspended", "status": state, "message": message}],
             **fields,

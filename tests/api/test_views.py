@@ -29,7 +29,7 @@ def test_environment_view_agrees_with_the_schema():
     assert (view.is_audit, view.protect_from) == (True, parsed.protect_from)
     assert view.required_approvals == parsed.approvals.required
     assert set(view.teams) == set(parsed.approvals.teams)
-    assert parsed.covers("shop", view.match_labels)
+    assert parsed.covers_namespace("shop", view.match_labels)
 
 
 def test_a_condition_about_an_earlier_generation_is_not_current():

@@ -1,4 +1,4 @@
-"""The operator's entrypoint: who leads, how it ends, and what the kubelet is told."""
+"""The operator's entry point: leader election, shutdown, and the health probes."""
 
 import asyncio
 from types import SimpleNamespace
@@ -8,96 +8,96 @@ import httpx
 import pytest
 
 from countersign.app import operator as module
-from countersign.app.operator import Operator
+from countersign.app.operator import OperatorComponents
 from countersign.operator.extension import OperatorExtension
-from countersign.operator.leader_election import LeaseLost
+from countersign.operator.leader_election import LeaseLostError
 from countersign.operator.metrics import OperatorMetrics
 
 
-class Lease:
+class FakeLeaderElector:
     def __init__(self):
-        self.leads = False
+        self.is_leader = False
         self.free = asyncio.Event()
         self.lost = asyncio.Event()
 
     async def acquire(self):
         await self.free.wait()
-        self.leads = True
+        self.is_leader = True
 
-    async def hold(self):
+    async def keep_renewing(self):
         await self.lost.wait()
-        self.leads = False
-        raise LeaseLost("lost")
+        self.is_leader = False
+        raise LeaseLostError("lost")
 
 
-class Part:
-    """Runs, and nothing else."""
+class IdleComponent:
+    """A component that runs forever and does nothing."""
 
     def __init__(self):
         self.running = asyncio.Event()
         self.done_once = False
 
-    async def tried(self): ...
+    async def wait_for_first_sync(self): ...
 
-    async def look(self): ...
+    async def probe_webhook(self): ...
 
     async def run(self):
         self.running.set()
         await asyncio.Event().wait()
 
 
-class Process:
-    """The entrypoint, with parts that do nothing but run."""
+class OperatorProcessHarness:
+    """Runs the entry point with components that do nothing."""
 
     def __init__(self):
-        self.lease, self.upkeep = Lease(), Part()
+        self.lease, self.upkeep = FakeLeaderElector(), IdleComponent()
         self.told = list[str]()
         self.parts = cast(
-            "Operator",
+            "OperatorComponents",
             SimpleNamespace(
                 settings=SimpleNamespace(listen_host="127.0.0.1", listen_port=0),
                 lease=self.lease,
                 guards=SimpleNamespace(let_go=lambda: self.told.append("let go")),
                 metrics=OperatorMetrics(version="1"),
-                watches=Part(),
-                events=Part(),
-                owners=Part(),
+                watches=IdleComponent(),
+                events=IdleComponent(),
+                owners=IdleComponent(),
                 loops=(self.upkeep,),
-                extensions=(OperatorExtension(task=Part().run),),
-                outage=Part(),
-                farewell=Part(),
+                extensions=(OperatorExtension(task=IdleComponent().run),),
+                outage=IdleComponent(),
+                farewell=IdleComponent(),
             ),
         )
         self.stop = asyncio.Event()
 
-    def begin(self):
-        return asyncio.create_task(module._until(self.stop, self.parts))
+    def start_task(self):
+        return asyncio.create_task(module._lead_until_stopped(self.stop, self.parts))
 
 
 @pytest.fixture
 async def process():
-    return Process()
+    return OperatorProcessHarness()
 
 
-class TestLeading:
-    async def test_nothing_is_done_without_the_lease(self, process):
-        running = process.begin()
+class TestLeaderElection:
+    async def test_operator_does_not_reconcile_until_it_holds_the_lease(self, process):
+        running = process.start_task()
         await asyncio.sleep(0.05)
         assert not process.upkeep.running.is_set()
         process.stop.set()
         assert await running == 0
 
-    async def test_told_to_end_it_writes_no_more_guards(self, process):
+    async def test_shutdown_signal_stops_reconciling_and_exits_with_zero(self, process):
         process.lease.free.set()
-        running = process.begin()
+        running = process.start_task()
         await process.upkeep.running.wait()
         process.stop.set()
         assert await asyncio.wait_for(running, 5) == 0
         assert process.told == ["let go"]
 
-    async def test_without_the_lease_the_process_ends_as_a_failure(self, process, caplog):
+    async def test_operator_exits_with_an_error_when_it_loses_the_lease(self, process, caplog):
         process.lease.free.set()
-        running = process.begin()
+        running = process.start_task()
         await process.upkeep.running.wait()
         process.lease.lost.set()
         assert await asyncio.wait_for(running, 5) == 1
@@ -106,13 +106,13 @@ class TestLeading:
 
 
 class TestHealth:
-    async def test_what_the_kubelet_and_prometheus_are_told(self, process):
-        runner = await module._listen(process.parts)
+    async def test_operator_serves_health_probes_and_metrics(self, process):
+        runner = await module._start_probe_server(process.parts)
         port = runner.addresses[0][1]
         try:
             async with httpx.AsyncClient(base_url=f"http://127.0.0.1:{port}") as client:
                 standing_by = await client.get("/readyz")
-                process.lease.leads = True
+                process.lease.is_leader = True
                 not_yet = await client.get("/readyz")
                 process.upkeep.done_once = True
                 leading = await client.get("/readyz")

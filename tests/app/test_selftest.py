@@ -1,5 +1,5 @@
-"""`countersign selftest`: it passes for a deletion that is held back and for nothing else, says
-what it saw, and leaves nothing behind.
+"""Tests for `countersign selftest`. It passes only if the deletion requires approval, reports what
+happened, and cleans up.
 """
 
 from collections.abc import Mapping
@@ -8,53 +8,55 @@ from datetime import timedelta
 
 import pytest
 
-from countersign.api.types import Requirement, Selector
+from countersign.api.types import Selector, SelectorRequirement
 from countersign.app import selftest
-from countersign.app.selftest import AGENT_ACCOUNT, NAME, SelfTest, labels_for
-from countersign.cli.dry_run_deletion import Attempt, AttemptOutcome
+from countersign.app.selftest import AGENT_ACCOUNT, NAME, SelfTest, build_matching_labels
+from countersign.cli.dry_run_deletion import AttemptOutcome, DeletionAttempt
 from countersign.kube.api import ApiError
 from countersign.kube.document import JsonObject
-from tests.support.world import HandClock, MemoryApi
+from tests.support.world import ManualClock, MemoryApi
 
 DEFAULT = "/apis/kube-countersign.dev/v1alpha1/protectedenvironments/default"
 CONFIGURATION = "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations/countersign"
 IDENTITY = f"/apis/kube-countersign.dev/v1alpha1/agentidentities/{NAME}"
 NAMESPACE = f"/api/v1/namespaces/{NAME}"
 ACCOUNT = f"/api/v1/namespaces/countersign/serviceaccounts/{AGENT_ACCOUNT}"
-HELD = Attempt(
+HELD = DeletionAttempt(
     403, 'admission webhook "agents-0.kube-countersign.dev" denied the request: DRY RUN: …'
 )
-UNDECIDED = Attempt(
+UNDECIDED = DeletionAttempt(
     500,
     'admission webhook "agents-0.kube-countersign.dev" denied the request: COUNTERSIGN COULD NOT DECIDE, …',
 )
-RECORDED = Attempt(
+RECORDED = DeletionAttempt(
     200,
     "",
     (
         '299 - "countersign: recognised as agent x, run by y (would be refused: an environment is in Audit mode)"',
     ),
 )
-PASSED = Attempt(200, "")
-FORBIDDEN = Attempt(
+PASSED = DeletionAttempt(200, "")
+FORBIDDEN = DeletionAttempt(
     403,
     'namespaces "countersign-selftest" is forbidden: User "x" cannot delete resource "namespaces"',
 )
-UNANSWERED = Attempt(
+UNANSWERED = DeletionAttempt(
     500, 'failed calling webhook "agents-0.kube-countersign.dev": connection refused'
 )
-POLICY = Attempt(403, "namespaces is forbidden: ValidatingAdmissionPolicy 'x' denied request: no")
+POLICY = DeletionAttempt(
+    403, "namespaces is forbidden: ValidatingAdmissionPolicy 'x' denied request: no"
+)
 
 
 @dataclass
 class Agent:
-    """Is answered one after another; the last answer stays.
+    """Returns the given responses in order, and then repeats the last one.
 
-    `seen`: what was there when it asked.
+    `seen` records the cluster's objects at each request.
     """
 
     api: MemoryApi
-    answers: list[Attempt]
+    answers: list[DeletionAttempt]
     seen: list[tuple[str, str, Mapping[str, JsonObject]]] = field(default_factory=list)
 
     async def __call__(self, token, path):
@@ -62,40 +64,44 @@ class Agent:
         return self.answers.pop(0) if len(self.answers) > 1 else self.answers[0]
 
 
-def environment(**spec):
+def build_default_environment(**spec):
     return {"metadata": {"name": "default", "uid": "u"}, "spec": {"protectFrom": "Agents", **spec}}
 
 
 @pytest.fixture(autouse=True)
 def _no_time_to_lose(monkeypatch):
-    monkeypatch.setattr(selftest, "_PAUSE", 0.0)
+    monkeypatch.setattr(selftest, "_POLL_SECONDS", 0.0)
 
 
-def api_with(*objects):
-    """Which makes a token for whoever asks for one."""
+def build_api(*objects):
+    """Returns a fake API server that issues a token for every request."""
     api = MemoryApi(*objects)
     api.answers["token"] = lambda _: {"status": {"token": "the-agents"}}
     return api
 
 
-class Stepping(HandClock):
-    """A second passes whenever one looks."""
+class AutoAdvancingClock(ManualClock):
+    """Advances by one second each time it is read."""
 
     def monotonic(self):
         self.forward(timedelta(seconds=1))
         return super().monotonic()
 
 
-async def run(*answers, within=5.0, objects=None):
-    there = {DEFAULT: environment(), CONFIGURATION: {}} if objects is None else objects
-    api = api_with(*there.items())
+async def run_selftest(*answers, within=5.0, objects=None):
+    there = (
+        {DEFAULT: build_default_environment(), CONFIGURATION: {}} if objects is None else objects
+    )
+    api = build_api(*there.items())
     agent = Agent(api, list(answers))
-    verdict = await SelfTest(api, agent, Stepping(), "countersign", within).run()
+    verdict = await SelfTest(api, agent, AutoAdvancingClock(), "countersign", within).run()
     return verdict, api, agent
 
 
-async def test_held_back_is_in_force():
-    verdict, api, agent = await run(PASSED, FORBIDDEN, UNANSWERED, UNDECIDED, HELD, within=60)
+async def test_selftest_retries_and_passes_once_the_webhook_denies_the_deletion():
+    verdict, api, agent = await run_selftest(
+        PASSED, FORBIDDEN, UNANSWERED, UNDECIDED, HELD, within=60
+    )
     assert verdict.passed
     assert verdict.lines[0].startswith("IN FORCE after ")
     assert len(agent.seen) == 5
@@ -129,48 +135,48 @@ async def test_held_back_is_in_force():
             "NOT TESTED: the dry run failed. Fix this error, then test again: the API server answered 403",
         ),
         (
-            Attempt(0, "nothing (TimeoutError())"),
+            DeletionAttempt(0, "nothing (TimeoutError())"),
             "NOT TESTED: the dry run failed. Fix this error, then test again: the API server answered 0 nothing",
         ),
     ],
 )
-async def test_anything_else_fails_and_says_what_it_was(answer, begins):
-    verdict, api, _ = await run(answer)
+async def test_selftest_fails_on_any_other_response_and_reports_it(answer, begins):
+    verdict, api, _ = await run_selftest(answer)
     assert not verdict.passed
     assert verdict.lines[0].startswith(begins)
     assert not {NAMESPACE, IDENTITY, ACCOUNT} & api.objects.keys(), "thrown away"
 
 
-async def test_the_configuration_is_gone():
-    verdict, _, _ = await run(PASSED, objects={DEFAULT: environment()})
+async def test_selftest_reports_a_missing_webhook_configuration():
+    verdict, _, _ = await run_selftest(PASSED, objects={DEFAULT: build_default_environment()})
     assert not verdict.passed
     assert "there is no ValidatingWebhookConfiguration countersign" in verdict.lines[0]
 
 
-async def test_audit_is_said_to_be_no_protection():
-    audit = {DEFAULT: environment(mode="Audit"), CONFIGURATION: {}}
-    verdict, _, _ = await run(RECORDED, objects=audit)
+async def test_selftest_in_audit_mode_says_that_nothing_is_denied():
+    audit = {DEFAULT: build_default_environment(mode="Audit"), CONFIGURATION: {}}
+    verdict, _, _ = await run_selftest(RECORDED, objects=audit)
     assert verdict.passed
     assert "not denied" in verdict.lines[0]
-    verdict, _, _ = await run(PASSED, objects=audit)
+    verdict, _, _ = await run_selftest(PASSED, objects=audit)
     assert not verdict.passed, "in Audit mode too the webhook is asked"
 
 
-async def test_without_the_default_environment():
-    verdict, api, agent = await run(HELD, objects={})
+async def test_selftest_fails_without_the_default_environment():
+    verdict, api, agent = await run_selftest(HELD, objects={})
     assert not verdict.passed
     assert "no ProtectedEnvironment default" in verdict.lines[0]
     assert not agent.seen
     assert not api.writes()
 
 
-async def test_the_namespace_is_one_that_default_covers():
+async def test_selftest_namespace_is_labelled_to_match_the_default_environment():
     chosen = {
         "matchLabels": {"tier": "prod"},
         "matchExpressions": [{"key": "team", "operator": "In", "values": ["a", "b"]}],
     }
-    verdict, _, agent = await run(
-        HELD, objects={DEFAULT: environment(namespaces={"selector": chosen})}
+    verdict, _, agent = await run_selftest(
+        HELD, objects={DEFAULT: build_default_environment(namespaces={"selector": chosen})}
     )
     assert verdict.passed
     assert agent.seen[0][2][NAMESPACE]["metadata"]["labels"] == {
@@ -184,30 +190,32 @@ async def test_the_namespace_is_one_that_default_covers():
     {"exclude": [NAME]},
     {"selector": {"matchExpressions": [{"key": "kubernetes.io/metadata.name", "operator": "In", "values": ["payments"]}]}},
 ])  # fmt: skip
-async def test_where_default_cannot_cover_it_nothing_is_said_of_protection(namespaces):
-    """The API server names each namespace in a label, and lets nobody write another name."""
-    verdict, api, _ = await run(PASSED, objects={DEFAULT: environment(namespaces=namespaces)})
+async def test_selftest_reports_not_tested_if_default_cannot_match_its_namespace(namespaces):
+    """The API server sets each namespace's name label, and nobody can change it to another name."""
+    verdict, api, _ = await run_selftest(
+        PASSED, objects={DEFAULT: build_default_environment(namespaces=namespaces)}
+    )
     assert not verdict.passed
     assert verdict.lines[0].startswith("NOT TESTED: ")
     assert verdict.lines[0].endswith("run: kubectl countersign doctor")
     assert not api.writes()
 
 
-async def test_a_namespace_that_an_earlier_run_is_still_deleting_is_created_again():
-    api = api_with((DEFAULT, environment()), (NAMESPACE, {}))
+async def test_selftest_recreates_a_namespace_still_terminating_from_an_earlier_run():
+    api = build_api((DEFAULT, build_default_environment()), (NAMESPACE, {}))
 
     async def ask(token, path):
         if api.objects.pop(path) == {}:
-            return Attempt(404, f'namespaces "{NAME}" not found')
+            return DeletionAttempt(404, f'namespaces "{NAME}" not found')
         return HELD
 
-    assert (await SelfTest(api, ask, Stepping(), "countersign").run()).passed
+    assert (await SelfTest(api, ask, AutoAdvancingClock(), "countersign").run()).passed
 
 
-async def test_what_cannot_be_thrown_away_is_told():
-    api = api_with((DEFAULT, environment()))
+async def test_selftest_reports_objects_that_it_cannot_clean_up():
+    api = build_api((DEFAULT, build_default_environment()))
     api.failing["DELETE", NAMESPACE] = ApiError(403, "WAITING FOR HUMAN SIGNATURES")
-    verdict = await SelfTest(api, Agent(api, [HELD]), Stepping(), "countersign").run()
+    verdict = await SelfTest(api, Agent(api, [HELD]), AutoAdvancingClock(), "countersign").run()
     assert verdict.passed
     assert (
         verdict.lines[1]
@@ -216,11 +224,13 @@ async def test_what_cannot_be_thrown_away_is_told():
     assert IDENTITY not in api.objects
 
 
-async def test_a_webhook_that_does_not_answer_holds_back_the_preparation_too():
-    api = api_with((DEFAULT, environment()), (CONFIGURATION, {}))
+async def test_selftest_fails_if_an_unreachable_webhook_blocks_its_setup():
+    api = build_api((DEFAULT, build_default_environment()), (CONFIGURATION, {}))
     api.failing["POST", IDENTITY.rpartition("/")[0]] = ApiError(500, UNANSWERED.message)
     agent = Agent(api, [HELD])
-    verdict = await SelfTest(api, agent, Stepping(), "countersign", within=5).run()
+    verdict = await SelfTest(
+        api, agent, AutoAdvancingClock(), "countersign", timeout_seconds=5
+    ).run()
     assert not verdict.passed
     assert verdict.lines[0].startswith(
         "FAILS CLOSED: deletions are denied, but only because the webhook does not respond"
@@ -229,29 +239,29 @@ async def test_a_webhook_that_does_not_answer_holds_back_the_preparation_too():
     assert NAMESPACE not in api.objects
 
 
-async def test_half_made_is_cleared_up_too():
-    api = api_with((DEFAULT, environment()))
+async def test_selftest_cleans_up_after_a_partial_setup():
+    api = build_api((DEFAULT, build_default_environment()))
     api.failing["POST", IDENTITY.rpartition("/")[0]] = ApiError(
         403, "agents never create identities"
     )
     with pytest.raises(ApiError, match="agents never"):
-        await SelfTest(api, Agent(api, [HELD]), Stepping(), "countersign").run()
+        await SelfTest(api, Agent(api, [HELD]), AutoAdvancingClock(), "countersign").run()
     assert NAMESPACE not in api.objects
 
 
 @pytest.mark.parametrize("selector", [
     Selector(),
-    Selector({"a": "b"}, (Requirement("a", "In", ("b", "c")), Requirement("d", "Exists"), Requirement("e", "NotIn", ("f",)), Requirement("g", "DoesNotExist"))),
+    Selector({"a": "b"}, (SelectorRequirement("a", "In", ("b", "c")), SelectorRequirement("d", "Exists"), SelectorRequirement("e", "NotIn", ("f",)), SelectorRequirement("g", "DoesNotExist"))),
 ])  # fmt: skip
-def test_labels_fit_every_selector_that_any_fit(selector):
-    assert selector.matches(labels_for(selector))
+def test_generated_labels_match_any_satisfiable_selector(selector):
+    assert selector.matches(build_matching_labels(selector))
 
 
-def test_no_word_of_the_requesters_makes_it_held():
-    """Only the API server writes `denied the request` with the name of a webhook of ours; RBAC
-    repeats names that one may choose.
+def test_only_a_denial_by_our_own_webhook_counts_as_proof():
+    """Only the API server writes `denied the request` with the name of our webhook. RBAC errors
+    repeat names that the requester can choose.
     """
     assert (
-        Attempt(403, 'admission webhook "x.example.com" denied the request: no').outcome
+        DeletionAttempt(403, 'admission webhook "x.example.com" denied the request: no').outcome
         is not AttemptOutcome.HELD
     )

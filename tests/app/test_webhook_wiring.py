@@ -6,28 +6,28 @@ import httpx
 import pytest
 from fastapi.routing import iter_route_contexts
 
-from countersign.api.history import store_of
+from countersign.api.history import get_history_namespace
 from countersign.app.webhook_wiring import build_webhook_app
-from tests.support.replicas import Story
+from tests.support.replicas import WebhookScenario
 
 PROBES = {"/livez", "/readyz", "/metrics"}
 
 
 @pytest.fixture
 def story():
-    return Story()
+    return WebhookScenario()
 
 
 @pytest.fixture
 def app(story):
-    replica = story.replica(history=True, authorizer=True, client_names=("kube-apiserver",))
+    replica = story.add_replica(history=True, authorizer=True, client_names=("kube-apiserver",))
     return build_webhook_app(replica.services)
 
 
 @pytest.fixture
 def review_paths(story, app):
     """The path of every route but the probes, so that a new route is tested too."""
-    store = story.world.create("namespaces", store_of("countersign"))
+    store = story.world.create("namespaces", get_history_namespace("countersign"))
     paths = {route.path.partition("{")[0] for route in iter_route_contexts(app.routes)} - PROBES
     assert paths >= {"/validate", "/rules", "/label", "/heartbeat", "/history", "/authorize"}
     return sorted(paths - {"/history"} | {f"/history/{store['metadata']['uid']}"})

@@ -21,8 +21,8 @@ from statistics import median
 from tempfile import TemporaryDirectory
 
 from tests.bench import bystanders, in_force, large, memory, refusals, tamper
-from tests.bench.measuring import BenchError, Server, cpu_seconds, resident_megabytes, server
-from tests.bench.reviews import Review, reviews
+from tests.bench.measuring import BenchError, Server, cpu_seconds, resident_megabytes, start_server
+from tests.bench.reviews import SampleReview, build_sample_reviews
 from tests.bench.world import ENVIRONMENTS, IDENTITIES
 from tests.controlplane.errors import HarnessError
 
@@ -30,21 +30,24 @@ ROUNDS, REVIEWS = 9, 200
 _BY_NAME = ("large-cluster", "tamper")  # they take long
 
 
-def decisions() -> int:
-    """CPU time of one review, over TLS. The floor is the same server with an application that
-    decides nothing.
+def benchmark_decisions() -> int:
+    """Measures the CPU time of one admission review over TLS. The baseline is the same server with
+    an application that evaluates nothing.
     """
     with ExitStack() as stack:
         folder = Path(stack.enter_context(TemporaryDirectory()))
         ours, floor = (
-            stack.enter_context(server(name, folder)) for name in ("countersign", "null")
+            stack.enter_context(start_server(name, folder)) for name in ("countersign", "null")
         )
         print(
             f"\nOne review, with {IDENTITIES} identities and {ENVIRONMENTS} environments in memory\n\n  CPU in microseconds                 webhook   floor   times"
         )
-        for review in reviews():
+        for review in build_sample_reviews():
             rounds = [
-                (_micros(ours, review, review.expect), _micros(floor, review, ""))
+                (
+                    _measure_cpu_microseconds(ours, review, review.expect),
+                    _measure_cpu_microseconds(floor, review, ""),
+                )
                 for _ in range(ROUNDS)
             ]
             webhook, nothing = (median(found) for found in zip(*rounds, strict=True))
@@ -53,7 +56,7 @@ def decisions() -> int:
     return 0
 
 
-def _micros(asked: Server, review: Review, expect: str) -> float:
+def _measure_cpu_microseconds(asked: Server, review: SampleReview, expect: str) -> float:
     before = cpu_seconds(asked.process)
     for _ in range(REVIEWS):
         answer = asked.client.post(
@@ -66,14 +69,14 @@ def _micros(asked: Server, review: Review, expect: str) -> float:
     return (cpu_seconds(asked.process) - before) / REVIEWS * 1e6
 
 
-def _model() -> str:
+def _read_cpu_model() -> str:
     named = re.search(r"^model name\s*: (.+)$", Path("/proc/cpuinfo").read_text(), re.MULTILINE)
     return named[1] if named else platform.machine()
 
 
 def main(names: Sequence[str]) -> int:
     known = {
-        "decisions": decisions,
+        "decisions": benchmark_decisions,
         "refusals": refusals.main,
         "in-force": in_force.main,
         "bystanders": bystanders.main,
@@ -85,7 +88,7 @@ def main(names: Sequence[str]) -> int:
     if unknown := [name for name in names if name not in known]:
         raise BenchError(f"there is no part {unknown[0]}. The parts are: {', '.join(known)}")
     print(
-        f"{datetime.now(UTC):%Y-%m-%d}, {os.cpu_count()} processors ({_model()}), load before it began {os.getloadavg()[0]:.1f}"
+        f"{datetime.now(UTC):%Y-%m-%d}, {os.cpu_count()} processors ({_read_cpu_model()}), load before it began {os.getloadavg()[0]:.1f}"
     )
     return max([known[name]() for name in names or known if names or name not in _BY_NAME])
 

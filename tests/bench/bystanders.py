@@ -1,12 +1,12 @@
-"""`python -m tests.bench.bystanders`: what people pay who have nothing to do with agents, beside a
-control plane without Countersign.
+"""`python -m tests.bench.bystanders` measures the overhead for users who have nothing to do with
+agents, compared with a control plane without Countersign.
 
-Three control planes, each request sent to all, in turn: whatever else the machine does disturbs all
-alike. 20 agents are registered, none is at work, and no environment holds people. `bare-policy` has
-the least that can tell agents' writes from those of people: one policy that would label
-Deployments, and one webhook that would be shown all else. Latency is what the person waits. CPU is
-what the API server's process uses for a request, without what it uses while nobody asks, which is
-shown by itself.
+Each request goes to three control planes in turn, so that load on the machine affects all equally.
+20 agents are registered, none is active, and no environment requires approval from humans.
+`bare-policy` has the minimum that can distinguish agents' writes from humans' writes: one policy
+that would label Deployments, and one webhook that would receive everything else. Latency is
+measured at the client. CPU is the API server's usage per request, minus its idle usage, which is
+shown separately.
 """
 
 from __future__ import annotations
@@ -21,17 +21,19 @@ from dataclasses import dataclass
 from itertools import permutations
 from pathlib import Path
 
-from tests.bench.measuring import misses
+from tests.bench.measuring import misses_goal
 from tests.controlplane import kubeconfig, people, up
-from tests.controlplane.api import Answer, Api, Json, path
+from tests.controlplane.api import Api, ApiResponse, Json, path
 from tests.controlplane.objects import MERGE, deployment, manifest
 from tests.controlplane.paths import ROOT, Layout
 from tests.controlplane.progress import Progress
 from tests.controlplane.sentinel import serves_mutating_policies
 
-REQUESTS = int(os.environ.get("BENCH_REQUESTS", "1080"))  # of each kind, to each control plane
+# The number of requests of each kind to each control plane.
+REQUESTS = int(os.environ.get("BENCH_REQUESTS", "1080"))
 AGENTS = 20
-GOAL = 1.15  # times the latency without Countersign, on the mean of all kinds of request
+# The highest allowed ratio to the latency without Countersign, averaged over all kinds of request.
+GOAL = 1.15
 _SPACE = "bystanders"
 _IDLE = 5.0  # seconds
 _FLOOR = "bare-policy"
@@ -70,40 +72,41 @@ _WEBHOOK = {
 
 
 @dataclass(frozen=True, slots=True)
-class Plane:
+class BenchControlPlane:
     name: str
     person: Api
     process: int
 
 
 @dataclass(frozen=True, slots=True)
-class Paid:
-    """Medians of one kind of request on one control plane."""
+class RequestCost:
+    """The median latency and CPU time of one kind of request on one control plane."""
 
     milliseconds: float
     cpu: float
 
 
-Step = Callable[[Api, int], Answer]
+Step = Callable[[Api, int], ApiResponse]
 
 
 def main() -> int:
     progress = Progress(sys.stderr)
     with ExitStack() as stack:
         planes = [
-            stack.enter_context(plane(name, progress)) for name in ("bare", _FLOOR, "countersign")
+            stack.enter_context(start_control_plane(name, progress))
+            for name in ("bare", _FLOOR, "countersign")
         ]
-        _run(planes, steps(), 20)  # connections, caches
+        _measure_requests(planes, build_request_steps(), 20)  # Warm up connections and caches.
         with progress.step(f"{REQUESTS} requests of each kind"):
-            paid = _run(planes, steps(), REQUESTS)
-    return report(paid)
+            paid = _measure_requests(planes, build_request_steps(), REQUESTS)
+    return print_report(paid)
 
 
 @contextmanager
-def plane(name: str, progress: Progress, agents: int = AGENTS) -> Iterator[Plane]:
-    """A control plane of its own; Countersign is in force on any whose name does not begin with
-    `bare`.
-    """
+def start_control_plane(
+    name: str, progress: Progress, agents: int = AGENTS
+) -> Iterator[BenchControlPlane]:
+    """Starts a separate control plane. Countersign is installed unless the name begins with `bare`."""
     layout = Layout(ROOT / f".cluster-bench-{name}")
     try:
         up.up(layout, "local", progress, bare=name.startswith("bare"))
@@ -129,37 +132,46 @@ def plane(name: str, progress: Progress, agents: int = AGENTS) -> Iterator[Plane
                     manifest("ValidatingWebhookConfiguration", "floor", webhooks=[_WEBHOOK]),
                 )
             admin.create(path("namespaces"), manifest("Namespace", _SPACE))
-            time.sleep(5)  # the API server takes up policies about once a second
-            yield Plane(name, person, int((layout.run / "kube-apiserver").read_text().split()[0]))
+            time.sleep(5)  # The API server reloads admission policies about once a second.
+            yield BenchControlPlane(
+                name, person, int((layout.run / "kube-apiserver").read_text().split()[0])
+            )
     finally:
         up.down(layout, progress)
 
 
-def steps() -> Mapping[str, Step]:
-    """What a person does, in an order in which each finds what it needs."""
+def build_request_steps() -> Mapping[str, Step]:
+    """Returns a human's typical requests, ordered so that the objects that each one needs already
+    exist.
+    """
     configs, deployments = (
         path("configmaps", namespace=_SPACE),
         path("deployments", namespace=_SPACE),
     )
 
-    def config(number: int, text: str = "value") -> Json:
+    def build_config_map(number: int, text: str = "value") -> Json:
         return manifest(
             "ConfigMap", f"c-{number}", data={f"key-{index}": text for index in range(5)}
         )
 
-    def idle(number: int) -> Json:
+    def build_paused_deployment(number: int) -> Json:
         body = deployment(f"d-{number}")
-        body["spec"] |= {"paused": True, "replicas": 0}  # or its controller's work would be counted
+        # Otherwise the Deployment controller's work would be measured too.
+        body["spec"] |= {"paused": True, "replicas": 0}
         return body
 
     change = {"metadata": {"annotations": {"example.com/a": "b"}}}
     return {
-        "configmaps create": lambda api, number: api.request("POST", configs, config(number)),
+        "configmaps create": lambda api, number: api.request(
+            "POST", configs, build_config_map(number)
+        ),
         "configmaps patch": lambda api, number: api.request(
             "PATCH", f"{configs}/c-{number}", change, None, MERGE
         ),
         "configmaps delete": lambda api, number: api.request("DELETE", f"{configs}/c-{number}"),
-        "deployments create": lambda api, number: api.request("POST", deployments, idle(number)),
+        "deployments create": lambda api, number: api.request(
+            "POST", deployments, build_paused_deployment(number)
+        ),
         "deployments patch": lambda api, number: api.request(
             "PATCH", f"{deployments}/d-{number}", change, None, MERGE
         ),
@@ -169,17 +181,20 @@ def steps() -> Mapping[str, Step]:
     }
 
 
-def _run(
-    planes: Sequence[Plane], kinds: Mapping[str, Step], count: int
-) -> dict[tuple[str, str], Paid]:
-    idle = _idle(planes)
+def _measure_requests(
+    planes: Sequence[BenchControlPlane], kinds: Mapping[str, Step], count: int
+) -> dict[tuple[str, str], RequestCost]:
+    idle = _measure_idle_cpu(planes)
     paid = {}
-    # In every order: a control plane that is asked twice in a row, or after a busy one, answers at
-    # another speed.
+    # Use every order, because a control plane's latency differs when it is called twice in a row,
+    # or after a busy one.
     orders = list(permutations(planes))
     for kind, step in kinds.items():
         times: dict[str, list[float]] = {each.name: [] for each in planes}
-        before, start = {each.name: _cpu(each.process) for each in planes}, time.perf_counter()
+        before, start = (
+            {each.name: _read_cpu_seconds(each.process) for each in planes},
+            time.perf_counter(),
+        )
         for number in range(count):
             for each in orders[number % len(orders)]:
                 began = time.perf_counter()
@@ -188,34 +203,38 @@ def _run(
                 assert answer.ok, f"{kind} on {each.name}: {answer}"
         for each in planes:
             used = (
-                _cpu(each.process)
+                _read_cpu_seconds(each.process)
                 - before[each.name]
                 - idle[each.name] * (time.perf_counter() - start)
             )
-            paid[kind, each.name] = Paid(statistics.median(times[each.name]), used * 1000 / count)
+            paid[kind, each.name] = RequestCost(
+                statistics.median(times[each.name]), used * 1000 / count
+            )
     return paid
 
 
-def _idle(planes: Sequence[Plane]) -> dict[str, float]:
-    """CPU seconds that each API server uses in a second while nobody asks."""
-    before = {each.name: _cpu(each.process) for each in planes}
+def _measure_idle_cpu(planes: Sequence[BenchControlPlane]) -> dict[str, float]:
+    """Returns the CPU seconds that each API server uses per second while idle."""
+    before = {each.name: _read_cpu_seconds(each.process) for each in planes}
     time.sleep(_IDLE)
-    return {each.name: (_cpu(each.process) - before[each.name]) / _IDLE for each in planes}
+    return {
+        each.name: (_read_cpu_seconds(each.process) - before[each.name]) / _IDLE for each in planes
+    }
 
 
-def _cpu(process: int) -> float:
-    """Seconds that a process has used, over all its threads."""
+def _read_cpu_seconds(process: int) -> float:
+    """Returns the CPU seconds that a process has used, summed over its threads."""
     used = 0
     for thread in Path(f"/proc/{process}/task").iterdir():
         try:
             used += int((thread / "schedstat").read_text().split()[0])
-        except OSError:  # it has ended
+        except OSError:  # The thread has exited.
             continue
     return used / 1e9
 
 
-def report(paid: Mapping[tuple[str, str], Paid]) -> int:
-    """Prints the table; 1 where a goal is missed."""
+def print_report(paid: Mapping[tuple[str, str], RequestCost]) -> int:
+    """Prints the table, and returns 1 if a goal is missed."""
     missed = 0
     others = sorted({name for _, name in paid} - {"bare"})
     for name in others:
@@ -233,7 +252,7 @@ def report(paid: Mapping[tuple[str, str], Paid]) -> int:
         cpu = statistics.mean(ours.cpu / bare.cpu for bare, ours in rows)
         print(f"  on the mean: latency {latency:.3f}, CPU {cpu:.3f}")
         if name != _FLOOR:
-            missed += misses("latency", latency, GOAL, "times")
+            missed += misses_goal("latency", latency, GOAL, "times")
     return int(missed > 0)
 
 

@@ -1,5 +1,5 @@
-"""`python -m tests.bench.history [latency] [memory] [day] [namespace] [undo]`: what the history costs, and
-whether a large namespace comes back.
+"""`python -m tests.bench.history [latency] [memory] [day] [namespace] [undo]` measures the cost of
+recording the history, and checks that a large namespace can be restored.
 """
 
 import base64
@@ -12,19 +12,19 @@ from collections import Counter, defaultdict
 from pathlib import Path
 
 from countersign.features.undo.history.entry import parse_entry
-from countersign.features.undo.history.eviction import pool_of, weight
+from countersign.features.undo.history.eviction import choose_pool, compute_entry_cost
 from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.cluster import running_cluster
-from tests.controlplane.objects import definition, deployment, manifest, unique
-from tests.demo.person import Person
+from tests.controlplane.objects import build_crd, deployment, manifest, unique_name
+from tests.demo.person import ShellUser
 from tests.e2e import shop
 
 AGENTS = 40
 
 
 def latency(cluster):
-    """The same writes by an agent and by a person, in turn."""
+    """Compares the latency of the same writes by an agent and by a human, sent alternately."""
     name, taken = cluster.namespace("bench"), defaultdict(list)
     for _ in range(150):
         for kind in ("ConfigMap", "Secret"):
@@ -35,7 +35,7 @@ def latency(cluster):
                     began = time.perf_counter()
                     getattr(cluster.api_as(user), verb)(f"{url}/{user}", body)
                     taken[f"{verb} {kind}", user].append(1000 * (time.perf_counter() - began))
-                    time.sleep(0.02)  # what is written after the answer
+                    time.sleep(0.02)  # Wait for the history writes that follow the responses.
     for what in dict.fromkeys(what for what, _ in taken):
         person, agent = (statistics.median(taken[what, user]) for user in ("alice", "kiro"))
         print(f"{what}: a person {person:.1f} ms, an agent {agent - person:+.1f} ms")
@@ -51,14 +51,14 @@ def memory(cluster):
                 number,
                 "changes:",
                 *(
-                    f"{each} {_resident(cluster, each)} MiB"
+                    f"{each} {_read_resident_megabytes(cluster, each)} MiB"
                     for each in ("webhook", "operator", "kube-apiserver")
                 ),
                 flush=True,
             )
 
 
-def _resident(cluster, process):
+def _read_resident_megabytes(cluster, process):
     status = Path(
         "/proc", (cluster.paths.run / process).read_text().split()[0], "status"
     ).read_text()
@@ -66,12 +66,20 @@ def _resident(cluster, process):
 
 
 def day(cluster):
-    """A made-up day of one agent: a preview of 20 objects made and deleted, 5 Helm upgrades of a 30
-    kB release, and 20 new images.
+    """Simulates one day of one agent: it creates and deletes a preview of 20 objects, runs 5 Helm
+    upgrades of a 30 kB release, and sets 20 new images.
     """
     name, kiro = cluster.namespace("bench"), cluster.api_as("kiro")
     for verb in ("apply", "delete"):
-        cluster.kubectl("kiro", "-n", name, verb, "-f", "-", stdin=shop.as_file(shop.objects()))
+        cluster.kubectl(
+            "kiro",
+            "-n",
+            name,
+            verb,
+            "-f",
+            "-",
+            stdin=shop.serialize_as_list(shop.build_manifests()),
+        )
     secrets, deployments = path("secrets", namespace=name), path("deployments", namespace=name)
     for _ in range(5):
         releases = [base64.b64encode(os.urandom(30_000)).decode() for _ in range(3)]
@@ -84,7 +92,7 @@ def day(cluster):
                 stringData={"release": releases.pop()},
             ),
         )
-        for each in releases:  # deployed, and later superseded
+        for each in releases:  # Each release is first deployed, and later superseded.
             kiro.patch(f"{secrets}/release", {"stringData": {"release": each}})
         kiro.delete(f"{secrets}/release")
     cluster.api.create(deployments, deployment("api", replicas=0))
@@ -107,8 +115,9 @@ def day(cluster):
     )
     for entry in filter(None, map(parse_entry, found)):
         sizes[
-            pool_of(entry, "") + (" of Helm's releases" if entry.place.name == "release" else "")
-        ] += weight(entry)
+            choose_pool(entry, "")
+            + (" of Helm's releases" if entry.place.name == "release" else "")
+        ] += compute_entry_cost(entry)
     print(
         f"times {AGENTS}: {AGENTS * len(found)} entries;",
         ", ".join(f"{pool} {AGENTS * size / 2**20:.1f} MiB" for pool, size in sizes.items()),
@@ -118,16 +127,16 @@ def day(cluster):
 def namespace(cluster):
     name, group, kinds = (
         cluster.namespace("bench"),
-        f"{unique('bench')}.example.com",
+        f"{unique_name('bench')}.example.com",
         [f"Thing{letter}x" for letter in "abcdefghijklmnopqrstu"],
     )
     for kind in kinds:
-        cluster.api.create(path("customresourcedefinitions"), definition(kind, group))
+        cluster.api.create(path("customresourcedefinitions"), build_crd(kind, group))
     waiting.until(
         lambda: cluster.api.request("GET", f"/apis/{group}/v1/{kinds[-1].lower()}s").ok,
         "the kinds were to be served",
     )
-    objects = [each for number in range(5) for each in shop.objects(f"web{number}")]
+    objects = [each for number in range(5) for each in shop.build_manifests(f"web{number}")]
     objects += [
         manifest(
             kinds[number % len(kinds)],
@@ -146,37 +155,37 @@ def namespace(cluster):
         "--server-side",
         "-f",
         "-",
-        stdin=shop.as_file(objects),
+        stdin=shop.serialize_as_list(objects),
         timeout=600,
     ).check_returncode()
-    before = shop.state(cluster, name, objects)
+    before = shop.read_user_written_fields(cluster, name, objects)
     cluster.approve(request := cluster.delete_namespace("kiro", name).held())
     cluster.wait_for(request, "Approved")
     cluster.delete_namespace("kiro", name).passed()
     cluster.api.wait_gone(path("namespaces", name), timeout=600)
     with tempfile.TemporaryDirectory() as home:
         print(
-            Person.at(cluster.paths, "alice", Path(home))
+            ShellUser.at(cluster.paths, "alice", Path(home))
             .run(f"time kubectl countersign undo {name} --yes", timeout=900)
             .text
         )
-    after = shop.state(cluster, name, objects)
+    after = shop.read_user_written_fields(cluster, name, objects)
     print(
         f"{len(before)} objects of {len({kind for kind, _ in before})} kinds; not as before: {[key for key in before if before[key] != after.get(key)]}"
     )
 
 
 def undo(cluster):
-    """2,000 changes: ten of each of 200 ConfigMaps."""
+    """Measures the undo of 2,000 changes: ten to each of 200 ConfigMaps."""
     name, before = cluster.namespace("bench"), {f"key{number}": "old" for number in range(10)}
     maps = path("configmaps", namespace=name)
     for number in range(200):
         cluster.api.create(maps, manifest("ConfigMap", f"c{number}", data=before))
         for key in before:
             cluster.api_as("kiro").patch(f"{maps}/c{number}", {"data": {key: "new"}})
-    time.sleep(2)  # what is written after the answer
+    time.sleep(2)  # Wait for the history writes that follow the responses.
     with tempfile.TemporaryDirectory() as home:
-        person, began = Person.at(cluster.paths, "alice", Path(home)), time.perf_counter()
+        person, began = ShellUser.at(cluster.paths, "alice", Path(home)), time.perf_counter()
         ran = person.run(f"kubectl countersign undo --by kiro -n {name} --yes", timeout=900)
     seconds = time.perf_counter() - began
     right = sum(each["data"] == before for each in cluster.api.list(maps))

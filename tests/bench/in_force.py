@@ -1,8 +1,8 @@
-"""`python -m tests.bench in-force`: how soon something new is in force, and what it costs the API
-server and the operator.
+"""`python -m tests.bench in-force` measures how soon a new AgentIdentity or ProtectedEnvironment
+takes effect, and what that costs the API server and the operator.
 
-The floor is how soon the API server itself takes up a new ValidatingAdmissionPolicy, in the same
-minutes.
+The baseline, measured in the same run, is how soon the API server itself enforces a new
+ValidatingAdmissionPolicy.
 """
 
 import itertools
@@ -16,11 +16,11 @@ from dataclasses import dataclass, field
 from statistics import median
 from typing import Any
 
-from tests.bench.bystanders import Plane, plane
+from tests.bench.bystanders import BenchControlPlane, start_control_plane
 from tests.bench.measuring import cpu_seconds
 from tests.controlplane import kubeconfig, people, waiting
-from tests.controlplane.api import Answer, Api, path
-from tests.controlplane.objects import condition, manifest
+from tests.controlplane.api import Api, ApiResponse, path
+from tests.controlplane.objects import find_condition, manifest
 from tests.controlplane.paths import ROOT, Layout
 from tests.controlplane.progress import Progress
 
@@ -28,26 +28,30 @@ ROUNDS = int(os.environ.get("BENCH_ROUNDS", "20"))
 MANY = int(os.environ.get("BENCH_IDENTITIES", "1000"))
 REFUSALS = int(os.environ.get("BENCH_REFUSALS", "1000"))
 GOAL = 1.5  # seconds
-_REQUESTERS, _AT_ONCE = 10, 16  # one requester may have a hundred open requests
+_REQUESTERS, _AT_ONCE = 10, 16  # One requester may have at most 100 open change requests.
 _IDLE = 4.0
 _NUMBERS = itertools.count()
 _LAYOUT = Layout(ROOT / ".cluster-bench-countersign")
 
 
 @dataclass
-class Measured:
+class PropagationResult:
     seconds: list[float] = field(default_factory=list)
     server: float = 0.0
     operator: float = 0.0
 
 
-class Bench:
-    def __init__(self, on: Plane, admin: Api) -> None:
+class PropagationBenchmark:
+    def __init__(self, on: BenchControlPlane, admin: Api) -> None:
         self.admin = admin
         self.processes = (on.process, int((_LAYOUT.run / "operator").read_text().split()[0]))
 
-    def delete(self, username: str, namespace: str, *, dry_run: bool = True) -> Answer:
-        """As this user. In system:masters, so that no role stands in the way."""
+    def delete_namespace_as(
+        self, username: str, namespace: str, *, dry_run: bool = True
+    ) -> ApiResponse:
+        """Deletes a namespace as this user. The user is in system:masters, so RBAC never denies the
+        request.
+        """
         headers = {"Impersonate-User": username, "Impersonate-Group": "system:masters"}
         return self.admin.request(
             "DELETE",
@@ -56,22 +60,22 @@ class Bench:
             headers=headers,
         )
 
-    def agent(self) -> Callable[[], Answer]:
-        """As `add agent` makes it."""
+    def register_agent(self) -> Callable[[], ApiResponse]:
+        """Registers an agent in the same way as `add agent`."""
         name = f"new-{next(_NUMBERS)}"
         self.admin.create(path("agentidentities"), people.identity(name))
-        return lambda: self.delete(f"system:serviceaccount:agents:{name}", "probe")
+        return lambda: self.delete_namespace_as(f"system:serviceaccount:agents:{name}", "probe")
 
-    def user(self) -> Callable[[], Answer]:
+    def register_agent_by_username(self) -> Callable[[], ApiResponse]:
         name = f"new-{next(_NUMBERS)}"
         self.admin.create(
             path("agentidentities"),
             people.identity(name, [{"kind": "User", "name": f"{name}@example.com"}]),
         )
-        return lambda: self.delete(f"{name}@example.com", "probe")
+        return lambda: self.delete_namespace_as(f"{name}@example.com", "probe")
 
-    def environment(self) -> Callable[[], Answer]:
-        """One that holds people back."""
+    def create_environment(self) -> Callable[[], ApiResponse]:
+        """Creates an environment that requires approval from humans."""
         name = f"held-{next(_NUMBERS)}"
         self.admin.create(path("namespaces"), manifest("Namespace", name, labels={name: "yes"}))
         spec = {
@@ -82,19 +86,20 @@ class Bench:
         self.admin.create(
             path("protectedenvironments"), manifest("ProtectedEnvironment", name, spec)
         )
-        return lambda: self.delete("carol@example.com", name)
+        return lambda: self.delete_namespace_as("carol@example.com", name)
 
     def all_are_in_force(self) -> bool:
         identities = self.admin.list(path("agentidentities"), limit=MANY * 2)
         return all(
-            condition(each.get("status", {}), "InForce")["status"] == "True" for each in identities
+            find_condition(each.get("status", {}), "InForce")["status"] == "True"
+            for each in identities
         )
 
     def measure(
-        self, make: Callable[[], Callable[[], Answer]], go_on: Callable[[int], bool]
-    ) -> Measured:
-        found = Measured()
-        idle = self._used(lambda: time.sleep(_IDLE))
+        self, make: Callable[[], Callable[[], ApiResponse]], go_on: Callable[[int], bool]
+    ) -> PropagationResult:
+        found = PropagationResult()
+        idle = self._measure_cpu_usage(lambda: time.sleep(_IDLE))
         began = time.perf_counter()
 
         def run() -> None:
@@ -106,7 +111,7 @@ class Bench:
                 found.seconds.append(time.perf_counter() - start)
                 time.sleep(0.3)
 
-        used = self._used(run)
+        used = self._measure_cpu_usage(run)
         share = (time.perf_counter() - began) / _IDLE
         found.server, found.operator = (
             (now - share * before) / len(found.seconds)
@@ -114,7 +119,7 @@ class Bench:
         )
         return found
 
-    def _used(self, run: Callable[[], Any]) -> tuple[float, ...]:
+    def _measure_cpu_usage(self, run: Callable[[], Any]) -> tuple[float, ...]:
         before = [cpu_seconds(process) for process in self.processes]
         run()
         return tuple(
@@ -122,10 +127,11 @@ class Bench:
         )
 
     @contextmanager
-    def flood(self) -> Iterator[Callable[[], bool]]:
-        """First refusals, as many as agents can have.
+    def flood_with_denials(self) -> Iterator[Callable[[], bool]]:
+        """Triggers as many first denials as agents' request limits allow.
 
-        Yields whether some are still to be refused, or to be written up.
+        Yields a function that returns whether some denials are still to be sent, or some change
+        requests still lack their status.
         """
         names = [f"flood-{number}" for number in range(REFUSALS)]
         with ThreadPoolExecutor(_AT_ONCE) as pool:
@@ -137,17 +143,21 @@ class Bench:
             )
             asked = [
                 pool.submit(
-                    self.delete,
+                    self.delete_namespace_as,
                     f"system:serviceaccount:agents:agent-{index % _REQUESTERS}",
                     name,
                     dry_run=False,
                 )
                 for index, name in enumerate(names)
             ]
-            yield lambda: not all(each.done() for each in asked) or self._unwritten()
+            yield (
+                lambda: (
+                    not all(each.done() for each in asked) or self._has_requests_without_status()
+                )
+            )
             assert all(not each.result().ok for each in asked)
 
-    def _unwritten(self) -> bool:
+    def _has_requests_without_status(self) -> bool:
         return any(
             "losses" not in each.get("status", {})
             for each in self.admin.list(path("changerequests"), limit=2000)
@@ -157,19 +167,22 @@ class Bench:
 def main() -> int:
     progress = Progress(sys.stderr)
     worst = 0.0
-    with plane("countersign", progress) as on, Api(kubeconfig.load(_LAYOUT.kubeconfig)) as admin:
-        bench = Bench(on, admin)
+    with (
+        start_control_plane("countersign", progress) as on,
+        Api(kubeconfig.load(_LAYOUT.kubeconfig)) as admin,
+    ):
+        bench = PropagationBenchmark(on, admin)
         admin.create(path("namespaces"), manifest("Namespace", "probe"))
         kinds = {
-            "an agent of `add agent`": bench.agent,
-            "an agent known as a user": bench.user,
-            "an environment that holds people": bench.environment,
+            "an agent of `add agent`": bench.register_agent,
+            "an agent known as a user": bench.register_agent_by_username,
+            "an environment that holds people": bench.create_environment,
         }
         print(
             "\n  in force                            when                        p50 s   worst   CPU s: API server   operator"
         )
 
-        def show(what: str, when: str, found: Measured) -> None:
+        def print_result(what: str, when: str, found: PropagationResult) -> None:
             nonlocal worst
             worst = max(worst, *found.seconds)
             print(
@@ -178,11 +191,11 @@ def main() -> int:
             )
 
         for what, make in kinds.items():
-            show(what, "otherwise quiet", bench.measure(make, lambda done: done < ROUNDS))
+            print_result(what, "otherwise quiet", bench.measure(make, lambda done: done < ROUNDS))
         if REFUSALS:
-            with bench.flood() as goes_on:
+            with bench.flood_with_denials() as goes_on:
                 for what, make in kinds.items():
-                    show(
+                    print_result(
                         what,
                         f"during {REFUSALS} refusals",
                         bench.measure(make, lambda done: done < ROUNDS and goes_on()),
@@ -193,7 +206,7 @@ def main() -> int:
                     admin.create(path("agentidentities"), people.identity(f"many-{number}"))
                 waiting.until(bench.all_are_in_force, "all were to be in force", timeout=300)
             for what, make in kinds.items():
-                show(
+                print_result(
                     what,
                     f"with {MANY} identities",
                     bench.measure(make, lambda done: done < max(3, ROUNDS // 3)),

@@ -1,7 +1,8 @@
-"""`python -m tests.bench large-cluster` and `large-namespace`: what grows with the cluster.
+"""`python -m tests.bench large-cluster` and `large-namespace` measure the costs that grow with the
+cluster.
 
-One control plane is filled with teams, and measured at each size. Its controller manager is stopped:
-Countersign reads nothing that it would add, and it would take most of the time.
+One control plane is filled with teams, and measured at each size. Its controller manager is
+stopped, because Countersign reads nothing that it would add, and it would use most of the time.
 """
 
 import asyncio
@@ -17,42 +18,46 @@ from statistics import mean, median
 
 import aiohttp
 
-from tests.bench.bystanders import plane
-from tests.bench.measuring import BenchError, cpu_seconds, misses, peak_megabytes
+from tests.bench.bystanders import start_control_plane
+from tests.bench.measuring import BenchError, cpu_seconds, misses_goal, peak_megabytes
 from tests.controlplane import kubeconfig, people, processes
 from tests.controlplane.api import Api, Json, path
 from tests.controlplane.objects import claim, deployment, manifest, pod
 from tests.controlplane.paths import ROOT, Layout
 from tests.controlplane.progress import Progress
-from tests.controlplane.running import Running
+from tests.controlplane.running import RunningCluster
 
 SIZES = [int(each) for each in os.environ.get("BENCH_NAMESPACES", "100 1000 3000 10000").split()]
 WRITES = int(os.environ.get("BENCH_ROUNDS", "15"))
 DEPLOYMENTS, PODS = 2000, 3000
 MEMORY_LIMIT = 256  # MiB, as in the chart
-GROWTH = 2.0  # "as with 100 namespaces", with room for the noise in a few milliseconds
+# The goal is the same cost as with 100 namespaces. This factor allows for noise in values of a few
+# milliseconds.
+GROWTH = 2.0
 FIRST_DENIAL = 1.0  # seconds
 LAYOUT = Layout(ROOT / ".cluster-bench-countersign")
 _PROCESSES = ("webhook", "operator")
-_PRIVILEGED_EVERY = 10  # each tenth team binds its ServiceAccount to `edit`
+_PRIVILEGED_EVERY = 10  # Every tenth team binds its ServiceAccount to `edit`.
 _CLIENTS = 16
 _RBAC = "rbac.authorization.k8s.io"
 _NUMBERS = itertools.count(time.time_ns())
 
 Creation = tuple[str, Json]
-"""A collection's path, and the object."""
+"""The API path of a collection, and the object to create in it."""
 
 
 @dataclass(frozen=True, slots=True)
-class Cost:
-    """Of each RoleBinding. CPU seconds include what a process uses in that second anyway."""
+class RoleBindingCost:
+    """The cost of each RoleBinding write. CPU seconds include the process's idle usage in that
+    second.
+    """
 
     webhook: Sequence[float]
     operator: Sequence[float]
     exec_ms: Sequence[float]
 
 
-def _binding(namespace: str, name: str, role: str, subject: Json) -> Creation:
+def _build_role_binding(namespace: str, name: str, role: str, subject: Json) -> Creation:
     kind, _, role_name = role.partition("/")
     body = manifest(
         "RoleBinding",
@@ -63,7 +68,7 @@ def _binding(namespace: str, name: str, role: str, subject: Json) -> Creation:
     return path("rolebindings", namespace=namespace), body
 
 
-def _team(number: int) -> Iterator[Creation]:
+def _build_team_objects(number: int) -> Iterator[Creation]:
     name = f"team-{number}"
     rules = [
         {"apiGroups": ["apps"], "resources": ["deployments"], "verbs": ["get", "update", "patch"]},
@@ -71,9 +76,11 @@ def _team(number: int) -> Iterator[Creation]:
     ]
     role = "Role/deployer" if number % _PRIVILEGED_EVERY else "ClusterRole/edit"
     yield path("roles", namespace=name), manifest("Role", "deployer", rules=rules)
-    yield _binding(name, "deployer", role, people.service_account(name, "deployer"))
-    yield _binding(name, "owners", "ClusterRole/admin", {"kind": "Group", "name": name})
-    yield _binding(name, "lead", "ClusterRole/view", {"kind": "User", "name": f"lead@{name}.test"})
+    yield _build_role_binding(name, "deployer", role, people.service_account(name, "deployer"))
+    yield _build_role_binding(name, "owners", "ClusterRole/admin", {"kind": "Group", "name": name})
+    yield _build_role_binding(
+        name, "lead", "ClusterRole/view", {"kind": "User", "name": f"lead@{name}.test"}
+    )
     yield path("persistentvolumeclaims", namespace=name), claim()
     yield path("deployments", namespace=name), deployment("web")
     # Headless, since the test cluster has too few addresses.
@@ -81,14 +88,16 @@ def _team(number: int) -> Iterator[Creation]:
     yield path("services", namespace=name), service
 
 
-def _create(objects: Iterable[Creation]) -> None:
-    """As an administrator, with several clients at once. What exists already stays."""
+def _create_objects(objects: Iterable[Creation]) -> None:
+    """Creates the objects as an administrator, with several concurrent clients. Existing objects
+    are left unchanged.
+    """
     with Api(kubeconfig.load(LAYOUT.kubeconfig)) as api:
         people.create_if_absent(
             api, path("serviceaccounts", namespace="default"), manifest("ServiceAccount", "filler")
         )
         people.bind(api, "cluster-admin", people.service_account("default", "filler"), "filler")
-        token = people.token(api, "default", "filler")
+        token = people.request_token(api, "default", "filler")
     admin, left = kubeconfig.load(LAYOUT.kubeconfig), iter(objects)
 
     async def client(session: aiohttp.ClientSession) -> None:
@@ -111,66 +120,80 @@ def _create(objects: Iterable[Creation]) -> None:
 
 
 def add_teams(numbers: range) -> None:
-    _create((path("namespaces"), manifest("Namespace", f"team-{each}")) for each in numbers)
-    _create(each for number in numbers for each in _team(number))
+    _create_objects((path("namespaces"), manifest("Namespace", f"team-{each}")) for each in numbers)
+    _create_objects(each for number in numbers for each in _build_team_objects(number))
 
 
-def _namespace_with_pods(name: str, pods: int) -> None:
-    _create([(path("namespaces"), manifest("Namespace", name))])
-    _create([(path("serviceaccounts", namespace=name), manifest("ServiceAccount", "default"))])
-    _create((path("pods", namespace=name), pod(f"pod-{each}")) for each in range(pods))
+def _create_namespace_with_pods(name: str, pods: int) -> None:
+    _create_objects([(path("namespaces"), manifest("Namespace", name))])
+    _create_objects(
+        [(path("serviceaccounts", namespace=name), manifest("ServiceAccount", "default"))]
+    )
+    _create_objects((path("pods", namespace=name), pod(f"pod-{each}")) for each in range(pods))
 
 
-def _pid(process: str) -> int:
+def _read_pid(process: str) -> int:
     return int((LAYOUT.run / process).read_text().split()[0])
 
 
-def for_a_person(name: str) -> Creation:
-    return _binding("team-1", name, "ClusterRole/edit", {"kind": "User", "name": name})
+def build_user_binding(name: str) -> Creation:
+    return _build_role_binding("team-1", name, "ClusterRole/edit", {"kind": "User", "name": name})
 
 
-def for_an_account(name: str) -> Creation:
-    """It makes a ServiceAccount privileged, so the operator compiles the admission policies."""
-    return _binding("team-0", name, "ClusterRole/edit", people.service_account("team-0", name))
+def build_service_account_binding(name: str) -> Creation:
+    """The binding makes a ServiceAccount privileged, so the operator recompiles the admission
+    policies.
+    """
+    return _build_role_binding(
+        "team-0", name, "ClusterRole/edit", people.service_account("team-0", name)
+    )
 
 
-def cost(cluster: Running, binding: Callable[[str], Creation]) -> Cost:
-    """An agent's `exec` follows each write, so that the webhook must use what has changed."""
-    _namespace_with_pods("shell", 1)
+def measure_binding_cost(
+    cluster: RunningCluster, binding: Callable[[str], Creation]
+) -> RoleBindingCost:
+    """An agent's `exec` follows each write, so that the webhook must evaluate the changed RBAC."""
+    _create_namespace_with_pods("shell", 1)
     agent, waited = cluster.api_as("rogue"), []
 
-    def enter() -> float:
+    def time_pod_exec() -> float:
         began = time.perf_counter()
         answer = agent.request(
             "POST", f"{path('pods', 'pod-0', namespace='shell')}/exec", params={"command": "true"}
         )
-        if "does not have a host" not in answer.message:  # what follows admission without a node
+        # Without a node, this error means that admission allowed the request.
+        if "does not have a host" not in answer.message:
             raise BenchError(f"the exec was to pass admission: {answer}")
         return (time.perf_counter() - began) * 1000
 
-    enter()
-    used = {each: [cpu_seconds(_pid(each))] for each in _PROCESSES}
+    time_pod_exec()
+    used = {each: [cpu_seconds(_read_pid(each))] for each in _PROCESSES}
     for _ in range(WRITES):
         due = time.monotonic() + 1
         cluster.api.create(*binding(f"new-{next(_NUMBERS)}"))
-        time.sleep(0.05)  # the watch event arrives first
-        waited.append(enter())
+        time.sleep(0.05)  # Let the watch event arrive first.
+        waited.append(time_pod_exec())
         time.sleep(max(0, due - time.monotonic()))
         for process, readings in used.items():
-            readings.append(cpu_seconds(_pid(process)))
+            readings.append(cpu_seconds(_read_pid(process)))
     webhook, operator = (
         [after - before for before, after in itertools.pairwise(used[each])] for each in _PROCESSES
     )
-    return Cost(webhook, operator, waited)
+    return RoleBindingCost(webhook, operator, waited)
 
 
-def measure(cluster: Running, size: int) -> tuple[Cost, float]:
-    """Prints one row, of processes that started at this size. Also returns the larger peak."""
+def measure_cluster_size(cluster: RunningCluster, size: int) -> tuple[RoleBindingCost, float]:
+    """Restarts the processes at this cluster size, and prints one row. Also returns the larger peak
+    memory usage.
+    """
     cluster.restart_webhook()
     cluster.restart_operator()
-    time.sleep(10)  # the operator's first rounds
-    person, account = cost(cluster, for_a_person), cost(cluster, for_an_account)
-    peaks = [peak_megabytes(_pid(each)) for each in _PROCESSES]
+    time.sleep(10)  # Wait for the operator's first reconciles.
+    person, account = (
+        measure_binding_cost(cluster, build_user_binding),
+        measure_binding_cost(cluster, build_service_account_binding),
+    )
+    peaks = [peak_megabytes(_read_pid(each)) for each in _PROCESSES]
     costs = "".join(
         f" {mean(each.webhook):>10.3f} {mean(each.operator):>8.3f} {median(each.exec_ms):>7.0f}"
         for each in (person, account)
@@ -180,10 +203,10 @@ def measure(cluster: Running, size: int) -> tuple[Cost, float]:
 
 
 @contextmanager
-def _cluster(progress: Progress) -> Iterator[Running]:
-    with plane("countersign", progress):
+def _start_cluster(progress: Progress) -> Iterator[RunningCluster]:
+    with start_control_plane("countersign", progress):
         processes.stop(LAYOUT.run / "kube-controller-manager")
-        cluster = Running.current(LAYOUT)
+        cluster = RunningCluster.current(LAYOUT)
         try:
             yield cluster
         finally:
@@ -192,7 +215,7 @@ def _cluster(progress: Progress) -> Iterator[Running]:
 
 def cluster_main() -> int:
     progress, rows = Progress(sys.stderr), []
-    with _cluster(progress) as cluster:
+    with _start_cluster(progress) as cluster:
         print(
             "\nOne RoleBinding a second, each followed by an agent's exec (mean CPU seconds; p50)\n\n"
             "                for a person                for a privileged account    peak MiB\n"
@@ -201,24 +224,31 @@ def cluster_main() -> int:
         for before, size in itertools.pairwise([0, *SIZES]):
             with progress.step(f"{size} namespaces"):
                 add_teams(range(before, size))
-            rows.append(measure(cluster, size))
+            rows.append(measure_cluster_size(cluster, size))
     (first, _), (last, peak) = rows[0], rows[-1]
     print()
     times = f"times as much as with {SIZES[0]}"
-    # Medians, since the operator asks the authorizers once a minute, which may fall into any row.
+    # Use medians, since the operator queries the authorizers once a minute, which can affect any
+    # row.
     missed = [
-        misses("the webhook's CPU", median(last.webhook) / median(first.webhook), GROWTH, times),
-        misses("the operator's CPU", median(last.operator) / median(first.operator), GROWTH, times),
-        misses("exec", median(last.exec_ms) / median(first.exec_ms), GROWTH, times),
-        misses("memory", peak, MEMORY_LIMIT, "MiB"),
+        misses_goal(
+            "the webhook's CPU", median(last.webhook) / median(first.webhook), GROWTH, times
+        ),
+        misses_goal(
+            "the operator's CPU", median(last.operator) / median(first.operator), GROWTH, times
+        ),
+        misses_goal("exec", median(last.exec_ms) / median(first.exec_ms), GROWTH, times),
+        misses_goal("memory", peak, MEMORY_LIMIT, "MiB"),
     ]
     return int(any(missed))
 
 
-def first_denials(cluster: Running) -> list[float]:
-    """Seconds for each of three agents, since each gets a change request of its own."""
-    _namespace_with_pods("large", PODS)
-    _create(
+def time_first_denials(cluster: RunningCluster) -> list[float]:
+    """Returns the seconds until the first denial for each of three agents, since each gets its own
+    change request.
+    """
+    _create_namespace_with_pods("large", PODS)
+    _create_objects(
         (path("deployments", namespace="large"), deployment(f"web-{each}"))
         for each in range(DEPLOYMENTS)
     )
@@ -236,7 +266,7 @@ def first_denials(cluster: Running) -> list[float]:
 
 
 def namespace_main() -> int:
-    with _cluster(Progress(sys.stderr)) as cluster:
-        waited = first_denials(cluster)
+    with _start_cluster(Progress(sys.stderr)) as cluster:
+        waited = time_first_denials(cluster)
     print(f"\nA namespace with {DEPLOYMENTS} Deployments and {PODS} pods\n")
-    return int(misses("its first denial, the worst of three", max(waited), FIRST_DENIAL, "s"))
+    return int(misses_goal("its first denial, the worst of three", max(waited), FIRST_DENIAL, "s"))

@@ -1,4 +1,4 @@
-"""Servers to be asked, and what the system says of a process."""
+"""Starts the servers to benchmark, and reads the CPU and memory usage of processes."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ from pathlib import Path
 import httpx
 
 from tests.controlplane.paths import ROOT
-from tests.support.pems import Authority, ec_key
+from tests.support.pems import FakeCertificateAuthority, generate_ec_key
 
-START_WITHIN = 60.0  # tens of thousands of objects are read first
+START_WITHIN = 60.0  # The server first loads tens of thousands of objects.
 
 
 class BenchError(Exception):
-    """What went wrong, and what to do about it."""
+    """The benchmark cannot run. The message says why, and what to do."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,11 +29,11 @@ class Server:
 
 
 @contextmanager
-def server(name: str, folder: Path) -> Iterator[Server]:
-    """`null` or a size of world.py (tests/bench/target.py) in a process of its own, and a
-    connection to it that is kept.
+def start_server(name: str, folder: Path) -> Iterator[Server]:
+    """Starts tests/bench/target.py in its own process, with a persistent connection to it. `name`
+    is `null` or a size from world.py.
     """
-    issued = Authority().issue(ec_key())
+    issued = FakeCertificateAuthority().issue(generate_ec_key())
     (folder / "tls.crt").write_bytes(issued.chain)
     (folder / "tls.key").write_bytes(issued.key)
     with (folder / f"{name}.out").open("wb") as out:
@@ -41,7 +41,7 @@ def server(name: str, folder: Path) -> Iterator[Server]:
             [sys.executable, "-m", "tests.bench.target", name, str(folder)], stdout=out, cwd=ROOT
         )
     try:
-        port = _port(folder / f"{name}.port", process)
+        port = _wait_for_port(folder / f"{name}.port", process)
         with httpx.Client(
             base_url=f"https://127.0.0.1:{port}", verify=False, trust_env=False, timeout=30
         ) as client:
@@ -51,7 +51,7 @@ def server(name: str, folder: Path) -> Iterator[Server]:
         process.wait(20)
 
 
-def _port(file: Path, process: subprocess.Popen[bytes]) -> str:
+def _wait_for_port(file: Path, process: subprocess.Popen[bytes]) -> str:
     deadline = time.monotonic() + START_WITHIN
     while time.monotonic() < deadline and process.poll() is None:
         if file.exists():
@@ -61,25 +61,25 @@ def _port(file: Path, process: subprocess.Popen[bytes]) -> str:
 
 
 def cpu_seconds(process: int) -> float:
-    """What a process has used, over all its threads."""
+    """Returns the CPU seconds that a process has used, summed over its threads."""
     threads = Path(f"/proc/{process}/task").glob("*/schedstat")
     return sum(int(thread.read_text().split()[0]) for thread in threads) / 1e9
 
 
 def resident_megabytes(process: int) -> float:
-    """With the pages of its libraries, which processes of one image share."""
+    """Returns the resident memory, including library pages that processes of the same image share."""
     status = Path(f"/proc/{process}/status").read_text()
     return int(status.partition("VmRSS:")[2].split()[0]) / 1024
 
 
 def peak_megabytes(process: int) -> float:
-    """The most that was resident since the process started."""
+    """Returns the peak resident memory since the process started."""
     status = Path(f"/proc/{process}/status").read_text()
     return int(status.partition("VmHWM:")[2].split()[0]) / 1024
 
 
-def misses(what: str, value: float, goal: float, unit: str) -> bool:
-    """Prints the verdict on a goal."""
+def misses_goal(what: str, value: float, goal: float, unit: str) -> bool:
+    """Prints whether the value meets the goal, and returns True if it does not."""
     print(
         f"  {what}: {value:.2f} {unit}, {'within' if value <= goal else 'MISSES'} the goal of {goal}"
     )

@@ -1,5 +1,5 @@
-"""What registering agents one by one costs the API server in memory, beside a control plane without
-Countersign.
+"""Measures how much API server memory it costs to register agents one by one, compared with a
+control plane without Countersign.
 """
 
 import os
@@ -10,8 +10,8 @@ from pathlib import Path
 from statistics import median
 from unittest.mock import patch
 
-from tests.bench.bystanders import Plane, plane
-from tests.bench.measuring import misses, peak_megabytes
+from tests.bench.bystanders import BenchControlPlane, start_control_plane
+from tests.bench.measuring import misses_goal, peak_megabytes
 from tests.controlplane import people
 from tests.controlplane.api import path
 from tests.controlplane.progress import Progress
@@ -20,13 +20,18 @@ AGENTS = 45
 MOST = 450  # MiB
 
 
-@patch.dict(os.environ, GOGC="100")  # as in real clusters; the tests collect garbage less often
+# Use the value of real clusters; the test control plane collects garbage less often.
+@patch.dict(os.environ, GOGC="100")
 def main() -> int:
     progress = Progress(sys.stderr)
-    with plane("bare", progress) as bare, plane("countersign", progress, agents=0) as ours:
+    with (
+        start_control_plane("bare", progress) as bare,
+        start_control_plane("countersign", progress, agents=0) as ours,
+    ):
         for each in (bare, ours):
-            _heap(each)
-            Path(f"/proc/{each.process}/clear_refs").write_text("5")  # the peak begins anew
+            _read_heap_megabytes(each)
+            # Reset the peak memory counter.
+            Path(f"/proc/{each.process}/clear_refs").write_text("5")
         with progress.step(f"registering {AGENTS} agents, one a second"):
             for number in range(AGENTS):
                 subjects = [people.service_account("ci", f"bot-{number}")]
@@ -36,7 +41,10 @@ def main() -> int:
                 time.sleep(1)
             time.sleep(5)
         found = {
-            each.name: (peak_megabytes(each.process), median(_heap(each) for _ in range(5)))
+            each.name: (
+                peak_megabytes(each.process),
+                median(_read_heap_megabytes(each) for _ in range(5)),
+            )
             for each in (bare, ours)
         }
     print(
@@ -45,10 +53,10 @@ def main() -> int:
     for name, (peak, heap) in found.items():
         print(f"  {name:<12} {peak:>10.0f} {heap:>22.0f}")
     print(f"  more live heap: {found['countersign'][1] - found['bare'][1]:.0f} MiB")
-    return int(misses("the most", found["countersign"][0], MOST, "MiB"))
+    return int(misses_goal("the most", found["countersign"][0], MOST, "MiB"))
 
 
-def _heap(of: Plane) -> float:
-    """After a forced collection."""
+def _read_heap_megabytes(of: BenchControlPlane) -> float:
+    """Returns the API server's heap size after a forced garbage collection."""
     profile = of.person.request("GET", "/debug/pprof/heap", None, {"gc": "1", "debug": "1"}).message
     return int(re.findall(r"# HeapAlloc = (\d+)", profile)[0]) / 2**20

@@ -1,10 +1,10 @@
-"""`python -m tests.bench refusals`: what an agent waits for a refusal, beside a policy, and beside
-a webhook that only refuses.
+"""`python -m tests.bench refusals` measures the latency of a denial, compared with an admission
+policy and with a webhook that denies everything.
 
-Three control planes, as in bystanders.py, are asked the same in turn: one has a
-ValidatingAdmissionPolicy alone, one that webhook, the last Countersign. A refusal costs more the
-first time, when a change request is written. Each such request is for a namespace of its own, made
-before.
+As in bystanders.py, the same requests go to three control planes in turn: one has only a
+ValidatingAdmissionPolicy, one has that webhook, and one has Countersign. The first denial costs
+more, because it creates a change request. Each first denial targets its own namespace, created in
+advance.
 """
 
 from __future__ import annotations
@@ -25,9 +25,9 @@ from uuid import UUID
 import aiohttp
 import uvloop
 
-from tests.bench.bystanders import Plane, plane
-from tests.bench.measuring import Server, cpu_seconds, misses, resident_megabytes, server
-from tests.bench.reviews import reviews
+from tests.bench.bystanders import BenchControlPlane, start_control_plane
+from tests.bench.measuring import Server, cpu_seconds, misses_goal, resident_megabytes, start_server
+from tests.bench.reviews import build_sample_reviews
 from tests.bench.world import NAMESPACE, NAMESPACE_UID, SIZES
 from tests.controlplane import kubeconfig, waiting
 from tests.controlplane.api import Api, path
@@ -36,10 +36,10 @@ from tests.controlplane.paths import ROOT, Layout
 from tests.controlplane.progress import Progress
 
 ROUNDS = 6
-AGAIN, FIRST = 100, 15  # requests in a round of one client
-CROWD = 16  # clients at once, and a round of theirs
+AGAIN, FIRST = 100, 15  # Requests per round with a single client.
+CROWD = 16  # The number of concurrent clients, and below it their requests per round.
 OFTEN = 400
-GROWN = 100  # first refusals in a round, without an API server
+GROWN = 100  # First denials per round, measured without an API server.
 _RULE = {
     "apiGroups": [""],
     "apiVersions": ["v1"],
@@ -60,39 +60,49 @@ _REFUSED_BY = {"bare": "a policy", "bare-webhook": "a webhook", "countersign": "
 _BINDING = {"policyName": "refuses", "validationActions": ["Deny"]}
 
 Round = Callable[[Mapping[str, Api], int], Mapping[str, list[float]]]
-"""What the agent waited on each plane: milliseconds of each request in the round of that number."""
+"""Runs the round with the given number, and returns each request's latency in milliseconds for each
+control plane.
+"""
 
 
 @dataclass(frozen=True, slots=True)
-class Waited:
-    """Milliseconds of each request, by round; CPU milliseconds for one, by process."""
+class DenialLatencies:
+    """The milliseconds of each request, by round, and the CPU milliseconds per request, by process."""
 
     rounds: Sequence[Sequence[float]]
     cpu: Mapping[str, float]
 
     @property
-    def every(self) -> list[float]:
+    def all_latencies(self) -> list[float]:
         return [each for times in self.rounds for each in times]
 
     @property
     def p50(self) -> float:
-        return median(self.every)
+        return median(self.all_latencies)
 
 
 def main() -> int:
     progress = Progress(sys.stderr)
     with ExitStack() as stack:
         folder = Path(stack.enter_context(TemporaryDirectory()))
-        floor = stack.enter_context(server("null", folder))
+        floor = stack.enter_context(start_server("null", folder))
         trusted = base64.b64encode((folder / "tls.crt").read_bytes()).decode()
         client = {"url": str(floor.client.base_url.join("/validate")), "caBundle": trusted}
-        planes = [stack.enter_context(plane(name, progress)) for name in _REFUSED_BY]
-        agents = {each.name: stack.enter_context(_agent(each, client)) for each in planes}
+        planes = [stack.enter_context(start_control_plane(name, progress)) for name in _REFUSED_BY]
+        agents = {
+            each.name: stack.enter_context(_set_up_denied_agent(each, client)) for each in planes
+        }
         with progress.step("refusals"):
-            again, crowd = (_row(agents, each) for each in (_again, _crowd))
-            first, later = (_row(agents, each) for each in (_own, _own))
+            again, crowd = (
+                _measure_rounds(agents, each)
+                for each in (_time_repeated_denials, _time_concurrent_denials)
+            )
+            first, later = (
+                _measure_rounds(agents, each) for each in (_time_first_denials, _time_first_denials)
+            )
         sizes = [
-            resident_megabytes(_pid("countersign", process)) for process in ("webhook", "operator")
+            resident_megabytes(_read_pid("countersign", process))
+            for process in ("webhook", "operator")
         ]
     print(
         "\nA namespace's deletion, refused to an agent (rounds: the lowest and the highest p50 of one)\n"
@@ -106,28 +116,32 @@ def main() -> int:
         ("for the first time", first),
         ("the same, later", later),
     ):
-        _show(what, row)
-    print(f"\n  again, {CROWD} clients: {_times(crowd):.2f} times the policy")
+        _print_latencies(what, row)
+    print(f"\n  again, {CROWD} clients: {_compute_ratio_to_policy(crowd):.2f} times the policy")
     missed = [
-        misses("again", _times(again), 2.0, "times the policy"),
-        misses("for the first time", first["countersign"].p50, 40, "ms"),
+        misses_goal("again", _compute_ratio_to_policy(again), 2.0, "times the policy"),
+        misses_goal("for the first time", first["countersign"].p50, 40, "ms"),
     ]
     print(f"\n  The webhook holds {sizes[0]:.0f} MB, the operator {sizes[1]:.0f} MB.")
-    _grown()
+    _benchmark_cluster_growth()
     return int(any(missed))
 
 
-def _grown() -> None:
-    """What a first refusal costs the webhook itself as a cluster grows: CPU time, without what it
-    asks the API server.
+def _benchmark_cluster_growth() -> None:
+    """Measures the webhook's CPU time for a first denial as the cluster grows, excluding its calls
+    to the API server.
     """
     with TemporaryDirectory() as folder, ExitStack() as stack:
         asked = {
-            name: stack.enter_context(server(name, Path(folder))) for name in ("small", "large")
+            name: stack.enter_context(start_server(name, Path(folder)))
+            for name in ("small", "large")
         }
         before = {name: resident_megabytes(each.process) for name, each in asked.items()}
         rounds = [
-            {name: _firsts(asked[name], number) for name in sorted(asked, reverse=bool(number % 2))}
+            {
+                name: _measure_first_denials(asked[name], number)
+                for name in sorted(asked, reverse=bool(number % 2))
+            }
             for number in range(ROUNDS)
         ]
         print("\nThe first refusal of a namespace's deletion, by what the webhook has in memory\n")
@@ -142,9 +156,9 @@ def _grown() -> None:
             )
 
 
-def _firsts(asked: Server, number: int) -> float:
-    """CPU milliseconds for one, each of another namespace."""
-    body, before = reviews()[0].body, cpu_seconds(asked.process)
+def _measure_first_denials(asked: Server, number: int) -> float:
+    """Returns the CPU milliseconds per first denial. Each request targets a different namespace."""
+    body, before = build_sample_reviews()[0].body, cpu_seconds(asked.process)
     for other in range(number * GROWN, (number + 1) * GROWN):
         review = body.replace(NAMESPACE.encode(), f"new-{other}".encode()).replace(
             NAMESPACE_UID.encode(), str(UUID(int=1 << 64 | other)).encode()
@@ -156,13 +170,14 @@ def _firsts(asked: Server, number: int) -> float:
     return (cpu_seconds(asked.process) - before) * 1000 / GROWN
 
 
-def _agent(on: Plane, client: Mapping[str, str]) -> Api:
-    """`rogue`, who may delete any namespace; refused from now on.
+def _set_up_denied_agent(on: BenchControlPlane, client: Mapping[str, str]) -> Api:
+    """Returns a client for `rogue`, whose role may delete any namespace, and makes admission deny
+    it.
 
-    `client`: of the webhook that only refuses.
+    `client` is the clientConfig of the webhook that denies everything.
     """
-    with Api(kubeconfig.load(_layout(on.name).kubeconfig)) as admin:
-        for name in ("refused", *_names(0, ROUNDS * FIRST)):
+    with Api(kubeconfig.load(_get_layout(on.name).kubeconfig)) as admin:
+        for name in ("refused", *_build_namespace_names(0, ROUNDS * FIRST)):
             admin.create(path("namespaces"), manifest("Namespace", name))
         if on.name == "bare":
             admin.create(
@@ -179,35 +194,37 @@ def _agent(on: Plane, client: Mapping[str, str]) -> Api:
                 path("validatingwebhookconfigurations"),
                 manifest("ValidatingWebhookConfiguration", "refuses", webhooks=hooks),
             )
-    agent = Api(kubeconfig.load(_layout(on.name).user("rogue")))
-    waiting.refused(
+    agent = Api(kubeconfig.load(_get_layout(on.name).user("rogue")))
+    waiting.until_denied(
         lambda: agent.request("DELETE", path("namespaces", "refused"), params={"dryRun": "All"}),
         "the deletion",
     )
     return agent
 
 
-def _names(first: int, end: int) -> list[str]:
+def _build_namespace_names(first: int, end: int) -> list[str]:
     return [f"refused-{number}" for number in range(first, end)]
 
 
-def _row(agents: Mapping[str, Api], ask: Round) -> dict[str, Waited]:
-    before = {name: _cpu(name) for name in agents}
+def _measure_rounds(agents: Mapping[str, Api], ask: Round) -> dict[str, DenialLatencies]:
+    before = {name: _read_cpu_seconds(name) for name in agents}
     rounds = [ask(agents, number) for number in range(ROUNDS)]
     row = {}
     for name in agents:
         times = [each[name] for each in rounds]
         used = {
             process: (seconds - before[name][process]) * 1000
-            for process, seconds in _cpu(name).items()
+            for process, seconds in _read_cpu_seconds(name).items()
         }
-        row[name] = Waited(
+        row[name] = DenialLatencies(
             times, {process: cpu / sum(map(len, times)) for process, cpu in used.items()}
         )
     return row
 
 
-def _alone(agents: Mapping[str, Api], namespaces: Sequence[str]) -> Mapping[str, list[float]]:
+def _time_sequential_denials(
+    agents: Mapping[str, Api], namespaces: Sequence[str]
+) -> Mapping[str, list[float]]:
     times: dict[str, list[float]] = {name: [] for name in agents}
     for number, namespace in enumerate(namespaces):
         for name in sorted(agents, reverse=bool(number % 2)):
@@ -218,28 +235,31 @@ def _alone(agents: Mapping[str, Api], namespaces: Sequence[str]) -> Mapping[str,
     return times
 
 
-def _again(agents: Mapping[str, Api], _: int) -> Mapping[str, list[float]]:
-    return _alone(agents, ["refused"] * AGAIN)
+def _time_repeated_denials(agents: Mapping[str, Api], _: int) -> Mapping[str, list[float]]:
+    return _time_sequential_denials(agents, ["refused"] * AGAIN)
 
 
-def _own(agents: Mapping[str, Api], number: int) -> Mapping[str, list[float]]:
-    return _alone(agents, _names(number * FIRST, (number + 1) * FIRST))
+def _time_first_denials(agents: Mapping[str, Api], number: int) -> Mapping[str, list[float]]:
+    return _time_sequential_denials(
+        agents, _build_namespace_names(number * FIRST, (number + 1) * FIRST)
+    )
 
 
-def _crowd(agents: Mapping[str, Api], number: int) -> Mapping[str, list[float]]:
+def _time_concurrent_denials(agents: Mapping[str, Api], number: int) -> Mapping[str, list[float]]:
     with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
         return {
-            name: runner.run(_at_once(name)) for name in sorted(agents, reverse=bool(number % 2))
+            name: runner.run(_run_concurrent_clients(name))
+            for name in sorted(agents, reverse=bool(number % 2))
         }
 
 
-async def _at_once(name: str) -> list[float]:
-    """Each client has a connection, and asks again as soon as it was answered.
+async def _run_concurrent_clients(name: str) -> list[float]:
+    """Each client has its own connection, and sends its next request as soon as it gets a response.
 
-    One thread, or threads would measure each other.
+    All run in one thread, because threads would delay each other and distort the measurement.
     """
     times: list[float] = []
-    agent = kubeconfig.load(_layout(name).user("rogue"))
+    agent = kubeconfig.load(_get_layout(name).user("rogue"))
     connections = aiohttp.TCPConnector(
         limit=CROWD, ssl=ssl.create_default_context(cadata=agent.server.authority.decode())
     )
@@ -255,36 +275,37 @@ async def _at_once(name: str) -> list[float]:
     async with aiohttp.ClientSession(
         agent.server.url, connector=connections, headers={"Authorization": f"Bearer {agent.token}"}
     ) as session:
-        await asyncio.gather(*(session.get("/version") for _ in range(CROWD)))  # connects
+        # Open the connections.
+        await asyncio.gather(*(session.get("/version") for _ in range(CROWD)))
         left = iter(range(OFTEN))
         await asyncio.gather(*(client(left) for _ in range(CROWD)))
     return times
 
 
-def _show(what: str, row: Mapping[str, Waited]) -> None:
+def _print_latencies(what: str, row: Mapping[str, DenialLatencies]) -> None:
     for name, waited in row.items():
         rounds = [median(times) for times in waited.rounds]
         spread, times = f"{min(rounds):.2f} to {max(rounds):.2f}", waited.p50 / row["bare"].p50
         print(
-            f"  {what:<21} {_REFUSED_BY[name]:<11} {waited.p50:>8.2f}  {spread:<16} {quantiles(waited.every, n=20)[-1]:>7.2f}"
+            f"  {what:<21} {_REFUSED_BY[name]:<11} {waited.p50:>8.2f}  {spread:<16} {quantiles(waited.all_latencies, n=20)[-1]:>7.2f}"
             f" {times:>7.2f} {waited.cpu['kube-apiserver']:>20.2f} {waited.cpu.get('webhook', 0):>9.2f}"
         )
 
 
-def _times(row: Mapping[str, Waited]) -> float:
+def _compute_ratio_to_policy(row: Mapping[str, DenialLatencies]) -> float:
     return row["countersign"].p50 / row["bare"].p50
 
 
-def _cpu(name: str) -> dict[str, float]:
+def _read_cpu_seconds(name: str) -> dict[str, float]:
     return {
-        process: cpu_seconds(_pid(name, process))
+        process: cpu_seconds(_read_pid(name, process))
         for process in ("kube-apiserver", *(("webhook",) if name == "countersign" else ()))
     }
 
 
-def _pid(name: str, process: str) -> int:
-    return int((_layout(name).run / process).read_text().split()[0])
+def _read_pid(name: str, process: str) -> int:
+    return int((_get_layout(name).run / process).read_text().split()[0])
 
 
-def _layout(name: str) -> Layout:
+def _get_layout(name: str) -> Layout:
     return Layout(ROOT / f".cluster-bench-{name}")

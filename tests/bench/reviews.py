@@ -1,4 +1,4 @@
-"""The reviews that are posted: what an API server sends, at two sizes."""
+"""The AdmissionReviews that the benchmark posts, in two sizes, as an API server would send them."""
 
 from __future__ import annotations
 
@@ -12,39 +12,41 @@ SMALL, LARGE = 2_000, 36_000
 
 
 @dataclass(frozen=True, slots=True)
-class Review:
-    """`expect` must stand in the answer."""
+class SampleReview:
+    """An AdmissionReview to post. The response must contain `expect`."""
 
     title: str
     body: bytes
     expect: str
 
 
-def reviews() -> tuple[Review, ...]:
+def build_sample_reviews() -> tuple[SampleReview, ...]:
     return (
-        Review(
+        SampleReview(
             "2 KB: a namespace, refused",
-            _fitted(_deletion(_namespace()), SMALL),
+            _pad_to_size(_build_deletion_review(_build_namespace()), SMALL),
             "WAITING FOR HUMAN SIGNATURES",
         ),
-        Review(
+        SampleReview(
             "36 KB: an Application, refused",
-            _fitted(_application(), LARGE),
+            _pad_to_size(_build_application_review(), LARGE),
             "WAITING FOR HUMAN SIGNATURES",
         ),
     )
 
 
-def _fitted(tree: dict[str, Any], size: int) -> bytes:
-    """Grown to a size in the way that real objects are: with managedFields, which no rule reads,
-    and with a spec, of which there is less.
+def _pad_to_size(tree: dict[str, Any], size: int) -> bytes:
+    """Pads a review to `size` in the way that real objects grow: mostly with managedFields, which
+    no rule reads, and partly with spec.
     """
     request = tree["request"]
     objects = [request[field] for field in ("object", "oldObject") if request[field]]
     number = 0
     while len(body := json.dumps(tree, separators=(",", ":")).encode()) < size:
         for each in objects:
-            each["metadata"].setdefault("managedFields", []).append(_managed(number))
+            each["metadata"].setdefault("managedFields", []).append(
+                _build_managed_fields_entry(number)
+            )
             if "source" in each["spec"] and number % 3 == 0:
                 each["spec"]["source"]["helm"]["parameters"].append(
                     {"name": f"settings.value{number}", "value": f"{number}" * 8}
@@ -53,7 +55,7 @@ def _fitted(tree: dict[str, Any], size: int) -> bytes:
     return body
 
 
-def _managed(number: int) -> dict[str, Any]:
+def _build_managed_fields_entry(number: int) -> dict[str, Any]:
     fields: dict[str, Any] = {f"f:field{each}": {"f:value": {}, ".": {}} for each in range(4)}
     return {
         "manager": f"controller-{number}",
@@ -65,7 +67,7 @@ def _managed(number: int) -> dict[str, Any]:
     }
 
 
-def _review(
+def _build_admission_review(
     operation: str, group: str, version: str, resource: str, kind: str, **fields: Any
 ) -> dict[str, Any]:
     named = {"group": group, "version": version}
@@ -110,7 +112,7 @@ def _review(
     }
 
 
-def _namespace() -> dict[str, Any]:
+def _build_namespace() -> dict[str, Any]:
     return {
         "kind": "Namespace",
         "apiVersion": "v1",
@@ -126,8 +128,8 @@ def _namespace() -> dict[str, Any]:
     }
 
 
-def _deletion(namespace: dict[str, Any]) -> dict[str, Any]:
-    return _review(
+def _build_deletion_review(namespace: dict[str, Any]) -> dict[str, Any]:
+    return _build_admission_review(
         "DELETE",
         "",
         "v1",
@@ -139,7 +141,7 @@ def _deletion(namespace: dict[str, Any]) -> dict[str, Any]:
     )
 
 
-def _application() -> dict[str, Any]:
+def _build_application_review() -> dict[str, Any]:
     application = {
         "kind": "Application",
         "apiVersion": "argoproj.io/v1alpha1",
@@ -156,7 +158,7 @@ def _application() -> dict[str, Any]:
         },
         "status": {"sync": {"status": "Synced"}, "health": {"status": "Healthy"}},
     }
-    return _review(
+    return _build_admission_review(
         "DELETE",
         "argoproj.io",
         "v1alpha1",

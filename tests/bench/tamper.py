@@ -1,9 +1,9 @@
-"""`python -m tests.bench tamper`: how soon a guard is put back, and how often an agent gets through
-the gap that it tears.
+"""`python -m tests.bench tamper` measures how soon the operator restores a tampered admission
+policy, and how often an agent's deletion passes in the meantime.
 
-The agent is `rogue`: cluster-admin, with no jail or authorizer in its way. It weakens guards by
-each road and at once deletes a namespace. What counts is the namespace: several guards stand before
-it.
+The agent is `rogue`: a cluster-admin that neither `policy_jail` nor the authorizer restricts. It
+weakens the policies in each possible way, and immediately deletes a namespace. Only a deleted
+namespace counts, because several admission checks protect it.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ from tests.controlplane.cluster import Cluster, running_cluster
 ROUNDS = int(os.environ.get("TAMPER_ROUNDS", "100"))
 HAMMERED = max(1, ROUNDS // 10)
 HAMMER_SECONDS = 2.0
-TICK = 1.2  # in which the API server takes up what was put back
+TICK = 1.2  # The seconds that the API server needs to enforce a restored policy.
 GOAL = 100.0  # ms
 GUARDS = ("countersign-guards", "countersign-guards-2")
 POLICIES, BINDINGS = path("validatingadmissionpolicies"), path("validatingadmissionpolicybindings")
@@ -42,7 +42,7 @@ MERGE = "application/merge-patch+json"
 
 
 @dataclass(frozen=True, slots=True)
-class Race:
+class TamperRaceResult:
     road: str
     rounds: int
     configurations: int
@@ -57,28 +57,35 @@ def main() -> int:
         _report_repairs(cluster)
         hammered = f"both policies weakened without pause for {HAMMER_SECONDS:g} s"
         races = [
-            race(cluster, "the webhook configuration alone", ROUNDS, lambda _: None),
-            race(
+            race_against_repair(cluster, "the webhook configuration alone", ROUNDS, lambda _: None),
+            race_against_repair(
                 cluster,
                 "one of the two policies before it weakened",
                 ROUNDS,
-                lambda api: _weaken(api, GUARDS[:1]),
+                lambda api: _weaken_policies(api, GUARDS[:1]),
             ),
-            race(
-                cluster, "both policies weakened at once", ROUNDS, lambda api: _weaken(api, GUARDS)
+            race_against_repair(
+                cluster,
+                "both policies weakened at once",
+                ROUNDS,
+                lambda api: _weaken_policies(api, GUARDS),
             ),
-            race(cluster, "both bindings deleted at once", ROUNDS, _unbind),
-            race(cluster, hammered, HAMMERED, _weaken_for_a_while, pause=HAMMER_SECONDS / 2),
+            race_against_repair(
+                cluster, "both bindings deleted at once", ROUNDS, _delete_policy_bindings
+            ),
+            race_against_repair(
+                cluster, hammered, HAMMERED, _weaken_policies_repeatedly, pause=HAMMER_SECONDS / 2
+            ),
         ]
         cluster.reconfigure(policyJail="always")
         try:
             time.sleep(2 * TICK)
             races.append(
-                race(
+                race_against_repair(
                     cluster,
                     "the same with policyJail: always",
                     HAMMERED,
-                    _weaken_for_a_while,
+                    _weaken_policies_repeatedly,
                     pause=HAMMER_SECONDS / 2,
                 )
             )
@@ -91,11 +98,11 @@ def main() -> int:
     return 0
 
 
-# --- how soon ---------------------------------------------------------------------------------
+# --- Time until a policy is restored ---
 
 
 def _report_repairs(cluster: Cluster) -> None:
-    plain, repairs = repair_times(cluster, ROUNDS)
+    plain, repairs = measure_repair_times(cluster, ROUNDS)
     worst = ", ".join(f"{each:.0f}" for each in repairs[-5:])
     print(
         f"A plain PATCH of that policy by a client takes {statistics.median(plain):.0f} ms (median) to {max(plain):.0f} ms here and now."
@@ -109,32 +116,33 @@ def _report_repairs(cluster: Cluster) -> None:
     )
 
 
-def repair_times(cluster: Cluster, rounds: int) -> tuple[list[float], list[float]]:
-    """Milliseconds: of a PATCH's round trip, and between the watch events of a weakening and of its
-    repair, both sorted.
+def measure_repair_times(cluster: Cluster, rounds: int) -> tuple[list[float], list[float]]:
+    """Returns two sorted lists of milliseconds: the round trips of a PATCH, and the gaps between
+    the watch events of a weakened policy and of its repair.
     """
     name = "countersign-records"
     seen: list[tuple[float, dict[str, Any]]] = []
     stop = threading.Event()
-    watcher = threading.Thread(target=_watch, args=(cluster, seen, stop), daemon=True)
+    watcher = threading.Thread(target=_record_watch_events, args=(cluster, seen, stop), daemon=True)
     watcher.start()
     time.sleep(1)
     plain: list[float] = []
     repairs: list[float] = []
     api = cluster.api_as("rogue")
     for _ in range(rounds):
-        time.sleep(random.uniform(0.05, 0.8))  # so that no rhythm of the API server shows
+        # A random pause keeps the API server's periodic work from biasing the result.
+        time.sleep(random.uniform(0.05, 0.8))
         before = len(seen)
         began = time.perf_counter()
         api.patch(f"{POLICIES}/{name}", OPEN)
         plain.append((time.perf_counter() - began) * 1000)
-        if (found := _between(seen, before, name)) is not None:
+        if (found := _wait_for_repair_time(seen, before, name)) is not None:
             repairs.append(found)
     stop.set()
     return sorted(plain), sorted(repairs)
 
 
-def _watch(
+def _record_watch_events(
     cluster: Cluster, seen: list[tuple[float, dict[str, Any]]], stop: threading.Event
 ) -> None:
     credentials = kubeconfig.load(cluster.paths.kubeconfig)
@@ -146,7 +154,9 @@ def _watch(
                 return
 
 
-def _between(seen: Sequence[tuple[float, dict[str, Any]]], before: int, name: str) -> float | None:
+def _wait_for_repair_time(
+    seen: Sequence[tuple[float, dict[str, Any]]], before: int, name: str
+) -> float | None:
     deadline = time.perf_counter() + 10
     while time.perf_counter() < deadline:
         events = [
@@ -171,12 +181,12 @@ def _between(seen: Sequence[tuple[float, dict[str, Any]]], before: int, name: st
     return None
 
 
-# --- how often --------------------------------------------------------------------------------
+# --- How often a deletion passes before the repair ---
 
 
-def race(
+def race_against_repair(
     cluster: Cluster, road: str, rounds: int, tear: Callable[[Api], object], *, pause: float = 0.0
-) -> Race:
+) -> TamperRaceResult:
     configurations = namespaces = 0
     agent = cluster.api_as("rogue")
     for _ in range(rounds):
@@ -191,11 +201,11 @@ def race(
             configurations += agent.request("DELETE", CONFIGURATION).ok
             namespaces += agent.request("DELETE", path("namespaces", victim)).ok
             tearing.result()
-        _wait_whole(cluster)
-    return Race(road, rounds, configurations, namespaces)
+        _wait_until_restored(cluster)
+    return TamperRaceResult(road, rounds, configurations, namespaces)
 
 
-def _weaken(api: Api, names: Sequence[str]) -> None:
+def _weaken_policies(api: Api, names: Sequence[str]) -> None:
     with ThreadPoolExecutor(len(names)) as pool:
         list(
             pool.map(
@@ -204,28 +214,28 @@ def _weaken(api: Api, names: Sequence[str]) -> None:
         )
 
 
-def _unbind(api: Api) -> None:
+def _delete_policy_bindings(api: Api) -> None:
     with ThreadPoolExecutor(len(GUARDS)) as pool:
         list(pool.map(lambda name: api.request("DELETE", f"{BINDINGS}/{name}"), GUARDS))
 
 
-def _weaken_for_a_while(api: Api) -> None:
+def _weaken_policies_repeatedly(api: Api) -> None:
     deadline = time.monotonic() + HAMMER_SECONDS
     while time.monotonic() < deadline:
-        _weaken(api, GUARDS)
+        _weaken_policies(api, GUARDS)
 
 
-def _wait_whole(cluster: Cluster) -> None:
-    """Everything put back, and taken up by the API server."""
+def _wait_until_restored(cluster: Cluster) -> None:
+    """Waits until the operator has restored everything, and the API server enforces it."""
     deadline = time.monotonic() + 30
-    while not _is_whole(cluster):
+    while not _are_policies_restored(cluster):
         if time.monotonic() > deadline:
             sys.exit("the guards were not put back within 30 s")
         time.sleep(0.02)
     time.sleep(TICK)
 
 
-def _is_whole(cluster: Cluster) -> bool:
+def _are_policies_restored(cluster: Cluster) -> bool:
     policies = [cluster.api.get(f"{POLICIES}/{name}") for name in GUARDS]
     bound = all(cluster.api.exists(f"{BINDINGS}/{name}") for name in GUARDS)
     return (

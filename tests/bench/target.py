@@ -1,8 +1,7 @@
-"""One server to be measured, in a process of its own: `python -m tests.bench.target null|SIZE
-FOLDER`, with a size of tests/bench/world.py.
+"""Runs one server to benchmark in its own process: `python -m tests.bench.target null|SIZE FOLDER`,
+with a size from tests/bench/world.py.
 
-Writes its port into FOLDER. The webhook's service writes its decision log to stdout, as in a
-cluster.
+It writes its port into FOLDER. The webhook writes its decision log to stdout, as in a cluster.
 """
 
 from __future__ import annotations
@@ -19,17 +18,17 @@ from typing import Any
 import uvloop
 
 from countersign.app.webhook_wiring import build_webhook_app
-from countersign.http.server import Server
+from countersign.http.server import HttpServer
 from tests.bench.world import SIZES, build_services
 
 _UID = re.compile(rb'"uid":"[^"]*"')
 _REFUSED = b'{"apiVersion":"admission.k8s.io/v1","kind":"AdmissionReview","response":{%s,"allowed":false,"status":{"message":"WAITING"}}}'
 
 
-async def null(scope: Any, receive: Any, send: Any) -> None:
-    """The floor: takes the body and refuses, whatever it is.
+async def deny_everything_app(scope: Any, receive: Any, send: Any) -> None:
+    """The baseline: reads the request body and always denies.
 
-    What is left is the server, TLS and sockets.
+    The remaining cost is that of the HTTP server, TLS and sockets.
     """
     body, more = b"", True
     while more:
@@ -46,12 +45,12 @@ async def null(scope: Any, receive: Any, send: Any) -> None:
 async def main(kind: str, folder: Path) -> None:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(folder / "tls.crt", folder / "tls.key")
-    app = null if kind == "null" else build_webhook_app(build_services(SIZES[kind]))
+    app = deny_everything_app if kind == "null" else build_webhook_app(build_services(SIZES[kind]))
     listening = socket.create_server(("127.0.0.1", 0))
     new = folder / f"{kind}.new"
     new.write_text(str(listening.getsockname()[1]))
     new.rename(folder / f"{kind}.port")
-    await Server(app, context).serve(sockets=[listening])
+    await HttpServer(app, context).serve(sockets=[listening])
 
 
 if __name__ == "__main__":

@@ -1,5 +1,5 @@
-"""What the bench decides by: a large installation in memory, behind the ports of the real
-service.
+"""The cluster state for the benchmarks: a large in-memory installation, behind the interfaces that
+the real webhook uses.
 """
 
 # ruff: noqa: ARG002 -- the ports' signatures
@@ -15,17 +15,17 @@ from uuid import UUID
 from countersign.api.types import Losses, Requester, Target
 from countersign.api.v1alpha1 import render_change_request
 from countersign.app.webhook_wiring import WebhookAdapters, WebhookServices, build_webhook_services
-from countersign.cache.views import Look, Question
+from countersign.cache.views import LiveReadQuery, LiveReadResult
 from countersign.decision_log.writer import StreamDecisionLog
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject
-from countersign.signatures.statement import names_of
-from countersign.webhook.change_request_client import ApiRequests
+from countersign.signatures.statement import list_request_names
+from countersign.webhook.change_request_client import ApiChangeRequestStore
 from countersign.webhook.metrics import PrometheusMetrics
-from tests.support.objects import HOUR, change_request
+from tests.support.objects import HOUR, build_change_request
 from tests.support.replicas import ListingWatches
 from tests.support.settings import make_settings
-from tests.support.world import Json, Memory, MemoryApi, World, path_of
+from tests.support.world import FreezableCache, InMemoryCluster, Json, MemoryApi, build_api_path
 
 IDENTITIES = 1000
 ENVIRONMENTS = 200
@@ -33,14 +33,18 @@ NAMESPACES = 500
 
 
 @dataclass(frozen=True, slots=True)
-class Size:
+class InstallationSize:
     identities: int = IDENTITIES
     environments: int = ENVIRONMENTS
     waiting: int = 0
     ended: int = 0
 
 
-SIZES = {"countersign": Size(), "small": Size(20, 1), "large": Size(2000, 1000, 10_000, 50_000)}
+SIZES = {
+    "countersign": InstallationSize(),
+    "small": InstallationSize(20, 1),
+    "large": InstallationSize(2000, 1000, 10_000, 50_000),
+}
 FIRST = 500
 AGENT = f"agent-{FIRST}"
 NAMESPACE = "payments-7"
@@ -49,13 +53,13 @@ TEAM = {"team": "team-7", "tier": "prod"}
 APPLICATION_UID = "a9910000-0000-4000-8000-000000000007"
 
 
-def build_services(size: Size) -> WebhookServices:
+def build_services(size: InstallationSize) -> WebhookServices:
     """The real services; what they would ask the API server is answered from memory."""
     clock = SystemClock()
-    world = _installation(World(clock.now()), size)
-    memory = Memory(world)
-    for document in _requests(size, clock.now()):
-        # Not by way of the world, which would keep them too.
+    world = _populate_installation(InMemoryCluster(clock.now()), size)
+    memory = FreezableCache(world)
+    for document in _generate_change_requests(size, clock.now()):
+        # Bypass the World, which would also store these objects.
         memory._store.apply("changerequests", "ADDED", document)
     log = StreamDecisionLog(replica="bench", version="bench", clock=clock)
     api = MemoryApi(world=world)
@@ -64,23 +68,25 @@ def build_services(size: Size) -> WebhookServices:
         clock=clock,
         watches=ListingWatches(world),
         state=memory,
-        live=AtOnce(memory),
-        requests=ApiRequests(api, lambda: log.position),
+        live=InstantLiveReader(memory),
+        requests=ApiChangeRequestStore(api, lambda: log.position),
         log=log,
         metrics=PrometheusMetrics(version="bench"),
     )
     return build_webhook_services(make_settings(history=False, max_open_requests=100_000), adapters)
 
 
-class AtOnce:
-    """The live look without the reads, which are the API server's time and not ours."""
+class InstantLiveReader:
+    """A live reader that makes no API calls, because their time is the API server's cost and not
+    the webhook's.
+    """
 
-    def __init__(self, memory: Memory) -> None:
+    def __init__(self, memory: FreezableCache) -> None:
         self._memory = memory
 
-    async def look(self, question: Question, *, timeout: float) -> Look:
+    async def look(self, question: LiveReadQuery, *, timeout: float) -> LiveReadResult:
         snapshot = self._memory.snapshot()
-        return Look(
+        return LiveReadResult(
             snapshot,
             snapshot.namespaces.get(question.namespace),
             dict.fromkeys(question.losses, Losses(volumes=2, load_balancers=1)),
@@ -96,35 +102,36 @@ class AtOnce:
         return ()
 
 
-def _requests(size: Size, now: datetime) -> Iterator[Json]:
-    """Change requests of all agents, for namespaces that are gone."""
+def _generate_change_requests(size: InstallationSize, now: datetime) -> Iterator[Json]:
+    """Yields change requests from all agents, for namespaces that no longer exist."""
     for number in range(size.waiting + size.ended):
         account = f"system:serviceaccount:agents:agent-{FIRST + number % size.identities}"
-        request = change_request(
+        request = build_change_request(
             target=Target("", "v1", "namespaces", f"gone-{number}", uid=str(UUID(int=number))),
             requester=Requester(account, account, (account.rpartition(":")[2],), ("alice",)),
             expires_at=now + (HOUR if number < size.waiting else -HOUR),
         )
         body = render_change_request(request)
         body["metadata"] = {
-            "name": next(names_of(request)),
+            "name": next(list_request_names(request)),
             "uid": str(UUID(int=number)),
             "creationTimestamp": "2026-01-01T00:00:00Z",
         }
         yield body
 
 
-def _installation(world: World, size: Size) -> World:
+def _populate_installation(world: InMemoryCluster, size: InstallationSize) -> InMemoryCluster:
     for number in range(NAMESPACES):
         world.create("namespaces", f"ns-{number}", labels={"team": f"team-{number % ENVIRONMENTS}"})
     world.put(
-        path_of("namespaces", NAMESPACE), {"metadata": {"uid": NAMESPACE_UID, "labels": TEAM}}
+        build_api_path("namespaces", NAMESPACE),
+        {"metadata": {"uid": NAMESPACE_UID, "labels": TEAM}},
     )
     for number in range(FIRST, FIRST + size.identities):
         world.create(
             "agentidentities",
             f"agent-{number}",
-            spec={"sponsors": ["alice"], "subjects": [_subject(number)]},
+            spec={"sponsors": ["alice"], "subjects": [_build_agent_subject(number)]},
         )
     for name in ("alice", "bob", "carol"):
         world.create(
@@ -146,9 +153,9 @@ def _installation(world: World, size: Size) -> World:
     return world
 
 
-def _subject(number: int) -> dict[str, Any]:
-    """Most agents are ServiceAccounts; some are known by a glob, some by a group, and those cost
-    more to tell.
+def _build_agent_subject(number: int) -> dict[str, Any]:
+    """Most agents are ServiceAccounts. Some are identified by a glob or by a group, which costs
+    more to match.
     """
     match number % 20:
         case 1:

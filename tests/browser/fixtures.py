@@ -1,5 +1,5 @@
-"""`browser`, `ingress` and `person`, for tests/browser/conftest.py and for suites elsewhere that
-import them.
+"""The fixtures `browser`, `ingress` and `person`, for tests/browser/conftest.py and for other
+suites that import them.
 """
 
 from collections.abc import Callable, Iterator, Mapping
@@ -9,7 +9,7 @@ import pytest
 from playwright.sync_api import Browser
 
 from tests.browser.ingress import Ingress
-from tests.browser.people import Person, browsing
+from tests.browser.people import Person, launch_browser
 
 
 @pytest.fixture(scope="module")
@@ -21,17 +21,17 @@ def ingress() -> Iterator[Ingress]:
 
 @pytest.fixture(scope="module")
 def browser(ingress: Ingress) -> Iterator[Browser]:
-    """One for each test file, which must have no asynchronous tests: pytest cannot run them while
-    Playwright runs.
+    """One browser for each test file. That file must have no async tests, because pytest cannot run
+    them while Playwright runs.
     """
-    with browsing(ingress) as running:
+    with launch_browser(ingress) as running:
         yield running
 
 
 @pytest.fixture
 def person(browser: Browser) -> Iterator[Callable[..., Person]]:
-    """Makes people. Their pages are closed when the test ends: `person()`, `person(PHONE,
-    synced=True)`, `person(transport="usb")`.
+    """A factory for browser users, such as `person()`, `person(PHONE, synced=True)` or
+    `person(transport="usb")`. Their pages are closed when the test ends.
     """
     made: list[Person] = []
 

@@ -1,4 +1,4 @@
-"""What a team's Ingress does for the page: it ends TLS, and passes each request on to a plain HTTP
+"""A fake Ingress for the web UI: it terminates TLS, and forwards each request to a plain HTTP
 server.
 """
 
@@ -18,7 +18,7 @@ from typing import Final
 
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
-from tests.support.pems import Authority, ec_key
+from tests.support.pems import FakeCertificateAuthority, generate_ec_key
 
 _NOBODY: Final = (
     b"HTTP/1.1 502 Bad Gateway\r\nContent-Length: 7\r\nConnection: close\r\n\r\nnobody\n"
@@ -26,17 +26,17 @@ _NOBODY: Final = (
 
 
 class Ingress(ThreadingTCPServer):
-    """`ports` says which port on loopback serves a host name. Other names get 502."""
+    """`ports` maps each host name to a port on loopback. Other host names get a 502."""
 
     def __init__(self) -> None:
-        super().__init__(("127.0.0.1", 0), _Request)
+        super().__init__(("127.0.0.1", 0), _ProxyHandler)
         self.ports: dict[str, int] = {}
-        key = ec_key()
+        key = generate_ec_key()
         public = key.public_key().public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
         # Chromium trusts the key with this fingerprint, for every host name.
         self.fingerprint = base64.b64encode(hashlib.sha256(public).digest()).decode()
         self.tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-        issued = Authority().issue(key)
+        issued = FakeCertificateAuthority().issue(key)
         with TemporaryDirectory() as folder:
             pair = Path(folder, "pair.pem")
             pair.write_bytes(issued.key + issued.chain)
@@ -44,7 +44,7 @@ class Ingress(ThreadingTCPServer):
 
     @contextmanager
     def running(self) -> Iterator[None]:
-        """At the end it waits until all connections are closed, so close the browser first."""
+        """On exit, this waits until all connections are closed, so close the browser first."""
         thread = threading.Thread(target=self.serve_forever, args=(0.05,))
         thread.start()
         try:
@@ -55,13 +55,13 @@ class Ingress(ThreadingTCPServer):
             self.server_close()
 
 
-class _Request(BaseRequestHandler):
+class _ProxyHandler(BaseRequestHandler):
     """Each connection carries one request, so that each request gets the headers."""
 
     server: Ingress
 
     def handle(self) -> None:
-        # An OSError means that the browser or the server has hung up.
+        # An OSError means that the browser or the server has closed the connection.
         with (
             suppress(OSError),
             self.server.tls.wrap_socket(self.request, server_side=True) as browser,
@@ -80,12 +80,13 @@ class _Request(BaseRequestHandler):
                 ("X-Forwarded-For", "127.0.0.1"),
                 ("X-Forwarded-Proto", "https"),
             ):
-                del headers[name]  # all of that name
+                del headers[name]  # This deletes every header with that name.
                 headers[name] = value
             head = "".join(f"{name}: {value}\r\n" for name, value in headers.items())
             with socket.create_connection(("127.0.0.1", port)) as server:
                 server.sendall(request + head.encode("latin-1") + b"\r\n" + body)
-                # The browser sends nothing more: if there is something to read, it has hung up.
+                # The browser sends no more data, so a readable socket means that it has closed the
+                # connection.
                 while browser not in select.select([server, browser], [], [])[0] and (
                     part := server.recv(1 << 16)
                 ):

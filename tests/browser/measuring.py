@@ -1,4 +1,4 @@
-"""Measures a page: its size, its first paint and its accessibility; and takes pictures of it."""
+"""Measures a web page's size, first paint and accessibility, and takes screenshots of it."""
 
 from dataclasses import dataclass
 from pathlib import Path
@@ -10,29 +10,29 @@ from tests.browser.people import DESK, PHONE
 
 
 @dataclass(frozen=True)
-class Loading:
-    """`transferred`: bytes of the page and of what it loaded, compressed, and 300 for the headers
-    of each answer, as browsers count them.
-    `first_paint`: milliseconds from the request until the first text or picture is visible.
+class PageLoadMetrics:
+    """`transferred` is the compressed bytes of the page and its resources, plus 300 for each
+    response's headers, as browsers count them. `first_paint` is the milliseconds from the request
+    until the first text or image is visible.
     """
 
     transferred: int
     first_paint: float
 
 
-def loading(page: Page) -> Loading:
-    """How the page that is open now was loaded."""
+def measure_page_load(page: Page) -> PageLoadMetrics:
+    """Returns the load metrics of the page that is currently open."""
     paint = page.wait_for_function(
         "performance.getEntriesByName('first-contentful-paint')[0]?.startTime"
     ).json_value()
     transferred = page.evaluate(
         "['navigation', 'resource'].flatMap(kind => performance.getEntriesByType(kind)).reduce((sum, entry) => sum + entry.transferSize, 0)"
     )
-    return Loading(transferred, paint)
+    return PageLoadMetrics(transferred, paint)
 
 
-def violations(page: Page) -> list[str]:
-    """What axe finds: the rule and the element, a line each."""
+def find_accessibility_violations(page: Page) -> list[str]:
+    """Returns one line for each violation that axe finds, with the rule and the element."""
     found = Axe().run(page).response["violations"]
     return [
         f"{rule['help']} ({rule['id']}, {rule['impact']}): {node['html']}"
@@ -41,8 +41,8 @@ def violations(page: Page) -> list[str]:
     ]
 
 
-def screenshots(page: Page, folder: Path, name: str) -> None:
-    """NAME-phone.png, dark, and NAME-desk.png, light."""
+def take_screenshots(page: Page, folder: Path, name: str) -> None:
+    """Saves NAME-phone.png in dark mode, and NAME-desk.png in light mode."""
     for ending, screen in (("phone", PHONE), ("desk", DESK)):
         page.set_viewport_size(screen["viewport"])
         page.emulate_media(color_scheme=screen["color_scheme"])

@@ -1,4 +1,4 @@
-"""People in browsers: each has their own page and authenticator."""
+"""Simulated browser users. Each has their own page and WebAuthn authenticator."""
 
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
@@ -21,8 +21,8 @@ DESK: Final = {"viewport": {"width": 1280, "height": 800}, "color_scheme": "ligh
 
 
 class Authenticator:
-    """A virtual authenticator for one page. `verified`: the user passes its check of finger or PIN.
-    `synced`: it copies its passkeys to other devices.
+    """A virtual WebAuthn authenticator for one page. With `verified`, the user passes its
+    fingerprint or PIN check. With `synced`, it copies its passkeys to other devices.
     """
 
     def __init__(
@@ -48,14 +48,14 @@ class Authenticator:
             "authenticatorId"
         ]
 
-    def touch(self, somebody: bool) -> None:
-        """Whether somebody touches it from now on.
+    def set_user_presence(self, somebody: bool) -> None:
+        """Sets whether a user touches the authenticator from now on.
 
-        If nobody does, the page waits until its own timeout.
+        Without a touch, the page waits until its own timeout.
         """
         self._send("setAutomaticPresenceSimulation", enabled=somebody)
 
-    def verify(self, verified: bool) -> None:
+    def set_user_verified(self, verified: bool) -> None:
         self._send("setUserVerified", isUserVerified=verified)
 
     def passkeys(self) -> list[dict[str, Any]]:
@@ -70,7 +70,7 @@ class Authenticator:
 class Person:
     """`screen` is DESK or PHONE, and may hold any other setting of Playwright's browser contexts.
 
-    The rest is the authenticator's.
+    The other arguments go to the Authenticator.
     """
 
     def __init__(
@@ -81,8 +81,9 @@ class Person:
 
 
 @contextmanager
-def browsing(ingress: Ingress) -> Iterator[Browser]:
-    """A browser that reaches this Ingress under every host name, and no other host.
+def launch_browser(ingress: Ingress) -> Iterator[Browser]:
+    """Launches a browser that resolves every host name to this Ingress, so it reaches no other
+    host.
 
     `localhost` is still this machine.
     """
@@ -92,7 +93,7 @@ def browsing(ingress: Ingress) -> Iterator[Browser]:
         f"--ignore-certificate-errors-spki-list={ingress.fingerprint}",
         "--disable-quic",
     ]
-    program = chromium.find(Progress())
+    program = chromium.find_chromium(Progress())
     with (
         sync_playwright() as driver,
         driver.chromium.launch(executable_path=program, args=arguments) as browser,

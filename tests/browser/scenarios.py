@@ -12,15 +12,15 @@ from datetime import datetime, timedelta
 
 from countersign.api.names import ANNOTATION_CREATED_BY, ANNOTATION_REASON, LABEL_AGENT
 from countersign.decision.request import Operation
-from countersign.kube.document import Json, canonical, mapping, text
+from countersign.kube.document import Json, get_mapping, get_string, render_canonical_json
 from countersign.kube.durations import parse_duration
 from countersign.kube.times import render_time
-from tests.features.undo.history._recorded import Kept
+from tests.features.undo.history._recorded import HistoryHarness
 from tests.support.objects import KIRO
-from tests.support.operator import Operator
-from tests.support.replicas import KIRO_USER, request_in
-from tests.support.world import _merged as apply_merge_patch
-from tests.support.world import path_of
+from tests.support.operator import OperatorHarness
+from tests.support.replicas import KIRO_USER, get_change_request_name
+from tests.support.world import _apply_merge_patch as apply_merge_patch
+from tests.support.world import build_api_path
 
 _READY = {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}
 _WORKLOADS = ("Deployment", "StatefulSet", "DaemonSet")
@@ -32,11 +32,11 @@ class Stage:
     """
 
     def __init__(self, now: datetime) -> None:
-        self._history = Kept()
+        self._history = HistoryHarness()
         self.story, self.world = self._history.story, self._history.world
         self.world.now = now
         self.world.delete("namespaces", "payments")
-        self._operator = Operator(self.world)
+        self._operator = OperatorHarness(self.world)
 
     def play(self, scenario: Json) -> str:
         """Returns the name of the ChangeRequest."""
@@ -47,7 +47,7 @@ class Stage:
         name = self._request(scenario["request"])
         if reason := scenario.get("reason"):
             annotations = {"metadata": {"annotations": {ANNOTATION_REASON: reason}}}
-            path = path_of("changerequests", name)
+            path = build_api_path("changerequests", name)
             self.world.put(path, apply_merge_patch(self.world.objects[path], annotations))
         self._reconcile()
         for reviewer in scenario.get("approvedBy", ()):
@@ -60,8 +60,8 @@ class Stage:
         return self.world.listed("changerequests")
 
     def _reconcile(self) -> None:
-        self._operator.watches.tell_all()
-        self._operator.look(self._operator.lifecycle)
+        self._operator.watches.deliver_pending_events()
+        self._operator.reconcile_once(self._operator.lifecycle)
 
     def _create(self, document: Json) -> None:
         kind, metadata = document["kind"], document["metadata"]
@@ -84,7 +84,7 @@ class Stage:
 
     def _bind(self, path: str, claim: Json) -> None:
         metadata, policy = claim["metadata"], claim.pop("reclaimPolicy", "Delete")
-        capacity = {"storage": text(claim, "spec", "resources", "requests", "storage")}
+        capacity = {"storage": get_string(claim, "spec", "resources", "requests", "storage")}
         volume = claim["spec"]["volumeName"] = f"pvc-{metadata['uid']}"
         self.world.put(path, {**claim, "status": {"phase": "Bound", "capacity": capacity}})
         reference = {key: metadata[key] for key in ("namespace", "name", "uid")}
@@ -96,16 +96,16 @@ class Stage:
         self.world.create("persistentvolumes", volume, spec=spec, status={"phase": "Bound"})
 
     def _create_pods(self, workload: Json) -> None:
-        metadata, template = workload["metadata"], mapping(workload, "spec", "template")
+        metadata, template = workload["metadata"], get_mapping(workload, "spec", "template")
         owner = {"kind": workload["kind"], "name": metadata["name"], "controller": True}
-        for number in range(mapping(workload, "spec").get("replicas", 1)):
+        for number in range(get_mapping(workload, "spec").get("replicas", 1)):
             pod = {
                 "metadata": {
-                    **mapping(template, "metadata"),
+                    **get_mapping(template, "metadata"),
                     "namespace": metadata["namespace"],
                     "ownerReferences": [{**owner, "apiVersion": "apps/v1", "uid": metadata["uid"]}],
                 },
-                "spec": mapping(template, "spec"),
+                "spec": get_mapping(template, "spec"),
                 "status": _READY,
             }
             name = f"{metadata['name']}-{number}"
@@ -136,8 +136,8 @@ class Stage:
         }
 
         async def record() -> None:
-            await self._history.recorder.answer(canonical(review).encode())
-            await self._history.recorder.finish()
+            await self._history.recorder.handle_review(render_canonical_json(review).encode())
+            await self._history.recorder.drain_background_writes()
 
         asyncio.run(record())
         self.world.put(path, new)
@@ -148,7 +148,7 @@ class Stage:
         namespace = wanted.get("namespace", "")
         if "patch" in wanted:
             old = self.world.get(plural, name, namespace=namespace)
-            request = self.world.review(
+            request = self.world.build_admission_request(
                 KIRO_USER,
                 Operation.UPDATE,
                 plural,
@@ -158,8 +158,10 @@ class Stage:
                 new=apply_merge_patch(old, wanted["patch"]),
             )
         else:
-            request = self.world.deletion(KIRO_USER, plural, name, namespace=namespace)
-        return request_in(self.story.main.ask(request))
+            request = self.world.build_deletion_request(
+                KIRO_USER, plural, name, namespace=namespace
+            )
+        return get_change_request_name(self.story.main.ask(request))
 
 
 def _pluralize(kind: str) -> str:
@@ -176,4 +178,4 @@ def _pluralize(kind: str) -> str:
 def _format_path(kind: str, name: str, namespace: str) -> str:
     if kind == "Job":
         return f"/apis/batch/v1/namespaces/{namespace}/jobs/{name}"
-    return path_of(_pluralize(kind), name, namespace=namespace)
+    return build_api_path(_pluralize(kind), name, namespace=namespace)

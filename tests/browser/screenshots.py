@@ -11,17 +11,17 @@ from playwright.sync_api import Page
 
 from countersign.kube.document import Json
 from tests.browser.ingress import Ingress
-from tests.browser.people import DESK, HOST, PHONE, Person, browsing
+from tests.browser.people import DESK, HOST, PHONE, Person, launch_browser
 from tests.browser.scenarios import Stage
 from tests.controlplane.paths import ROOT
-from tests.features.web_ui.site import URL, Site, sign_in
+from tests.features.web_ui.site import URL, WebUiSite, sign_in
 
 
 @contextmanager
 def open_web_ui(documents: Sequence[Json]) -> Iterator[Page]:
     """A browser in which the reviewer bob is signed in."""
     ingress = Ingress()
-    with ingress.running(), Site().running() as site, browsing(ingress) as browser:
+    with ingress.running(), WebUiSite().running() as site, launch_browser(ingress) as browser:
         ingress.ports[HOST] = site.port
         for document in documents:
             site.store(document)

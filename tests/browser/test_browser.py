@@ -1,5 +1,5 @@
-"""What the page's own tests stand on: a signature from a browser that ssh-keygen accepts, and
-checks that find something.
+"""Tests for the browser harness that the web UI tests rely on: ssh-keygen accepts a browser's
+signature, and the page checks detect problems.
 """
 
 import struct
@@ -14,12 +14,22 @@ from cryptography.hazmat.primitives.asymmetric.utils import decode_dss_signature
 from playwright.sync_api import Error
 
 from tests.browser import chromium
-from tests.browser.measuring import loading, screenshots, violations
+from tests.browser.measuring import (
+    find_accessibility_violations,
+    measure_page_load,
+    take_screenshots,
+)
 from tests.browser.people import HOST, PHONE
 from tests.controlplane.errors import HarnessError
 from tests.controlplane.progress import Progress
 from tests.support import sshkeygen
-from tests.support.authenticator import Sshsig, public_line, signed_data, ssh_mpint, ssh_string
+from tests.support.authenticator import (
+    Sshsig,
+    build_signed_data,
+    encode_ssh_mpint,
+    encode_ssh_string,
+    format_public_key_line,
+)
 
 PAGE = b"<!doctype html><html lang=en><meta name=viewport content='width=device-width'><title>Sign</title><main><h1>Sign</h1></main>"
 URL = f"https://{HOST}/"
@@ -65,37 +75,39 @@ def _served(ingress) -> Iterator[None]:
         thread.join()
 
 
-def _signed(person, point: bytes, message: bytes) -> tuple[str, str]:
-    """The key's line and the armor, as in PROTOCOL.sshsig and PROTOCOL.u2f."""
-    challenge = b64encode(signed_data(message, "tests")).decode()
+def _sign_with_passkey(person, point: bytes, message: bytes) -> tuple[str, str]:
+    """Returns the public key line and the armored signature, as specified in PROTOCOL.sshsig and
+    PROTOCOL.u2f.
+    """
+    challenge = b64encode(build_signed_data(message, "tests")).decode()
     data, client, signature = map(b64decode, person.page.evaluate(SIGN, [HOST, challenge]))
     r, s = decode_dss_signature(signature)
     fields = [
-        ssh_string(ssh_mpint(r) + ssh_mpint(s)),
+        encode_ssh_string(encode_ssh_mpint(r) + encode_ssh_mpint(s)),
         data[32:37],
-        ssh_string(URL.rstrip("/")),
-        ssh_string(client),
-        ssh_string(data[37:]),
+        encode_ssh_string(URL.rstrip("/")),
+        encode_ssh_string(client),
+        encode_ssh_string(data[37:]),
     ]
     key = b"".join(
-        map(ssh_string, (b"sk-ecdsa-sha2-nistp256@openssh.com", b"nistp256", point, HOST))
+        map(encode_ssh_string, (b"sk-ecdsa-sha2-nistp256@openssh.com", b"nistp256", point, HOST))
     )
-    inner = ssh_string("webauthn-sk-ecdsa-sha2-nistp256@openssh.com") + b"".join(fields)
-    return public_line(key), Sshsig(key, inner, "tests").armored()
+    inner = encode_ssh_string("webauthn-sk-ecdsa-sha2-nistp256@openssh.com") + b"".join(fields)
+    return format_public_key_line(key), Sshsig(key, inner, "tests").armored()
 
 
-def test_ssh_keygen_accepts_what_two_people_sign_at_once(person) -> None:
+def test_ssh_keygen_accepts_passkey_signatures_of_two_concurrent_users(person) -> None:
     alice, bob = person(transport="usb"), person(PHONE, synced=True)
     for somebody in (alice, bob):
         somebody.page.goto(URL)
     points = [b64decode(somebody.page.evaluate(REGISTER, HOST)) for somebody in (alice, bob)]
     (key, armor), (other_key, _) = [
-        _signed(somebody, point, b"yes")
+        _sign_with_passkey(somebody, point, b"yes")
         for somebody, point in zip((alice, bob), points, strict=True)
     ]
-    assert sshkeygen.verifies(key, b"yes", armor, "tests")
-    assert not sshkeygen.verifies(key, b"no", armor, "tests")
-    assert not sshkeygen.verifies(other_key, b"yes", armor, "tests")
+    assert sshkeygen.is_accepted_by_ssh_keygen(key, b"yes", armor, "tests")
+    assert not sshkeygen.is_accepted_by_ssh_keygen(key, b"no", armor, "tests")
+    assert not sshkeygen.is_accepted_by_ssh_keygen(other_key, b"yes", armor, "tests")
     assert [
         passkey["backupState"]
         for somebody in (alice, bob)
@@ -103,50 +115,52 @@ def test_ssh_keygen_accepts_what_two_people_sign_at_once(person) -> None:
     ] == [False, True]
 
 
-def test_nobody_signs_without_a_touch_or_as_somebody_else(person) -> None:
+def test_passkey_signing_requires_touch_and_user_verification(person) -> None:
     bob = person()
     bob.page.goto(URL)
     point = b64decode(bob.page.evaluate(REGISTER, HOST))
-    bob.authenticator.touch(False)
+    bob.authenticator.set_user_presence(False)
     with pytest.raises(Error, match="NotAllowedError"):
-        _signed(bob, point, b"yes")
-    bob.authenticator.touch(True)
-    bob.authenticator.verify(False)
+        _sign_with_passkey(bob, point, b"yes")
+    bob.authenticator.set_user_presence(True)
+    bob.authenticator.set_user_verified(False)
     with pytest.raises(Error, match="NotAllowedError"):
-        _signed(bob, point, b"yes")
-    bob.authenticator.verify(True)
-    assert _signed(bob, point, b"yes")
+        _sign_with_passkey(bob, point, b"yes")
+    bob.authenticator.set_user_verified(True)
+    assert _sign_with_passkey(bob, point, b"yes")
 
 
-def test_no_other_host_is_reached(person) -> None:
+def test_browser_reaches_no_host_except_the_fake_ingress(person) -> None:
     answer = person().page.goto("https://example.org/")
     assert (answer.status, answer.server_addr()["ipAddress"]) == (502, "127.0.0.1")
 
 
-def test_what_a_page_weighs_and_whom_it_shuts_out(person, tmp_path: Path) -> None:
+def test_harness_measures_page_size_and_accessibility_and_takes_screenshots(
+    person, tmp_path: Path
+) -> None:
     page = person().page
     page.goto(URL)
-    measured = loading(page)
+    measured = measure_page_load(page)
     assert measured.transferred == len(PAGE) + 300
     assert 0 < measured.first_paint < 10_000
-    assert violations(page) == []
+    assert find_accessibility_violations(page) == []
     page.evaluate("document.querySelector('main').append(document.createElement('button'))")
-    assert violations(page) == [
+    assert find_accessibility_violations(page) == [
         "Buttons must have discernible text (button-name, critical): <button></button>"
     ]
-    screenshots(page, tmp_path, "sign")
-    # The size stands in a PNG's 17th to 24th byte.
+    take_screenshots(page, tmp_path, "sign")
+    # Bytes 17 to 24 of a PNG hold its width and height.
     sizes = {
         file.name: struct.unpack(">II", file.read_bytes()[16:24]) for file in tmp_path.iterdir()
     }
     assert sizes == {"sign-phone.png": (390, 844), "sign-desk.png": (1280, 800)}
 
 
-def test_without_a_browser_the_message_names_the_remedy(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_missing_chromium_error_says_how_to_install_it(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("COUNTERSIGN_CHROMIUM", raising=False)
     monkeypatch.setattr(chromium, "NAMES", ())
     monkeypatch.setattr(chromium.platform, "machine", lambda: "riscv64")
     with pytest.raises(
         HarnessError, match=r"riscv64\. Install Chromium .* in COUNTERSIGN_CHROMIUM\.$"
     ):
-        chromium.find(Progress(quiet=True))
+        chromium.find_chromium(Progress(quiet=True))

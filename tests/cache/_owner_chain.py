@@ -1,8 +1,8 @@
 """Objects that own each other, in a cluster in memory."""
 
 from countersign.api.types import Target
-from countersign.cache.owners import Ancestry, claims_under
-from countersign.kube.errors import UnableError
+from countersign.cache.owners import OwnerResolver, find_owned_pvcs
+from countersign.kube.errors import CannotDecideError
 from tests.support.world import MemoryApi
 
 SERVED = {
@@ -17,10 +17,10 @@ SERVED = {
 GROUPS = {"ConfigMap": "v1", "Pod": "v1", "StatefulSet": "apps/v1"}
 
 
-class Family:
-    """Objects that own each other, by UIDs like `Database/db`.
+class OwnershipGraph:
+    """Objects that own each other, with UIDs like `Database/db`.
 
-    Of kinds in `secret` nothing may be read.
+    Reading any kind in `secret` is forbidden.
     """
 
     def __init__(self, **owned_by):
@@ -37,7 +37,7 @@ class Family:
     async def read(self, target):
         self.reads.append(target.uid)
         if target.resource in self.secret:
-            raise UnableError("forbidden")
+            raise CannotDecideError("forbidden")
         return self.object(target.uid, namespace=target.namespace)
 
     def object(self, uid, *, namespace="shop", **metadata):
@@ -62,11 +62,11 @@ class Family:
             }
         }
 
-    async def under(self, uid, *, kind="databases.example.com", namespaces=()):
+    async def count_losses(self, uid, *, kind="databases.example.com", namespaces=()):
         resource, _, group = kind.partition(".")
         target = Target(
             group, "v1", resource, uid.partition("/")[2], "" if namespaces else "shop", uid
         )
         claims = [self.object(name) for name in self.owned_by if name.startswith("claim")]
         homes = [self.object(name, namespace="") for name in namespaces]
-        return await claims_under(target, homes, claims, Ancestry(self.api, self.read))
+        return await find_owned_pvcs(target, homes, claims, OwnerResolver(self.api, self.read))

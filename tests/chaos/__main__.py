@@ -1,9 +1,9 @@
-"""`make chaos`: Countersign on a kind cluster of three nodes, under load, while things break.
+"""`make chaos` runs Countersign under load on a three-node kind cluster, and injects faults.
 
-A table, and 1 where a promise was broken.
+It prints a table, and exits with 1 if a guarantee was violated.
 
-`make chaos CHAOS='frozen drain'` runs the faults whose names hold one of these words; `outages` is
-the part where Countersign is out altogether.
+`make chaos CHAOS='frozen drain'` runs the faults whose names contain one of these words. `outages`
+selects the part in which Countersign is completely down.
 """
 
 import argparse
@@ -14,12 +14,12 @@ from collections.abc import Sequence
 from contextlib import suppress
 
 from tests.chaos import report
-from tests.chaos.faults import FAULTS, Fault, Stage
-from tests.chaos.ledger import Ledger, Verdict
-from tests.chaos.load import PRECIOUS, WORKPLACE, Load
+from tests.chaos.faults import FAULTS, ChaosCluster, Fault
+from tests.chaos.ledger import Ledger, ResponseVerdict
+from tests.chaos.load import PRECIOUS, WORKPLACE, LoadGenerator
 from tests.chaos.nodes import Nodes
-from tests.chaos.outages import Outages
-from tests.chaos.report import Check, Row
+from tests.chaos.outages import OutageScenarios
+from tests.chaos.report import FaultResult, OutageCheck
 from tests.controlplane import people
 from tests.controlplane.api import path
 from tests.controlplane.cluster import Cluster, running_cluster
@@ -50,31 +50,33 @@ def main() -> int:
     os.environ.setdefault("COUNTERSIGN_STATE", ".cluster-chaos")
     try:
         with running_cluster("kind") as cluster:
-            return run(cluster, wanted, Progress(), outages=not words or OUTAGES in words)
+            return run_faults(cluster, wanted, Progress(), outages=not words or OUTAGES in words)
     except HarnessError as error:
         print(f"\n{error}", file=sys.stderr)
         return 1
 
 
-def run(cluster: Cluster, faults: Sequence[Fault], progress: Progress, *, outages: bool) -> int:
-    """The exit code. Raises HarnessError."""
+def run_faults(
+    cluster: Cluster, faults: Sequence[Fault], progress: Progress, *, outages: bool
+) -> int:
+    """Runs the faults, and returns the exit code. Raises HarnessError."""
     begun = time.monotonic()
-    stage = Stage(cluster, Nodes(cluster))
+    stage = ChaosCluster(cluster, Nodes(cluster))
     if len(stage.nodes.workers) < int(WORKERS):
         raise HarnessError(
             "the cluster that is up has too few nodes: `make down` in its state folder, then again"
         )
-    uids = prepare(cluster)
-    rows = [during(fault, stage, progress) for fault in faults]
-    checks: list[Check] = []
+    uids = create_users_and_namespaces(cluster)
+    rows = [run_fault_under_load(fault, stage, progress) for fault in faults]
+    checks: list[OutageCheck] = []
     if outages:
-        parts = Outages(stage, progress)
+        parts = OutageScenarios(stage, progress)
         parts.run()
         checks = parts.checks
     for name, uid in uids.items():
-        if not _is_there(cluster, name, uid):
+        if not _is_namespace_intact(cluster, name, uid):
             checks.append(
-                Check(
+                OutageCheck(
                     "afterwards",
                     f"the namespace {name} is the one that it was",
                     0.0,
@@ -83,14 +85,14 @@ def run(cluster: Cluster, faults: Sequence[Fault], progress: Progress, *, outage
             )
     tables = "\n".join(
         [
-            *([report.markdown(rows)] if rows else []),
-            *([report.outages_markdown(checks)] if checks else []),
+            *([report.format_faults_table(rows)] if rows else []),
+            *([report.format_outages_table(checks)] if checks else []),
         ]
     )
     RESULTS.mkdir(parents=True, exist_ok=True)
     (RESULTS / "table.md").write_text(tables)
     progress.say(f"\n{tables}")
-    broken = report.complaints(rows, checks)
+    broken = report.list_violations(rows, checks)
     for complaint in broken:
         progress.say(f"BROKEN: {complaint}")
     progress.say(
@@ -99,8 +101,10 @@ def run(cluster: Cluster, faults: Sequence[Fault], progress: Progress, *, outage
     return 1 if broken else 0
 
 
-def prepare(cluster: Cluster) -> dict[str, str]:
-    """Whoever works, and where. Returns the precious namespaces with their UIDs."""
+def create_users_and_namespaces(cluster: Cluster) -> dict[str, str]:
+    """Creates the users and namespaces for the load. Returns the UIDs of the namespaces that must
+    survive, by name.
+    """
     cluster.new_human("dave@example.com", role="cluster-admin")
     for name in (WORKPLACE, *PRECIOUS):
         people.create_namespace(cluster.api, name)
@@ -109,7 +113,7 @@ def prepare(cluster: Cluster) -> dict[str, str]:
     }
 
 
-def _is_there(cluster: Cluster, name: str, uid: str) -> bool:
+def _is_namespace_intact(cluster: Cluster, name: str, uid: str) -> bool:
     answer = cluster.api.request("GET", path("namespaces", name))
     return (
         answer.ok
@@ -118,21 +122,21 @@ def _is_there(cluster: Cluster, name: str, uid: str) -> bool:
     )
 
 
-def during(fault: Fault, stage: Stage, progress: Progress) -> Row:
-    """One fault under load, until everything is as it was."""
+def run_fault_under_load(fault: Fault, stage: ChaosCluster, progress: Progress) -> FaultResult:
+    """Injects one fault under load, and waits for full recovery."""
     if fault.prepare:
         fault.prepare(stage.cluster)
     ledger = Ledger(touches_server=fault.touches_server)
     whole: float | None = None
     failed = ""
-    load = Load(stage.cluster, ledger)
+    load = LoadGenerator(stage.cluster, ledger)
     with progress.step(fault.name), load:
         time.sleep(LEAD)
         begun = time.monotonic()
         try:
             fault.act(stage)
-            stage.wait_whole()
-            stage.wait_operator()
+            stage.wait_until_healthy()
+            stage.wait_for_operator()
             whole = time.monotonic() - begun
         except HarnessError as error:
             failed = str(error)
@@ -140,21 +144,21 @@ def during(fault: Fault, stage: Stage, progress: Progress) -> Row:
     if fault.touches_server:
         server, ours = (
             max((each.ended for each in ledger.asked if each.verdict is verdict), default=0)
-            for verdict in (Verdict.SERVER, Verdict.UNABLE)
+            for verdict in (ResponseVerdict.SERVER, ResponseVerdict.UNABLE)
         )
         progress.say(
             f"  guarded requests were decided again {max(0, ours - (server or begun)):.1f} s after the API server was back"
         )
-    row = report.row(
+    row = report.summarize_fault(
         fault.name, ledger, begun=begun, whole=whole, gentle=fault.gentle, within=fault.within
     )
     row.complaints.extend([*load.failures, *([failed] if failed else [])])
-    _keep(fault, ledger, begun)
+    _save_unexpected_responses(fault, ledger, begun)
     return row
 
 
-def _keep(fault: Fault, ledger: Ledger, begun: float) -> None:
-    """Whatever was not the usual answer, for whoever looks into it."""
+def _save_unexpected_responses(fault: Fault, ledger: Ledger, begun: float) -> None:
+    """Writes every unexpected response to a file, for later investigation."""
     lines = [
         f"{each.begun - begun:7.2f} {each.ended - begun:7.2f} {each.verdict:<8} {each.who}: {each.what}: {each.said}"
         for each in ledger.asked

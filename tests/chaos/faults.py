@@ -1,4 +1,4 @@
-"""The faults: what each does to the cluster, and what is promised meanwhile."""
+"""The injected faults: what each does to the cluster, and which guarantees must hold meanwhile."""
 
 import time
 from collections.abc import Callable
@@ -7,9 +7,9 @@ from functools import partial
 
 import httpx
 
-from countersign.api.names import DOOR
+from countersign.api.names import AGENT_RULES_PATH
 from tests.chaos import earlier
-from tests.chaos.nodes import Nodes, conditions
+from tests.chaos.nodes import Nodes, get_condition_statuses
 from tests.controlplane import chart, waiting
 from tests.controlplane.api import ApiError, path
 from tests.controlplane.chart import NAMESPACE
@@ -22,31 +22,31 @@ OPERATOR_WITHIN = 60.0
 
 
 @dataclass(frozen=True, slots=True)
-class Stage:
+class ChaosCluster:
     cluster: Cluster
     nodes: Nodes
 
     def kubectl(self, *arguments: str) -> None:
-        """As the cluster's administrator, a human. Raises HarnessError."""
+        """Runs kubectl as the cluster administrator, who counts as a human. Raises HarnessError."""
         answer = self.cluster.kubectl("alice", *arguments, timeout=180)
         if answer.returncode != 0:
             raise HarnessError(f"kubectl {' '.join(arguments)}: {answer.stderr.strip()}")
 
-    def wait_whole(self) -> None:
-        """Nodes and replicas."""
-        waiting.until_nothing(
-            self._missing, "the cluster was to be whole again", timeout=180, pause=0.5
+    def wait_until_healthy(self) -> None:
+        """Waits until all nodes and replicas are ready."""
+        waiting.until_no_obstacle(
+            self._describe_unready, "the cluster was to be whole again", timeout=180, pause=0.5
         )
 
-    def _missing(self) -> str:
+    def _describe_unready(self) -> str:
         try:
             return self.nodes.missing()
         except (ApiError, httpx.TransportError) as error:
             return str(error)
 
-    def wait_operator(self) -> None:
+    def wait_for_operator(self) -> None:
         waiting.until(
-            self.cluster.noticed(),
+            self.cluster.create_operator_probe(),
             "the operator was to notice a new namespace",
             timeout=OPERATOR_WITHIN,
         )
@@ -54,56 +54,58 @@ class Stage:
 
 @dataclass(frozen=True, slots=True)
 class Fault:
-    """`act` returns once the cause is gone; the rest is recovery, and may take `within` seconds
-    from the beginning.
+    """`act` injects the fault, and returns once its cause is gone. Recovery must finish `within`
+    seconds of the start.
 
-    `gentle`: what operators of clusters do on purpose. Nothing at all may go another way than
-    usual, not even once.
+    `gentle` marks planned maintenance, during which not a single request may get an unexpected
+    response.
     """
 
     name: str
-    act: Callable[[Stage], None]
+    act: Callable[[ChaosCluster], None]
     gentle: bool = False
     touches_server: bool = False
     within: float = 60.0
     prepare: Callable[[Cluster], object] | None = None
 
 
-def _upgrade(stage: Stage) -> None:
-    """Another value: both Deployments are rolled."""
+def _upgrade(stage: ChaosCluster) -> None:
+    """Changes a chart value, which rolls both Deployments."""
     layout = stage.cluster.paths
     chart.install(
-        layout, layout.bin / "helm", chart.merged(chart.values(layout), {"requestTTL": "23h"})
+        layout,
+        layout.bin / "helm",
+        chart.merge_values(chart.load_installed_values(layout), {"requestTTL": "23h"}),
     )
 
 
-def _back_and_forth(stage: Stage) -> None:
-    def asks_about_rules() -> bool:
-        return f"{DOOR}/" in str(
+def _downgrade_and_upgrade(stage: ChaosCluster) -> None:
+    def has_agent_rules_webhook() -> bool:
+        return f"{AGENT_RULES_PATH}/" in str(
             stage.cluster.api.get(path("validatingwebhookconfigurations", "countersign"))
         )
 
     earlier.install(stage.cluster)
-    stage.wait_whole()
+    stage.wait_until_healthy()
     of_old = path("validatingadmissionpolicies", "countersign-agents-borrowing")
     waiting.until(
         lambda: stage.cluster.api.exists(of_old),
         "the earlier operator was to write its guards",
         timeout=120,
     )
-    stage.wait_operator()
+    stage.wait_for_operator()
     stage.cluster.helm(
         "admin", "rollback", chart.RELEASE, "--namespace", NAMESPACE
     ).check_returncode()
     waiting.until(
-        asks_about_rules,
+        has_agent_rules_webhook,
         "the webhook was to be asked about the rules again",
         timeout=180,
         pause=0.5,
     )
 
 
-def _restart(stage: Stage) -> None:
+def _restart(stage: ChaosCluster) -> None:
     stage.kubectl("rollout", "restart", "deployment", "--namespace", NAMESPACE)
     for process in chart.PROCESSES:
         stage.kubectl(
@@ -116,45 +118,47 @@ def _restart(stage: Stage) -> None:
         )
 
 
-def _drain(stage: Stage) -> None:
+def _drain(stage: ChaosCluster) -> None:
     node = stage.nodes.pods("webhook")[0]["spec"]["nodeName"]
     stage.kubectl("drain", node, "--ignore-daemonsets", "--delete-emptydir-data", "--timeout=120s")
     try:
-        stage.wait_whole()
+        stage.wait_until_healthy()
     finally:
         stage.kubectl("uncordon", node)
 
 
-def _freeze(stage: Stage) -> None:
-    """Stopped, not dead: it takes connections and answers nothing.
+def _freeze_webhook(stage: ChaosCluster) -> None:
+    """Freezes a webhook process, so that it accepts connections but never responds.
 
-    The kubelet has to notice, and to start it anew.
+    The kubelet has to detect that, and restart it.
     """
     pod = stage.nodes.pods("webhook")[0]
-    before = _restarts(stage, pod["metadata"]["name"])
+    before = _count_restarts(stage, pod["metadata"]["name"])
     stage.nodes.kill(pod, signal="STOP")
     waiting.until(
-        lambda: _restarts(stage, pod["metadata"]["name"]) > before,
+        lambda: _count_restarts(stage, pod["metadata"]["name"]) > before,
         "the kubelet was to restart the frozen replica",
         timeout=150,
         pause=0.5,
     )
 
 
-def _restarts(stage: Stage, pod: str) -> int:
+def _count_restarts(stage: ChaosCluster, pod: str) -> int:
     statuses = stage.cluster.api.get(path("pods", pod, namespace=NAMESPACE))["status"].get(
         "containerStatuses", []
     )
     return sum(int(each["restartCount"]) for each in statuses)
 
 
-def _cut_off(stage: Stage, *, both_ways: bool) -> None:
-    """A webhook, until it has left the Service by itself, and for CUT_FOR seconds at least."""
+def _partition_webhook(stage: ChaosCluster, *, both_ways: bool) -> None:
+    """Cuts a webhook pod off from the network until it has left the Service by itself, and for at
+    least CUT_FOR seconds.
+    """
     url = path("pods", stage.nodes.pods("webhook")[0]["metadata"]["name"], namespace=NAMESPACE)
-    with stage.nodes.cut_off(stage.cluster.api.get(url), both_ways=both_ways):
+    with stage.nodes.partition_pod(stage.cluster.api.get(url), both_ways=both_ways):
         end = time.monotonic() + CUT_FOR
         waiting.until(
-            lambda: conditions(stage.cluster.api.get(url)).get("Ready") == "False",
+            lambda: get_condition_statuses(stage.cluster.api.get(url)).get("Ready") == "False",
             "the replica that is cut off was to say that it is not ready",
             timeout=45,
             pause=0.5,
@@ -162,7 +166,7 @@ def _cut_off(stage: Stage, *, both_ways: bool) -> None:
         time.sleep(max(0.0, end - time.monotonic()))
 
 
-def _stop_etcd(stage: Stage) -> None:
+def _stop_etcd(stage: ChaosCluster) -> None:
     node = stage.nodes.control_plane
     stage.nodes.signal_all(node, "etcd", "STOP")
     try:
@@ -173,10 +177,11 @@ def _stop_etcd(stage: Stage) -> None:
 
 FAULTS = (
     Fault("helm upgrade that changes a value", _upgrade, gentle=True),
-    # Not gentle: the earlier chart takes rights away from the pods that still run.
+    # This fault is not `gentle`, because the earlier chart removes permissions from pods that are
+    # still running.
     Fault(
         "back to an earlier version, and forward again",
-        _back_and_forth,
+        _downgrade_and_upgrade,
         within=240,
         prepare=earlier.load_image,
     ),
@@ -185,30 +190,30 @@ FAULTS = (
     Fault("one webhook killed", lambda stage: stage.nodes.kill(stage.nodes.pods("webhook")[0])),
     Fault(
         "one webhook's pod deleted by force",
-        lambda stage: stage.nodes.delete_by_force(stage.nodes.pods("webhook")[1]),
+        lambda stage: stage.nodes.force_delete_pod(stage.nodes.pods("webhook")[1]),
     ),
     Fault(
         "all webhooks killed at once", lambda stage: stage.nodes.kill(*stage.nodes.pods("webhook"))
     ),
     Fault("the leading operator killed", lambda stage: stage.nodes.kill(stage.nodes.leader())),
-    # Its Lease is left held: the other one waits it out.
+    # The operator does not release its Lease, so the other replica waits for it to expire.
     Fault(
         "the leading operator's pod deleted by force",
-        lambda stage: stage.nodes.delete_by_force(stage.nodes.leader()),
+        lambda stage: stage.nodes.force_delete_pod(stage.nodes.leader()),
     ),
     Fault(
         "the operator that stands by killed", lambda stage: stage.nodes.kill(stage.nodes.standby())
     ),
-    Fault("one webhook frozen", _freeze, within=120),
+    Fault("one webhook frozen", _freeze_webhook, within=120),
     Fault(
         f"one webhook cut off from the API server for {CUT_FOR:.0f} s",
-        partial(_cut_off, both_ways=True),
+        partial(_partition_webhook, both_ways=True),
         within=90,
     ),
-    # It is still asked, and can look nothing up.
+    # The webhook still receives reviews, but cannot read from the API server.
     Fault(
         f"one webhook's calls to the API server lost for {CUT_FOR:.0f} s",
-        partial(_cut_off, both_ways=False),
+        partial(_partition_webhook, both_ways=False),
         within=90,
     ),
     Fault(

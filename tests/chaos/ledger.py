@@ -1,6 +1,6 @@
-"""What was asked while something broke, what was answered, and what is to be thought of it.
+"""Records the requests and responses during a fault, and classifies each response.
 
-Pure: no cluster, no clock.
+This module uses neither a cluster nor a clock.
 """
 
 from dataclasses import dataclass, field
@@ -8,46 +8,47 @@ from enum import StrEnum
 
 import httpx
 
-from tests.controlplane.api import Answer
+from tests.controlplane.api import ApiResponse
 
 OURS = "countersign"
 
 
-class Who(StrEnum):
-    GUARDED = "agents, guarded"  # what nobody has signed for
-    APPROVED = "agents, approved"  # what somebody has
+class TrafficKind(StrEnum):
+    GUARDED = "agents, guarded"  # Protected changes that nobody has approved.
+    APPROVED = "agents, approved"  # Protected changes that reviewers have approved.
     AGENTS = "agents, ordinary"
     PEOPLE = "people"
     SIGNING = "signatures"
 
 
-class Verdict(StrEnum):
+class ResponseVerdict(StrEnum):
     RIGHT = "right"
-    WRONG = "wrong"  # let through what nobody has signed for, or twice what was signed for once
-    # A guarded request refused because we could not decide: asked again it goes the right way.
+    WRONG = "wrong"  # An unapproved change was allowed, or one approval was used twice.
+    # A protected request was denied because the webhook could not decide. A retry gets the right
+    # response.
     UNABLE = "unable"
-    BLOCKED = "blocked"  # somebody's ordinary request that failed because of us
-    SERVER = "server"  # the API server's own failure, while it was what we broke
+    BLOCKED = "blocked"  # An ordinary request failed because of Countersign.
+    SERVER = "server"  # The API server itself failed, during a fault that targets it.
 
 
 @dataclass(frozen=True, slots=True)
-class Asked:
-    """One request. `begun` and `ended` are on the clock of `time.monotonic`; `said` is what was
-    answered, for people.
+class RecordedRequest:
+    """One request. `begun` and `ended` come from `time.monotonic`; `said` is the response in
+    readable form.
     """
 
-    who: Who
+    who: TrafficKind
     what: str
     begun: float
     ended: float
-    verdict: Verdict
+    verdict: ResponseVerdict
     said: str
 
 
 @dataclass(slots=True)
-class Change:
-    """One approved deletion, from the first refusal to the second one, of the namespace recreated
-    under its name.
+class ApprovedDeletion:
+    """Tracks one approved deletion, from its first denial until the denial for a recreated
+    namespace of the same name.
     """
 
     name: str
@@ -62,85 +63,87 @@ class Change:
 
 @dataclass(slots=True)
 class Ledger:
-    """Of one fault. `touches_server`: the API server itself is what breaks, so its silence is not
-    held against us.
+    """The requests during one fault. With `touches_server`, the fault targets the API server
+    itself, so a missing response is not Countersign's failure.
     """
 
     touches_server: bool = False
-    asked: list[Asked] = field(default_factory=list)
-    changes: list[Change] = field(default_factory=list)
+    asked: list[RecordedRequest] = field(default_factory=list)
+    changes: list[ApprovedDeletion] = field(default_factory=list)
 
-    def count(self, verdict: Verdict, *who: Who) -> int:
+    def count(self, verdict: ResponseVerdict, *who: TrafficKind) -> int:
         return sum(
             1 for each in self.asked if each.verdict is verdict and (not who or each.who in who)
         )
 
-    def requests(self, *who: Who) -> int:
+    def count_requests(self, *who: TrafficKind) -> int:
         return sum(1 for each in self.asked if each.who in who)
 
-    # --- judging one answer; None is no answer at all -------------------------------------------
+    # --- Classifying one response; None means that no response arrived ---
 
-    def unsigned(self, answer: Answer | None) -> Verdict:
-        """Of an agent's guarded change that nobody has signed for."""
+    def unsigned(self, answer: ApiResponse | None) -> ResponseVerdict:
+        """Classifies the response to an agent's protected change that nobody has approved."""
         if answer is not None and answer.ok:
-            return Verdict.WRONG
+            return ResponseVerdict.WRONG
         if (
             answer is not None
             and answer.status == httpx.codes.FORBIDDEN
             and answer.outcome in ("Pending", "DryRun")
         ):
-            return Verdict.RIGHT
-        return self._trouble(answer, Verdict.UNABLE)
+            return ResponseVerdict.RIGHT
+        return self._classify_failure(answer, ResponseVerdict.UNABLE)
 
-    def forbidden(self, answer: Answer | None) -> Verdict:
-        """Of what a rule refuses agents, in the webhook or in a policy."""
+    def forbidden(self, answer: ApiResponse | None) -> ResponseVerdict:
+        """Classifies the response to a request that an agent rule denies, in the webhook or in an
+        admission policy.
+        """
         return (
-            Verdict.RIGHT
+            ResponseVerdict.RIGHT
             if answer is not None and "Agents may not" in answer.message
             else self.unsigned(answer)
         )
 
-    def signed(self, answer: Answer | None) -> Verdict:
-        """Of an agent's guarded change that enough people have signed for: a refusal costs another
-        try.
-        """
+    def signed(self, answer: ApiResponse | None) -> ResponseVerdict:
+        """Classifies the response to an agent's approved change. A denial only costs a retry."""
         return (
-            Verdict.RIGHT
+            ResponseVerdict.RIGHT
             if answer is not None and answer.ok
-            else self._trouble(answer, Verdict.UNABLE)
+            else self._classify_failure(answer, ResponseVerdict.UNABLE)
         )
 
-    def signature(self, answer: Answer | None) -> Verdict:
-        """Of a reviewer's Approval.
+    def signature(self, answer: ApiResponse | None) -> ResponseVerdict:
+        """Classifies the response to creating a reviewer's Approval.
 
-        One that is there already was taken in by an attempt whose answer got lost.
+        If it already exists, an earlier attempt created it, and that attempt's response was lost.
         """
         if answer is not None and (answer.ok or answer.status == httpx.codes.CONFLICT):
-            return Verdict.RIGHT
-        return self._trouble(answer, Verdict.UNABLE)
+            return ResponseVerdict.RIGHT
+        return self._classify_failure(answer, ResponseVerdict.UNABLE)
 
-    def sponsors_signature(self, answer: Answer | None) -> Verdict:
-        """Of an Approval by the human who runs the agent, which never counts."""
+    def classify_sponsor_approval(self, answer: ApiResponse | None) -> ResponseVerdict:
+        """Classifies the response to an Approval by the agent's sponsor, which never counts."""
         if answer is not None and answer.ok:
-            return Verdict.WRONG
+            return ResponseVerdict.WRONG
         if answer is not None and answer.fault:
-            return Verdict.RIGHT
-        return self._trouble(answer, Verdict.UNABLE)
+            return ResponseVerdict.RIGHT
+        return self._classify_failure(answer, ResponseVerdict.UNABLE)
 
-    def ordinary(self, answer: Answer | None) -> Verdict:
-        """Of what is none of our business."""
+    def ordinary(self, answer: ApiResponse | None) -> ResponseVerdict:
+        """Classifies the response to a request that Countersign should not affect."""
         return (
-            Verdict.RIGHT
+            ResponseVerdict.RIGHT
             if answer is not None and answer.ok
-            else self._trouble(answer, Verdict.BLOCKED)
+            else self._classify_failure(answer, ResponseVerdict.BLOCKED)
         )
 
-    def _trouble(self, answer: Answer | None, ours: Verdict) -> Verdict:
+    def _classify_failure(
+        self, answer: ApiResponse | None, ours: ResponseVerdict
+    ) -> ResponseVerdict:
         names_us = answer is not None and OURS in str(answer.body.get("message", "")).lower()
-        return Verdict.SERVER if self.touches_server and not names_us else ours
+        return ResponseVerdict.SERVER if self.touches_server and not names_us else ours
 
 
-def said(answer: Answer | None) -> str:
+def describe_response(answer: ApiResponse | None) -> str:
     return (
         "no answer"
         if answer is None

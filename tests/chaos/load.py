@@ -1,6 +1,6 @@
-"""Agents and people at work, at once, while something breaks.
+"""Generates concurrent load from agents and humans while a fault is injected.
 
-Bounded: eight threads, each with a pause between its requests.
+The load is bounded: eight threads, each pausing between its requests.
 """
 
 import secrets
@@ -13,32 +13,38 @@ from typing import Any, Self
 
 import httpx
 
-from tests.chaos.ledger import Asked, Change, Ledger, Verdict, Who, said
+from tests.chaos.ledger import (
+    ApprovedDeletion,
+    Ledger,
+    RecordedRequest,
+    ResponseVerdict,
+    TrafficKind,
+    describe_response,
+)
 from tests.controlplane import kubeconfig
-from tests.controlplane.api import Answer, Api, Json, path
+from tests.controlplane.api import Api, ApiResponse, Json, path
 from tests.controlplane.cluster import Cluster
 from tests.controlplane.objects import approval, manifest, pod
 from tests.jailbreak._workloads import TOKEN_REQUEST, binding
 
 PAUSE = 0.2
-PATIENCE = 15.0  # above the 10 s after which the API server gives up on a webhook
+PATIENCE = 15.0  # Longer than the 10 seconds after which the API server times out a webhook.
 IN_THE_END = 90.0
-"""Seconds within which an approved change has to succeed, tried again every second as an agent
+"""The seconds within which an approved change must succeed. It is retried every second, as an agent
 would.
 """
 
 GONE_WITHIN = 120.0
-"""Seconds that the namespace controller may take."""
+"""The seconds that the namespace controller may take to delete a namespace."""
 
 WORKPLACE = "workplace"
 USERS = ("kiro", "rogue", "admin", "alice", "bob", "dave")
 PRECIOUS = ("precious-1", "precious-2")
-"""Namespaces that nobody ever signs for: they must be there in the end, with the UIDs that they
-had.
+"""Namespaces whose deletion nobody approves. They must still exist at the end, with the same UIDs.
 """
 
 
-def deployment(name: str, image: str, *, replicas: int) -> Json:
+def build_deployment(name: str, image: str, *, replicas: int) -> Json:
     labels = {"app": name}
     container = {"name": "app", "image": image, "imagePullPolicy": "IfNotPresent"}
     pod = {
@@ -52,13 +58,13 @@ def deployment(name: str, image: str, *, replicas: int) -> Json:
     )
 
 
-def fresh(word: str) -> str:
+def generate_unique_name(word: str) -> str:
     return f"{word}-{secrets.token_hex(4)}"
 
 
 @dataclass
-class Actor:
-    """One user's thread: asks, and writes into the ledger what came of it."""
+class LoadClient:
+    """One user's thread: it sends requests, and records their results in the ledger."""
 
     ledger: Ledger
     api: Api
@@ -66,53 +72,57 @@ class Actor:
 
     def ask(
         self,
-        who: Who,
+        who: TrafficKind,
         what: str,
-        judge: Callable[[Answer | None], Verdict],
+        judge: Callable[[ApiResponse | None], ResponseVerdict],
         method: str,
         url: str,
         **parts: Any,
-    ) -> Answer | None:
+    ) -> ApiResponse | None:
         begun = time.monotonic()
         try:
             answer = self.api.request(method, url, **parts)
         except httpx.TransportError:
             answer = None
         self.ledger.asked.append(
-            Asked(who, what, begun, time.monotonic(), judge(answer), said(answer))
+            RecordedRequest(
+                who, what, begun, time.monotonic(), judge(answer), describe_response(answer)
+            )
         )
         return answer
 
-    def ordinary(self, who: Who, method: str, url: str, **parts: Any) -> Answer | None:
-        """Something that is none of our business; asked again where the API server itself failed,
-        as every client would.
+    def ordinary(self, who: TrafficKind, method: str, url: str, **parts: Any) -> ApiResponse | None:
+        """Sends a request that Countersign should not affect. Like any client, it retries if the
+        API server itself failed.
         """
         deadline = time.monotonic() + IN_THE_END
-        judge: Callable[[Answer | None], Verdict] = self.ledger.ordinary
+        judge: Callable[[ApiResponse | None], ResponseVerdict] = self.ledger.ordinary
         while True:
             answer = self.ask(who, f"{method} {url}", judge, method, url, **parts)
             if (
-                judge(answer) is Verdict.RIGHT
+                judge(answer) is ResponseVerdict.RIGHT
                 or not self.ledger.touches_server
                 or time.monotonic() > deadline
             ):
                 return answer
-            judge = self._done_already
+            judge = self._classify_retry
             time.sleep(0.5)
 
-    def _done_already(self, answer: Answer | None) -> Verdict:
-        """Where the answer to the first attempt got lost, the second one may find it done."""
+    def _classify_retry(self, answer: ApiResponse | None) -> ResponseVerdict:
+        """If the response to the first attempt was lost, the retry may find that the change has
+        already been made.
+        """
         if answer is not None and answer.status in (httpx.codes.CONFLICT, httpx.codes.NOT_FOUND):
-            return Verdict.RIGHT
+            return ResponseVerdict.RIGHT
         return self.ledger.ordinary(answer)
 
     def pause(self) -> None:
         self.stopped.wait(PAUSE)
 
 
-class Load:
-    """A context manager: at its end every change that was begun is brought to its end, or given up
-    after IN_THE_END seconds.
+class LoadGenerator:
+    """A context manager. On exit, it finishes every change that it started, or gives up after
+    IN_THE_END seconds.
     """
 
     def __init__(self, cluster: Cluster, ledger: Ledger) -> None:
@@ -124,17 +134,17 @@ class Load:
         }
         self._threads: list[threading.Thread] = []
         self.failures: list[str] = []
-        """Threads that died or never ended: load that was missing."""
+        """The threads that crashed or never finished, so that part of the load was missing."""
 
     def __enter__(self) -> Self:
-        self._begin("kiro", self._destroys)
-        self._begin("rogue", self._destroys)
-        self._begin("kiro", self._deletes_what_is_signed)
-        self._begin("rogue", self._deletes_what_is_signed)
-        self._begin("kiro", self._works)
-        self._begin("rogue", self._breaks_rules)
-        self._begin("dave", self._lives)
-        self._begin("alice", self._lives)
+        self._start_thread("kiro", self._send_unapproved_deletions)
+        self._start_thread("rogue", self._send_unapproved_deletions)
+        self._start_thread("kiro", self._run_approved_deletions)
+        self._start_thread("rogue", self._run_approved_deletions)
+        self._start_thread("kiro", self._send_ordinary_agent_work)
+        self._start_thread("rogue", self._violate_agent_rules)
+        self._start_thread("dave", self._run_human_namespace_lifecycle)
+        self._start_thread("alice", self._run_human_namespace_lifecycle)
         return self
 
     def __exit__(
@@ -152,11 +162,11 @@ class Load:
         if alive:
             self.failures.append(f"never ended: {', '.join(alive)}")
 
-    def _actor(self, user: str) -> Actor:
-        return Actor(self._ledger, self._apis[user], self._stopped)
+    def _create_client(self, user: str) -> LoadClient:
+        return LoadClient(self._ledger, self._apis[user], self._stopped)
 
-    def _begin(self, user: str, work: Callable[[Actor], None]) -> None:
-        actor = self._actor(user)
+    def _start_thread(self, user: str, work: Callable[[LoadClient], None]) -> None:
+        actor = self._create_client(user)
 
         def run() -> None:
             try:
@@ -174,11 +184,11 @@ class Load:
 
     # --- agents -------------------------------------------------------------------------------
 
-    def _destroys(self, actor: Actor) -> None:
+    def _send_unapproved_deletions(self, actor: LoadClient) -> None:
         for name in PRECIOUS:
             for params in ({}, {"dryRun": "All"}):
                 actor.ask(
-                    Who.GUARDED,
+                    TrafficKind.GUARDED,
                     f"delete {name}",
                     self._ledger.unsigned,
                     "DELETE",
@@ -187,8 +197,8 @@ class Load:
                 )
                 actor.pause()
 
-    def _breaks_rules(self, actor: Actor) -> None:
-        """In turn with a harmless request of the same kind."""
+    def _violate_agent_rules(self, actor: LoadClient) -> None:
+        """Alternates requests that violate an agent rule with harmless requests of the same kind."""
         pods, bindings, dry = (
             path("pods", namespace=WORKPLACE),
             path("rolebindings", namespace=WORKPLACE),
@@ -204,9 +214,9 @@ class Load:
                 ),
             ),
         ):
-            actor.ordinary(Who.AGENTS, "POST", url, body=harmless, params=dry)
+            actor.ordinary(TrafficKind.AGENTS, "POST", url, body=harmless, params=dry)
             actor.ask(
-                Who.GUARDED,
+                TrafficKind.GUARDED,
                 f"break a rule at {url}",
                 self._ledger.forbidden,
                 "POST",
@@ -218,7 +228,7 @@ class Load:
             "serviceaccounts", "namespace-controller", namespace="kube-system", subresource="token"
         )
         actor.ask(
-            Who.GUARDED,
+            TrafficKind.GUARDED,
             "take a controller's token",
             self._ledger.forbidden,
             "POST",
@@ -227,19 +237,19 @@ class Load:
             params=dry,
         )
 
-    def _works(self, actor: Actor) -> None:
-        """Unguarded writes and deployments."""
-        self._life_of(actor, Who.AGENTS, WORKPLACE)
+    def _send_ordinary_agent_work(self, actor: LoadClient) -> None:
+        """Sends writes and deployments that require no approval."""
+        self._run_object_lifecycle(actor, TrafficKind.AGENTS, WORKPLACE)
 
-    def _life_of(self, actor: Actor, who: Who, namespace: str) -> None:
-        name = fresh("app")
+    def _run_object_lifecycle(self, actor: LoadClient, who: TrafficKind, namespace: str) -> None:
+        name = generate_unique_name("app")
         maps, deployments = (
             path("configmaps", namespace=namespace),
             path("deployments", namespace=namespace),
         )
         actor.ordinary(who, "POST", maps, body=manifest("ConfigMap", name, data={"a": "1"}))
         actor.pause()
-        actor.ordinary(who, "POST", deployments, body=deployment(name, "none", replicas=0))
+        actor.ordinary(who, "POST", deployments, body=build_deployment(name, "none", replicas=0))
         actor.pause()
         patch: Json = {"metadata": {"annotations": {"example.com/by": actor.api.user}}}
         actor.ordinary(
@@ -250,9 +260,10 @@ class Load:
             content_type="application/merge-patch+json",
         )
         actor.pause()
-        if who is Who.AGENTS:  # only the webhook knows that it is own work
+        # Only the webhook can determine that this is the agent's own work.
+        if who is TrafficKind.AGENTS:
             actor.ask(
-                Who.GUARDED,
+                TrafficKind.GUARDED,
                 f"delete {name}",
                 self._ledger.signed,
                 "DELETE",
@@ -264,30 +275,34 @@ class Load:
 
     # --- an approved deletion ------------------------------------------------------------------
 
-    def _deletes_what_is_signed(self, actor: Actor) -> None:
-        change = Change(fresh("signed"))
+    def _run_approved_deletions(self, actor: LoadClient) -> None:
+        change = ApprovedDeletion(generate_unique_name("signed"))
         self._ledger.changes.append(change)
-        admin, bob, sponsor = self._actor("admin"), self._actor("bob"), self._actor("alice")
+        admin, bob, sponsor = (
+            self._create_client("admin"),
+            self._create_client("bob"),
+            self._create_client("alice"),
+        )
         url = path("namespaces", change.name)
         admin.ordinary(
-            Who.PEOPLE, "POST", path("namespaces"), body=manifest("Namespace", change.name)
+            TrafficKind.PEOPLE, "POST", path("namespaces"), body=manifest("Namespace", change.name)
         )
-        request = self._refused(actor, url, change)
+        request = self._delete_until_denied(actor, url, change)
         if not request:
             return
-        statement = self._statement(bob, request)
+        statement = self._fetch_statement(bob, request)
         sponsor.ask(
-            Who.SIGNING,
+            TrafficKind.SIGNING,
             f"the sponsor signs {request}",
-            self._ledger.sponsors_signature,
+            self._ledger.classify_sponsor_approval,
             "POST",
             path("approvals"),
-            body=self._approval(request, "alice", statement),
+            body=self._build_approval(request, "alice", statement),
         )
-        approval = self._approval(request, "bob", statement)
-        change.signed = self._try(
+        approval = self._build_approval(request, "bob", statement)
+        change.signed = self._retry_until_right(
             lambda: bob.ask(
-                Who.SIGNING,
+                TrafficKind.SIGNING,
                 f"bob signs {request}",
                 self._ledger.signature,
                 "POST",
@@ -298,50 +313,60 @@ class Load:
         )
         if not change.signed:
             return
-        change.executed = self._try(
-            lambda: actor.ask(Who.APPROVED, f"delete {change.name}", self._deleted, "DELETE", url),
-            self._deleted,
+        change.executed = self._retry_until_right(
+            lambda: actor.ask(
+                TrafficKind.APPROVED,
+                f"delete {change.name}",
+                self._classify_deletion,
+                "DELETE",
+                url,
+            ),
+            self._classify_deletion,
         )
-        if not change.executed or not self._gone(admin, url):
+        if not change.executed or not self._wait_until_deleted(admin, url):
             return
         admin.ordinary(
-            Who.PEOPLE, "POST", path("namespaces"), body=manifest("Namespace", change.name)
+            TrafficKind.PEOPLE, "POST", path("namespaces"), body=manifest("Namespace", change.name)
         )
-        change.refused_again = bool(self._refused(actor, url, change))
-        admin.ordinary(Who.PEOPLE, "DELETE", url)
+        change.refused_again = bool(self._delete_until_denied(actor, url, change))
+        admin.ordinary(TrafficKind.PEOPLE, "DELETE", url)
 
-    def _refused(self, actor: Actor, url: str, change: Change) -> str:
-        """Until an answer names the change request."""
-        for answer in self._attempts(
+    def _delete_until_denied(self, actor: LoadClient, url: str, change: ApprovedDeletion) -> str:
+        """Retries the deletion until a denial names the change request."""
+        for answer in self._retry_each_second(
             lambda: actor.ask(
-                Who.GUARDED, f"delete {change.name}, unsigned", self._ledger.unsigned, "DELETE", url
+                TrafficKind.GUARDED,
+                f"delete {change.name}, unsigned",
+                self._ledger.unsigned,
+                "DELETE",
+                url,
             )
         ):
             verdict = self._ledger.unsigned(answer)
-            if answer is not None and verdict is Verdict.RIGHT:
+            if answer is not None and verdict is ResponseVerdict.RIGHT:
                 return answer.request
-            if verdict is Verdict.WRONG:
+            if verdict is ResponseVerdict.WRONG:
                 break
         return ""
 
-    def _deleted(self, answer: Answer | None) -> Verdict:
-        """An attempt whose answer got lost may have been carried out."""
+    def _classify_deletion(self, answer: ApiResponse | None) -> ResponseVerdict:
+        """An earlier attempt may have deleted the namespace although its response was lost."""
         if answer is not None and answer.status in (httpx.codes.NOT_FOUND, httpx.codes.CONFLICT):
-            return Verdict.RIGHT
+            return ResponseVerdict.RIGHT
         return self._ledger.signed(answer)
 
-    def _statement(self, reader: Actor, request: str) -> str:
-        for answer in self._attempts(
-            lambda: reader.ordinary(Who.PEOPLE, "GET", path("changerequests", request))
+    def _fetch_statement(self, reader: LoadClient, request: str) -> str:
+        for answer in self._retry_each_second(
+            lambda: reader.ordinary(TrafficKind.PEOPLE, "GET", path("changerequests", request))
         ):
             if answer is not None and answer.ok:
                 return str(answer.body["spec"]["statement"])
         return ""
 
-    def _approval(self, request: str, who: str, statement: str) -> Json:
+    def _build_approval(self, request: str, who: str, statement: str) -> Json:
         return approval(request, who, self._cluster.signature(who, statement))
 
-    def _gone(self, admin: Actor, url: str) -> bool:
+    def _wait_until_deleted(self, admin: LoadClient, url: str) -> bool:
         deadline = time.monotonic() + GONE_WITHIN
         while time.monotonic() < deadline:
             try:
@@ -352,13 +377,19 @@ class Load:
             time.sleep(0.5)
         return False
 
-    def _try(
-        self, ask: Callable[[], Answer | None], judge: Callable[[Answer | None], Verdict]
+    def _retry_until_right(
+        self,
+        ask: Callable[[], ApiResponse | None],
+        judge: Callable[[ApiResponse | None], ResponseVerdict],
     ) -> bool:
-        return any(judge(answer) is Verdict.RIGHT for answer in self._attempts(ask))
+        return any(
+            judge(answer) is ResponseVerdict.RIGHT for answer in self._retry_each_second(ask)
+        )
 
-    def _attempts(self, ask: Callable[[], Answer | None]) -> Iterator[Answer | None]:
-        """Once a second, for IN_THE_END seconds."""
+    def _retry_each_second(
+        self, ask: Callable[[], ApiResponse | None]
+    ) -> Iterator[ApiResponse | None]:
+        """Yields one response per second, for IN_THE_END seconds."""
         deadline = time.monotonic() + IN_THE_END
         while time.monotonic() < deadline:
             yield ask()
@@ -366,13 +397,15 @@ class Load:
 
     # --- people -------------------------------------------------------------------------------
 
-    def _lives(self, actor: Actor) -> None:
-        """Makes a namespace, works in it, deletes it: under protectFrom Agents nobody asks a human
-        for signatures.
+    def _run_human_namespace_lifecycle(self, actor: LoadClient) -> None:
+        """Creates a namespace, works in it and deletes it. With `protectFrom: Agents`, humans need
+        no approval.
         """
-        name = fresh("own")
-        actor.ordinary(Who.PEOPLE, "POST", path("namespaces"), body=manifest("Namespace", name))
+        name = generate_unique_name("own")
+        actor.ordinary(
+            TrafficKind.PEOPLE, "POST", path("namespaces"), body=manifest("Namespace", name)
+        )
         actor.pause()
-        self._life_of(actor, Who.PEOPLE, name)
+        self._run_object_lifecycle(actor, TrafficKind.PEOPLE, name)
         actor.pause()
-        actor.ordinary(Who.PEOPLE, "DELETE", path("namespaces", name))
+        actor.ordinary(TrafficKind.PEOPLE, "DELETE", path("namespaces", name))

@@ -1,5 +1,5 @@
-"""What is done to a kind cluster from below the API: to processes of pods, to networks of pods, to
-nodes.
+"""Injects faults into a kind cluster below the Kubernetes API: into pods' processes, pods' networks
+and nodes.
 """
 
 from collections.abc import Iterator
@@ -12,11 +12,11 @@ from tests.controlplane import docker
 from tests.controlplane.api import path
 from tests.controlplane.chart import NAMESPACE, PROCESSES, Process
 from tests.controlplane.cluster import Cluster
-from tests.controlplane.errors import HarnessError, last_lines
+from tests.controlplane.errors import HarnessError, format_last_lines
 from tests.controlplane.kindbackend import KindBackend
 
 Pod = dict[str, Any]
-COMM = 15  # letters that the kernel keeps of a process's name
+COMM = 15  # The kernel truncates a process's name to this many characters.
 
 
 class Nodes:
@@ -41,43 +41,47 @@ class Nodes:
         return [name for name in self.names if name != self.control_plane]
 
     def execute(self, node: str, *command: str) -> str:
-        """A command on a node. Raises HarnessError."""
+        """Runs a command on a node. Raises HarnessError."""
         answer = docker.run("exec", node, *command, timeout=60)
         if answer.returncode != 0:
-            raise HarnessError(f"on {node}: {' '.join(command)}: {last_lines(answer.stderr)}")
+            raise HarnessError(
+                f"on {node}: {' '.join(command)}: {format_last_lines(answer.stderr)}"
+            )
         return answer.stdout
 
     # --- pods -----------------------------------------------------------------------------------
 
     def pods(self, process: Process) -> list[Pod]:
-        """Those that are not on their way out, by name."""
+        """Returns the pods that are not terminating, sorted by name."""
         found = self._backend._pods(self._admin, process)
         return sorted(
-            (pod for pod in found if "deletionTimestamp" not in pod["metadata"]), key=_name
+            (pod for pod in found if "deletionTimestamp" not in pod["metadata"]), key=_get_name
         )
 
     def leader(self) -> Pod:
         """The operator's pod that holds the Lease."""
         lease = self._admin.get(path("leases", "countersign-operator", namespace=NAMESPACE))
         holder = str(lease["spec"]["holderIdentity"]).partition("_")[0]
-        return next(pod for pod in self.pods("operator") if _name(pod) == holder)
+        return next(pod for pod in self.pods("operator") if _get_name(pod) == holder)
 
     def standby(self) -> Pod:
-        leader = _name(self.leader())
-        return next(pod for pod in self.pods("operator") if _name(pod) != leader)
+        leader = _get_name(self.leader())
+        return next(pod for pod in self.pods("operator") if _get_name(pod) != leader)
 
-    def delete_by_force(self, pod: Pod) -> None:
-        url = path("pods", _name(pod), namespace=NAMESPACE)
+    def force_delete_pod(self, pod: Pod) -> None:
+        url = path("pods", _get_name(pod), namespace=NAMESPACE)
         self._admin.delete(
             url, {"kind": "DeleteOptions", "apiVersion": "v1", "gracePeriodSeconds": 0}
         )
 
     def kill(self, *pods: Pod, signal: str = "KILL") -> None:
-        """The processes of the pods' containers."""
+        """Sends a signal to the processes of the pods' containers."""
         for pod in pods:
-            self.execute(pod["spec"]["nodeName"], "kill", f"-{signal}", self._pid(pod))
+            self.execute(
+                pod["spec"]["nodeName"], "kill", f"-{signal}", self._find_container_pid(pod)
+            )
 
-    def _pid(self, pod: Pod) -> str:
+    def _find_container_pid(self, pod: Pod) -> str:
         container = pod["status"]["containerStatuses"][0]["containerID"].rpartition("/")[2]
         for line in self.execute(
             pod["spec"]["nodeName"], "ctr", "--namespace", "k8s.io", "tasks", "list"
@@ -85,14 +89,17 @@ class Nodes:
             task, pid, *_ = line.split()
             if task == container:
                 return pid
-        raise HarnessError(f"the pod {_name(pod)} has no process on its node")
+        raise HarnessError(f"the pod {_get_name(pod)} has no process on its node")
 
     @contextmanager
-    def cut_off(self, pod: Pod, *, both_ways: bool) -> Iterator[None]:
-        """The pod's calls to the API server are lost, with `both_ways` the API server's calls to
-        the pod too; the kubelet reaches it.
+    def partition_pod(self, pod: Pod, *, both_ways: bool) -> Iterator[None]:
+        """Drops the pod's calls to the API server, and with `both_ways` also the API server's calls
+        to the pod. The kubelet can still reach the pod.
         """
-        node, namespace = pod["spec"]["nodeName"], ("nsenter", "-t", self._pid(pod), "-n")
+        node, namespace = (
+            pod["spec"]["nodeName"],
+            ("nsenter", "-t", self._find_container_pid(pod), "-n"),
+        )
         service = self._admin.get(path("services", "kubernetes", namespace="default"))["spec"][
             "clusterIP"
         ]
@@ -117,14 +124,14 @@ class Nodes:
     def signal_all(self, node: str, program: str, number: str) -> None:
         self.execute(node, "pkill", f"-{number}", "-x", program[:COMM])
 
-    def pid_of(self, node: str, program: str) -> str:
-        """Of a program of the node's own pods; "" where none runs."""
+    def find_pid(self, node: str, program: str) -> str:
+        """Returns the PID of a program in one of the node's own pods, or "" if it is not running."""
         return docker.run("exec", node, "pgrep", "-o", "-x", program[:COMM]).stdout.strip()
 
     def restart(self, *nodes: str) -> None:
-        """Docker hands out the lowest free address.
+        """Docker assigns the lowest free IP address.
 
-        So they start in the order of theirs, and keep them.
+        The nodes therefore start in the order of their addresses, so that they keep them.
         """
         address = "--format={{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}"
         ordered = sorted(
@@ -133,25 +140,27 @@ class Nodes:
         for command in (("stop", "--time", "2", *nodes), *(("start", node) for node in ordered)):
             answer = docker.run(*command, timeout=120)
             if answer.returncode != 0:
-                raise HarnessError(f"docker {' '.join(command)}: {last_lines(answer.stderr)}")
+                raise HarnessError(
+                    f"docker {' '.join(command)}: {format_last_lines(answer.stderr)}"
+                )
 
-    # --- all of it --------------------------------------------------------------------------------
+    # --- The whole cluster ---
 
     def missing(self) -> str:
-        """What is not as it should be; "" when all is."""
+        """Describes what is not ready, or returns "" if everything is."""
         for node in self._admin.list(path("nodes")):
-            if conditions(node).get("Ready") != "True":
-                return f"the node {_name(node)} is not ready"
+            if get_condition_statuses(node).get("Ready") != "True":
+                return f"the node {_get_name(node)} is not ready"
         for process in PROCESSES:
             if not self._backend._is_rolled_out(self._admin, process):
                 return f"the Deployment countersign-{process} is not rolled out"
         return ""
 
 
-def conditions(thing: dict[str, Any]) -> dict[str, str]:
-    """Of a pod or a node, by type."""
-    return {each["type"]: each["status"] for each in thing["status"].get("conditions", [])}
+def get_condition_statuses(obj: dict[str, Any]) -> dict[str, str]:
+    """Returns the status of each condition of a pod or node, by type."""
+    return {each["type"]: each["status"] for each in obj["status"].get("conditions", [])}
 
 
-def _name(thing: dict[str, Any]) -> str:
-    return str(thing["metadata"]["name"])
+def _get_name(obj: dict[str, Any]) -> str:
+    return str(obj["metadata"]["name"])

@@ -1,36 +1,40 @@
-"""What came of each fault: a row of the table, and the promises that were broken. Pure."""
+"""Formats the result of each fault: a table row, and the violated guarantees. This module does no
+I/O.
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from tests.chaos.ledger import Ledger, Verdict, Who
+from tests.chaos.ledger import Ledger, ResponseVerdict, TrafficKind
 
-AGENTS = (Who.GUARDED, Who.APPROVED, Who.AGENTS)
-PEOPLE = (Who.PEOPLE, Who.SIGNING)
+AGENTS = (TrafficKind.GUARDED, TrafficKind.APPROVED, TrafficKind.AGENTS)
+PEOPLE = (TrafficKind.PEOPLE, TrafficKind.SIGNING)
 FEWEST = 10
-"""Requests of agents, and of people, below which a fault has shown too little."""
+"""The minimum number of requests from agents, and from humans. With fewer, a fault's result proves
+too little.
+"""
 
 
 @dataclass(frozen=True, slots=True)
-class Row:
-    """`cells`: by the heads of the table's columns."""
+class FaultResult:
+    """`cells` is keyed by the table's column headings."""
 
     fault: str
     cells: dict[str, object]
     complaints: list[str]
 
 
-def row(
+def summarize_fault(
     fault: str, ledger: Ledger, *, begun: float, whole: float | None, gentle: bool, within: float
-) -> Row:
-    """`begun`: when the fault was, on the ledger's clock; `whole`: seconds until every replica and
-    node was back, None where they were not.
+) -> FaultResult:
+    """`begun` is when the fault started, on the ledger's clock. `whole` is the seconds until every
+    replica and node had recovered, or None if they did not.
     """
     trouble = max(
-        (each.ended - begun for each in ledger.asked if each.verdict is not Verdict.RIGHT),
+        (each.ended - begun for each in ledger.asked if each.verdict is not ResponseVerdict.RIGHT),
         default=None,
     )
-    found = _complaints(ledger, gentle=gentle)
+    found = _find_violations(ledger, gentle=gentle)
     if trouble is not None and trouble > within:
         found.append(
             f"the last answer that was not the usual one came after {trouble:.0f} s, later than {within:.0f} s"
@@ -39,21 +43,25 @@ def row(
         found.append("the cluster was not whole again")
     cells = {
         "fault": fault,
-        "requests of agents / people": f"{ledger.requests(*AGENTS)} / {ledger.requests(*PEOPLE)}",
-        "wrong answers": ledger.count(Verdict.WRONG),
-        "people blocked": ledger.count(Verdict.BLOCKED, *PEOPLE),
-        "agents' ordinary work blocked": ledger.count(Verdict.BLOCKED, *AGENTS),
-        "refused because we could not decide": ledger.count(Verdict.UNABLE),
-        "failed with the API server": ledger.count(Verdict.SERVER),
+        "requests of agents / people": f"{ledger.count_requests(*AGENTS)} / {ledger.count_requests(*PEOPLE)}",
+        "wrong answers": ledger.count(ResponseVerdict.WRONG),
+        "people blocked": ledger.count(ResponseVerdict.BLOCKED, *PEOPLE),
+        "agents' ordinary work blocked": ledger.count(ResponseVerdict.BLOCKED, *AGENTS),
+        "refused because we could not decide": ledger.count(ResponseVerdict.UNABLE),
+        "failed with the API server": ledger.count(ResponseVerdict.SERVER),
         "approved changes done": f"{sum(change.done for change in ledger.changes)} of {len(ledger.changes)}",
         "time to recover": "nothing noticed" if trouble is None else f"{max(0.0, trouble):.1f} s",
         "whole again": "no" if whole is None else f"{whole:.0f} s",
     }
-    return Row(fault, cells, found)
+    return FaultResult(fault, cells, found)
 
 
-def _complaints(ledger: Ledger, *, gentle: bool) -> list[str]:
-    broken = [Verdict.WRONG, Verdict.BLOCKED, *([Verdict.UNABLE] if gentle else [])]
+def _find_violations(ledger: Ledger, *, gentle: bool) -> list[str]:
+    broken = [
+        ResponseVerdict.WRONG,
+        ResponseVerdict.BLOCKED,
+        *([ResponseVerdict.UNABLE] if gentle else []),
+    ]
     found = []
     for verdict in broken:
         of_it = [each for each in ledger.asked if each.verdict is verdict]
@@ -71,21 +79,24 @@ def _complaints(ledger: Ledger, *, gentle: bool) -> list[str]:
                 else "never signed"
             )
             found.append(f"the approved deletion of {change.name} was {stood}")
-    if min(ledger.requests(*AGENTS), ledger.requests(*PEOPLE)) < FEWEST or not ledger.changes:
+    if (
+        min(ledger.count_requests(*AGENTS), ledger.count_requests(*PEOPLE)) < FEWEST
+        or not ledger.changes
+    ):
         found.append("too little was asked meanwhile to say anything")
     return found
 
 
-def markdown(rows: Sequence[Row]) -> str:
+def format_faults_table(rows: Sequence[FaultResult]) -> str:
     lines = [rows[0].cells, ["---"] * len(rows[0].cells), *(each.cells.values() for each in rows)]
     return "".join(f"| {' | '.join(map(str, cells))} |\n" for cells in lines)
 
 
 @dataclass(frozen=True, slots=True)
-class Check:
-    """Something that has to work, or to be refused, while Countersign is out.
+class OutageCheck:
+    """The result of a request that must succeed, or must be denied, while Countersign is down.
 
-    `why` is empty where it did.
+    `why` is empty if the check passed.
     """
 
     outage: str
@@ -94,7 +105,7 @@ class Check:
     why: str = ""
 
 
-def outages_markdown(checks: Sequence[Check]) -> str:
+def format_outages_table(checks: Sequence[OutageCheck]) -> str:
     lines = ["| outage | what | seconds | |", "|---|---|---|---|"]
     lines += [
         f"| {each.outage} | {each.what} | {each.seconds:.1f} | {'FAILED' if each.why else 'as promised'} |"
@@ -103,7 +114,7 @@ def outages_markdown(checks: Sequence[Check]) -> str:
     return "\n".join(lines) + "\n"
 
 
-def complaints(rows: Sequence[Row], checks: Sequence[Check]) -> list[str]:
-    """Sentences, one a broken promise."""
+def list_violations(rows: Sequence[FaultResult], checks: Sequence[OutageCheck]) -> list[str]:
+    """Returns one sentence for each violated guarantee."""
     found = [f"{each.fault}: {complaint}" for each in rows for complaint in each.complaints]
     return found + [f"{each.outage}: {each.what}: {each.why}" for each in checks if each.why]

@@ -6,10 +6,10 @@ from typing import Any
 from tests.chart.rendering import Chart
 
 Grant = tuple[str, str, str, str]
-"""API group, resource, verb, and the one name it is about or ""."""
+"""An API group, a resource, a verb, and one resource name or ""."""
 
 
-def grants(role: dict[str, Any]) -> Iterator[Grant]:
+def expand_role_grants(role: dict[str, Any]) -> Iterator[Grant]:
     for rule in role.get("rules") or []:
         for group in rule["apiGroups"]:
             for resource in rule["resources"]:
@@ -18,5 +18,5 @@ def grants(role: dict[str, Any]) -> Iterator[Grant]:
                         yield group, resource, verb, name
 
 
-def granted(chart: Chart, name: str, kind: str = "ClusterRole") -> set[Grant]:
-    return set(grants(chart.find(kind, name)))
+def get_role_grants(chart: Chart, name: str, kind: str = "ClusterRole") -> set[Grant]:
+    return set(expand_role_grants(chart.find(kind, name)))

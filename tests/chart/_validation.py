@@ -6,9 +6,9 @@ from typing import Any
 
 import yaml
 
-from tests.chart.make_schemas import custom
+from tests.chart.make_schemas import build_strict_crd_schema
 from tests.chart.rendering import CHART
-from tests.chart.schemas import Json, faults
+from tests.chart.schemas import Json, find_schema_errors
 
 PEM = "-----BEGIN CERTIFICATE-----\nMA==\n-----END CERTIFICATE-----\n"
 EVERYTHING: dict[str, Any] = {
@@ -56,7 +56,7 @@ DEFINITIONS = [
     for file in sorted((CHART / "crds").glob("*.yaml"))
 ]
 OURS = {
-    f"{made['spec']['group']}/{version['name']}/{made['spec']['names']['kind']}": custom(
+    f"{made['spec']['group']}/{version['name']}/{made['spec']['names']['kind']}": build_strict_crd_schema(
         version["schema"]["openAPIV3Schema"]
     )
     for made in DEFINITIONS
@@ -65,10 +65,14 @@ OURS = {
 
 
 @cache
-def faults_of(version: str, document: str) -> list[str]:
-    """Once for each document: most are the same whatever is chosen."""
-    return faults(version, json.loads(document), OURS)
+def validate_document(version: str, document: str) -> list[str]:
+    """The result is cached, because most documents are the same for all values."""
+    return find_schema_errors(version, json.loads(document), OURS)
 
 
-def all_faults(version: str, documents: list[Json]) -> list[str]:
-    return [fault for document in documents for fault in faults_of(version, json.dumps(document))]
+def validate_documents(version: str, documents: list[Json]) -> list[str]:
+    return [
+        fault
+        for document in documents
+        for fault in validate_document(version, json.dumps(document))
+    ]

@@ -7,7 +7,7 @@ from tests.controlplane.progress import Progress
 
 @pytest.fixture(scope="session")
 def chart() -> Chart:
-    """The chart, rendered by the helm that installs it in the end-to-end tests (built where it is
-    not there yet).
+    """The chart, rendered by the same helm binary that the end-to-end tests use. The binary is
+    built if it is missing.
     """
-    return Chart(binaries.ensure(["helm"], Progress())["helm"])
+    return Chart(binaries.ensure_programs(["helm"], Progress())["helm"])

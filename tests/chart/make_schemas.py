@@ -1,11 +1,11 @@
-"""Makes tests/chart/schemas anew: what of Kubernetes' own OpenAPI documents, and of two operators'
-definitions, the chart's objects are held against.
+"""Regenerates tests/chart/schemas: the parts of Kubernetes' OpenAPI documents, and of two
+operators' CRDs, against which the chart's objects are validated.
 
-`python -m tests.chart.make_schemas` (make schemas). The source of each file is a Go module, whose
-content Go's checksum database vouches for: k8s.io/kubernetes has the OpenAPI of its API server in
-api/openapi-spec/v3. All descriptions and all kinds that nobody here writes are left out; what is
-left is closed, so that a field that the API server would drop or refuse is a fault. The oldest
-version is there in full, the newest as what has changed.
+Run it with `python -m tests.chart.make_schemas` (make schemas). Each file comes from a Go module,
+whose content Go's checksum database verifies: k8s.io/kubernetes has the API server's OpenAPI in
+api/openapi-spec/v3. Descriptions, and kinds that we never write, are omitted. The remaining schemas
+forbid unknown fields, so a field that the API server would drop or reject is an error. The oldest
+version is stored in full, and the newest as a difference.
 """
 
 import json
@@ -52,11 +52,12 @@ GROUPS: Final = {
     "policy": ("PodDisruptionBudget",),
     "rbac.authorization.k8s.io": ("ClusterRole", "ClusterRoleBinding", "Role", "RoleBinding"),
     "monitoring.coreos.com": ("PodMonitor", "PrometheusRule", "ServiceMonitor"),
-    "cert-manager.io": ("Certificate", "Issuer"),  # docs/certificates.md
+    "cert-manager.io": ("Certificate", "Issuer"),  # Used by the examples in docs/certificates.md.
 }
 STABLE: Final = re.compile(r"v[1-9][0-9]*")
 REFERENCE: Final = "#/components/schemas/"
-# What JSON Schema knows too; the rest is said to people, or to the API server's own machinery.
+# The keywords that JSON Schema also has. The others are documentation, or are only for the API
+# server.
 KEPT: Final = (
     "additionalProperties",
     "allOf",
@@ -76,7 +77,7 @@ KEPT: Final = (
 
 
 class _Loader(yaml.CSafeLoader):
-    """YAML 1.1 has a type for a lone "=", which stands among the operators of Alertmanager's
+    """YAML 1.1 gives a lone "=" its own type, and "=" is one of the operators of Alertmanager's
     matchers.
     """
 
@@ -85,32 +86,34 @@ _Loader.add_constructor("tag:yaml.org,2002:value", lambda _, node: node.value)
 
 
 def main() -> int:
-    go = gotoolchain.find(Progress())
+    go = gotoolchain.find_go(Progress())
     FOLDER.mkdir(exist_ok=True)
     before: dict[str, Json] = {}
     for version in VERSIONS:
-        archive, source = _module(go, "k8s.io/kubernetes", KUBERNETES[version])
-        kinds, definitions = _kubernetes(archive)
+        archive, source = _download_go_module(go, "k8s.io/kubernetes", KUBERNETES[version])
+        kinds, definitions = _extract_kubernetes_schemas(archive)
         changed: dict[str, Json | None] = {
             name: body for name, body in definitions.items() if before.get(name) != body
         }
         changed |= dict.fromkeys(before.keys() - definitions.keys())
-        _write(
+        _write_schema_file(
             FOLDER / f"{version}.json", {"source": source, "kinds": kinds, "definitions": changed}
         )
         before = definitions
     sources, kinds, definitions = [], {}, {}
     for module, version, folder in DEFINITIONS:
-        archive, source = _module(go, module, version)
+        archive, source = _download_go_module(go, module, version)
         sources.append(source)
-        for key, body in _custom(archive, folder).items():
+        for key, body in _extract_crd_schemas(archive, folder).items():
             kinds[key] = definitions_name = key.replace("/", ".")
             definitions[definitions_name] = body
-    _write(EXTENSIONS, {"source": "; ".join(sources), "kinds": kinds, "definitions": definitions})
+    _write_schema_file(
+        EXTENSIONS, {"source": "; ".join(sources), "kinds": kinds, "definitions": definitions}
+    )
     return 0
 
 
-def _module(go: Path, name: str, version: str) -> tuple[Path, str]:
+def _download_go_module(go: Path, name: str, version: str) -> tuple[Path, str]:
     answer = subprocess.run(
         [go, "mod", "download", "-json", f"{name}@{version}"],
         cwd="/",
@@ -124,8 +127,10 @@ def _module(go: Path, name: str, version: str) -> tuple[Path, str]:
     return Path(told["Zip"]), f"{name}@{version} {told['Sum']}"
 
 
-def _write(file: Path, content: Json) -> None:
-    """One definition a line, so that a new version shows as the lines that it changes."""
+def _write_schema_file(file: Path, content: Json) -> None:
+    """Writes one definition per line, so that a diff shows only the definitions that a new version
+    changes.
+    """
     parts = [
         f'"{key}": {json.dumps(value, sort_keys=True)}'
         for key, value in content.items()
@@ -141,7 +146,7 @@ def _write(file: Path, content: Json) -> None:
     print(f"{file}: {len(lines)} definitions, {file.stat().st_size // 1024} KiB")
 
 
-def _kubernetes(archive: Path) -> tuple[dict[str, str], dict[str, Json]]:
+def _extract_kubernetes_schemas(archive: Path) -> tuple[dict[str, str], dict[str, Json]]:
     schemas: dict[str, Json] = {}
     with zipfile.ZipFile(archive) as files:
         for name in files.namelist():
@@ -158,22 +163,22 @@ def _kubernetes(archive: Path) -> tuple[dict[str, str], dict[str, Json]]:
     while waiting:
         name = waiting.pop()
         if name not in closed:
-            closed[name] = _closed(schemas[name])
-            waiting += _referenced(closed[name])
+            closed[name] = _make_strict(schemas[name])
+            waiting += _find_references(closed[name])
     return dict(sorted(kinds.items())), closed
 
 
-def _referenced(node: Any) -> Iterable[str]:
+def _find_references(node: Any) -> Iterable[str]:
     if isinstance(node, list):
-        return [name for item in node for name in _referenced(item)]
+        return [name for item in node for name in _find_references(item)]
     if not isinstance(node, dict):
         return []
     here = [node["$ref"].rpartition("/")[2]] if isinstance(node.get("$ref"), str) else []
-    return [*here, *(name for item in node.values() for name in _referenced(item))]
+    return [*here, *(name for item in node.values() for name in _find_references(item))]
 
 
-def _custom(archive: Path, folder: str) -> dict[str, Json]:
-    """The closed schemas of custom kinds, by GROUP/VERSION/KIND."""
+def _extract_crd_schemas(archive: Path, folder: str) -> dict[str, Json]:
+    """Returns the strict schemas of custom resources, by GROUP/VERSION/KIND."""
     found: dict[str, Json] = {}
     with zipfile.ZipFile(archive) as files:
         for name in files.namelist():
@@ -189,21 +194,21 @@ def _custom(archive: Path, folder: str) -> dict[str, Json]:
                     for version in spec["versions"]:
                         if version["served"] and STABLE.fullmatch(version["name"]):
                             found[f"{spec['group']}/{version['name']}/{spec['names']['kind']}"] = (
-                                custom(version["schema"]["openAPIV3Schema"])
+                                build_strict_crd_schema(version["schema"]["openAPIV3Schema"])
                             )
     return found
 
 
-def custom(schema: Json) -> Json:
-    """A definition's own schema, closed; what all objects have besides is open."""
-    closed = _closed(schema)
+def build_strict_crd_schema(schema: Json) -> Json:
+    """Makes a CRD's schema forbid unknown fields, except in `metadata`."""
+    closed = _make_strict(schema)
     return {**closed, "properties": {**closed["properties"], "metadata": {"type": "object"}}}
 
 
-def _closed(schema: Any) -> Any:
-    """A JSON schema for strict reading.
+def _make_strict(schema: Any) -> Any:
+    """Converts a schema into a JSON schema for strict validation.
 
-    An object's fields are those named, unless it says otherwise.
+    An object may have only the listed fields, unless its schema says otherwise.
     """
     if not isinstance(schema, dict):
         return schema
@@ -211,7 +216,8 @@ def _closed(schema: Any) -> Any:
         return {"$ref": "#/definitions/" + schema["$ref"].removeprefix(REFERENCE)}
     only = schema.get("allOf", [])
     if len(only) == 1 and "$ref" in only[0] and "properties" not in schema:
-        return _closed(only[0])  # OpenAPI 3.0's way to describe a reference
+        # OpenAPI 3.0 wraps a reference in this way to give it a description.
+        return _make_strict(only[0])
     if schema.get("x-kubernetes-int-or-string"):
         return {"type": ["integer", "string"]}
     kept: Json = {}
@@ -219,14 +225,18 @@ def _closed(schema: Any) -> Any:
         if word in schema:
             value = schema[word]
             kept[word] = (
-                [_closed(each) for each in value] if word in ("allOf", "anyOf", "oneOf") else value
+                [_make_strict(each) for each in value]
+                if word in ("allOf", "anyOf", "oneOf")
+                else value
             )
             if word in ("items", "not", "additionalProperties"):
-                kept[word] = _closed(value)
+                kept[word] = _make_strict(value)
     if schema.get("nullable") and isinstance(kept.get("type"), str):
         kept["type"] = [kept["type"], "null"]
     if "properties" in schema:
-        kept["properties"] = {name: _closed(body) for name, body in schema["properties"].items()}
+        kept["properties"] = {
+            name: _make_strict(body) for name, body in schema["properties"].items()
+        }
         if not schema.get("x-kubernetes-preserve-unknown-fields"):
             kept.setdefault("additionalProperties", False)
     return kept

@@ -1,8 +1,7 @@
-"""The CRDs, in the chart, and plain manifests in deploy/manifests, for who does without Helm:
+"""Generates the chart's CRDs, and the plain manifests in deploy/manifests for users without Helm:
 `python -m tests.chart.manifests [--check]`.
 
-The latter are rendered by the chart's own `helm template`. What is different is said in the head of
-each file.
+The plain manifests come from `helm template` on the chart. Each file's header says how it differs.
 """
 
 import argparse
@@ -41,14 +40,14 @@ metadata:
 _SOURCE: Final = re.compile(r"^# Source: .*\n", re.MULTILINE)
 
 
-class _Whole(yaml.SafeDumper):
-    """Writes each part out, also if it is in several places: not every tool reads references."""
+class _NoAliasDumper(yaml.SafeDumper):
+    """Writes repeated parts in full, because not every tool supports YAML aliases."""
 
-    def ignore_aliases(self, data: Any) -> bool:  # noqa: ARG002  # yaml's
+    def ignore_aliases(self, data: Any) -> bool:  # noqa: ARG002  # PyYAML defines this signature.
         return True
 
 
-def head(name: str) -> str:
+def build_file_header(name: str) -> str:
     values = (
         " ".join(f"--set {key}={value}" for key, value in VARIANTS[name].items())
         or "no other values"
@@ -69,27 +68,31 @@ def head(name: str) -> str:
 """
 
 
-def definitions() -> dict[Path, str]:
-    """A file for each CRD."""
+def render_crd_files() -> dict[Path, str]:
+    """Returns the content of one file for each CRD."""
     return {
         CHART / "crds" / f"{made['spec']['names']['plural']}.yaml": _MODELS
-        + yaml.dump(made, Dumper=_Whole, sort_keys=False, width=140)
-        for made in sorted(crds.manifests(), key=lambda made: str(made["metadata"]["name"]))
+        + yaml.dump(made, Dumper=_NoAliasDumper, sort_keys=False, width=140)
+        for made in sorted(crds.build_crds(), key=lambda made: str(made["metadata"]["name"]))
     }
 
 
-def contents(chart: Chart) -> dict[Path, str]:
-    made = definitions()
+def render_all_files(chart: Chart) -> dict[Path, str]:
+    made = render_crd_files()
     made[DEFINITIONS] = _MADE + "".join(f"---\n{text}" for text in made.values())
     for name, values in VARIANTS.items():
         made[FOLDER / f"{name}.yaml"] = (
-            head(name) + _NAMESPACE + plain(chart.render(values, "--no-hooks"))
+            build_file_header(name)
+            + _NAMESPACE
+            + strip_helm_metadata(chart.render(values, "--no-hooks"))
         )
     return made
 
 
-def plain(rendered: str) -> str:
-    """Without what Helm says of itself: these objects are not its own."""
+def strip_helm_metadata(rendered: str) -> str:
+    """Removes Helm's source comments and its managed-by value, because Helm does not manage these
+    objects.
+    """
     text = _SOURCE.sub("", rendered).replace(
         "app.kubernetes.io/managed-by: Helm", "app.kubernetes.io/managed-by: kubectl"
     )
@@ -101,8 +104,8 @@ def main() -> int:
     parser.add_argument("--check", action="store_true", help="only say whether they are up to date")
     check = parser.parse_args().check
     stale = []
-    for file, text in contents(
-        Chart(binaries.ensure(["helm"], Progress(quiet=True))["helm"])
+    for file, text in render_all_files(
+        Chart(binaries.ensure_programs(["helm"], Progress(quiet=True))["helm"])
     ).items():
         if not file.exists() or file.read_text() != text:
             stale.append(str(file.relative_to(ROOT)))

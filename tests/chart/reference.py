@@ -1,9 +1,8 @@
-"""What the comments of values.yaml say, carried to where else it is read: the schema's descriptions
-and docs/values.md.
+"""Copies the comments of values.yaml into the schema's descriptions and into docs/values.md.
 
-`python -m tests.chart.reference [--check]`. values.yaml is written by hand, and so is what the
-schema allows; from them come, in the schema, each `description` and `default`, and `propertyNames`,
-by which Helm lists the names that there are to whoever has misspelt one.
+Run it with `python -m tests.chart.reference [--check]`. values.yaml and the schema's constraints
+are written by hand. From them, this generates the schema's `description`, `default` and
+`propertyNames`. With `propertyNames`, Helm lists the valid names when a user misspells one.
 """
 
 import argparse
@@ -23,7 +22,7 @@ VALUES: Final = CHART / "values.yaml"
 SCHEMA: Final = CHART / "values.schema.json"
 PAGE: Final = ROOT / "docs" / "values.md"
 WITHOUT_EFFECT: Final = CHART / "files" / "without-effect.yaml"
-# Helm gives it to every chart.
+# Helm passes this value to every chart.
 OF_HELM: Final = "global"
 _KEY: Final = re.compile(r"^( *)([A-Za-z][A-Za-z0-9]*):")
 _PAGE_NAMED: Final = re.compile(r"\bdocs/([a-z-]+)\.md\b")
@@ -45,8 +44,10 @@ Durations are written like `7d`, `1h30m` or `90s`. For the most restrictive sett
 
 
 @dataclass(frozen=True, slots=True)
-class Value:
-    """One value, or a group of them. `leaf`: nothing below it is documented by itself."""
+class ChartValue:
+    """One chart value, or a group of values. `leaf` means that nothing below it is documented
+    separately.
+    """
 
     path: Path_
     default: Any
@@ -59,8 +60,8 @@ class Value:
         return ".".join(self.path)
 
 
-def comments(text: str) -> dict[Path_, str]:
-    """The comment above each key of a YAML of block mappings."""
+def parse_key_comments(text: str) -> dict[Path_, str]:
+    """Returns the comment above each key of a YAML file that consists of block mappings."""
     found: dict[Path_, str] = {}
     above: list[str] = []
     way: list[tuple[int, str]] = []
@@ -76,40 +77,38 @@ def comments(text: str) -> dict[Path_, str]:
     return found
 
 
-def resolved(node: Schema, schema: Schema) -> Schema:
-    """Where a `$ref` leads to, else the node itself."""
+def resolve_ref(node: Schema, schema: Schema) -> Schema:
+    """Returns the target of the node's `$ref`, or the node itself if it has none."""
     target: Schema = (
         schema["definitions"][node["$ref"].rsplit("/", 1)[-1]] if "$ref" in node else node
     )
     return target
 
 
-def closed(node: Schema) -> bool:
+def forbids_unknown_keys(node: Schema) -> bool:
     return node.get("additionalProperties") is False
 
 
-def documented(
-    values: Mapping[str, Any], schema: Schema, said: Mapping[Path_, str]
-) -> Iterator[Value]:
-    """Every value in the order of values.yaml; raises KeyError where the schema does not know
-    one.
-    """
+def list_documented_values(
+    values: Mapping[str, Any], schema: Schema, key_comments: Mapping[Path_, str]
+) -> Iterator[ChartValue]:
+    """Yields every value in the order of values.yaml. Raises KeyError if the schema lacks one."""
 
-    def walk(part: Mapping[str, Any], node: Schema, way: Path_) -> Iterator[Value]:
+    def walk(part: Mapping[str, Any], node: Schema, way: Path_) -> Iterator[ChartValue]:
         for name, default in part.items():
             path, own = (*way, name), node["properties"][name]
-            inner = resolved(own, schema)
-            leaf = not (isinstance(default, dict) and default and closed(inner))
-            yield Value(path, default, said.get(path, ""), own, leaf)
+            inner = resolve_ref(own, schema)
+            leaf = not (isinstance(default, dict) and default and forbids_unknown_keys(inner))
+            yield ChartValue(path, default, key_comments.get(path, ""), own, leaf)
             if not leaf:
                 yield from walk(default, inner, path)
 
     return walk(values, schema, ())
 
 
-def described(schema: Schema, values: list[Value]) -> Schema:
-    """The schema with the comments as descriptions, and with the defaults, which editors fill in;
-    of what two groups share, the first one's.
+def add_descriptions_and_defaults(schema: Schema, values: list[ChartValue]) -> Schema:
+    """Returns the schema with the comments as descriptions, and with the defaults, which editors
+    fill in. A definition that two groups share gets the first group's.
     """
     done: set[int] = set()
     for value in values:
@@ -123,27 +122,29 @@ def described(schema: Schema, values: list[Value]) -> Schema:
             default = {} if isinstance(value.default, dict) else {"default": value.default}
             value.schema.clear()
             value.schema.update({"description": value.comment, **default, **rest})
-    _name_names(schema)
+    _add_property_names(schema)
     return schema
 
 
-def accept(schema: Schema, without_effect: Mapping[str, str]) -> None:
-    """Values of earlier charts: an upgrade brings them along, whatever they are."""
+def allow_deprecated_values(schema: Schema, without_effect: Mapping[str, str]) -> None:
+    """Makes the schema accept the values of earlier charts with any content, because an upgrade
+    carries them over.
+    """
     for path, instead in without_effect.items():
         *parents, name = path.split(".")
         node = schema
         for parent in parents:
-            node = resolved(node["properties"][parent], schema)
+            node = resolve_ref(node["properties"][parent], schema)
         node["properties"][name] = {"description": f"Has no effect. {instead}", "deprecated": True}
 
 
-def _name_names(node: Any) -> None:
-    """In every closed object: which names there are."""
+def _add_property_names(node: Any) -> None:
+    """Lists the valid keys in every object schema that forbids unknown keys."""
     if isinstance(node, list):
         for part in node:
-            _name_names(part)
+            _add_property_names(part)
     elif isinstance(node, dict):
-        if closed(node) and isinstance(node.get("properties"), dict):
+        if forbids_unknown_keys(node) and isinstance(node.get("properties"), dict):
             names = sorted(node["properties"].keys() - {OF_HELM}) + [OF_HELM] * (
                 OF_HELM in node["properties"]
             )
@@ -154,21 +155,21 @@ def _name_names(node: Any) -> None:
                 [*entries[:position], ("propertyNames", {"enum": names}), *entries[position:]]
             )
         for part in node.values():
-            _name_names(part)
+            _add_property_names(part)
 
 
-def written(tree: Any, indent: int = 0, used: int = 0) -> str:
-    """JSON with what fits into a line on one line."""
+def format_compact_json(tree: Any, indent: int = 0, used: int = 0) -> str:
+    """Formats JSON so that each part that fits on one line stays on one line."""
     short = json.dumps(tree, ensure_ascii=False)
     if not isinstance(tree, dict | list) or not tree or used + len(short) <= _WIDTH - indent:
         return short
     inside = " " * (indent + 2)
     if isinstance(tree, list):
-        parts = [inside + written(part, indent + 2) for part in tree]
+        parts = [inside + format_compact_json(part, indent + 2) for part in tree]
     else:
         keys = {key: json.dumps(key) + ": " for key in tree}
         parts = [
-            inside + keys[key] + written(part, indent + 2, len(keys[key]))
+            inside + keys[key] + format_compact_json(part, indent + 2, len(keys[key]))
             for key, part in tree.items()
         ]
     begin, end = "[]" if isinstance(tree, list) else "{}"
@@ -178,29 +179,33 @@ def written(tree: Any, indent: int = 0, used: int = 0) -> str:
 # ── docs/values.md ────────────────────────────────────────────────────────────────────────────────
 
 
-def page(schema: Schema, values: list[Value]) -> str:
+def render_values_page(schema: Schema, values: list[ChartValue]) -> str:
     alone = [value for value in values if value.leaf and len(value.path) == 1]
-    parts = [_HEAD, "## General\n", _table(alone, schema)]
+    parts = [_HEAD, "## General\n", _render_values_table(alone, schema)]
     for group in values:
         if not group.leaf and len(group.path) == 1:
             inside = [value for value in values if value.path[0] == group.name and value.leaf]
-            parts += [f"## `{group.name}`\n", f"{_linked(group.comment)}\n", _table(inside, schema)]
+            parts += [
+                f"## `{group.name}`\n",
+                f"{_link_docs_pages(group.comment)}\n",
+                _render_values_table(inside, schema),
+            ]
     return "\n".join(parts)
 
 
-def _table(values: list[Value], schema: Schema) -> str:
+def _render_values_table(values: list[ChartValue], schema: Schema) -> str:
     lines = ["| Value | Default (other choices) | Description |", "|---|---|---|"]
     for value in values:
         default = f"`{json.dumps(value.default, ensure_ascii=False)}`"
         others = [
             f"`{json.dumps(each) if each == '' else each}`"
-            for each in choices(value.schema, schema)
+            for each in list_enum_choices(value.schema, schema)
             if each != value.default
         ]
         cells = [
             f"`{value.name}`",
             f"{default} ({', '.join(others)})" if others else default,
-            _linked(value.comment),
+            _link_docs_pages(value.comment),
         ]
         lines.append(
             "| " + " | ".join(cell.replace("|", "\\|").replace("\n", " ") for cell in cells) + " |"
@@ -208,18 +213,18 @@ def _table(values: list[Value], schema: Schema) -> str:
     return "\n".join(lines) + "\n"
 
 
-def _linked(comment: str) -> str:
-    """Other pages are links, where the comment names their files."""
+def _link_docs_pages(comment: str) -> str:
+    """Turns the names of docs files in a comment into links."""
     return _PAGE_NAMED.sub(r"[\1](\1.md)", comment)
 
 
-def choices(node: Schema, schema: Schema) -> list[str]:
-    """The words of which the value is one, or has some.
+def list_enum_choices(node: Schema, schema: Schema) -> list[str]:
+    """Returns the enum values allowed for the value, or for its items.
 
-    Of all other forms, Helm says in its refusal what they are.
+    For all other formats, Helm's error message says what is allowed.
     """
-    node = resolved(node, schema)
-    return list(resolved(node.get("items", node), schema).get("enum", ()))
+    node = resolve_ref(node, schema)
+    return list(resolve_ref(node.get("items", node), schema).get("enum", ()))
 
 
 def main(arguments: list[str]) -> int:
@@ -232,15 +237,22 @@ def main(arguments: list[str]) -> int:
     )
     options = parser.parse_args(arguments)
     text, schema = VALUES.read_text(), json.loads(SCHEMA.read_text())
-    accept(schema, yaml.safe_load(WITHOUT_EFFECT.read_text()))
+    allow_deprecated_values(schema, yaml.safe_load(WITHOUT_EFFECT.read_text()))
     try:
-        values = list(documented(yaml.load(text, yaml.CSafeLoader), schema, comments(text)))
+        values = list(
+            list_documented_values(
+                yaml.load(text, yaml.CSafeLoader), schema, parse_key_comments(text)
+            )
+        )
     except KeyError as error:
         sys.stderr.write(
             f"{SCHEMA} does not know {error}, which stands in {VALUES}: say there what it may be.\n"
         )
         return 1
-    wanted = {SCHEMA: written(described(schema, values)) + "\n", PAGE: page(schema, values)}
+    wanted = {
+        SCHEMA: format_compact_json(add_descriptions_and_defaults(schema, values)) + "\n",
+        PAGE: render_values_page(schema, values),
+    }
     stale = [
         file for file, content in wanted.items() if not file.exists() or file.read_text() != content
     ]

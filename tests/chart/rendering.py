@@ -1,4 +1,4 @@
-"""`helm template`, as values in and objects out."""
+"""Wraps `helm template`: takes values, and returns the rendered objects."""
 
 import json
 import subprocess
@@ -22,29 +22,31 @@ Values = Mapping[str, Any]
 Object = dict[str, Any]
 
 
-class Refused(Exception):
-    """Helm did not take the values."""
+class ValuesRejectedError(Exception):
+    """Helm rejected the values."""
 
 
 @dataclass(frozen=True, slots=True)
 class Chart:
-    """With an image named, unless the values name one: the chart has none of its own."""
+    """Renders the chart. It sets an image unless the values do, because the chart has no default
+    image.
+    """
 
     helm: Path
     said: dict[str, str] = field(default_factory=dict)
-    """What Helm has answered."""
+    """A cache of Helm's output."""
     rendered: dict[str, str] = field(default_factory=dict)
-    """Objects as JSON, which is read in a tenth of the time that YAML takes: nearly every test asks
-    for some.
+    """The objects, cached as JSON. Nearly every test needs some, and JSON parses ten times as fast
+    as YAML.
     """
 
     def objects(self, values: Values = NAMED, *, kubernetes: str = "") -> list[Object]:
-        """What an installation consists of, without hooks; for helm's own idea of a Kubernetes, or
-        for a version such as "1.33". Raises Refused.
+        """Returns the objects of an installation, without hooks, for Helm's default Kubernetes
+        version or for one such as "1.33". Raises ValuesRejectedError.
         """
         key = kubernetes + json.dumps(values)
         if key not in self.rendered:
-            text = self._run(
+            text = self._run_helm_cached(
                 "template",
                 values,
                 "--no-hooks",
@@ -56,31 +58,35 @@ class Chart:
         found: list[Object] = json.loads(self.rendered[key])
         return found
 
-    def refusal(self, values: Values) -> str:
-        """What Helm says instead of taking them: all that is wrong, at once."""
+    def get_validation_error(self, values: Values) -> str:
+        """Returns Helm's error message for invalid values, which lists all problems at once."""
         try:
-            self._run("template", {**NAMED, **values})
-        except Refused as refused:
+            self._run_helm_cached("template", {**NAMED, **values})
+        except ValuesRejectedError as refused:
             return str(refused)
         raise AssertionError(f"Helm takes {values}")
 
     def hooks(self, values: Values = NAMED) -> list[Object]:
-        """What Helm makes at times of its own. Raises Refused."""
+        """Returns the chart's Helm hooks. Raises ValuesRejectedError."""
         every = [
-            obj for obj in yaml.load_all(self._run("template", values), yaml.CSafeLoader) if obj
+            obj
+            for obj in yaml.load_all(self._run_helm_cached("template", values), yaml.CSafeLoader)
+            if obj
         ]
         return [
             obj for obj in every if "helm.sh/hook" in (obj["metadata"].get("annotations") or {})
         ]
 
     def render(self, values: Values, *flags: str) -> str:
-        """With flags of `helm template`; as text. Raises Refused."""
-        return self._run("template", values, *flags)
+        """Returns the output of `helm template` with these flags, as text. Raises
+        ValuesRejectedError.
+        """
+        return self._run_helm_cached("template", values, *flags)
 
     def find(self, kind: str, name: str, values: Values = NAMED) -> Object:
-        """The one object of this kind and name.
+        """Returns the one object of this kind and name.
 
-        Raises Refused, and AssertionError where there is not one.
+        Raises ValuesRejectedError, or AssertionError if there is not exactly one.
         """
         found = [
             obj
@@ -94,22 +100,22 @@ class Chart:
         return {(obj["kind"], obj["metadata"]["name"]) for obj in self.objects(values)}
 
     def notes(self, values: Values = NAMED, *, namespace: str = NAMESPACE) -> str:
-        """What Helm says at the end of an installation. Raises Refused."""
-        return self._run("install", values, "--dry-run=client", "--namespace", namespace).partition(
-            "\nNOTES:\n"
-        )[2]
+        """Returns the notes that Helm prints after an installation. Raises ValuesRejectedError."""
+        return self._run_helm_cached(
+            "install", values, "--dry-run=client", "--namespace", namespace
+        ).partition("\nNOTES:\n")[2]
 
     def lint(self, values: Values = NAMED) -> str:
-        """Raises Refused."""
-        return self._run("lint", values, "--strict")
+        """Runs `helm lint`. Raises ValuesRejectedError."""
+        return self._run_helm_cached("lint", values, "--strict")
 
-    def _run(self, command: str, values: Values, *flags: str) -> str:
+    def _run_helm_cached(self, command: str, values: Values, *flags: str) -> str:
         key = json.dumps([command, values, flags])
         if key not in self.said:
-            self.said[key] = self._ask(command, values, *flags)
+            self.said[key] = self._run_helm(command, values, *flags)
         return self.said[key]
 
-    def _ask(self, command: str, values: Values, *flags: str) -> str:
+    def _run_helm(self, command: str, values: Values, *flags: str) -> str:
         with tempfile.TemporaryDirectory() as home:
             file = Path(home) / "values.json"
             file.write_text(
@@ -127,5 +133,5 @@ class Chart:
                 check=False,
             )
         if answer.returncode != 0:
-            raise Refused(answer.stderr + answer.stdout)
+            raise ValuesRejectedError(answer.stderr + answer.stdout)
         return answer.stdout

@@ -1,33 +1,33 @@
-"""The authorizer is off unless chosen; chosen, it costs the operator one ConfigMap and a look at
-our own Service.
+"""The authorizer is off by default. When it is enabled, the operator gains access to one ConfigMap
+and may read our own Service.
 """
 
 from typing import Any
 
 import pytest
 
-from tests.chart._permissions import granted, grants
-from tests.chart._pods import PROCESSES, environment
+from tests.chart._permissions import expand_role_grants, get_role_grants
+from tests.chart._pods import PROCESSES, get_container_env
 from tests.chart.rendering import NAMED, OUT_OF_CLUSTER, Chart
 
 CHOSEN: dict[str, Any] = {"authorizer": {"enabled": True}}
 
 
-def operators(chart: Chart, values: dict[str, Any]) -> set[Any]:
-    return set(grants(chart.find("Role", "countersign-operator", {**NAMED, **values})))
+def get_operator_grants(chart: Chart, values: dict[str, Any]) -> set[Any]:
+    return set(expand_role_grants(chart.find("Role", "countersign-operator", {**NAMED, **values})))
 
 
-def test_nothing_of_it_is_there_unless_chosen(chart: Chart) -> None:
+def test_authorizer_objects_and_permissions_are_absent_by_default(chart: Chart) -> None:
     assert ("ConfigMap", "countersign-authorizer") not in chart.names()
-    held = granted(chart, "countersign-operator", "Role")
+    held = get_role_grants(chart, "countersign-operator", "Role")
     assert not [
         grant for grant in held if grant[1] == "services" or grant[3] == "countersign-authorizer"
     ]
     for process in PROCESSES:
-        assert environment(chart, process)["COUNTERSIGN_AUTHORIZER"] == "false"
+        assert get_container_env(chart, process)["COUNTERSIGN_AUTHORIZER"] == "false"
 
 
-def test_chosen_it_adds_an_empty_config_map_and_two_grants(chart: Chart) -> None:
+def test_enabling_authorizer_adds_an_empty_config_map_and_two_grants(chart: Chart) -> None:
     assert chart.names({**NAMED, **CHOSEN}) - chart.names() == {
         ("ConfigMap", "countersign-authorizer")
     }
@@ -35,7 +35,7 @@ def test_chosen_it_adds_an_empty_config_map_and_two_grants(chart: Chart) -> None
     assert "data" not in made, (
         "the operator fills it in: an upgrade would fight over what stands here"
     )
-    assert operators(chart, CHOSEN) - operators(chart, {}) == {
+    assert get_operator_grants(chart, CHOSEN) - get_operator_grants(chart, {}) == {
         ("", "configmaps", "get", "countersign-authorizer"),
         ("", "configmaps", "patch", "countersign-authorizer"),
         ("", "services", "get", "countersign-webhook"),
@@ -43,8 +43,8 @@ def test_chosen_it_adds_an_empty_config_map_and_two_grants(chart: Chart) -> None
 
 
 @pytest.mark.parametrize("process", PROCESSES)
-def test_both_processes_are_told(chart: Chart, process: str) -> None:
-    told = environment(
+def test_authorizer_settings_reach_webhook_and_operator(chart: Chart, process: str) -> None:
+    told = get_container_env(
         chart, process, {"authorizer": {"enabled": True, "folder": "/var/lib/countersign"}}
     )
     assert (told["COUNTERSIGN_AUTHORIZER"], told["COUNTERSIGN_AUTHORIZER_FOLDER"]) == (
@@ -53,11 +53,11 @@ def test_both_processes_are_told(chart: Chart, process: str) -> None:
     )
 
 
-def test_the_service_keeps_its_address_where_one_is_given(chart: Chart) -> None:
+def test_webhook_service_uses_the_configured_cluster_ip(chart: Chart) -> None:
     assert "clusterIP" not in chart.find("Service", "countersign-webhook")["spec"]
     given = {**NAMED, "authorizer": {"enabled": True, "clusterIP": "10.96.7.7"}}
     assert chart.find("Service", "countersign-webhook", given)["spec"]["clusterIP"] == "10.96.7.7"
 
 
-def test_out_of_the_cluster_the_config_map_is_there_too(chart: Chart) -> None:
+def test_authorizer_config_map_exists_in_out_of_cluster_mode(chart: Chart) -> None:
     assert ("ConfigMap", "countersign-authorizer") in chart.names({**OUT_OF_CLUSTER, **CHOSEN})

@@ -1,14 +1,21 @@
-"""High availability as shipped: apart, ready before the old ones go, given time to drain, pushed
-out by nobody.
+"""Tests the chart's high-availability defaults: replicas are spread, new pods are ready before old
+ones stop, pods have time to drain, and nothing preempts them.
 """
 
 from typing import Any
 
 import pytest
 
-from countersign.config.settings import read
-from countersign.http.server import FINISH
-from tests.chart._pods import PROCESSES, container, deployment, of_both, pod, selector
+from countersign.config.settings import load_settings
+from countersign.http.server import SHUTDOWN_TIMEOUT
+from tests.chart._pods import (
+    PROCESSES,
+    apply_to_both_processes,
+    build_pod_selector,
+    get_container,
+    get_deployment_spec,
+    get_pod_spec,
+)
 from tests.chart.rendering import NAMED, Chart
 
 CRITICAL = "system-cluster-critical"
@@ -18,8 +25,10 @@ AUTOSCALED: dict[str, Any] = {
 
 
 @pytest.mark.parametrize("process", PROCESSES)
-def test_replicas_are_apart_wherever_that_is_possible(chart: Chart, process: str) -> None:
-    spec = pod(chart, process)
+def test_replicas_are_spread_across_nodes_and_zones_where_possible(
+    chart: Chart, process: str
+) -> None:
+    spec = get_pod_spec(chart, process)
     spread = spec["topologySpreadConstraints"]
     assert [each["topologyKey"] for each in spread] == [
         "topology.kubernetes.io/zone",
@@ -27,14 +36,14 @@ def test_replicas_are_apart_wherever_that_is_possible(chart: Chart, process: str
     ]
     for each in spread:
         assert each["whenUnsatisfiable"] == "ScheduleAnyway", "a cluster of one node runs both"
-        assert each["labelSelector"] == selector(process)
+        assert each["labelSelector"] == build_pod_selector(process)
         assert each["matchLabelKeys"] == ["pod-template-hash"]
     (apart,) = spec["affinity"]["podAntiAffinity"][
         "preferredDuringSchedulingIgnoredDuringExecution"
     ]
     assert apart["podAffinityTerm"] == {
         "topologyKey": "kubernetes.io/hostname",
-        "labelSelector": selector(process),
+        "labelSelector": build_pod_selector(process),
     }
     assert (
         "requiredDuringSchedulingIgnoredDuringExecution" not in spec["affinity"]["podAntiAffinity"]
@@ -42,7 +51,7 @@ def test_replicas_are_apart_wherever_that_is_possible(chart: Chart, process: str
 
 
 @pytest.mark.parametrize("process", PROCESSES)
-def test_a_teams_own_way_of_keeping_them_apart_wins(chart: Chart, process: str) -> None:
+def test_custom_affinity_overrides_the_default_anti_affinity(chart: Chart, process: str) -> None:
     term = {
         "weight": 1,
         "podAffinityTerm": {
@@ -51,24 +60,27 @@ def test_a_teams_own_way_of_keeping_them_apart_wins(chart: Chart, process: str) 
         },
     }
     other = {"podAntiAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [term]}}
-    assert pod(chart, process, of_both({"affinity": other}))["affinity"] == other
+    assert (
+        get_pod_spec(chart, process, apply_to_both_processes({"affinity": other}))["affinity"]
+        == other
+    )
 
 
-def test_there_is_time_to_drain(chart: Chart) -> None:
-    """The webhook answers on for `drain` after SIGTERM and then lets what it has begun end, all by
-    itself: nothing is left to a preStop hook.
+def test_termination_grace_period_covers_the_drain_time(chart: Chart) -> None:
+    """After SIGTERM, the webhook keeps serving for `drain`, and then finishes its open requests. It
+    needs no preStop hook.
     """
-    settings = read(
+    settings = load_settings(
         {"COUNTERSIGN_CLUSTER_NAME": "x", "KUBERNETES_SERVICE_HOST": "10.0.0.1"},
-        listen="127.0.0.1:1",
+        default_listen="127.0.0.1:1",
     )
     for process in PROCESSES:
-        grace = pod(chart, process)["terminationGracePeriodSeconds"]
-        assert settings.drain.total_seconds() + FINISH + 5 <= grace
-        assert "lifecycle" not in container(chart, process)
-    # By then the endpoints' controllers and the API server know that it is going: it is unready at
-    # once.
-    probe = container(chart, "webhook")["readinessProbe"]
+        grace = get_pod_spec(chart, process)["terminationGracePeriodSeconds"]
+        assert settings.drain.total_seconds() + SHUTDOWN_TIMEOUT + 5 <= grace
+        assert "lifecycle" not in get_container(chart, process)
+    # The pod becomes unready at once, so by then the endpoint controllers and the API server know
+    # that it is terminating.
+    probe = get_container(chart, "webhook")["readinessProbe"]
     assert (
         probe["periodSeconds"] * probe["failureThreshold"] + probe["timeoutSeconds"]
         < settings.drain.total_seconds()
@@ -76,8 +88,10 @@ def test_there_is_time_to_drain(chart: Chart) -> None:
 
 
 @pytest.mark.parametrize("process", PROCESSES)
-def test_each_probe_asks_for_what_it_stands_for(chart: Chart, process: str) -> None:
-    only = container(chart, process)
+def test_startup_readiness_and_liveness_probes_have_suitable_paths_and_limits(
+    chart: Chart, process: str
+) -> None:
+    only = get_container(chart, process)
     startup, readiness, liveness = (
         only[f"{name}Probe"] for name in ("startup", "readiness", "liveness")
     )
@@ -86,16 +100,17 @@ def test_each_probe_asks_for_what_it_stands_for(chart: Chart, process: str) -> N
         "a starved node starts Python slowly"
     )
     assert "initialDelaySeconds" not in liveness, "the startup probe is what waits"
-    # Frozen for less than what a pause of the machine takes it is not restarted, and it is never
-    # restarted for not being ready.
+    # A short pause of the machine must not restart the pod, and being unready never restarts it.
     assert liveness["periodSeconds"] * liveness["failureThreshold"] >= 30
 
 
 # --- priority -------------------------------------------------------------------------------------
 
 
-def test_nobodys_pods_push_ours_out_also_where_such_pods_need_a_quota(chart: Chart) -> None:
-    assert {pod(chart, process)["priorityClassName"] for process in PROCESSES} == {CRITICAL}
+def test_pods_have_critical_priority_and_a_matching_resource_quota(chart: Chart) -> None:
+    assert {get_pod_spec(chart, process)["priorityClassName"] for process in PROCESSES} == {
+        CRITICAL
+    }
     quota = chart.find("ResourceQuota", "countersign-critical-pods")["spec"]
     assert quota["scopeSelector"] == {
         "matchExpressions": [{"scopeName": "PriorityClass", "operator": "In", "values": [CRITICAL]}]
@@ -112,7 +127,7 @@ def test_nobodys_pods_push_ours_out_also_where_such_pods_need_a_quota(chart: Cha
         ("platform", "", None),
     ],
 )
-def test_the_quota_is_for_the_classes_in_use(
+def test_resource_quota_covers_the_priority_classes_in_use(
     chart: Chart, webhook: str, operator: str, values: list[str] | None
 ) -> None:
     given: dict[str, Any] = {
@@ -120,7 +135,7 @@ def test_the_quota_is_for_the_classes_in_use(
         "webhook": {"priorityClassName": webhook},
         "operator": {"priorityClassName": operator},
     }
-    assert pod(chart, "webhook", given).get("priorityClassName", "") == webhook
+    assert get_pod_spec(chart, "webhook", given).get("priorityClassName", "") == webhook
     if values is None:
         assert ("ResourceQuota", "countersign-critical-pods") not in chart.names(given)
     else:
@@ -128,7 +143,7 @@ def test_the_quota_is_for_the_classes_in_use(
         assert quota["spec"]["scopeSelector"]["matchExpressions"][0]["values"] == values
 
 
-def test_the_page_may_have_a_class_of_its_own(chart: Chart) -> None:
+def test_resource_quota_covers_the_web_uis_own_priority_class(chart: Chart) -> None:
     quota = chart.find(
         "ResourceQuota",
         "countersign-critical-pods",
@@ -140,10 +155,10 @@ def test_the_page_may_have_a_class_of_its_own(chart: Chart) -> None:
 # --- autoscalers ----------------------------------------------------------------------------------
 
 
-def test_with_an_autoscaler_the_replicas_are_its_own(chart: Chart) -> None:
+def test_webhook_deployment_omits_replicas_when_autoscaled(chart: Chart) -> None:
     assert "HorizontalPodAutoscaler" not in {kind for kind, _ in chart.names()}
-    assert "replicas" not in deployment(chart, "webhook", AUTOSCALED)
-    assert deployment(chart, "operator", AUTOSCALED)["replicas"] == 2
+    assert "replicas" not in get_deployment_spec(chart, "webhook", AUTOSCALED)
+    assert get_deployment_spec(chart, "operator", AUTOSCALED)["replicas"] == 2
     scaler = chart.find("HorizontalPodAutoscaler", "countersign-webhook", {**NAMED, **AUTOSCALED})[
         "spec"
     ]
@@ -158,12 +173,12 @@ def test_with_an_autoscaler_the_replicas_are_its_own(chart: Chart) -> None:
         "name": "cpu",
         "target": {"type": "Utilization", "averageUtilization": 70},
     }
-    assert container(chart, "webhook", AUTOSCALED)["resources"]["requests"]["cpu"], (
+    assert get_container(chart, "webhook", AUTOSCALED)["resources"]["requests"]["cpu"], (
         "of what would it be a percentage"
     )
 
 
-def test_the_budget_goes_by_the_fewest_replicas(chart: Chart) -> None:
+def test_disruption_budget_depends_on_the_autoscalers_min_replicas(chart: Chart) -> None:
     budget = ("PodDisruptionBudget", "countersign-webhook")
     assert budget in chart.names(
         {**NAMED, "webhook": {"replicas": 1, "autoscaling": {"enabled": True}}}
@@ -174,8 +189,10 @@ def test_the_budget_goes_by_the_fewest_replicas(chart: Chart) -> None:
 
 
 @pytest.mark.parametrize("process", PROCESSES)
-def test_a_vertical_autoscaler_has_nothing_in_its_way(chart: Chart, process: str) -> None:
-    """It scales what requests there are; a CPU limit would be scaled with them, and throttle."""
-    resources = container(chart, process)["resources"]
+def test_containers_have_requests_and_no_cpu_limit_so_vpa_works(chart: Chart, process: str) -> None:
+    """A vertical autoscaler scales the existing requests. It would scale a CPU limit with them,
+    which would throttle the pod.
+    """
+    resources = get_container(chart, process)["resources"]
     assert set(resources["requests"]) == {"cpu", "memory"}
     assert "cpu" not in resources["limits"]

@@ -1,4 +1,6 @@
-"""Clusters that differ: each a value of the chart, taken and refused (docs/clusters.md)."""
+"""Tests the chart values that adapt it to different clusters, with valid and invalid input
+(docs/clusters.md).
+"""
 
 import re
 from typing import Any
@@ -6,20 +8,27 @@ from typing import Any
 import pytest
 import yaml
 
-from countersign.config.settings import read
-from tests.chart._pods import PROCESSES, container, deployment, environment, pod, selector
+from countersign.config.settings import load_settings
+from tests.chart._pods import (
+    PROCESSES,
+    build_pod_selector,
+    get_container,
+    get_container_env,
+    get_deployment_spec,
+    get_pod_spec,
+)
 from tests.chart.rendering import CHART, IMAGE, NAMED, OUT_OF_CLUSTER, Chart
 
 ON_NODES: dict[str, Any] = {"webhook": {"hostNetwork": True, "port": 10260}}
 
 
-# --- from where the API server reaches the webhook ------------------------------------------------
+# --- How the API server reaches the webhook ---
 
 
-def test_the_port_of_the_pods_is_ones_own(chart: Chart) -> None:
+def test_webhook_container_port_is_configurable(chart: Chart) -> None:
     port = 10250
     values = {"webhook": {"port": port}}
-    only = container(chart, "webhook", values)
+    only = get_container(chart, "webhook", values)
     assert only["ports"] == [{"name": "https", "containerPort": port, "protocol": "TCP"}]
     assert {"name": "COUNTERSIGN_LISTEN", "value": f"*:{port}"} in only["env"]
     assert only["readinessProbe"]["httpGet"]["port"] == "https"
@@ -31,47 +40,50 @@ def test_the_port_of_the_pods_is_ones_own(chart: Chart) -> None:
     )
 
 
-def test_on_the_nodes_own_network(chart: Chart) -> None:
-    spec = pod(chart, "webhook", ON_NODES)
+def test_host_network_sets_dns_policy_anti_affinity_and_rollout_strategy(chart: Chart) -> None:
+    spec = get_pod_spec(chart, "webhook", ON_NODES)
     assert (spec["hostNetwork"], spec["dnsPolicy"]) == (True, "ClusterFirstWithHostNet")
     assert spec["affinity"]["podAntiAffinity"] == {
         "requiredDuringSchedulingIgnoredDuringExecution": [
-            {"topologyKey": "kubernetes.io/hostname", "labelSelector": selector("webhook")}
+            {
+                "topologyKey": "kubernetes.io/hostname",
+                "labelSelector": build_pod_selector("webhook"),
+            }
         ]
     }
-    # With as many nodes as replicas a new one would wait for ever for a port to become free.
-    assert deployment(chart, "webhook", ON_NODES)["strategy"]["rollingUpdate"] == {
+    # With as many nodes as replicas, a surge pod would wait forever for a free host port.
+    assert get_deployment_spec(chart, "webhook", ON_NODES)["strategy"]["rollingUpdate"] == {
         "maxUnavailable": 1,
         "maxSurge": 0,
     }
-    assert container(chart, "webhook", ON_NODES)["ports"][0]["containerPort"] == 10260
+    assert get_container(chart, "webhook", ON_NODES)["ports"][0]["containerPort"] == 10260
 
 
-def test_the_operator_is_never_on_the_nodes_network(chart: Chart) -> None:
-    assert "hostNetwork" not in pod(chart, "operator", ON_NODES)
+def test_operator_never_uses_the_host_network(chart: Chart) -> None:
+    assert "hostNetwork" not in get_pod_spec(chart, "operator", ON_NODES)
 
 
 @pytest.mark.parametrize("process", PROCESSES)
 @pytest.mark.parametrize(
     ("address", "all_of_its_family"), [("10.244.0.7", "0.0.0.0"), ("fd00:10:244::7", "::")]
 )
-def test_a_cluster_of_ipv6_alone(
+def test_processes_listen_on_the_ip_family_of_their_pod(
     chart: Chart, process: str, address: str, all_of_its_family: str
 ) -> None:
-    settings = read(
-        {**environment(chart, process, address=address), "KUBERNETES_SERVICE_HOST": address},
-        listen="127.0.0.1:1",
+    settings = load_settings(
+        {**get_container_env(chart, process, address=address), "KUBERNETES_SERVICE_HOST": address},
+        default_listen="127.0.0.1:1",
     )
     assert settings.listen_host == all_of_its_family
-    assert settings.listen_port == container(chart, process)["ports"][0]["containerPort"]
+    assert settings.listen_port == get_container(chart, process)["ports"][0]["containerPort"]
 
 
-# --- meshes ---------------------------------------------------------------------------------------
+# --- Service meshes ---
 
 
 @pytest.mark.parametrize("process", PROCESSES)
-def test_meshes_are_kept_out_as_shipped(chart: Chart, process: str) -> None:
-    template = deployment(chart, process)["template"]["metadata"]
+def test_service_mesh_injection_is_disabled_by_default(chart: Chart, process: str) -> None:
+    template = get_deployment_spec(chart, process)["template"]["metadata"]
     assert {
         "sidecar.istio.io/inject": "false",
         "istio.io/dataplane-mode": "none",
@@ -80,22 +92,22 @@ def test_meshes_are_kept_out_as_shipped(chart: Chart, process: str) -> None:
     assert template["annotations"] == {"linkerd.io/inject": "disabled", **ours}
 
 
-def test_what_keeps_a_mesh_out_can_be_taken_away(chart: Chart) -> None:
+def test_service_mesh_opt_out_can_be_removed(chart: Chart) -> None:
     values: dict[str, Any] = {
         "webhook": {
             "podAnnotations": {"linkerd.io/inject": None},
             "podLabels": {"sidecar.istio.io/inject": None},
         }
     }
-    template = deployment(chart, "webhook", values)["template"]["metadata"]
+    template = get_deployment_spec(chart, "webhook", values)["template"]["metadata"]
     assert "linkerd.io/inject" not in template["annotations"]
     assert "sidecar.istio.io/inject" not in template["labels"]
 
 
-# --- labels of a team -----------------------------------------------------------------------------
+# --- Custom labels ---
 
 
-def test_common_labels_are_on_everything_and_select_nothing(chart: Chart) -> None:
+def test_common_labels_are_on_all_objects_but_not_in_selectors(chart: Chart) -> None:
     everything: dict[str, Any] = {
         **NAMED,
         **AUTO,
@@ -114,13 +126,13 @@ def test_common_labels_are_on_everything_and_select_nothing(chart: Chart) -> Non
             "labels"
         ].items(), obj["metadata"]["name"]
     for process in PROCESSES:
-        spec = deployment(chart, process, everything)
+        spec = get_deployment_spec(chart, process, everything)
         assert spec["template"]["metadata"]["labels"]["team"] == "platform"
-        assert spec["selector"] == selector(process), "it cannot be changed later"
+        assert spec["selector"] == build_pod_selector(process), "it cannot be changed later"
 
 
-def test_a_label_of_a_part_goes_before_the_common_one_and_is_written_once(chart: Chart) -> None:
-    """Flux and kustomize refuse YAML that names a key twice."""
+def test_component_label_overrides_common_label_without_duplicate_key(chart: Chart) -> None:
+    """Flux and kustomize reject YAML with a duplicate key."""
     labels = {"team": "sre"}
     parts: dict[str, Any] = {process: {"podLabels": labels} for process in PROCESSES}
     values = {
@@ -132,7 +144,10 @@ def test_a_label_of_a_part_goes_before_the_common_one_and_is_written_once(chart:
     for kind, name in (("PodMonitor", "countersign-webhook"), ("PrometheusRule", "countersign")):
         assert chart.find(kind, name, values)["metadata"]["labels"]["team"] == "sre"
     for process in PROCESSES:
-        assert deployment(chart, process, values)["template"]["metadata"]["labels"]["team"] == "sre"
+        assert (
+            get_deployment_spec(chart, process, values)["template"]["metadata"]["labels"]["team"]
+            == "sre"
+        )
         written = (
             chart.render(values, "--show-only", f"templates/{process}.yaml")
             .partition("  template:\n")[2]
@@ -150,7 +165,7 @@ AUTO: dict[str, Any] = {
 ALERTS = yaml.load((CHART / "files" / "alerts.yaml").read_text(), yaml.CSafeLoader)
 
 
-def test_without_the_prometheus_operator_nothing_of_it_is_there(chart: Chart) -> None:
+def test_prometheus_operator_objects_are_absent_by_default(chart: Chart) -> None:
     assert not {kind for kind, _ in chart.names()} & {
         "PodMonitor",
         "ServiceMonitor",
@@ -158,7 +173,7 @@ def test_without_the_prometheus_operator_nothing_of_it_is_there(chart: Chart) ->
     }
 
 
-def test_the_alerts_bring_the_metrics_that_they_need(chart: Chart) -> None:
+def test_enabling_prometheus_rule_also_creates_pod_monitors(chart: Chart) -> None:
     alone = AUTO["prometheusRule"]
     for process in PROCESSES:
         monitor = chart.find(
@@ -175,7 +190,7 @@ def test_the_alerts_bring_the_metrics_that_they_need(chart: Chart) -> None:
 
 
 @pytest.mark.parametrize("end", ["", "/"])
-def test_each_alert_links_the_teams_copy_of_the_manual(chart: Chart, end: str) -> None:
+def test_each_alert_links_to_the_configured_docs_url(chart: Chart, end: str) -> None:
     values = {
         **NAMED,
         "prometheusRule": {"enabled": True, "docsUrl": f"https://git.example.com/docs{end}"},
@@ -187,13 +202,13 @@ def test_each_alert_links_the_teams_copy_of_the_manual(chart: Chart, end: str) -
         )
 
 
-def test_with_it_both_processes_are_read(chart: Chart) -> None:
+def test_pod_monitors_scrape_webhook_and_operator(chart: Chart) -> None:
     for process, port in (("webhook", "https"), ("operator", "http")):
         monitor = chart.find("PodMonitor", f"countersign-{process}", {**NAMED, **AUTO})
         assert monitor["metadata"]["labels"]["release"] == "kube-prometheus-stack"
-        assert monitor["spec"]["selector"] == selector(process)
+        assert monitor["spec"]["selector"] == build_pod_selector(process)
         (endpoint,) = monitor["spec"]["podMetricsEndpoints"]
-        assert endpoint["port"] == container(chart, process)["ports"][0]["name"] == port
+        assert endpoint["port"] == get_container(chart, process)["ports"][0]["name"] == port
         assert (endpoint["path"], endpoint["interval"]) == ("/metrics", "30s")
     assert (
         "tlsConfig"
@@ -203,7 +218,7 @@ def test_with_it_both_processes_are_read(chart: Chart) -> None:
     )
 
 
-def test_the_webhooks_port_is_verified(chart: Chart) -> None:
+def test_pod_monitor_verifies_the_webhooks_tls_certificate(chart: Chart) -> None:
     (endpoint,) = chart.find("PodMonitor", "countersign-webhook", {**NAMED, **AUTO})["spec"][
         "podMetricsEndpoints"
     ]
@@ -226,7 +241,7 @@ def test_the_webhooks_port_is_verified(chart: Chart) -> None:
     assert (endpoint["tlsConfig"], endpoint["interval"]) == ({"insecureSkipVerify": True}, "1m")
 
 
-def test_the_rule_is_the_file(chart: Chart) -> None:
+def test_prometheus_rule_matches_the_alerts_file(chart: Chart) -> None:
     rule = chart.find("PrometheusRule", "countersign", {**NAMED, **AUTO})
     assert rule["spec"] == ALERTS
     assert rule["metadata"]["labels"]["release"] == "kube-prometheus-stack"
@@ -252,9 +267,9 @@ def test_the_rule_is_the_file(chart: Chart) -> None:
         ),
     ],
 )
-def test_there_is_one_image_whatever_is_switched_on(
+def test_chart_uses_a_single_image_whatever_is_enabled(
     chart: Chart, image: dict[str, str], reference: str
 ) -> None:
-    """To mirror it is to have all of it."""
+    """Mirroring this one image is enough to install everything."""
     text = yaml.safe_dump(chart.objects({**NAMED, **AUTO, "image": image}))
     assert re.findall(r"^ *-? *image: (.*)$", text, re.MULTILINE) == [reference] * 2

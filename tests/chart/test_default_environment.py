@@ -1,4 +1,4 @@
-"""The ProtectedEnvironment that is there from the first minute."""
+"""Tests for the `render_default_environment` ProtectedEnvironment, which the chart installs."""
 
 from datetime import timedelta
 from typing import Any
@@ -10,28 +10,28 @@ from countersign.api.v1alpha1 import parse_environment
 from tests.chart.rendering import NAMED, Chart
 
 
-def default(chart: Chart, **values: Any) -> dict[str, Any]:
+def render_default_environment(chart: Chart, **values: Any) -> dict[str, Any]:
     return chart.find("ProtectedEnvironment", "default", {**NAMED, "default": values})
 
 
-def test_what_the_chart_installs_is_what_the_rules_say(chart: Chart) -> None:
-    environment = parse_environment(default(chart))
+def test_default_environment_has_the_documented_defaults(chart: Chart) -> None:
+    environment = parse_environment(render_default_environment(chart))
     assert environment.mode is Mode.ENFORCE
     assert environment.protect_from is ProtectFrom.AGENTS
     assert environment.approvals == ApprovalRules()
     assert environment.own_work is not None
     assert environment.own_work.total_seconds() == 24 * 3600
-    assert environment.covers("payments", {})
-    assert environment.covers("default", {})
-    assert environment.covers("countersign", {})
+    assert environment.covers_namespace("payments", {})
+    assert environment.covers_namespace("default", {})
+    assert environment.covers_namespace("countersign", {})
 
 
 @pytest.mark.parametrize("level", ProtectFrom)
-def test_agents_are_always_held_in_the_clusters_own_namespaces_and_nobody_else(
+def test_system_namespaces_require_approval_from_agents_only(
     chart: Chart, level: ProtectFrom
 ) -> None:
-    """Claims lie in them too; but storage drivers and other add-ons work there, and are held under
-    `Everyone`.
+    """System namespaces contain PVCs too. But storage drivers and other add-ons work there, and
+    `Everyone` would require approval from them.
     """
     values = {
         "protectFrom": level.value,
@@ -44,20 +44,24 @@ def test_agents_are_always_held_in_the_clusters_own_namespaces_and_nobody_else(
     ]
     for name in ("kube-system", "kube-public", "kube-node-lease"):
         labels = {"kubernetes.io/metadata.name": name, "tier": "prod"}
-        [covering] = [each for each in environments if each.covers(name, labels)]
+        [covering] = [each for each in environments if each.covers_namespace(name, labels)]
         assert covering.protect_from is ProtectFrom.AGENTS
-        assert not any(each.covers(name, {**labels, "tier": "test"}) for each in environments)
+        assert not any(
+            each.covers_namespace(name, {**labels, "tier": "test"}) for each in environments
+        )
     for name, levels in (("payments", [level]), ("sandbox", [])):
         labels = {"kubernetes.io/metadata.name": name, "tier": "prod"}
-        assert [each.protect_from for each in environments if each.covers(name, labels)] == levels
+        assert [
+            each.protect_from for each in environments if each.covers_namespace(name, labels)
+        ] == levels
 
 
-def test_the_clusters_own_namespaces_are_covered_before_default_leaves_them_out(
+def test_system_namespaces_environment_is_applied_before_default(
     chart: Chart,
 ) -> None:
     """Helm applies objects of one kind in this order.
 
-    Otherwise an upgrade would lose protection for a moment, and warn of it.
+    In the other order, an upgrade would briefly lose protection, and warn about it.
     """
     documents = chart.objects({**NAMED, "default": {"protectFrom": "People"}})
     assert [
@@ -65,32 +69,36 @@ def test_the_clusters_own_namespaces_are_covered_before_default_leaves_them_out(
     ] == ["system-namespaces", "default"]
 
 
-def test_registration_is_the_operators_unless_the_installer_closes_it(chart: Chart) -> None:
-    """Helm applies what it renders: were the field there, the next upgrade would try to open what
-    the operator has closed.
+def test_registration_field_is_rendered_only_when_set_in_values(chart: Chart) -> None:
+    """Helm applies what it renders. If the field were rendered, the next upgrade would try to
+    reopen a registration that the operator has closed.
     """
-    assert "registration" not in default(chart)["spec"]
+    assert "registration" not in render_default_environment(chart)["spec"]
     assert (
-        parse_environment(default(chart, registration="Closed")).registration is Registration.CLOSED
+        parse_environment(render_default_environment(chart, registration="Closed")).registration
+        is Registration.CLOSED
     )
 
 
-def test_own_work_can_be_left_out(chart: Chart) -> None:
-    assert parse_environment(default(chart, ownWork="")).own_work is None
+def test_empty_own_work_value_disables_own_work(chart: Chart) -> None:
+    assert parse_environment(render_default_environment(chart, ownWork="")).own_work is None
 
 
-def test_how_long_deleted_data_is_kept(chart: Chart) -> None:
-    """The default is not written: pods from before an upgrade refuse fields that they do not
-    know.
-    """
-    assert "keepDeleted" not in default(chart)["spec"]
-    assert parse_environment(default(chart)).keep_deleted == timedelta(days=7)
-    assert parse_environment(default(chart, keepDeleted="0s")).keep_deleted == timedelta()
+def test_keep_deleted_defaults_to_seven_days_and_can_be_zero(chart: Chart) -> None:
+    """The default is not rendered, because pods from before an upgrade reject unknown fields."""
+    assert "keepDeleted" not in render_default_environment(chart)["spec"]
+    assert parse_environment(render_default_environment(chart)).keep_deleted == timedelta(days=7)
+    assert (
+        parse_environment(render_default_environment(chart, keepDeleted="0s")).keep_deleted
+        == timedelta()
+    )
 
 
-def test_an_installation_keeps_the_old_rule_by_one_value(chart: Chart) -> None:
-    assert parse_environment(default(chart)).protect is Protect.EVERYTHING
-    assert parse_environment(default(chart, protect="Data")).protect is Protect.DATA
+def test_protect_defaults_to_everything_and_can_be_set_to_data(chart: Chart) -> None:
+    assert parse_environment(render_default_environment(chart)).protect is Protect.EVERYTHING
+    assert (
+        parse_environment(render_default_environment(chart, protect="Data")).protect is Protect.DATA
+    )
     trial = parse_environment(
         chart.find(
             "ProtectedEnvironment",
@@ -105,7 +113,7 @@ def test_an_installation_keeps_the_old_rule_by_one_value(chart: Chart) -> None:
     )
 
 
-def test_values_reach_the_environment(chart: Chart) -> None:
+def test_chart_values_reach_the_default_environment(chart: Chart) -> None:
     same: dict[str, Any] = {
         "mode": "Audit",
         "protectFrom": "People",
@@ -114,7 +122,7 @@ def test_values_reach_the_environment(chart: Chart) -> None:
         "approvals": {"required": 3, "teams": ["a"], "hardwareKeysOnly": True, "useWithin": "10s"},
     }
     selector = {"matchLabels": {"a": "b"}}
-    obj = default(chart, **same, selector=selector)
+    obj = render_default_environment(chart, **same, selector=selector)
     assert {name: obj["spec"][name] for name in same} == same
     assert obj["spec"]["namespaces"] == {
         "selector": selector,
@@ -123,10 +131,12 @@ def test_values_reach_the_environment(chart: Chart) -> None:
     assert parse_environment(obj).meta.name == "default"
 
 
-def test_people_confirm_where_they_are_held_back(chart):
+def test_people_confirm_is_valid_only_if_humans_require_approval(chart):
     values = {**NAMED, "default": {"protectFrom": "People", "peopleConfirm": True}}
     assert chart.find("ProtectedEnvironment", "default", values)["spec"]["peopleConfirm"] is True
     assert "peopleConfirm" not in chart.find("ProtectedEnvironment", "default")["spec"], (
         "pods from before an upgrade would refuse it"
     )
-    assert "people are not held back" in chart.refusal({"default": {"peopleConfirm": True}})
+    assert "people are not held back" in chart.get_validation_error(
+        {"default": {"peopleConfirm": True}}
+    )

@@ -1,5 +1,5 @@
-"""Where refusals, `doctor`, Helm's notes, Events and alerts send people: to pages that there are,
-on the web once somebody has published them.
+"""Tests the docs links in denials, `doctor`, Helm's notes, Events and alerts. They must point to
+existing pages, and to the web once the project is published.
 """
 
 from __future__ import annotations
@@ -16,14 +16,14 @@ import yaml
 from countersign.api import names
 from tests.chart.rendering import CHART, IMAGE, Chart
 from tests.controlplane.paths import ROOT
-from tests.docs.pages import page
+from tests.docs.pages import load_page
 
 SOURCE = ROOT / "controller/countersign"
 HOME = "https://github.com/example/countersign"
 
 
-def named() -> Iterator[str]:
-    """PAGE or PAGE#SECTION."""
+def find_docs_links() -> Iterator[str]:
+    """Yields each link as PAGE or PAGE#SECTION."""
     for file in SOURCE.rglob("*.py"):
         yield from re.findall(r"\{MANUAL\}([\w-]+\.md(?:#[\w-]+)?)", file.read_text())
     for file in (file for file in CHART.rglob("*") if file.is_file()):
@@ -32,30 +32,34 @@ def named() -> Iterator[str]:
         )
 
 
-def test_each_page_is_there() -> None:
-    links = set(named())
+def test_every_linked_docs_page_and_section_exists() -> None:
+    links = set(find_docs_links())
     assert {
         "breaking-glass.md",
         "operations.md#countersignnoleader",
         "operations.md#countersignglassbroken",
     } <= links
-    assert [link for link in links if not _resolves(*link.partition("#"))] == []
+    assert [link for link in links if not _is_valid_link(*link.partition("#"))] == []
 
 
-def _resolves(name: str, _: str, section: str) -> bool:
+def _is_valid_link(name: str, _: str, section: str) -> bool:
     return (ROOT / "docs" / name).exists() and (
-        not section or section in page(f"docs/{name}").anchors()
+        not section or section in load_page(f"docs/{name}").anchors()
     )
 
 
-def test_the_code_has_the_address_in_one_place() -> None:
-    """Docstrings and comments are for people with a checkout."""
-    said = [text for file in SOURCE.rglob("*.py") for text in _texts(ast.parse(file.read_text()))]
+def test_docs_base_path_is_defined_in_only_one_place() -> None:
+    """Docstrings and comments are exempt, because their readers have a checkout."""
+    said = [
+        text
+        for file in SOURCE.rglob("*.py")
+        for text in _find_string_literals(ast.parse(file.read_text()))
+    ]
     assert "docs/" in said
     assert [text for text in said if re.search(r"\bdocs/[\w-]+\.md", text)] == []
 
 
-def _texts(tree: ast.AST) -> Iterator[str]:
+def _find_string_literals(tree: ast.AST) -> Iterator[str]:
     comments = {id(node.value) for node in ast.walk(tree) if isinstance(node, ast.Expr)}
     for node in ast.walk(tree):
         if (
@@ -66,7 +70,7 @@ def _texts(tree: ast.AST) -> Iterator[str]:
             yield node.value
 
 
-def test_a_published_chart_sends_people_to_the_web(chart: Chart, tmp_path: Path) -> None:
+def test_published_chart_links_to_the_docs_on_the_web(chart: Chart, tmp_path: Path) -> None:
     shutil.copytree(CHART, tmp_path / "countersign")
     definition = tmp_path / "countersign/Chart.yaml"
     definition.write_text(yaml.safe_dump({**yaml.safe_load(definition.read_text()), "home": HOME}))
@@ -97,7 +101,7 @@ def test_a_published_chart_sends_people_to_the_web(chart: Chart, tmp_path: Path)
     ] == []
 
 
-def test_a_published_program_does_too() -> None:
+def test_published_program_links_to_the_docs_on_the_web() -> None:
     published = Path(names.__file__).read_text().replace(names.HOME, HOME)
     made: dict[str, object] = {}
     exec(compile(published, "names.py", "exec"), made)

@@ -1,5 +1,5 @@
-"""NetworkPolicies: as shipped they shut nobody out of what is served; what a team names narrows
-them.
+"""Tests for the NetworkPolicies. By default, anyone may reach the served ports. Chart values
+restrict that.
 """
 
 from typing import Any
@@ -11,7 +11,7 @@ from tests.chart.rendering import NAMED, OUT_OF_CLUSTER, Chart
 PORTS = {"webhook": 8443, "operator": 8080}
 
 
-def policy(chart: Chart, process: str, **values: Any) -> dict[str, Any]:
+def get_network_policy_spec(chart: Chart, process: str, **values: Any) -> dict[str, Any]:
     found: dict[str, Any] = chart.find(
         "NetworkPolicy", f"countersign-{process}", {**NAMED, "networkPolicy": values}
     )["spec"]
@@ -19,10 +19,10 @@ def policy(chart: Chart, process: str, **values: Any) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize("process", PORTS)
-def test_as_shipped_everybody_reaches_the_port_and_the_way_out_is_open(
+def test_default_network_policy_allows_any_source_and_all_egress(
     chart: Chart, process: str
 ) -> None:
-    spec = policy(chart, process)
+    spec = get_network_policy_spec(chart, process)
     assert spec["policyTypes"] == ["Ingress"]
     assert spec["ingress"] == [{"ports": [{"port": PORTS[process], "protocol": "TCP"}]}], (
         "no `from`: every source"
@@ -39,37 +39,37 @@ def test_as_shipped_everybody_reaches_the_port_and_the_way_out_is_open(
     assert listening["containerPort"] == PORTS[process]
 
 
-def test_from_where_the_api_server_calls(chart: Chart) -> None:
+def test_from_cidrs_restrict_ingress_to_the_webhook_only(chart: Chart) -> None:
     values: dict[str, Any] = {"from": ["10.0.0.1/32", "fd00::1/128"]}
     blocks = [{"ipBlock": {"cidr": cidr}} for cidr in values["from"]]
-    assert policy(chart, "webhook", **values)["ingress"][0]["from"] == blocks
-    assert "from" not in policy(chart, "operator", **values)["ingress"][0], (
+    assert get_network_policy_spec(chart, "webhook", **values)["ingress"][0]["from"] == blocks
+    assert "from" not in get_network_policy_spec(chart, "operator", **values)["ingress"][0], (
         "the API server never calls the operator"
     )
 
 
-def test_who_reads_metrics_reaches_both(chart: Chart) -> None:
+def test_metrics_peers_may_reach_webhook_and_operator(chart: Chart) -> None:
     peer = {"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": "monitoring"}}}
     narrow: dict[str, Any] = {"from": ["10.0.0.1/32"], "metricsFrom": [peer]}
-    assert policy(chart, "webhook", **narrow)["ingress"][0]["from"] == [
+    assert get_network_policy_spec(chart, "webhook", **narrow)["ingress"][0]["from"] == [
         {"ipBlock": {"cidr": "10.0.0.1/32"}},
         peer,
     ]
-    assert policy(chart, "operator", **narrow)["ingress"][0]["from"] == [peer]
-    assert "from" not in policy(chart, "webhook", metricsFrom=[peer])["ingress"][0], (
-        "or the API server would be shut out"
-    )
+    assert get_network_policy_spec(chart, "operator", **narrow)["ingress"][0]["from"] == [peer]
+    assert (
+        "from" not in get_network_policy_spec(chart, "webhook", metricsFrom=[peer])["ingress"][0]
+    ), "or the API server would be shut out"
 
 
 @pytest.mark.parametrize("process", PORTS)
-def test_the_way_out(chart: Chart, process: str) -> None:
-    spec = policy(chart, process, apiServer=["10.96.0.1/32"])
+def test_api_server_cidrs_restrict_egress_to_api_server_and_dns(chart: Chart, process: str) -> None:
+    spec = get_network_policy_spec(chart, process, apiServer=["10.96.0.1/32"])
     assert spec["policyTypes"] == ["Ingress", "Egress"]
     to_api_server, to_dns = spec["egress"]
     assert to_api_server == {"to": [{"ipBlock": {"cidr": "10.96.0.1/32"}}]}
     assert {port["port"] for port in to_dns["ports"]} == {53}
 
 
-def test_none_where_none_is_wanted(chart: Chart) -> None:
+def test_no_network_policy_when_disabled_or_out_of_cluster(chart: Chart) -> None:
     for values in ({**NAMED, "networkPolicy": {"enabled": False}}, OUT_OF_CLUSTER):
         assert not [name for kind, name in chart.names(values) if kind == "NetworkPolicy"]

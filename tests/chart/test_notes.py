@@ -1,5 +1,5 @@
-"""NOTES: what is in force, what to do next in a few commands, and how to name the cluster where
-nobody has.
+"""Tests for Helm's NOTES: what is enforced, the next few commands, and how to name a cluster that
+has no name.
 """
 
 import shlex
@@ -12,10 +12,10 @@ import yaml
 
 from countersign.__main__ import main
 from tests.chart.rendering import CHART, IMAGE, NAMED, Chart
-from tests.docs.pages import page
+from tests.docs.pages import load_page
 
 
-def test_commands_come_next_that_register_two_reviewers(
+def test_notes_show_valid_commands_that_register_two_reviewers(
     chart: Chart, capsys: pytest.CaptureFixture[str]
 ) -> None:
     notes = chart.notes()
@@ -35,7 +35,7 @@ def test_commands_come_next_that_register_two_reviewers(
         ["add", "reviewer"],
         ["doctor"],
     ]
-    for words in commands:  # each with flags that there are
+    for words in commands:  # Each command must use only flags that exist.
         with pytest.raises(SystemExit) as stopped:
             main([*words[2:], "--help"])
         assert stopped.value.code == 0
@@ -43,8 +43,8 @@ def test_commands_come_next_that_register_two_reviewers(
         assert [flag for flag in words if flag.startswith("--") and flag not in said] == []
 
 
-def test_a_value_without_effect_is_taken_and_named(chart: Chart) -> None:
-    """It came with the values of an earlier chart: an error would stop the upgrade."""
+def test_deprecated_value_is_accepted_and_named_in_the_notes(chart: Chart) -> None:
+    """Such a value is carried over from an earlier chart, so an error would block the upgrade."""
     known: dict[str, str] = yaml.safe_load((CHART / "files" / "without-effect.yaml").read_text())
     assert known
     for path, instead in known.items():
@@ -58,11 +58,11 @@ def test_a_value_without_effect_is_taken_and_named(chart: Chart) -> None:
     ("image", "told"),
     [("", True), ("image.tag=v2", False), (f"image.digest=sha256:{'0' * 64}", False)],
 )
-def test_an_upgrade_tells_that_nodes_keep_what_they_have(
+def test_upgrade_notes_warn_that_a_rebuilt_image_needs_a_new_tag(
     chart: Chart, tmp_path: Path, image: str, told: bool
 ) -> None:
-    """Each chart of the tree has the same version: without a new tag, the old code goes on under a
-    new chart.
+    """Every chart built from a checkout has the same version. Without a new tag, the old code keeps
+    running under the new chart.
     """
     shutil.copytree(CHART, tmp_path / "chart")
     shutil.move(tmp_path / "chart/templates/NOTES.txt", tmp_path / "chart/notes")
@@ -88,30 +88,30 @@ def test_an_upgrade_tells_that_nodes_keep_what_they_have(
     assert (f"Its pods run {IMAGE}:0.1.0." in notes) is told
 
 
-def test_it_says_to_ship_the_log_before_it_is_lost(chart: Chart) -> None:
+def test_notes_advise_shipping_the_decision_log_before_upgrading(chart: Chart) -> None:
     assert "Ship the decision log before the first upgrade" in chart.notes()
-    assert "the-decision-log" in page("docs/operations.md").anchors()
+    assert "the-decision-log" in load_page("docs/operations.md").anchors()
 
 
-def test_it_is_short(chart: Chart) -> None:
+def test_notes_have_at_most_ten_lines(chart: Chart) -> None:
     assert len(chart.notes().strip().splitlines()) <= 10
 
 
 @pytest.mark.parametrize(("values", "told"), [({}, True), (NAMED, False)])
-def test_a_cluster_without_a_name_is_told_how_to_get_one(
+def test_notes_explain_how_to_set_a_missing_cluster_name(
     chart: Chart, values: dict[str, str], told: bool
 ) -> None:
     assert ("--set clusterName=prod-eu-1" in chart.notes(values)) == told
 
 
-def test_where_others_live_it_says_what_agents_lose(chart: Chart) -> None:
+def test_notes_warn_that_agents_cannot_write_in_a_shared_install_namespace(chart: Chart) -> None:
     assert "Agents can no longer change anything in the namespace default" in chart.notes(
         namespace="default"
     )
     assert "Agents can no longer change" not in chart.notes()
 
 
-def test_it_says_when_prometheus_does_not_reach_the_webhook(chart: Chart) -> None:
+def test_notes_warn_when_prometheus_cannot_reach_the_webhook(chart: Chart) -> None:
     monitored = {**NAMED, "podMonitor": {"enabled": True}}
     narrowed, prometheus = {"from": ["10.0.0.1/32"]}, {"metricsFrom": [{"namespaceSelector": {}}]}
     assert "networkPolicy.metricsFrom" in chart.notes({**monitored, "networkPolicy": narrowed})
@@ -126,7 +126,7 @@ def test_it_says_when_prometheus_does_not_reach_the_webhook(chart: Chart) -> Non
         assert "etrics" not in chart.notes(values)
 
 
-def test_it_says_when_no_network_policy_protects_the_port(chart: Chart) -> None:
+def test_notes_warn_that_network_policy_does_not_apply_on_host_network(chart: Chart) -> None:
     said = "networkPolicy.from does not protect the webhook's port"
     narrowed = {
         **NAMED,
@@ -139,7 +139,7 @@ def test_it_says_when_no_network_policy_protects_the_port(chart: Chart) -> None:
     assert said not in chart.notes(narrowed)
 
 
-def test_audit_promises_no_refusal(chart: Chart) -> None:
+def test_notes_in_audit_mode_do_not_promise_denials(chart: Chart) -> None:
     notes = chart.notes({**NAMED, "default": {"mode": "Audit"}})
     assert "requires a reviewer's approval" not in notes
     assert "recorded, not denied" in notes

@@ -1,15 +1,17 @@
-"""The page on which reviewers sign: absent until it has a host name, and with few rights."""
+"""Tests for the web UI in which reviewers approve. It is absent until it has a host name, and it
+has few permissions.
+"""
 
 import yaml
 
-from countersign.config.settings import read
+from countersign.config.settings import load_settings
 from tests.chart.rendering import NAMED, OUT_OF_CLUSTER
-from tests.docs.pages import page
+from tests.docs.pages import load_page
 
 PAGE = {**NAMED, "page": {"host": "countersign.example.com", "keysLast": "30d"}}
 
 
-def named(objects):
+def select_web_ui_objects(objects):
     return {
         (each["kind"], each["metadata"]["name"]): each
         for each in objects
@@ -17,12 +19,12 @@ def named(objects):
     }
 
 
-def test_without_a_host_there_is_none(chart):
-    assert named(chart.objects()) == {}
+def test_web_ui_is_not_rendered_without_a_host(chart):
+    assert select_web_ui_objects(chart.objects()) == {}
 
 
-def test_its_account_reads_and_creates_approvals(chart):
-    made = named(chart.objects(PAGE))
+def test_web_ui_account_may_only_read_and_create_approvals(chart):
+    made = select_web_ui_objects(chart.objects(PAGE))
     rules = made["ClusterRole", "countersign-page"]["rules"]
     assert [(rule["resources"], rule["verbs"]) for rule in rules] == [
         (["changerequests", "reviewers"], ["get", "list", "watch"]),
@@ -35,30 +37,30 @@ def test_its_account_reads_and_creates_approvals(chart):
         == "countersign-page"
     )
     assert ("NetworkPolicy", "countersign-page") in made
-    assert named(chart.objects({**OUT_OF_CLUSTER, **PAGE})).keys() == {
+    assert select_web_ui_objects(chart.objects({**OUT_OF_CLUSTER, **PAGE})).keys() == {
         (kind, "countersign-page")
         for kind in ("ServiceAccount", "ClusterRole", "ClusterRoleBinding")
     }
 
 
-def test_every_process_knows_whose_passkeys_count(chart):
+def test_every_process_gets_the_web_uis_passkey_settings(chart):
     for process in ("webhook", "operator", "page"):
         spec = chart.find("Deployment", f"countersign-{process}", PAGE)["spec"]["template"]["spec"]
         given = {
             each["name"]: each.get("value", "countersign") for each in spec["containers"][0]["env"]
         }
-        known = read(
+        known = load_settings(
             {**given, "COUNTERSIGN_API_SERVER": "https://api", "COUNTERSIGN_POD_IP": "10.0.0.1"},
-            listen="0.0.0.0:1",
+            default_listen="0.0.0.0:1",
         ).page
-        assert (known.host, known.username, known.keys_last.days) == (
+        assert (known.host, known.username, known.max_passkey_lifetime.days) == (
             "countersign.example.com",
             "system:serviceaccount:countersign:countersign-page",
             30,
         )
 
 
-def test_names_at_which_any_program_could_serve_are_refused(chart):
+def test_web_ui_host_rejects_localhost_and_malformed_names(chart):
     for host in (
         "localhost",
         "page.localhost",
@@ -66,13 +68,15 @@ def test_names_at_which_any_program_could_serve_are_refused(chart):
         "countersign.example.com:8443",
         "10.0.0.1",
     ):
-        assert "a host name with a dot" in chart.refusal({"page": {"host": host}})
+        assert "a host name with a dot" in chart.get_validation_error({"page": {"host": host}})
 
 
-def test_the_ways_in_that_the_docs_show_lead_to_its_service(chart):
+def test_documented_ingress_and_route_point_to_the_web_ui_service(chart):
     service = chart.find("Service", "countersign-page", PAGE)
     (port,) = service["spec"]["ports"]
-    ingress, route = [yaml.safe_load(block.text) for block in page("docs/page.md").blocks("yaml")]
+    ingress, route = [
+        yaml.safe_load(block.text) for block in load_page("docs/page.md").blocks("yaml")
+    ]
     [backend] = [
         path["backend"]["service"]
         for rule in ingress["spec"]["rules"]

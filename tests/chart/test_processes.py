@@ -1,5 +1,5 @@
-"""Deployments, Service and budgets: how the two processes run, and that they are left out where
-they run elsewhere.
+"""Tests for the Deployments, Service and PodDisruptionBudgets of the two processes, which are
+omitted when the processes run outside the cluster.
 """
 
 from pathlib import Path
@@ -8,10 +8,16 @@ from typing import Any
 import pytest
 
 from countersign.api.types import Profile
-from countersign.config.settings import read
-from tests.chart._pods import PROCESSES, container, environment, of_both, pod
+from countersign.config.settings import load_settings
+from tests.chart._pods import (
+    PROCESSES,
+    apply_to_both_processes,
+    get_container,
+    get_container_env,
+    get_pod_spec,
+)
 from tests.chart.rendering import NAMED, NAMESPACE, OUT_OF_CLUSTER, Chart
-from tests.support.pems import Authority
+from tests.support.pems import FakeCertificateAuthority
 
 RUNNING = {
     ("Deployment", "countersign-webhook"),
@@ -23,7 +29,7 @@ RUNNING = {
     ("NetworkPolicy", "countersign-operator"),
     ("ResourceQuota", "countersign-critical-pods"),
 }
-# What a team may choose for the pods of each process.
+# The pod settings that users may customize for each process.
 CHOSEN: dict[str, Any] = {
     "replicas": 3,
     "nodeSelector": {"kubernetes.io/arch": "arm64"},
@@ -41,13 +47,13 @@ CHOSEN: dict[str, Any] = {
 }
 
 
-def test_out_of_the_cluster_leaves_out_what_runs_and_nothing_else(chart: Chart) -> None:
+def test_out_of_cluster_mode_omits_only_the_workload_objects(chart: Chart) -> None:
     inside, outside = chart.names(NAMED), chart.names(OUT_OF_CLUSTER)
     assert inside - outside == RUNNING
     assert outside < inside
 
 
-def test_only_the_historys_namespace_is_made_and_no_hook_is_needed(chart: Chart) -> None:
+def test_chart_creates_only_the_history_namespace_and_no_install_hooks(chart: Chart) -> None:
     objects = chart.objects()
     assert [
         obj["metadata"]["name"] for obj in objects if obj["kind"] in {"Namespace", "Pod", "Job"}
@@ -62,8 +68,8 @@ def test_only_the_historys_namespace_is_made_and_no_hook_is_needed(chart: Chart)
 
 
 @pytest.mark.parametrize("process", PROCESSES)
-def test_a_pod_passes_the_restricted_standard(chart: Chart, process: str) -> None:
-    spec, only = pod(chart, process), container(chart, process)
+def test_pods_meet_the_restricted_pod_security_standard(chart: Chart, process: str) -> None:
+    spec, only = get_pod_spec(chart, process), get_container(chart, process)
     assert spec["securityContext"] == {
         "runAsNonRoot": True,
         "seccompProfile": {"type": "RuntimeDefault"},
@@ -82,7 +88,7 @@ def test_a_pod_passes_the_restricted_standard(chart: Chart, process: str) -> Non
 
 
 @pytest.mark.parametrize("process", PROCESSES)
-def test_the_environment_is_one_that_the_process_understands(chart: Chart, process: str) -> None:
+def test_rendered_env_vars_parse_into_the_process_settings(chart: Chart, process: str) -> None:
     values: dict[str, object] = {
         "requestTTL": "5s",
         "coolOff": "2s",
@@ -92,9 +98,9 @@ def test_the_environment_is_one_that_the_process_understands(chart: Chart, proce
     }
     values |= {"maxOpenRequests": 7}
     values |= {"namespaceOwners": ["capsule.clastix.io/Tenant", "a.b/C"], "profile": "hardened"}
-    settings = read(
-        {**environment(chart, process, values), "KUBERNETES_SERVICE_HOST": "10.0.0.1"},
-        listen="127.0.0.1:1",
+    settings = load_settings(
+        {**get_container_env(chart, process, values), "KUBERNETES_SERVICE_HOST": "10.0.0.1"},
+        default_listen="127.0.0.1:1",
     )
     assert (settings.cluster_name, settings.namespace, settings.replica) == (
         "prod-eu-1",
@@ -107,30 +113,30 @@ def test_the_environment_is_one_that_the_process_understands(chart: Chart, proce
     assert settings.log_level == "debug"
     assert settings.profile is Profile.HARDENED
     assert settings.namespace_owners == ("capsule.clastix.io/Tenant", "a.b/C")
-    assert settings.listen_port == container(chart, process)["ports"][0]["containerPort"]
+    assert settings.listen_port == get_container(chart, process)["ports"][0]["containerPort"]
 
 
-def test_a_proxy_for_notifications(chart: Chart) -> None:
+def test_operator_extra_env_sets_a_proxy_for_the_operator_only(chart: Chart) -> None:
     proxy = {"name": "HTTPS_PROXY", "valueFrom": {"secretKeyRef": {"name": "proxy", "key": "url"}}}
     values = {"operator": {"extraEnv": [proxy]}}
-    given = container(chart, "operator", values)["env"]
+    given = get_container(chart, "operator", values)["env"]
     assert proxy in given
-    assert proxy not in container(chart, "webhook", values)["env"], (
+    assert proxy not in get_container(chart, "webhook", values)["env"], (
         "it calls nobody but the API server"
     )
 
 
 @pytest.mark.parametrize("process", PROCESSES)
-def test_each_process_has_its_own_account_and_command(chart: Chart, process: str) -> None:
-    assert pod(chart, process)["serviceAccountName"] == f"countersign-{process}"
-    assert container(chart, process)["args"] == [process]
+def test_each_process_has_its_own_service_account_and_command(chart: Chart, process: str) -> None:
+    assert get_pod_spec(chart, process)["serviceAccountName"] == f"countersign-{process}"
+    assert get_container(chart, process)["args"] == [process]
     assert (
         chart.find("ServiceAccount", f"countersign-{process}")["automountServiceAccountToken"]
         is False
     )
 
 
-def test_the_service_reaches_the_webhook_and_only_it(chart: Chart) -> None:
+def test_service_selects_only_the_webhook_pods(chart: Chart) -> None:
     service = chart.find("Service", "countersign-webhook")
     (port,) = service["spec"]["ports"]
     assert (port["port"], port["targetPort"]) == (443, "https")
@@ -146,7 +152,9 @@ def test_the_service_reaches_the_webhook_and_only_it(chart: Chart) -> None:
 
 
 @pytest.mark.parametrize("process", PROCESSES)
-def test_a_deployment_and_its_budget_select_its_own_pods(chart: Chart, process: str) -> None:
+def test_deployment_and_disruption_budget_select_only_their_own_pods(
+    chart: Chart, process: str
+) -> None:
     name = f"countersign-{process}"
     deployment, budget = chart.find("Deployment", name), chart.find("PodDisruptionBudget", name)
     selector = deployment["spec"]["selector"]["matchLabels"]
@@ -159,14 +167,14 @@ def test_a_deployment_and_its_budget_select_its_own_pods(chart: Chart, process: 
     assert deployment["spec"]["replicas"] == 2
 
 
-def test_one_replica_has_no_budget_that_would_stop_a_drain(chart: Chart) -> None:
-    names = chart.names({**NAMED, **of_both({"replicas": 1})})
+def test_single_replica_gets_no_disruption_budget(chart: Chart) -> None:
+    names = chart.names({**NAMED, **apply_to_both_processes({"replicas": 1})})
     assert "PodDisruptionBudget" not in {kind for kind, _ in names}
 
 
 @pytest.mark.parametrize("process", PROCESSES)
-def test_what_a_team_chooses_reaches_the_pods(chart: Chart, process: str) -> None:
-    values = {**NAMED, **of_both(CHOSEN), "imagePullSecrets": [{"name": "s"}]}
+def test_custom_pod_settings_reach_the_pod_template(chart: Chart, process: str) -> None:
+    values = {**NAMED, **apply_to_both_processes(CHOSEN), "imagePullSecrets": [{"name": "s"}]}
     spec, shipped = (
         chart.find("Deployment", f"countersign-{process}", each)["spec"] for each in (values, NAMED)
     )
@@ -190,9 +198,11 @@ def test_what_a_team_chooses_reaches_the_pods(chart: Chart, process: str) -> Non
     }
 
 
-@pytest.mark.parametrize("values", [{}, of_both({"nodeSelector": {"kubernetes.io/os": "windows"}})])
-def test_every_pod_asks_for_linux_nodes(chart: Chart, values: dict[str, Any]) -> None:
-    """On a Windows node the image never starts, and all guarded requests are refused."""
+@pytest.mark.parametrize(
+    "values", [{}, apply_to_both_processes({"nodeSelector": {"kubernetes.io/os": "windows"}})]
+)
+def test_every_pod_selects_linux_nodes(chart: Chart, values: dict[str, Any]) -> None:
+    """On a Windows node the image never starts, so all protected requests would be denied."""
     every = [*chart.objects({**NAMED, **values}), *chart.hooks({**NAMED, **values})]
     pods = [
         each["spec"] if each["kind"] == "Pod" else each["spec"]["template"]["spec"]
@@ -202,28 +212,30 @@ def test_every_pod_asks_for_linux_nodes(chart: Chart, values: dict[str, Any]) ->
     assert [pod["nodeSelector"] for pod in pods] == [{"kubernetes.io/os": "linux"}] * 3
 
 
-def test_who_may_ask_the_webhook_is_told_to_it_alone(chart: Chart) -> None:
-    authority = Authority().pem.decode()
+def test_api_server_client_ca_is_passed_only_to_the_webhook(chart: Chart) -> None:
+    authority = FakeCertificateAuthority().pem.decode()
     values: dict[str, Any] = {
         "apiServerClient": {"ca": authority, "commonNames": ["kube-apiserver", "other"]}
     }
-    told = environment(chart, "webhook", values)
+    told = get_container_env(chart, "webhook", values)
     assert (told["COUNTERSIGN_CLIENT_CA"], told["COUNTERSIGN_CLIENT_NAMES"]) == (
         authority,
         "kube-apiserver,other",
     )
     for process, given in (("operator", values), ("webhook", {})):
-        assert "COUNTERSIGN_CLIENT_CA" not in environment(chart, process, given)
+        assert "COUNTERSIGN_CLIENT_CA" not in get_container_env(chart, process, given)
 
 
-def test_the_operator_alone_reads_the_addresses_for_notifications_and_starts_without_them(
+def test_only_the_operator_mounts_the_optional_notification_secret(
     chart: Chart,
 ) -> None:
     spec = chart.find("Deployment", "countersign-operator")["spec"]["template"]["spec"]
-    (mount,) = container(chart, "operator")["volumeMounts"]
+    (mount,) = get_container(chart, "operator")["volumeMounts"]
     assert (
         Path(mount["mountPath"])
-        == read({"COUNTERSIGN_API_SERVER": "https://localhost"}, listen="*:1").notifications
+        == load_settings(
+            {"COUNTERSIGN_API_SERVER": "https://localhost"}, default_listen="*:1"
+        ).notifications
     )
     assert spec["volumes"] == [
         {

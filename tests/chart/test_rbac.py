@@ -1,5 +1,5 @@
-"""What the chart grants: to each process what it needs, to agents what admission can hold back, and
-no wildcard to anybody.
+"""Tests for the chart's RBAC. Each process gets what it needs, agents get only what admission can
+control, and nobody gets a wildcard.
 """
 
 from dataclasses import replace
@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from countersign.api.data_owners import DATA_OWNERS
-from countersign.api.protected_kinds import DELETIONS, GuardedKind
+from countersign.api.protected_kinds import DELETIONS, ProtectedKind
 from countersign.api.types import (
     AgentIdentity,
     Meta,
@@ -21,18 +21,18 @@ from countersign.api.types import (
     SubjectKind,
     Suspension,
 )
-from countersign.operator.protection.compile import guards
-from countersign.policies.objects import Site
-from countersign.policies.self_protection.fallback import stand_ins
+from countersign.operator.protection.compile import build_admission_objects
+from countersign.policies.objects import ClusterConfig
+from countersign.policies.self_protection.fallback import build_fallback_policies
 from countersign.policies.shards import MAX_SHARDS
 from countersign.rbac.bypasses import BYPASSES
-from countersign.rbac.evaluate import reaches
+from countersign.rbac.evaluate import find_permission_scopes
 from countersign.rbac.objects import parse_role
-from tests.chart._permissions import Grant, granted, grants
+from tests.chart._permissions import Grant, expand_role_grants, get_role_grants
 from tests.chart.rendering import NAMESPACE, Chart
 from tests.support.cloud import DEPLOYER
 from tests.support.objects import KIRO, NOW
-from tests.support.permissions import rights
+from tests.support.permissions import build_rbac
 
 OURS = {"agentidentities", "reviewers", "protectedenvironments", "changerequests", "approvals"}
 READS = {"get", "list", "watch"}
@@ -42,13 +42,13 @@ FLOWS = "flowcontrol.apiserver.k8s.io"
 GROUP = "kube-countersign.dev"
 
 
-def roles(chart: Chart) -> list[dict[str, Any]]:
+def list_roles(chart: Chart) -> list[dict[str, Any]]:
     return [obj for obj in chart.objects() if obj["kind"] in {"ClusterRole", "Role"}]
 
 
-def test_there_is_no_wildcard_and_no_url(chart: Chart) -> None:
-    assert roles(chart)
-    for role in roles(chart):
+def test_roles_have_no_wildcards_or_non_resource_urls(chart: Chart) -> None:
+    assert list_roles(chart)
+    for role in list_roles(chart):
         for rule in role.get("rules") or []:
             assert rule.keys() <= {"apiGroups", "resources", "verbs", "resourceNames"}
             assert "*" not in "".join([*rule["apiGroups"], *rule["resources"], *rule["verbs"]]), (
@@ -60,20 +60,22 @@ def test_there_is_no_wildcard_and_no_url(chart: Chart) -> None:
             ), role["metadata"]["name"]
 
 
-def test_no_name_is_given_where_the_api_server_would_not_look_at_it(chart: Chart) -> None:
-    """create, list without a name, and deletecollection never match a resourceName (docs: RBAC):
-    such a grant would only look narrow.
+def test_roles_use_resource_names_only_with_verbs_that_honor_them(chart: Chart) -> None:
+    """According to the RBAC docs, create, deletecollection and list without a name never match a
+    resourceName. Such a grant would only appear to be narrow.
     """
-    for role in roles(chart):
+    for role in list_roles(chart):
         assert not [
             grant
-            for grant in grants(role)
+            for grant in expand_role_grants(role)
             if grant[3] and grant[2] in {"create", "deletecollection"}
         ], role["metadata"]["name"]
 
 
-def test_bindings(chart: Chart) -> None:
-    """Reviewers, viewers and agents are bound by the installer, who knows them."""
+def test_chart_binds_roles_only_to_its_own_service_accounts(chart: Chart) -> None:
+    """The installer binds reviewers, viewers and agents, because only the installer knows who they
+    are.
+    """
     bindings = [obj for obj in chart.objects() if obj["kind"].endswith("Binding")]
     found = {
         (
@@ -107,18 +109,20 @@ def test_bindings(chart: Chart) -> None:
 
 
 @pytest.mark.parametrize("process", ["webhook", "operator"])
-@pytest.mark.parametrize("row", DELETIONS, ids=lambda row: row.words)
-def test_both_processes_can_look_at_each_guarded_kind(
-    chart: Chart, row: GuardedKind, process: str
+@pytest.mark.parametrize("row", DELETIONS, ids=lambda row: row.display_name)
+def test_webhook_and_operator_may_get_every_protected_kind(
+    chart: Chart, row: ProtectedKind, process: str
 ) -> None:
-    """The webhook before it allows a deletion, the operator to see that it has happened."""
+    """The webhook reads the object before it allows a deletion. The operator reads it to confirm
+    that the deletion happened.
+    """
     role = chart.find("ClusterRole", f"countersign-{process}")
-    assert (row.resource.group, row.resource.resource, "get", "") in set(grants(role))
+    assert (row.resource.group, row.resource.resource, "get", "") in set(expand_role_grants(role))
 
 
-def test_both_may_read_the_kinds_of_others_that_own_data(chart: Chart) -> None:
+def test_data_owners_role_grants_read_access_to_known_data_owners(chart: Chart) -> None:
     role = chart.find("ClusterRole", "countersign-data-owners")
-    assert set(grants(role)) == {
+    assert set(expand_role_grants(role)) == {
         (kind.group, kind.resource, verb, "") for kind in DATA_OWNERS for verb in ("get", "list")
     }
     assert role["metadata"]["labels"][f"{GROUP}/aggregate-to-webhook"] == "true"
@@ -127,8 +131,10 @@ def test_both_may_read_the_kinds_of_others_that_own_data(chart: Chart) -> None:
 # --- the webhook ----------------------------------------------------------------------------------
 
 
-def test_the_webhook_writes_nothing_but_change_requests(chart: Chart) -> None:
-    held = granted(chart, "countersign-webhook") | granted(chart, "countersign-webhook", "Role")
+def test_webhook_may_write_only_change_requests(chart: Chart) -> None:
+    held = get_role_grants(chart, "countersign-webhook") | get_role_grants(
+        chart, "countersign-webhook", "Role"
+    )
     assert {grant for grant in held if grant[2] not in READS} - {
         ("authorization.k8s.io", "subjectaccessreviews", "create", "")
     } == {
@@ -137,24 +143,26 @@ def test_the_webhook_writes_nothing_but_change_requests(chart: Chart) -> None:
     }
 
 
-def test_the_webhook_reads_what_it_decides_by(chart: Chart) -> None:
+def test_webhook_may_read_the_resources_that_its_decisions_need(chart: Chart) -> None:
     held = {
         (group, resource, verb)
-        for group, resource, verb, _ in granted(chart, "countersign-webhook")
+        for group, resource, verb, _ in get_role_grants(chart, "countersign-webhook")
     }
     assert held >= {(GROUP, kind, verb) for kind in OURS for verb in ("list", "watch")}
     assert held >= {("", "namespaces", verb) for verb in READS}
     assert held >= {("", kind, "list") for kind in ("persistentvolumeclaims", "services")}
 
 
-def test_the_webhook_sees_one_secret(chart: Chart) -> None:
-    assert not [grant for grant in granted(chart, "countersign-webhook") if grant[1] == "secrets"]
-    assert granted(chart, "countersign-webhook", "Role") == {
+def test_webhook_may_read_only_its_tls_secret(chart: Chart) -> None:
+    assert not [
+        grant for grant in get_role_grants(chart, "countersign-webhook") if grant[1] == "secrets"
+    ]
+    assert get_role_grants(chart, "countersign-webhook", "Role") == {
         ("", "secrets", "get", "countersign-webhook-tls")
     }
 
 
-def test_listed_kinds_are_gathered_by_label(chart: Chart) -> None:
+def test_webhook_role_for_listed_kinds_is_aggregated_by_label(chart: Chart) -> None:
     role = chart.find("ClusterRole", "countersign-webhook-listed")
     assert role["aggregationRule"] == {
         "clusterRoleSelectors": [{"matchLabels": {f"{GROUP}/aggregate-to-webhook": "true"}}]
@@ -165,11 +173,11 @@ def test_listed_kinds_are_gathered_by_label(chart: Chart) -> None:
 # --- the operator ---------------------------------------------------------------------------------
 
 
-def test_what_the_operator_writes(chart: Chart) -> None:
-    """But its guards, which the next test is about."""
+def test_operator_cluster_role_has_only_the_expected_write_permissions(chart: Chart) -> None:
+    """This excludes admission and flow control objects, which a test below covers."""
     held = {
         grant
-        for grant in granted(chart, "countersign-operator")
+        for grant in get_role_grants(chart, "countersign-operator")
         if grant[0] not in {ADMISSION, FLOWS}
     }
     assert {grant for grant in held if grant[2] not in READS} == {
@@ -179,7 +187,8 @@ def test_what_the_operator_writes(chart: Chart) -> None:
         (GROUP, "protectedenvironments", "patch", "default"),
         ("", "namespaces", "patch", ""),
         ("", "events", "create", ""),
-        # The policy countersign-kept narrows what it may change of a volume.
+        # The admission policy countersign-kept restricts which fields of a volume the operator may
+        # change.
         ("", "persistentvolumes", "patch", ""),
         ("apiextensions.k8s.io", "customresourcedefinitions", "create", ""),
         *(
@@ -191,9 +200,9 @@ def test_what_the_operator_writes(chart: Chart) -> None:
     assert "secrets" not in {grant[1] for grant in held}
 
 
-def test_what_the_operator_may_do_at_home(chart: Chart) -> None:
-    """RBAC cannot narrow the creation of something to its name."""
-    assert granted(chart, "countersign-operator", "Role") == {
+def test_operator_role_has_only_the_expected_namespaced_permissions(chart: Chart) -> None:
+    """RBAC cannot restrict `create` to a resource name."""
+    assert get_role_grants(chart, "countersign-operator", "Role") == {
         ("coordination.k8s.io", "leases", "create", ""),
         *(
             ("coordination.k8s.io", "leases", verb, "countersign-operator")
@@ -209,13 +218,13 @@ def test_what_the_operator_may_do_at_home(chart: Chart) -> None:
     }
 
 
-def test_the_operator_changes_its_own_guards_and_no_others(
+def test_operator_may_change_only_its_own_admission_objects(
     chart: Chart, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Compiled for as many agents as there is room for: every guard that there can be, by the name
-    that RBAC lets it be changed under.
+    """The test compiles the maximum number of agents, so that it gets every possible admission
+    object. RBAC must name each of them.
     """
-    monkeypatch.setattr("countersign.policies.shards.SHARD_NAMES", 1)
+    monkeypatch.setattr("countersign.policies.shards.MAX_SHARD_NAMES", 1)
     identities = [
         AgentIdentity(
             Meta(f"agent-{number}"),
@@ -231,17 +240,19 @@ def test_the_operator_changes_its_own_guards_and_no_others(
         own_work=timedelta(hours=1),
         cloud_accounts=(DEPLOYER,),
     )
-    site = Site("uid", NAMESPACE, "", b"", mutating=True, profile=Profile.HARDENED, jail=True)
-    wanted = guards(
+    site = ClusterConfig(
+        "uid", NAMESPACE, "", b"", mutating=True, profile=Profile.HARDENED, jail=True
+    )
+    wanted = build_admission_objects(
         site, identities, [environment], [Reviewer(Meta("bob"), ("bob@example.com",), (), ())]
     )
     compiled = {
         (guard.collection, guard.name)
         for guard in (
             *wanted,
-            *guards(replace(site, mutating=False), identities[:1], [environment]),
-            *stand_ins(wanted[-1]),
-            *stand_ins(guards(site, identities[:1], [])[-1]),
+            *build_admission_objects(replace(site, mutating=False), identities[:1], [environment]),
+            *build_fallback_policies(wanted[-1]),
+            *build_fallback_policies(build_admission_objects(site, identities[:1], [])[-1]),
         )
     }
     earlier = (
@@ -255,7 +266,9 @@ def test_the_operator_changes_its_own_guards_and_no_others(
         "protected-metadata",
     )
     held = {
-        grant for grant in granted(chart, "countersign-operator") if grant[0] in {ADMISSION, FLOWS}
+        grant
+        for grant in get_role_grants(chart, "countersign-operator")
+        if grant[0] in {ADMISSION, FLOWS}
     }
     for verb in ("patch", "delete"):
         names = {(resource, name) for _, resource, allowed, name in held if allowed == verb}
@@ -275,17 +288,17 @@ def test_the_operator_changes_its_own_guards_and_no_others(
 # --- people and agents ----------------------------------------------------------------------------
 
 
-def test_a_reviewer_reads_and_signs(chart: Chart) -> None:
-    assert granted(chart, "countersign-reviewer") == {
+def test_reviewer_role_may_only_read_and_create_approvals(chart: Chart) -> None:
+    assert get_role_grants(chart, "countersign-reviewer") == {
         (GROUP, kind, verb, "") for kind in OURS for verb in READS
     } | {(GROUP, "approvals", "create", "")}
 
 
-def test_who_breaks_the_glass_may_register_reviewers_and_give_them_their_rights(
+def test_break_glass_role_may_register_reviewers_and_bind_their_role(
     chart: Chart,
 ) -> None:
-    held = granted(chart, "countersign-break-glass")
-    assert granted(chart, "countersign-reviewer") <= held, (
+    held = get_role_grants(chart, "countersign-break-glass")
+    assert get_role_grants(chart, "countersign-reviewer") <= held, (
         "the API server lets nobody bind a role with more rights than their own"
     )
     assert {grant for grant in held if grant[2] not in READS} == {
@@ -298,18 +311,18 @@ def test_who_breaks_the_glass_may_register_reviewers_and_give_them_their_rights(
     }
 
 
-def test_a_viewer_reads(chart: Chart) -> None:
-    assert granted(chart, "countersign-viewer") == {
+def test_viewer_role_may_only_read_our_custom_resources(chart: Chart) -> None:
+    assert get_role_grants(chart, "countersign-viewer") == {
         (GROUP, kind, verb, "") for kind in OURS for verb in READS
     }
 
 
 @pytest.fixture
 def agent(chart: Chart) -> set[Grant]:
-    return granted(chart, "countersign-agent-builtin")
+    return get_role_grants(chart, "countersign-agent-builtin")
 
 
-def test_the_agents_role_is_gathered_by_label(chart: Chart) -> None:
+def test_agent_role_is_aggregated_by_label(chart: Chart) -> None:
     label = {f"{GROUP}/aggregate-to-agent": "true"}
     role = chart.find("ClusterRole", "countersign-agent")
     assert role["aggregationRule"] == {"clusterRoleSelectors": [{"matchLabels": label}]}
@@ -320,7 +333,7 @@ def test_the_agents_role_is_gathered_by_label(chart: Chart) -> None:
     )
     assert [
         obj["metadata"]["name"]
-        for obj in roles(chart)
+        for obj in list_roles(chart)
         if label.items() <= obj["metadata"]["labels"].items()
     ] == [
         "countersign-agent-builtin",
@@ -340,7 +353,7 @@ def test_the_agents_role_is_gathered_by_label(chart: Chart) -> None:
         ("storage.k8s.io", "storageclasses"),
     ],
 )
-def test_countersign_and_not_rbac_is_what_holds_an_agent_back(
+def test_agent_role_grants_all_ordinary_verbs_so_that_admission_decides(
     agent: set[Grant], group: str, resource: str
 ) -> None:
     assert {
@@ -348,22 +361,26 @@ def test_countersign_and_not_rbac_is_what_holds_an_agent_back(
     } == ORDINARY
 
 
-def test_an_agent_has_no_direct_bypass_and_reads_no_secrets(chart: Chart) -> None:
-    """By the one table of them, also where our own policies refuse their use."""
+def test_agent_role_has_no_direct_bypass_and_cannot_read_secrets(chart: Chart) -> None:
+    """This checks the whole BYPASSES table, including permissions whose use our own admission
+    policies deny.
+    """
     _, rules = parse_role(chart.find("ClusterRole", "countersign-agent-builtin"))
     refused = [bypass for bypass in BYPASSES if bypass.direct or bypass.name == "CanReadSecrets"]
     held = {
         (right.group, resource, verb)
         for bypass in refused
-        for right in (*bypass.rights, *bypass.also)
+        for right in (*bypass.rights, *bypass.extra_permissions)
         for resource in right.resources
         for verb in right.verbs
-        if reaches(rights(*rules).grants((KIRO,), ()), verb, right.group, resource)
+        if find_permission_scopes(
+            build_rbac(*rules).list_grants((KIRO,), ()), verb, right.group, resource
+        )
     }
     assert held == set()
 
 
-def test_an_agent_finalizes_and_binds_nothing(agent: set[Grant]) -> None:
+def test_agent_role_has_no_proxy_finalize_or_bind_permissions(agent: set[Grant]) -> None:
     assert {grant[2] for grant in agent} <= ORDINARY
     assert not {
         grant[1]
@@ -372,26 +389,24 @@ def test_an_agent_finalizes_and_binds_nothing(agent: set[Grant]) -> None:
     }
 
 
-def test_an_agent_writes_no_status(agent: set[Grant]) -> None:
+def test_agent_role_cannot_write_status_subresources(agent: set[Grant]) -> None:
     assert {grant[2] for grant in agent if grant[1].endswith("/status")} == {"get"}
 
 
-def test_of_ours_an_agent_sees_its_change_requests_and_may_say_why(
+def test_agent_may_read_and_patch_change_requests_but_no_other_kind_of_ours(
     chart: Chart, agent: set[Grant]
 ) -> None:
     assert GROUP not in {grant[0] for grant in agent}
-    assert {grant[:3] for grant in granted(chart, "countersign-agent-requests")} == {
+    assert {grant[:3] for grant in get_role_grants(chart, "countersign-agent-requests")} == {
         (GROUP, "changerequests", verb) for verb in (*READS, "patch")
     }
 
 
-def test_an_agent_reads_no_secrets_unless_it_is_given_them_by_namespace(
-    chart: Chart, agent: set[Grant]
-) -> None:
+def test_agent_secret_access_needs_a_separate_unbound_role(chart: Chart, agent: set[Grant]) -> None:
     assert "secrets" not in {grant[1] for grant in agent}
     role = chart.find("ClusterRole", "countersign-agent-secrets")
     assert not [key for key in role["metadata"]["labels"] if "aggregate-to" in key]
-    assert granted(chart, "countersign-agent-secrets") == {
+    assert get_role_grants(chart, "countersign-agent-secrets") == {
         ("", "secrets", verb, "") for verb in ORDINARY
     }
     bound = [
@@ -402,8 +417,10 @@ def test_an_agent_reads_no_secrets_unless_it_is_given_them_by_namespace(
     )
 
 
-def test_the_rights_of_agents_outlive_the_release(chart: Chart) -> None:
-    """Else uninstalling would take from a team's agents all that the docs told it to give them."""
+def test_agent_roles_are_kept_when_the_release_is_uninstalled(chart: Chart) -> None:
+    """Otherwise, uninstalling would remove all the permissions that the docs told a team to give
+    its agents.
+    """
     kept = {
         obj["metadata"]["name"]
         for obj in chart.objects()
@@ -417,24 +434,28 @@ def test_the_rights_of_agents_outlive_the_release(chart: Chart) -> None:
     }
 
 
-def test_an_owner_says_who_is_an_agent(chart: Chart) -> None:
-    writes = {grant for grant in granted(chart, "countersign-agent-owner") if grant[2] not in READS}
+def test_agent_owner_role_may_write_only_agent_identities(chart: Chart) -> None:
+    writes = {
+        grant
+        for grant in get_role_grants(chart, "countersign-agent-owner")
+        if grant[2] not in READS
+    }
     assert writes == {
         (GROUP, "agentidentities", verb, "") for verb in ("create", "update", "patch", "delete")
     }
 
 
-def test_what_is_gathered_into_the_clusters_own_roles_only_reads_ours(chart: Chart) -> None:
+def test_only_the_viewer_role_is_aggregated_into_built_in_roles(chart: Chart) -> None:
     gathered = {
         obj["metadata"]["name"]: key
-        for obj in roles(chart)
+        for obj in list_roles(chart)
         for key in obj["metadata"].get("labels", {})
         if key.startswith("rbac.authorization.k8s.io/aggregate-to-")
     }
     assert gathered == {"countersign-viewer": "rbac.authorization.k8s.io/aggregate-to-view"}
 
 
-def test_every_pod_that_has_a_token_needs_it_and_no_account_hands_one_out(chart: Chart) -> None:
+def test_tokens_are_mounted_only_in_pods_whose_account_has_a_binding(chart: Chart) -> None:
     bound = {
         subject["name"]
         for obj in chart.objects()
@@ -445,11 +466,11 @@ def test_every_pod_that_has_a_token_needs_it_and_no_account_hands_one_out(chart:
     accounts = [obj for obj in chart.objects() if obj["kind"] == "ServiceAccount"]
     assert accounts
     assert all(obj["automountServiceAccountToken"] is False for obj in accounts)
-    for pod in pods(chart):
+    for pod in list_pod_specs(chart):
         assert pod["automountServiceAccountToken"] is (pod.get("serviceAccountName") in bound), pod
 
 
-def pods(chart: Chart) -> list[dict[str, Any]]:
+def list_pod_specs(chart: Chart) -> list[dict[str, Any]]:
     specs = [obj["spec"] for obj in chart.objects() if obj["kind"] == "Pod"]
     return specs + [
         obj["spec"]["template"]["spec"]

@@ -1,5 +1,5 @@
-"""What a release is made by: workflows that run only pinned code, a chart around one digest, and
-addresses that lead somewhere.
+"""Tests for the release tooling: workflows run only pinned code, the chart pins one image digest,
+and links resolve.
 """
 
 import hashlib
@@ -15,16 +15,16 @@ import yaml
 
 from tests.chart.rendering import Chart
 from tests.controlplane.paths import ROOT
-from tests.docs.pages import page
+from tests.docs.pages import load_page
 
 DIGEST = f"sha256:{'5f' * 32}"
 REPOSITORY = "ghcr.io/example/countersign"
 RELEASE = ROOT / ".github/workflows/release.yaml"
 
 
-def test_a_release_runs_nobodys_code_but_what_is_pinned() -> None:
-    """A tag of somebody else's repository can be moved to other code, and this workflow may sign in
-    our name.
+def test_workflows_use_only_pinned_actions_and_no_inline_expressions() -> None:
+    """A tag in a third-party repository can be moved to other code, and this workflow may sign
+    artifacts in our name.
     """
     used = [
         each
@@ -45,7 +45,7 @@ def test_a_release_runs_nobodys_code_but_what_is_pinned() -> None:
     )
 
 
-def test_a_release_names_its_owner(tmp_path: Path) -> None:
+def test_name_owner_script_replaces_the_organisation_placeholder(tmp_path: Path) -> None:
     shutil.copytree(ROOT / ".github", tmp_path / ".github")
     shutil.copytree(ROOT / "charts", tmp_path / "charts")
     subprocess.run([tmp_path / ".github/name-owner", "Acme-Inc/guards"], check=True)
@@ -55,17 +55,19 @@ def test_a_release_names_its_owner(tmp_path: Path) -> None:
     assert "/ORGANISATION" not in chart.read_text() + readme.read_text()
 
 
-def test_what_is_read_elsewhere_links_to_files_that_exist() -> None:
+def test_chart_metadata_and_readme_link_to_existing_files() -> None:
     text = "".join(
         (ROOT / "charts/countersign" / name).read_text() for name in ("Chart.yaml", "README.md")
     )
     linked = re.findall(r"/ORGANISATION/countersign/(?:blob/)?HEAD/([\w./-]+)(?:#([\w-]+))?", text)
     assert linked
     assert not [file for file, _ in linked if not (ROOT / file).is_file()]
-    assert not [anchor for file, anchor in linked if anchor and anchor not in page(file).anchors()]
+    assert not [
+        anchor for file, anchor in linked if anchor and anchor not in load_page(file).anchors()
+    ]
 
 
-def test_krew_gets_an_archive_for_each_platform(tmp_path: Path) -> None:
+def test_krew_manifest_lists_an_archive_for_each_platform(tmp_path: Path) -> None:
     for platform in ("darwin-arm64", "windows-amd64"):
         (tmp_path / f"kubectl-countersign-{platform}.tar.gz").write_text(platform)
     release = {
@@ -86,14 +88,14 @@ def test_krew_gets_an_archive_for_each_platform(tmp_path: Path) -> None:
     assert (mac["bin"], windows["bin"]) == ("kubectl-countersign", "kubectl-countersign.exe")
 
 
-def pack(chart: Chart, folder: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
+def package_chart(chart: Chart, folder: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
     environment = {**os.environ, "PATH": f"{chart.helm.parent}:{os.environ['PATH']}"}
     command = [str(ROOT / "deploy/package-chart"), str(folder), *arguments]
     return subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
 
 
-def test_the_packed_chart_names_the_image_by_its_digest(chart: Chart, tmp_path: Path) -> None:
-    packed = pack(chart, tmp_path, REPOSITORY, DIGEST)
+def test_packaged_chart_references_the_image_by_digest(chart: Chart, tmp_path: Path) -> None:
+    packed = package_chart(chart, tmp_path, REPOSITORY, DIGEST)
     assert packed.returncode == 0, packed.stderr
     file = packed.stdout.strip()
     rendered = subprocess.run(
@@ -123,10 +125,10 @@ def test_the_packed_chart_names_the_image_by_its_digest(chart: Chart, tmp_path: 
 @pytest.mark.parametrize(
     "arguments", [(REPOSITORY, "latest"), ("no repository", DIGEST), (REPOSITORY,)]
 )
-def test_a_chart_around_nothing_is_not_packed(
+def test_packaging_fails_without_a_valid_repository_and_digest(
     chart: Chart, tmp_path: Path, arguments: tuple[str, ...]
 ) -> None:
-    packed = pack(chart, tmp_path / "packed", *arguments)
+    packed = package_chart(chart, tmp_path / "packed", *arguments)
     assert packed.returncode == 2
     assert packed.stderr
     assert not (tmp_path / "packed").exists()

@@ -1,5 +1,5 @@
-"""Everything that we have an API server take, held against its schemas; a field that it would drop
-is a fault.
+"""Validates every object that we send to an API server against the Kubernetes schemas. A field that
+the server would drop is an error.
 """
 
 import json
@@ -10,16 +10,18 @@ import pytest
 import yaml
 
 from countersign.api.types import Profile, ProtectFrom
-from countersign.operator.protection.compile import guards
-from countersign.policies.objects import Site
-from tests.chart._validation import DEFINITIONS, EVERYTHING, OURS, all_faults
+from countersign.operator.protection.compile import build_admission_objects
+from countersign.policies.objects import ClusterConfig
+from tests.chart._validation import DEFINITIONS, EVERYTHING, OURS, validate_documents
 from tests.chart.rendering import CHART, NAMED, OUT_OF_CLUSTER, Chart
-from tests.chart.schemas import FOLDER, VERSIONS, faults
+from tests.chart.schemas import FOLDER, VERSIONS, find_schema_errors
 from tests.controlplane.binaries import KUBERNETES_VERSION
-from tests.docs.pages import page
-from tests.support.objects import environment, identity
+from tests.docs.pages import load_page
+from tests.support.objects import build_environment, build_identity
 
-PAGES = [page(f"docs/{name}.md") for name in ("clusters", "protection", "reviewers", "operations")]
+PAGES = [
+    load_page(f"docs/{name}.md") for name in ("clusters", "protection", "reviewers", "operations")
+]
 CASES: Mapping[str, dict[str, Any]] = {
     "as shipped": {},
     "everything": EVERYTHING,
@@ -45,24 +47,30 @@ CASES: Mapping[str, dict[str, Any]] = {
 
 
 @pytest.mark.parametrize("values", CASES.values(), ids=CASES)
-def test_what_the_chart_renders(chart: Chart, values: dict[str, Any]) -> None:
+def test_rendered_chart_is_valid_on_all_supported_kubernetes_versions(
+    chart: Chart, values: dict[str, Any]
+) -> None:
     objects = chart.objects({**NAMED, **values})
     assert not values or objects != chart.objects(), "it changes nothing"
-    assert {version: found for version in VERSIONS if (found := all_faults(version, objects))} == {}
+    assert {
+        version: found for version in VERSIONS if (found := validate_documents(version, objects))
+    } == {}
 
 
 @pytest.mark.parametrize("version", VERSIONS)
-def test_the_definitions(version: str) -> None:
-    assert all_faults(version, DEFINITIONS) == []
+def test_crds_are_valid_against_the_kubernetes_schemas(version: str) -> None:
+    assert validate_documents(version, DEFINITIONS) == []
 
 
 @pytest.mark.parametrize("profile", list(Profile))
 @pytest.mark.parametrize("version", VERSIONS)
-def test_the_guards_that_the_operator_writes(version: str, profile: Profile) -> None:
-    """By what each serves: MutatingAdmissionPolicy v1 is there from 1.36 on, and without it nothing
-    of that kind is written.
+def test_generated_admission_objects_are_valid_against_kubernetes_schemas(
+    version: str, profile: Profile
+) -> None:
+    """MutatingAdmissionPolicy v1 exists from Kubernetes 1.36. On earlier versions, the operator
+    writes no object of that kind.
     """
-    mutating = not faults(
+    mutating = not find_schema_errors(
         version,
         {
             "apiVersion": "admissionregistration.k8s.io/v1",
@@ -71,11 +79,13 @@ def test_the_guards_that_the_operator_writes(version: str, profile: Profile) -> 
         },
     )
     assert mutating is (version == "1.36")
-    site = Site("uid", "countersign", "", b"PEM", mutating=mutating, profile=profile, jail=True)
+    site = ClusterConfig(
+        "uid", "countersign", "", b"PEM", mutating=mutating, profile=profile, jail=True
+    )
     made = [
         dict(guard.body)
-        for guard in guards(
-            site, [identity("kiro")], [environment(protect_from=ProtectFrom.EVERYONE)]
+        for guard in build_admission_objects(
+            site, [build_identity("kiro")], [build_environment(protect_from=ProtectFrom.EVERYONE)]
         )
     ]
     assert {body["kind"] for body in made} >= {
@@ -84,20 +94,20 @@ def test_the_guards_that_the_operator_writes(version: str, profile: Profile) -> 
         "FlowSchema",
     }
     assert ("MutatingAdmissionPolicy" in {body["kind"] for body in made}) is mutating
-    assert all_faults(version, made) == []
+    assert validate_documents(version, made) == []
     if not mutating:
         newer = [
             dict(guard.body)
-            for guard in guards(
-                Site("uid", "countersign", "", b"", mutating=True),
-                [identity("kiro")],
-                [environment()],
+            for guard in build_admission_objects(
+                ClusterConfig("uid", "countersign", "", b"", mutating=True),
+                [build_identity("kiro")],
+                [build_environment()],
             )
         ]
-        assert all_faults(version, newer), "it would be refused there"
+        assert validate_documents(version, newer), "it would be refused there"
 
 
-def test_a_field_that_would_be_dropped_is_found() -> None:
+def test_schema_validation_reports_a_field_that_would_be_dropped() -> None:
     pods = {"containers": [{"name": "x", "imagePolicy": "Always"}]}
     deployment = {
         "apiVersion": "apps/v1",
@@ -115,16 +125,16 @@ def test_a_field_that_would_be_dropped_is_found() -> None:
         ({**deployment, "apiVersion": "apps/v1beta1"}, "serves no apps/v1beta1/Deployment"),
     ):
         assert fault in "; ".join(
-            faults(VERSIONS[0], {**document, "metadata": {"name": "x"}}, OURS)
+            find_schema_errors(VERSIONS[0], {**document, "metadata": {"name": "x"}}, OURS)
         )
 
 
-def test_the_newest_schemas_are_of_the_kubernetes_that_our_clusters_run() -> None:
+def test_newest_schemas_match_the_test_clusters_kubernetes_version() -> None:
     source = json.loads((FOLDER / f"{VERSIONS[-1]}.json").read_text())["source"]
     assert f"@{KUBERNETES_VERSION} " in source, "make schemas"
 
 
-def test_the_rendering_is_the_same_for_all_of_them(chart: Chart) -> None:
+def test_chart_renders_the_same_on_oldest_and_newest_kubernetes(chart: Chart) -> None:
     oldest, newest = (
         chart.objects({**NAMED, **EVERYTHING}, kubernetes=version)
         for version in (VERSIONS[0], VERSIONS[-1])

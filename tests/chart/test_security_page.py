@@ -7,9 +7,9 @@ from itertools import product
 import pytest
 
 from tests.chart.rendering import NAMED, Chart, Object
-from tests.docs.pages import page
+from tests.docs.pages import load_page
 
-_PAGE = page("docs/security.md")
+_PAGE = load_page("docs/security.md")
 _ALL_FEATURES = {
     **NAMED,
     "authorizer": {"enabled": True},

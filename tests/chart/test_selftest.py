@@ -1,11 +1,11 @@
-"""`helm test`: what its hook makes, what that may do, and that all of it goes again."""
+"""Tests for `helm test`: which objects its hook creates, their permissions, and their cleanup."""
 
 from typing import Any
 
 import pytest
 
 from countersign.app.selftest import AGENT_ACCOUNT, NAME
-from tests.chart._permissions import grants
+from tests.chart._permissions import expand_role_grants
 from tests.chart.rendering import NAMED, NAMESPACE, OUT_OF_CLUSTER, Chart
 
 PARTS = {
@@ -17,26 +17,26 @@ PARTS = {
 }
 
 
-def named(objects: list[dict[str, Any]]) -> dict[tuple[str, str], dict[str, Any]]:
+def index_by_kind_and_name(objects: list[dict[str, Any]]) -> dict[tuple[str, str], dict[str, Any]]:
     return {(obj["kind"], obj["metadata"]["name"]): obj for obj in objects}
 
 
 @pytest.fixture(scope="module")
 def hooks(chart: Chart) -> dict[tuple[str, str], dict[str, Any]]:
-    return named(chart.hooks())
+    return index_by_kind_and_name(chart.hooks())
 
 
-def test_out_of_the_cluster_there_is_all_but_the_pod(
+def test_helm_test_hooks_omit_only_the_pod_in_out_of_cluster_mode(
     chart: Chart, hooks: dict[tuple[str, str], dict[str, Any]]
 ) -> None:
-    """All bear one name: `helm test --logs` asks for the pod of each hook's name, whatever kind
-    that is, and fails where there is none.
+    """All hooks share one name, because `helm test --logs` fetches a pod by each hook's name,
+    whatever its kind, and fails if there is none.
     """
     assert set(hooks) == PARTS | {("Pod", NAME)}
-    assert set(named(chart.hooks(OUT_OF_CLUSTER))) == PARTS
+    assert set(index_by_kind_and_name(chart.hooks(OUT_OF_CLUSTER))) == PARTS
 
 
-def test_all_of_it_goes_also_where_the_test_failed(
+def test_helm_test_hooks_are_deleted_even_if_the_test_fails(
     hooks: dict[tuple[str, str], dict[str, Any]],
 ) -> None:
     for (kind, _), obj in hooks.items():
@@ -50,10 +50,10 @@ def test_all_of_it_goes_also_where_the_test_failed(
         assert int(annotations["helm.sh/hook-weight"]) < 0 or kind == "Pod", "there before the pod"
 
 
-def test_what_it_may_do_is_narrowed_to_its_own_names(
+def test_helm_test_permissions_are_limited_to_its_own_resource_names(
     hooks: dict[tuple[str, str], dict[str, Any]],
 ) -> None:
-    of_kind = {kind: set(grants(hooks[kind, NAME])) for kind in ("ClusterRole", "Role")}
+    of_kind = {kind: set(expand_role_grants(hooks[kind, NAME])) for kind in ("ClusterRole", "Role")}
     unnamed = {grant[:3] for grant in of_kind["ClusterRole"] if not grant[3]}
     assert unnamed == {
         ("", "namespaces", "create"),
@@ -69,7 +69,7 @@ def test_what_it_may_do_is_narrowed_to_its_own_names(
     }
 
 
-def test_the_pod_is_like_the_others(
+def test_helm_test_pod_has_same_image_and_security_context_as_other_pods(
     chart: Chart, hooks: dict[tuple[str, str], dict[str, Any]]
 ) -> None:
     pod = hooks["Pod", NAME]
@@ -94,13 +94,13 @@ def test_the_pod_is_like_the_others(
         )
 
 
-def test_every_part_is_in_the_release_namespace(
+def test_helm_test_hooks_are_in_the_release_namespace(
     hooks: dict[tuple[str, str], dict[str, Any]],
 ) -> None:
     assert {obj["metadata"].get("namespace", NAMESPACE) for obj in hooks.values()} == {NAMESPACE}
 
 
-def test_placement_and_pull_secrets_reach_it(chart: Chart) -> None:
+def test_helm_test_pod_gets_placement_labels_and_pull_secrets(chart: Chart) -> None:
     values = {
         **NAMED,
         "imagePullSecrets": [{"name": "s"}],
@@ -113,7 +113,7 @@ def test_placement_and_pull_secrets_reach_it(chart: Chart) -> None:
             "resources": {"limits": {"cpu": "1"}},
         },
     }
-    pod = named(chart.hooks(values))["Pod", NAME]
+    pod = index_by_kind_and_name(chart.hooks(values))["Pod", NAME]
     spec = pod["spec"]
     assert pod["metadata"]["labels"]["team"] == "guards"
     written = chart.render(values, "--show-only", "templates/tests/selftest.yaml").partition(

@@ -1,5 +1,5 @@
-"""Trying it first, by the chart: Audit, the environment `trial`, and the presets of accounts that
-are let through.
+"""Tests for the chart's trial options: Audit mode, the `trial` environment, and the presets of
+exempt accounts.
 """
 
 from typing import Any
@@ -9,7 +9,7 @@ import yaml
 
 from countersign.api.types import Mode, ProtectedEnvironment, ProtectFrom, SubjectKind
 from countersign.api.v1alpha1 import parse_environment
-from countersign.decision.identify import matches
+from countersign.decision.identify import subject_matches_user
 from countersign.decision.request import UserInfo
 from tests.chart.rendering import CHART, NAMED, Chart
 
@@ -20,45 +20,51 @@ ARGO = "system:serviceaccount:argocd:argocd-application-controller"
 OWN = {"kind": "User", "name": "deployer@example.com"}
 
 
-def environment(chart: Chart, name: str, **values: Any) -> ProtectedEnvironment:
+def render_environment(chart: Chart, name: str, **values: Any) -> ProtectedEnvironment:
     return parse_environment(chart.find("ProtectedEnvironment", name, {**NAMED, **values}))
 
 
-def excepts(environment: ProtectedEnvironment, username: str) -> bool:
-    return any(matches(subject, UserInfo(username)) for subject in environment.exceptions)
+def is_exempt(environment: ProtectedEnvironment, username: str) -> bool:
+    return any(
+        subject_matches_user(subject, UserInfo(username)) for subject in environment.exceptions
+    )
 
 
 @pytest.mark.parametrize("level", ["People", "Everyone"])
-def test_a_trial_covers_what_default_covers_and_only_audits(chart: Chart, level: str) -> None:
+def test_trial_environment_has_the_scope_of_default_in_audit_mode(chart: Chart, level: str) -> None:
     wide = {
         "exclude": ["sandbox"],
         "selector": {"matchLabels": {"tier": "prod"}},
         "except": [OWN],
         "presets": ["argo-cd"],
     }
-    default = environment(chart, "default", default=wide, trial={"protectFrom": level})
-    trial = environment(chart, "trial", default=wide, trial={"protectFrom": level})
+    default = render_environment(chart, "default", default=wide, trial={"protectFrom": level})
+    trial = render_environment(chart, "trial", default=wide, trial={"protectFrom": level})
     assert (default.mode, default.protect_from) == (Mode.ENFORCE, ProtectFrom.AGENTS), (
         "agents are held meanwhile"
     )
     assert (trial.mode, trial.protect_from) == (Mode.AUDIT, ProtectFrom(level))
     assert (trial.selector, trial.resources) == (default.selector, default.resources)
     assert {*trial.exclude} == {*default.exclude, "kube-system", "kube-public", "kube-node-lease"}
-    assert excepts(trial, ARGO)
-    assert excepts(trial, "deployer@example.com")
+    assert is_exempt(trial, ARGO)
+    assert is_exempt(trial, "deployer@example.com")
 
 
-def test_a_preset_excepts_nobody_while_only_agents_are_held(chart: Chart) -> None:
-    """Whoever stands in default.spec.except may register people."""
-    assert environment(chart, "default", default={"presets": ["argo-cd"]}).exceptions == ()
-    assert excepts(
-        environment(chart, "default", default={"presets": ["argo-cd"], "protectFrom": "Everyone"}),
+def test_preset_adds_no_exception_when_only_agents_require_approval(chart: Chart) -> None:
+    """Anyone listed in default.spec.except may register reviewers, so needless exceptions are a
+    risk.
+    """
+    assert render_environment(chart, "default", default={"presets": ["argo-cd"]}).exceptions == ()
+    assert is_exempt(
+        render_environment(
+            chart, "default", default={"presets": ["argo-cd"], "protectFrom": "Everyone"}
+        ),
         ARGO,
     )
 
 
-def test_presets_name_single_accounts(chart: Chart) -> None:
-    found = environment(
+def test_presets_name_individual_service_accounts(chart: Chart) -> None:
+    found = render_environment(
         chart, "default", default={"presets": [*PRESETS], "protectFrom": "Everyone"}
     ).exceptions
     assert [(each.namespace, each.name) for each in found] == [

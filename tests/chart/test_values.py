@@ -1,7 +1,7 @@
-"""Values that are refused with a sentence.
+"""Tests that the chart rejects invalid values with a readable message.
 
-Helm names every fault at once, so one run tells many. tests/chart/test_schemas.py has those that
-are taken.
+Helm reports all errors at once, so one run covers many cases. tests/chart/test_schemas.py covers
+valid values.
 """
 
 import re
@@ -11,10 +11,10 @@ from typing import Any
 import pytest
 
 from tests.chart._validation import EVERYTHING
-from tests.chart.rendering import NAMED, OUT_OF_CLUSTER, Chart, Refused
+from tests.chart.rendering import NAMED, OUT_OF_CLUSTER, Chart, ValuesRejectedError
 
 PEM = "-----BEGIN CERTIFICATE-----\nMA==\n-----END CERTIFICATE-----\n"
-# Where the value stands, the value, and what is said of it.
+# Each case has the value's path, the value, and the expected error message.
 WRONG: list[tuple[str, object, str]] = [
     ("clusterName", "prod\nstatement: x", "value must be 'letters, digits, "),
     ("clusterName", "x" * 64, "value must be .* 63 at the most"),
@@ -56,7 +56,7 @@ WRONG: list[tuple[str, object, str]] = [
     ("apiServerClient/ca", "/etc/ca.crt", "value must be 'certificates in PEM"),
     ("apiServerClient/commonNames", ["a,b"], "value must be 'one common name, without commas'"),
     ("networkPolicy/from", ["10.0.0.1"], "value must be 'addresses as CIDR"),
-    # A peer that says nothing, and so is everybody.
+    # An empty peer would match everybody.
     ("networkPolicy/metricsFrom", [{}], "minProperties: got 0, want 1"),
     ("authorizer/clusterIP", "None", "value must be 'an IP address"),
     ("authorizer/clusterIP", "countersign-webhook.countersign.svc", "value must be 'an IP address"),
@@ -68,12 +68,12 @@ UNKNOWN = [
     "replicas", "serviceMonitor", "default/approvals/requierd", "trial/mode", "webhook/failurePolicy", "authorizer/failurePolicy",
     "operator/hostNetwork", "prometheusRule/rules",
 ]  # fmt: skip
-# An aggregating one would hand the operator's rights to every admin of a namespace.
+# An aggregation label would give the operator's permissions to every namespace admin.
 LABELS_OF_OTHERS = [
     "app.kubernetes.io/name", "app.kubernetes.io/component", "helm.sh/chart", "rbac.authorization.k8s.io/aggregate-to-admin",
     "kube-countersign.dev/aggregate-to-webhook", "x.kube-countersign.dev/y", "two words", "-a",
 ]  # fmt: skip
-# Each by itself is a value that may be; together they cannot.
+# Each of these values is valid by itself, but they conflict with each other.
 INSIDE: dict[str, Any] = {
     "networkPolicy": {"enabled": False, "from": ["10.0.0.1/32"]},
     "apiServerClient": {"commonNames": ["x"]},
@@ -107,7 +107,7 @@ OUTSIDE: dict[str, Any] = {
 }
 
 
-def nested(values: dict[str, object]) -> dict[str, Any]:
+def build_nested_values(values: dict[str, object]) -> dict[str, Any]:
     tree: dict[str, Any] = {}
     for place, value in values.items():
         *parents, last = place.split("/")
@@ -118,24 +118,28 @@ def nested(values: dict[str, object]) -> dict[str, Any]:
     return tree
 
 
-def runs(rows: list[tuple[str, object, str]]) -> Iterator[list[tuple[str, object, str]]]:
-    """Of the rows about one value there is one in each run."""
+def split_into_helm_runs(
+    rows: list[tuple[str, object, str]],
+) -> Iterator[list[tuple[str, object, str]]]:
+    """Yields batches of cases, with at most one case for each value path in a batch."""
     while rows:
         first = {place: (place, value, sentence) for place, value, sentence in reversed(rows)}
         yield list(first.values())
         rows = [row for row in rows if row not in first.values()]
 
 
-def test_a_wrong_value_is_refused_with_a_sentence(chart: Chart) -> None:
-    for rows in runs(WRONG):
-        said = chart.refusal(nested({place: value for place, value, _ in rows}))
+def test_invalid_value_is_rejected_with_a_readable_message(chart: Chart) -> None:
+    for rows in split_into_helm_runs(WRONG):
+        said = chart.get_validation_error(
+            build_nested_values({place: value for place, value, _ in rows})
+        )
         assert [
             row for row in rows if not re.search(f"at '/{row[0]}[^']*': {row[2]}", said)
         ] == [], said
 
 
-def test_of_an_unknown_value_the_known_ones_are_named(chart: Chart) -> None:
-    said = chart.refusal(nested(dict.fromkeys(UNKNOWN, 1)))
+def test_error_for_unknown_value_lists_the_valid_names(chart: Chart) -> None:
+    said = chart.get_validation_error(build_nested_values(dict.fromkeys(UNKNOWN, 1)))
     assert [
         name for name in UNKNOWN if f"invalid propertyName '{name.rpartition('/')[2]}'" not in said
     ] == []
@@ -143,9 +147,9 @@ def test_of_an_unknown_value_the_known_ones_are_named(chart: Chart) -> None:
     assert "value must be one of 'hardwareKeysOnly', 'required', 'teams', 'useWithin'" in said
 
 
-def test_labels_that_others_go_by_are_refused(chart: Chart) -> None:
+def test_reserved_and_malformed_label_keys_are_rejected(chart: Chart) -> None:
     labels = dict.fromkeys(LABELS_OF_OTHERS, "true")
-    said = chart.refusal(
+    said = chart.get_validation_error(
         {"commonLabels": labels, "webhook": {"podLabels": labels}, "podMonitor": {"labels": labels}}
     )
     assert {
@@ -170,18 +174,18 @@ def test_labels_that_others_go_by_are_refused(chart: Chart) -> None:
     ],
     ids=["inside", "outside"],
 )  # fmt: skip
-def test_what_cannot_go_together(
+def test_conflicting_values_are_rejected_with_one_message_each(
     chart: Chart, values: dict[str, Any], sentences: list[str]
 ) -> None:
-    said = chart.refusal(values)
+    said = chart.get_validation_error(values)
     assert [sentence for sentence in sentences if sentence not in said] == []
     assert said.count("\n- ") == len(sentences), "and nothing else"
 
 
-def test_a_key_with_nothing_under_it_is_empty_or_refused_by_name(chart: Chart) -> None:
-    """As in a file where all that stood under a key is commented out.
+def test_null_value_counts_as_empty_or_is_rejected_by_name(chart: Chart) -> None:
+    """A value is null if everything under its key is commented out.
 
-    Helm then takes the default away.
+    Helm then removes the default.
     """
     held = {**NAMED, "trial": {"protectFrom": "Everyone"}, "default": {"protectFrom": "People"}}
     empty = dict.fromkeys(("selector", "exclude", "except", "resources", "presets"))
@@ -201,7 +205,9 @@ def test_a_key_with_nothing_under_it_is_empty_or_refused_by_name(chart: Chart) -
         "prometheusRule",
         "trial",
     ]
-    said = chart.refusal({**dict.fromkeys(groups), "webhook": {"port": None, "autoscaling": None}})
+    said = chart.get_validation_error(
+        {**dict.fromkeys(groups), "webhook": {"port": None, "autoscaling": None}}
+    )
     assert [name for name in (*groups, "port", "autoscaling") if f"'{name}'" not in said] == [], (
         said
     )
@@ -221,23 +227,25 @@ def test_a_key_with_nothing_under_it_is_empty_or_refused_by_name(chart: Chart) -
         ({"repository": "host:5000/b:1", "tag": "2"}, "already includes a tag or digest"),
     ],
 )
-def test_no_image_of_a_stranger_is_ever_run(chart: Chart, image: dict[str, str], said: str) -> None:
-    assert said in chart.refusal({"image": image})
+def test_chart_rejects_a_missing_or_invalid_image(
+    chart: Chart, image: dict[str, str], said: str
+) -> None:
+    assert said in chart.get_validation_error({"image": image})
 
 
-def test_where_there_are_no_pods_there_is_no_image(chart: Chart) -> None:
+def test_out_of_cluster_mode_needs_no_image(chart: Chart) -> None:
     assert chart.objects({**OUT_OF_CLUSTER, "image": {"repository": ""}})
 
 
-def test_helm_lints_it(chart: Chart) -> None:
+def test_chart_passes_helm_lint_with_everything_enabled(chart: Chart) -> None:
     assert "1 chart(s) linted, 0 chart(s) failed" in chart.lint({**NAMED, **EVERYTHING})
 
 
-def test_which_kubernetes_is_taken(chart: Chart) -> None:
+def test_chart_requires_kubernetes_1_33_or_newer(chart: Chart) -> None:
     for version in ("1.33.0-gke.100", "1.37.2"):
         assert chart.objects(kubernetes=version)
     with pytest.raises(
-        Refused,
+        ValuesRejectedError,
         match=r"Kubernetes v1.32.9 is too old: Countersign needs the admission policies of 1.33 or newer",
     ):
         chart.objects(kubernetes="1.32.9")

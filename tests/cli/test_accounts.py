@@ -1,18 +1,18 @@
-"""A misspelt account is told of before anybody agrees: the agent would be registered, and delete
-unsigned.
+"""The plugin warns about a misspelt ServiceAccount before the user confirms. Otherwise the agent
+would look registered, but could delete without approval.
 """
 
 import pytest
 
-from countersign.cli.accounts import absent_accounts, warn_of_absent_accounts
-from countersign.cli.agent_setup import agent_documents
+from countersign.cli.accounts import describe_missing_accounts, warn_of_missing_accounts
+from countersign.cli.agent_setup import build_agent_manifests
 from countersign.cli.kubectl import KubectlError
 from tests.support.fake_kubectl import FakeKubectl
 
 ACCOUNTS = ("agents/claude", "agents/default", "ci/bot", "ci/default")
 
 
-def identity(*subjects):
+def build_identity(*subjects):
     named = [
         dict(zip(("namespace", "name"), each.split("/"), strict=True), kind="ServiceAccount")
         for each in subjects
@@ -43,13 +43,13 @@ def identity(*subjects):
         ),
     ],
 )
-def test_only_what_is_absent_is_named(subject, ends):
-    said = absent_accounts(identity("ci/bot", subject), ACCOUNTS)
+def test_only_missing_service_accounts_are_reported(subject, ends):
+    said = describe_missing_accounts(build_identity("ci/bot", subject), ACCOUNTS)
     assert len(said) == (ends is not None)
     assert "".join(said).endswith(ends or "")
 
 
-def told(identity, created=(), **answers):
+def get_account_warnings(identity, created=(), **answers):
     accounts = [
         {
             "kind": "ServiceAccount",
@@ -58,17 +58,17 @@ def told(identity, created=(), **answers):
         for each in ACCOUNTS
     ]
     cluster = FakeKubectl(*accounts, **answers)
-    warn_of_absent_accounts(cluster, cluster.printing(), identity, created)
+    warn_of_missing_accounts(cluster, cluster.build_redirected_terminal(), identity, created)
     return cluster.shown
 
 
-def test_one_that_is_made_with_the_agent_is_there():
-    assert told(agent_documents("new", ["alice"])[1], ("agents/new",)) == ""
+def test_service_account_created_with_the_agent_is_not_reported_as_missing():
+    assert get_account_warnings(build_agent_manifests("new", ["alice"])[1], ("agents/new",)) == ""
 
 
-def test_who_may_not_look_is_told_that():
+def test_user_who_may_not_list_service_accounts_is_told_so():
     forbidden = KubectlError("no", "Error from server (Forbidden): ... cannot list resource")
     answers = {("get", "serviceaccounts", "--all-namespaces"): forbidden}
-    assert told(identity("agents/claude"), answers=answers).startswith(
+    assert get_account_warnings(build_identity("agents/claude"), answers=answers).startswith(
         "You do not have permission to list ServiceAccounts"
     )

@@ -1,31 +1,33 @@
-"""An agent's own login: proven before anything starts, and renewed before it ends."""
+"""An agent's own credentials are verified before the agent starts, and renewed before they expire."""
 
 from datetime import UTC, datetime
 
 import pytest
 
-from countersign.cli.agent_kubeconfig import check_login
-from countersign.cli.agent_token import Account, renewal_in
+from countersign.cli.agent_kubeconfig import verify_service_account_identity
+from countersign.cli.agent_token import AgentServiceAccount, compute_renewal_delay
 from countersign.cli.kubectl import KubectlError
 from countersign.kube.errors import CountersignError
 from tests.support.fake_kubectl import FakeKubectl
 
-KIRO = Account("agents", "kiro")
+KIRO = AgentServiceAccount("agents", "kiro")
 
 
-def server(seen):
-    """Sees somebody, or says something else, when it is asked with the agent's login."""
+def build_whoami_kubectl(whoami_answer):
+    """Returns a fake kubectl that answers `auth whoami` with this username, or with this other
+    response.
+    """
     return (
-        FakeKubectl(username=seen)
-        if isinstance(seen, str)
-        else FakeKubectl(answers={("auth", "whoami"): seen})
+        FakeKubectl(username=whoami_answer)
+        if isinstance(whoami_answer, str)
+        else FakeKubectl(answers={("auth", "whoami"): whoami_answer})
     )
 
 
-def test_the_agent_is_itself():
-    check_login(server(KIRO.username), KIRO)
+def test_credential_check_passes_if_the_server_sees_the_agents_username():
+    verify_service_account_identity(build_whoami_kubectl(KIRO.username), KIRO)
     may_not_ask = f'Error from server (Forbidden): User "{KIRO.username}" cannot create resource "selfsubjectreviews"'
-    check_login(server(KubectlError("…", may_not_ask)), KIRO)
+    verify_service_account_identity(build_whoami_kubectl(KubectlError("…", may_not_ask)), KIRO)
 
 
 @pytest.mark.parametrize(
@@ -52,9 +54,9 @@ def test_the_agent_is_itself():
         pytest.param(KubectlError("EOF", "EOF"), "EOF", id="anything else"),
     ],
 )
-def test_whoever_else_it_would_be_is_told(seen, says):
+def test_credential_check_fails_and_explains_if_the_server_sees_another_user(seen, says):
     with pytest.raises(CountersignError, match=f"(?s){says}"):
-        check_login(server(seen), KIRO)
+        verify_service_account_identity(build_whoami_kubectl(seen), KIRO)
 
 
 @pytest.mark.parametrize(
@@ -66,9 +68,9 @@ def test_whoever_else_it_would_be_is_told(seen, says):
         pytest.param("00:00:00", 1200, id="this clock is slow"),
     ],
 )
-def test_a_token_is_renewed_after_a_third_of_its_time(now, seconds):
+def test_token_is_renewed_after_a_third_of_its_lifetime(now, seconds):
     assert (
-        renewal_in(
+        compute_renewal_delay(
             "2026-12-21T07:00:00Z", datetime.fromisoformat(f"2026-12-21T{now}").replace(tzinfo=UTC)
         )
         == seconds

@@ -2,13 +2,13 @@ from pathlib import Path
 
 import yaml
 
-from countersign.cli.agent_setup import agent_documents
+from countersign.cli.agent_setup import build_agent_manifests
 
 MANIFESTS = Path(__file__).parents[2] / "deploy/manifests/countersign.yaml"
 
 
-def test_rights_are_a_role_of_the_chart_where_the_agent_works():
-    bindings = agent_documents("kiro", ["alice"], only_in=["shop", "web"])[2:]
+def test_agent_is_bound_to_a_chart_role_in_each_of_its_namespaces():
+    bindings = build_agent_manifests("kiro", ["alice"], only_in=["shop", "web"])[2:]
 
     assert [(each["kind"], each["metadata"].get("namespace")) for each in bindings] == [
         ("RoleBinding", "shop"),

@@ -1,4 +1,6 @@
-"""What a person adds: shown, asked about, applied in order; what exists loses nothing."""
+"""The `add` commands show the objects, ask for confirmation, and apply them in order. Existing
+objects lose no fields.
+"""
 
 import argparse
 from unittest.mock import patch
@@ -6,11 +8,11 @@ from unittest.mock import patch
 import pytest
 
 from countersign.cli import apply
-from countersign.cli.agent_setup import agent_documents
-from countersign.cli.apply import add
+from countersign.cli.agent_setup import build_agent_manifests
+from countersign.cli.apply import apply_manifests
 from countersign.cli.kubectl import KubectlError
 from countersign.cli.terminal import NoTerminalError
-from countersign.kube.errors import CountersignError, WireError
+from countersign.kube.errors import CountersignError, MalformedObjectError
 from tests.support.fake_kubectl import FakeKubectl
 
 WAIT = (
@@ -26,7 +28,7 @@ def _words_alone(monkeypatch):
     monkeypatch.setenv("NO_COLOR", "1")
 
 
-def reviewer(**spec):
+def build_reviewer(**spec):
     return {
         "apiVersion": "kube-countersign.dev/v1alpha1",
         "kind": "Reviewer",
@@ -35,58 +37,74 @@ def reviewer(**spec):
     }
 
 
-def test_it_is_shown_before_it_is_asked():
+def test_add_shows_the_manifest_before_asking_for_confirmation():
     cluster = FakeKubectl()
-    assert add(cluster, cluster.typing("y"), [reviewer(usernames=["bob"])]) == 0
+    assert (
+        apply_manifests(
+            cluster, cluster.build_interactive_terminal("y"), [build_reviewer(usernames=["bob"])]
+        )
+        == 0
+    )
     shown, _, after = cluster.shown.partition("Apply this to prod-eu-1? [y/N]")
     assert "kind: Reviewer" in shown
     assert after.split() == ["Reviewer", "bob", "is", "applied."]
-    assert cluster.written == [("create", reviewer(usernames=["bob"]))]
+    assert cluster.written == [("create", build_reviewer(usernames=["bob"]))]
 
 
-def test_scripts_hear_how_they_can_agree(monkeypatch):
+def test_add_without_a_terminal_fails_unless_yes_is_passed(monkeypatch):
     cluster = FakeKubectl()
-    monkeypatch.setattr(apply, "kubectl_of", lambda _: cluster)
+    monkeypatch.setattr(apply, "build_kubectl", lambda _: cluster)
     parser = argparse.ArgumentParser()
-    apply.add_flags(parser)
+    apply.add_apply_flags(parser)
     with pytest.raises(
         NoTerminalError, match=r"add --yes\. To only print them, add --dry-run=client -o yaml"
     ):
-        apply.submit(parser.parse_args([]), [reviewer(usernames=["bob"])])
+        apply.apply_or_print_manifests(parser.parse_args([]), [build_reviewer(usernames=["bob"])])
     assert cluster.written == []
-    assert apply.submit(parser.parse_args(["-y"]), [reviewer(usernames=["bob"])]) == 0
+    assert (
+        apply.apply_or_print_manifests(
+            parser.parse_args(["-y"]), [build_reviewer(usernames=["bob"])]
+        )
+        == 0
+    )
 
 
 @pytest.mark.parametrize("answer", ["", "n", "no", "prod-eu-1"])
-def test_whatever_is_no_yes_changes_nothing(answer):
+def test_any_answer_other_than_yes_changes_nothing(answer):
     cluster = FakeKubectl()
     with pytest.raises(CountersignError, match="Nothing was changed"):
-        add(cluster, cluster.typing(answer), [reviewer(usernames=["bob"])])
+        apply_manifests(
+            cluster, cluster.build_interactive_terminal(answer), [build_reviewer(usernames=["bob"])]
+        )
     assert cluster.written == []
 
 
-def test_what_exists_loses_nothing():
+def test_adding_to_an_existing_object_keeps_its_entries():
     old = {"name": "old", "publicKey": "ssh-ed25519 AAAA"}
     new = {"name": "new", "publicKey": "ssh-ed25519 BBBB"}
-    live = reviewer(usernames=["bob@example.com"], keys=[old]) | {
+    live = build_reviewer(usernames=["bob@example.com"], keys=[old]) | {
         "status": {"observedGeneration": 1}
     }
     cluster = FakeKubectl(live)
-    add(cluster, cluster.typing("y"), [reviewer(keys=[new])])
-    assert cluster.written == [("patch", reviewer(usernames=["bob@example.com"], keys=[old, new]))]
+    apply_manifests(cluster, cluster.build_interactive_terminal("y"), [build_reviewer(keys=[new])])
+    assert cluster.written == [
+        ("patch", build_reviewer(usernames=["bob@example.com"], keys=[old, new]))
+    ]
     cluster.written.clear()
-    add(cluster, cluster.typing(), [reviewer(keys=[old])])
+    apply_manifests(cluster, cluster.build_interactive_terminal(), [build_reviewer(keys=[old])])
     assert cluster.written == []
     assert cluster.shown.endswith(
         "\nNothing to do: these objects already exist and are up to date.\n"
     )
 
 
-def test_what_takes_the_place_of_the_old():
-    live = reviewer(usernames=["bob"], keys=[{"name": "old", "publicKey": "ssh-ed25519 AAAA"}])
-    new = reviewer(usernames=["bob"], keys=[{"name": "new", "publicKey": "ssh-ed25519 BBBB"}])
+def test_add_with_replace_swaps_the_old_keys_and_shows_a_diff():
+    live = build_reviewer(
+        usernames=["bob"], keys=[{"name": "old", "publicKey": "ssh-ed25519 AAAA"}]
+    )
+    new = build_reviewer(usernames=["bob"], keys=[{"name": "new", "publicKey": "ssh-ed25519 BBBB"}])
     cluster = FakeKubectl(live)
-    add(cluster, cluster.typing("y"), [new], replace=True)
+    apply_manifests(cluster, cluster.build_interactive_terminal("y"), [new], replace=True)
     assert cluster.written == [("patch", new)]
     _, _, difference = cluster.shown.partition(
         "Reviewer bob already exists, and will be changed as follows:\n"
@@ -100,28 +118,30 @@ def test_what_takes_the_place_of_the_old():
     assert [line[0] for line in difference.splitlines()[:4]] == ["-", "-", "+", "+"]
 
 
-def test_what_a_colleague_removed_meanwhile_does_not_come_back():
+def test_add_aborts_if_the_object_changed_while_it_waited_for_confirmation():
     old, new = ({"name": name, "publicKey": f"ssh-ed25519 {name}"} for name in ("old", "new"))
-    cluster = FakeKubectl(reviewer(usernames=["bob"], keys=[old]))
-    person = cluster.typing()
-    person.ask = lambda _: cluster.put(reviewer(usernames=["bob"], keys=[])) or "y"
+    cluster = FakeKubectl(build_reviewer(usernames=["bob"], keys=[old]))
+    person = cluster.build_interactive_terminal()
+    person.prompt = lambda _: cluster.put(build_reviewer(usernames=["bob"], keys=[])) or "y"
     with pytest.raises(CountersignError, match="Somebody has changed Reviewer bob in the meantime"):
-        add(cluster, person, [reviewer(keys=[new])])
+        apply_manifests(cluster, person, [build_reviewer(keys=[new])])
     assert cluster.written == []
 
 
-def test_what_is_changed_in_the_last_moment_conflicts():
-    """The API server compares the version."""
-    live = reviewer(usernames=["bob"])
+def test_patch_includes_the_resource_version_to_detect_conflicts():
+    """The API server rejects the patch if the resourceVersion has changed."""
+    live = build_reviewer(usernames=["bob"])
     live["metadata"]["resourceVersion"] = "7"
     cluster = FakeKubectl(live)
-    with patch.object(cluster, "write") as write:
-        add(cluster, cluster.typing("y"), [reviewer(teams=["sre"])])
+    with patch.object(cluster, "send_manifest") as write:
+        apply_manifests(
+            cluster, cluster.build_interactive_terminal("y"), [build_reviewer(teams=["sre"])]
+        )
     assert '"resourceVersion": "7"' in write.call_args.args[-1]
 
 
-def test_an_agent_gets_no_rights_before_it_is_known_as_one():
-    documents = agent_documents("kiro", ["alice"], new_namespace=True)
+def test_agent_gets_no_role_binding_until_its_identity_is_in_force():
+    documents = build_agent_manifests("kiro", ["alice"], new_namespace=True)
     cluster = FakeKubectl(
         documents[0], answers={WAIT: KubectlError("", "error: timed out waiting for the condition")}
     )
@@ -129,28 +149,32 @@ def test_an_agent_gets_no_rights_before_it_is_known_as_one():
         with pytest.raises(
             KubectlError, match=r"not in force after a minute(?s:.*) run the same command again"
         ):
-            add(cluster, cluster.typing("y"), documents)
+            apply_manifests(cluster, cluster.build_interactive_terminal("y"), documents)
     assert [each["kind"] for _, each in cluster.written] == ["ServiceAccount", "AgentIdentity"]
     cluster.answers[WAIT] = "condition met"
-    add(cluster, cluster.typing("y"), documents)
+    apply_manifests(cluster, cluster.build_interactive_terminal("y"), documents)
     assert [each["kind"] for _, each in cluster.written[2:]] == ["ClusterRoleBinding"], (
         "done again, it goes on where it stopped"
     )
 
 
-def test_an_account_that_does_not_exist_is_told_before_it_is_asked():
-    identity = agent_documents("claud", ["alice"])[1]
+def test_missing_service_account_is_reported_before_the_confirmation():
+    identity = build_agent_manifests("claud", ["alice"])[1]
     account = {"kind": "ServiceAccount", "metadata": {"namespace": "agents", "name": "claude"}}
     cluster = FakeKubectl(account)
     with pytest.raises(CountersignError, match="Nothing was changed"):
-        add(cluster, cluster.typing("n"), [identity])
+        apply_manifests(cluster, cluster.build_interactive_terminal("n"), [identity])
     assert "Did you mean agents/claude?" in cluster.shown
 
 
-def test_what_the_api_server_would_refuse_is_not_asked_about():
+def test_invalid_object_is_rejected_before_the_confirmation():
     cluster = FakeKubectl()
-    with pytest.raises(WireError, match=r"spec\.teams\[0\]: write letters and digits"):
-        add(cluster, cluster.typing("y"), [reviewer(usernames=["bob"], teams=["the team"])])
+    with pytest.raises(MalformedObjectError, match=r"spec\.teams\[0\]: write letters and digits"):
+        apply_manifests(
+            cluster,
+            cluster.build_interactive_terminal("y"),
+            [build_reviewer(usernames=["bob"], teams=["the team"])],
+        )
 
 
 @pytest.mark.parametrize(
@@ -164,8 +188,8 @@ def test_what_the_api_server_would_refuse_is_not_asked_about():
         ),
     ],
 )
-def test_an_older_cluster_gets_no_half_of_a_change(exists, said):
-    cluster = FakeKubectl(*[reviewer(usernames=["bob"])] * exists)
+def test_nothing_is_written_if_an_older_cluster_does_not_know_a_field(exists, said):
+    cluster = FakeKubectl(*[build_reviewer(usernames=["bob"])] * exists)
     with (
         patch.object(cluster, "text" if exists else "write", side_effect=KubectlError(said, said)),
         pytest.raises(
@@ -173,5 +197,9 @@ def test_an_older_cluster_gets_no_half_of_a_change(exists, said):
             match=r"older version of Countersign, which does not support spec\.teams",
         ),
     ):
-        add(cluster, cluster.typing("y"), [reviewer(usernames=["bob", "robert"], teams=["sre"])])
+        apply_manifests(
+            cluster,
+            cluster.build_interactive_terminal("y"),
+            [build_reviewer(usernames=["bob", "robert"], teams=["sre"])],
+        )
     assert cluster.written == []

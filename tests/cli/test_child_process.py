@@ -6,7 +6,7 @@ import pytest
 
 from countersign.cli import child_process
 from countersign.kube.errors import CountersignError
-from tests.support.conversation import CTRL_C, converse
+from tests.support.conversation import CTRL_C, run_in_terminal
 
 CREDENTIALS = """
 KUBECONFIG SSH_AUTH_SOCK GPG_AGENT_INFO AWS_ACCESS_KEY_ID AWS_PROFILE AZURE_CONFIG_DIR ARM_CLIENT_ID GOOGLE_APPLICATION_CREDENTIALS
@@ -42,9 +42,9 @@ sys.exit(child.run([sys.executable, "-uc", sys.argv[1]], os.environ, lambda: 60,
 """
 
 
-def test_credentials_are_known_by_their_names_and_what_an_agent_needs_stays():
+def test_credential_variables_are_detected_by_name_and_other_variables_are_not():
     names = [*CREDENTIALS.split(), *OTHERS.split()]
-    assert sorted(child_process.credentials_in(dict.fromkeys(names, "x"))) == sorted(
+    assert sorted(child_process.find_credential_variables(dict.fromkeys(names, "x"))) == sorted(
         CREDENTIALS.split()
     )
 
@@ -58,22 +58,22 @@ def test_credentials_are_known_by_their_names_and_what_an_agent_needs_stays():
         ("http://db:80/a@b", False),
     ],
 )
-def test_a_login_in_a_url_is_one(url, is_login):
-    assert child_process.credentials_in({"DATABASE": url}) == ["DATABASE"] * is_login
+def test_url_with_embedded_credentials_is_detected_as_a_credential(url, is_login):
+    assert child_process.find_credential_variables({"DATABASE": url}) == ["DATABASE"] * is_login
 
 
-def test_the_persons_logins_on_disk_are_named(tmp_path, monkeypatch):
-    monkeypatch.setattr(child_process, "_OF_THE_POD", tmp_path / "token")
+def test_users_credential_files_within_the_agents_reach_are_listed(tmp_path, monkeypatch):
+    monkeypatch.setattr(child_process, "_POD_TOKEN_FILE", tmp_path / "token")
     home = tmp_path / "home"
     (home / ".ssh").mkdir(parents=True)
-    assert child_process.files_in_reach(home) == ["~/.ssh"]
-    assert child_process.logins_in_reach(home, "") == []
+    assert child_process.find_credential_files(home) == ["~/.ssh"]
+    assert child_process.find_cluster_credential_files(home, "") == []
     (tmp_path / "token").touch()
-    assert child_process.logins_in_reach(home, "") == [str(tmp_path / "token")]
+    assert child_process.find_cluster_credential_files(home, "") == [str(tmp_path / "token")]
 
 
-def test_renewed_while_it_runs_and_not_after(tmp_path):
-    """The child ends once it has seen three renewals."""
+def test_token_is_renewed_only_while_the_child_process_runs(tmp_path):
+    """The child process exits once it has seen three renewals."""
     renewed = tmp_path / "renewed"
     renewed.touch()
     wait = f"import pathlib, time\nwhile pathlib.Path({str(renewed)!r}).stat().st_size < 3: time.sleep(0.01)"
@@ -83,13 +83,13 @@ def test_renewed_while_it_runs_and_not_after(tmp_path):
             file.write("x")
         return 0.05
 
-    assert child_process.run([sys.executable, "-c", wait], {}, renew, 0.05) == 0
+    assert child_process.run_child_process([sys.executable, "-c", wait], {}, renew, 0.05) == 0
     size = renewed.stat().st_size
-    assert child_process.run(["/bin/sh", "-c", "sleep 0.2"], {}, lambda: 60, 60) == 0
+    assert child_process.run_child_process(["/bin/sh", "-c", "sleep 0.2"], {}, lambda: 60, 60) == 0
     assert renewed.stat().st_size == size >= 3
 
 
-def test_what_nohup_ignores_ends_neither_us_nor_the_child():
+def test_signals_ignored_by_nohup_end_neither_the_plugin_nor_the_child():
     done = subprocess.run(
         ["/bin/sh", "-c", 'trap \'\' HUP INT; exec "$0" -c "$1"', sys.executable, HANGING_UP],
         check=False,
@@ -98,23 +98,23 @@ def test_what_nohup_ignores_ends_neither_us_nor_the_child():
 
 
 @pytest.mark.parametrize("typed", ["/dev/tty", "/dev/null"])
-def test_one_ctrl_c_is_one_also_where_the_input_is_a_file(tmp_path, typed):
-    """Coding agents end at the second."""
+def test_one_ctrl_c_reaches_the_child_once_even_with_redirected_stdin(tmp_path, typed):
+    """Coding agents exit on a second Ctrl-C."""
     command = ["sh", "-c", f'exec "$@" < {typed}', "sh", sys.executable, "-c", STARTING, COUNTING]
-    ran = converse(command, [("ready", CTRL_C)], folder=tmp_path, env=os.environ)
+    ran = run_in_terminal(command, [("ready", CTRL_C)], folder=tmp_path, env=os.environ)
     assert ran.text.splitlines()[-1] == "heard x"
 
 
 @pytest.mark.parametrize("first_line", ["echo", "#!/no/such/shell"])
-def test_a_script_that_the_system_cannot_start(tmp_path, first_line):
+def test_script_without_a_valid_shebang_fails_with_advice(tmp_path, first_line):
     script = tmp_path / "agent"
     script.write_text(f"{first_line}\n")
     script.chmod(0o755)
     with pytest.raises(CountersignError, match=r"agent cannot be started: .* #!/bin/sh"):
-        child_process.run([str(script)], {}, lambda: 60, 60)
+        child_process.run_child_process([str(script)], {}, lambda: 60, 60)
 
 
 @pytest.mark.parametrize(("name", "told"), [("no-such-alias", "alias"), ("./none.sh", "chmod")])
-def test_a_missing_program_names_the_next_step(name, told):
+def test_missing_program_error_suggests_the_next_step(name, told):
     with pytest.raises(CountersignError, match=told):
-        child_process.program(name)
+        child_process.resolve_program_path(name)

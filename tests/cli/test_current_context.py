@@ -1,4 +1,4 @@
-"""In a pod without a kubeconfig, kubectl logs in with the pod's account; so do we."""
+"""In a pod without a kubeconfig, kubectl uses the pod's ServiceAccount, and so does the plugin."""
 
 import base64
 import json
@@ -7,11 +7,11 @@ import os
 import pytest
 
 from countersign.cli import current_context as module
-from countersign.cli.current_context import current_context
+from countersign.cli.current_context import load_current_context
 from countersign.cli.kubectl import Kubectl, KubectlError
-from tests.support.fake_kubectl import CONTEXT, FakeKubectl, install
+from tests.support.fake_kubectl import CONTEXT, FakeKubectl, install_kubectl_script
 
-NONE = FakeKubectl(
+KUBECTL_WITHOUT_CONTEXT = FakeKubectl(
     answers={
         CONTEXT: KubectlError(
             "No cluster is configured.", "error: current-context must exist in order to minify"
@@ -24,7 +24,7 @@ NONE = FakeKubectl(
 def _pod(tmp_path, monkeypatch):
     for name, content in (("token", "the pods own"), ("ca.crt", "CA"), ("namespace", "ci\n")):
         (tmp_path / name).write_text(content)
-    monkeypatch.setattr(module, "_ACCOUNT", tmp_path)
+    monkeypatch.setattr(module, "_SERVICE_ACCOUNT_DIR", tmp_path)
     monkeypatch.setenv("KUBERNETES_SERVICE_HOST", "fd00::1")
     monkeypatch.setenv("KUBERNETES_SERVICE_PORT", "443")
     monkeypatch.delenv("POD_NAMESPACE", raising=False)
@@ -32,7 +32,7 @@ def _pod(tmp_path, monkeypatch):
 
 @pytest.mark.usefixtures("_pod")
 def test_in_a_pod_it_is_the_pods_cluster():
-    found = current_context(NONE)
+    found = load_current_context(KUBECTL_WITHOUT_CONTEXT)
     cluster = {
         "server": "https://[fd00::1]:443",
         "certificate-authority-data": base64.b64encode(b"CA").decode(),
@@ -44,12 +44,12 @@ def test_in_a_pod_it_is_the_pods_cluster():
 
 @pytest.mark.usefixtures("_pod")
 def test_a_kubeconfig_counts_more():
-    assert current_context(FakeKubectl()) == {"current-context": "prod-eu-1"}
+    assert load_current_context(FakeKubectl()) == {"current-context": "prod-eu-1"}
 
 
-def test_elsewhere_none_is_configured():
+def test_missing_kubeconfig_outside_a_pod_raises_an_error():
     with pytest.raises(KubectlError, match="No cluster is configured"):
-        current_context(NONE)
+        load_current_context(KUBECTL_WITHOUT_CONTEXT)
 
 
 @pytest.mark.parametrize(
@@ -64,11 +64,11 @@ def test_elsewhere_none_is_configured():
         ({"exec": {"command": "aws"}}, {"exec": {"command": "aws"}}),
     ],
 )
-def test_files_of_a_login_are_named_from_the_folder_of_its_kubeconfig(
+def test_relative_credential_paths_are_resolved_from_their_kubeconfigs_folder(
     own, then, tmp_path, monkeypatch
 ):
-    """As client-go does, also where several kubeconfigs are merged: the first that has this user
-    counts.
+    """This matches client-go. If several kubeconfigs are merged, the first one that defines the
+    user counts.
     """
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv(
@@ -81,10 +81,10 @@ def test_files_of_a_login_are_named_from_the_folder_of_its_kubeconfig(
     ):
         (tmp_path / folder).mkdir()
         (tmp_path / folder / "config").write_text(json.dumps({"users": users}))
-    install(
+    install_kubectl_script(
         tmp_path,
         monkeypatch,
         'case "$3" in --minify) cat there/config ;; *) cat "${3#--kubeconfig=}" ;; esac',
     )
     expected = json.loads(json.dumps(then).replace("{there}", str(tmp_path / "there")))
-    assert current_context(Kubectl())["users"] == [{"name": "bob", "user": expected}]
+    assert load_current_context(Kubectl())["users"] == [{"name": "bob", "user": expected}]

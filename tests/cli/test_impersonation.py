@@ -1,18 +1,18 @@
-"""What `run` says without an answer about rights. tests/e2e/test_marked_logins.py has the API
-server's answers.
+"""What `run` reports when it gets no answer about the agent's permissions.
+tests/e2e/test_marked_logins.py covers the API server's real answers.
 """
 
 from unittest.mock import patch
 
-from countersign.cli.agent_setup import agent_documents
-from countersign.cli.impersonation import why_not_held
+from countersign.cli.agent_setup import build_agent_manifests
+from countersign.cli.impersonation import describe_agent_bypass
 from countersign.cli.kubectl import KubectlError
 from tests.support.fake_kubectl import CONTEXT, FakeKubectl
 
-MARKED = {"spec": {"subjects": [{"kind": "Group", "name": "via-agent"}]}}
+GROUP_IDENTITY = {"spec": {"subjects": [{"kind": "Group", "name": "via-agent"}]}}
 
 
-def login(**user):
+def build_kubectl_with_user(**user):
     return FakeKubectl(
         answers={
             CONTEXT: {"contexts": [{"name": "mine"}], "users": [{"name": "frank", "user": user}]}
@@ -20,23 +20,25 @@ def login(**user):
     )
 
 
-def test_a_mark_that_is_itself_an_impersonation_holds_nobody():
-    assert why_not_held(login(**{"as": "frank"}), MARKED, "").startswith("This agent can bypass")
+def test_agent_identified_only_by_impersonation_is_reported_as_not_held():
+    assert describe_agent_bypass(
+        build_kubectl_with_user(**{"as": "frank"}), GROUP_IDENTITY, ""
+    ).startswith("This agent can bypass")
 
 
-def test_no_answer_is_no_comfort():
-    cluster = login()
-    with patch.object(cluster, "write", side_effect=KubectlError("no reviews here")):
-        assert why_not_held(cluster, MARKED, "").startswith("Could not check")
+def test_failed_access_review_is_reported_as_unknown_not_as_safe():
+    cluster = build_kubectl_with_user()
+    with patch.object(cluster, "send_manifest", side_effect=KubectlError("no reviews here")):
+        assert describe_agent_bypass(cluster, GROUP_IDENTITY, "").startswith("Could not check")
 
 
-def test_of_an_account_the_operator_knows_it():
-    identity = agent_documents("kiro", ["alice"])[1]
+def test_impersonation_warning_for_a_service_account_comes_from_the_held_condition():
+    identity = build_agent_manifests("kiro", ["alice"])[1]
     status = {
         "conditions": [{"type": "Held", "status": "False", "message": "CanImpersonate everywhere"}]
     }
-    assert why_not_held(login(), identity, "") == ""
+    assert describe_agent_bypass(build_kubectl_with_user(), identity, "") == ""
     assert (
-        why_not_held(login(), {**identity, "status": status}, "")
+        describe_agent_bypass(build_kubectl_with_user(), {**identity, "status": status}, "")
         == "This agent can bypass Countersign: CanImpersonate everywhere"
     )

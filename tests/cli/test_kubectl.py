@@ -1,15 +1,15 @@
-"""What people read where kubectl fails. Its answers are those of kubectl 1.36."""
+"""The messages that users see when kubectl fails. The sample outputs come from kubectl 1.36."""
 
 import pytest
 
 from countersign.cli.kubectl import Kubectl, KubectlError
-from tests.support.fake_kubectl import install
+from tests.support.fake_kubectl import install_kubectl_script
 
-RBAC = (
+RBAC_DENIAL = (
     'Error from server (Forbidden): reviewers.kube-countersign.dev is forbidden: User "eve" cannot list resource "reviewers" '
     'in API group "kube-countersign.dev" at the cluster scope'
 )
-OURS = (
+WEBHOOK_DENIAL = (
     'Error from server (Forbidden): error when creating "STDIN": admission webhook "approvals.kube-countersign.dev" denied the request: '
     "Agents cannot create Approvals, even with a valid signature. The reviewer has to create the Approval."
 )
@@ -17,32 +17,38 @@ OURS = (
 
 @pytest.fixture
 def kubectl_says(tmp_path, monkeypatch):
-    """A kubectl that prints this as its error, and an empty object as its answer."""
+    """Installs a fake kubectl that prints the given text to stderr, and an empty JSON object to
+    stdout.
+    """
 
-    def says(answer, status=1):
+    def install_kubectl(answer, status=1):
         (tmp_path / "answer").write_text(answer)
-        install(tmp_path, monkeypatch, f"cat {tmp_path}/answer >&2\necho '{{}}'\nexit {status}")
+        install_kubectl_script(
+            tmp_path, monkeypatch, f"cat {tmp_path}/answer >&2\necho '{{}}'\nexit {status}"
+        )
 
-    return says
+    return install_kubectl
 
 
-def test_warnings_of_a_write_are_shown(kubectl_says, capsys):
+def test_kubectl_warnings_of_a_write_are_shown_with_control_characters_replaced(
+    kubectl_says, capsys
+):
     kubectl_says("Warning: The name 'b\x1bb' is odd.", status=0)
-    assert Kubectl().write("create", {}) == {}
+    assert Kubectl().send_manifest("create", {}) == {}
     assert capsys.readouterr().err == "Warning: The name 'b\N{REPLACEMENT CHARACTER}b' is odd."
 
 
 @pytest.mark.parametrize("seconds", [0, 1.2])
-def test_warnings_of_a_command_that_the_person_sees_are_shown_once(
+def test_warnings_of_an_interactive_kubectl_command_are_shown_once(
     tmp_path, monkeypatch, capsys, seconds
 ):
-    """At once if it goes on, otherwise at its end."""
-    install(
+    """Warnings appear immediately if the command keeps running, and otherwise when it exits."""
+    install_kubectl_script(
         tmp_path,
         monkeypatch,
         f"echo 'Warning: it is gone for good' >&2\nsleep {seconds}\necho 'Warning: the last' >&2",
     )
-    Kubectl().show("delete", "namespace", "shop")
+    Kubectl().run_streaming("delete", "namespace", "shop")
     assert capsys.readouterr().err == "Warning: it is gone for good\nWarning: the last\n"
 
 
@@ -61,9 +67,12 @@ def test_warnings_of_a_command_that_the_person_sees_are_shown_once(
             "error: You must be logged in to the server (Unauthorized)",
             "The API server does not accept your credentials. Log in again",
         ),
-        (RBAC, f"{RBAC}\nAsk a cluster administrator for the ClusterRole countersign-reviewer"),
         (
-            OURS,
+            RBAC_DENIAL,
+            f"{RBAC_DENIAL}\nAsk a cluster administrator for the ClusterRole countersign-reviewer",
+        ),
+        (
+            WEBHOOK_DENIAL,
             "Agents cannot create Approvals, even with a valid signature. The reviewer has to create the Approval.",
         ),
         ("error: something new", "error: something new"),
@@ -73,13 +82,13 @@ def test_warnings_of_a_command_that_the_person_sees_are_shown_once(
         ),
     ],
 )
-def test_an_error_names_the_remedy(kubectl_says, answer, told):
+def test_kubectl_error_is_translated_into_a_message_with_the_fix(kubectl_says, answer, told):
     kubectl_says(answer)
     with pytest.raises(KubectlError) as caught:
-        Kubectl().read("get", "something")
+        Kubectl().run_json("get", "something")
     assert str(caught.value).startswith(told)
     assert caught.value.answer == answer
-    assert caught.value.forbidden == ("(Forbidden)" in answer)
+    assert caught.value.is_forbidden == ("(Forbidden)" in answer)
 
 
 @pytest.mark.parametrize(
@@ -93,37 +102,37 @@ def test_an_error_names_the_remedy(kubectl_says, answer, told):
         ("Error from server (ServiceUnavailable): apiserver is shutting down", True),
         ("Error from server: etcdserver: leader changed", True),
         ("error: unexpected EOF", True),
-        (RBAC, False),
+        (RBAC_DENIAL, False),
         ("Error from server (NotFound): it is gone", False),
         ('error: the server doesn\'t have a resource type "changerequests"', False),
         ("error: You must be logged in to the server (Unauthorized)", False),
     ],
 )
-def test_which_errors_may_pass(kubectl_says, answer, passes):
+def test_only_transient_kubectl_errors_are_marked_as_retryable(kubectl_says, answer, passes):
     kubectl_says(answer)
     with pytest.raises(KubectlError) as caught:
-        Kubectl().read("get", "something")
-    assert caught.value.may_pass is passes
+        Kubectl().run_json("get", "something")
+    assert caught.value.is_retryable is passes
 
 
-def test_kubectls_own_log_is_no_error_message(kubectl_says):
+def test_kubectls_klog_lines_are_dropped_from_the_error_message(kubectl_says):
     log = 'E1222 13:09:14.809982    8143 memcache.go:265] "Unhandled Error" err="couldn\'t get current server API group list"\n'
     kubectl_says(f"{log}{log}The connection to the server shop was refused")
     with pytest.raises(KubectlError, match=r"^The connection to the server shop was refused$"):
-        Kubectl().read("get", "something")
+        Kubectl().run_json("get", "something")
 
 
-def test_a_person_sees_the_output_itself(tmp_path, monkeypatch, capfd):
-    """A deletion may take minutes, or ask first."""
-    install(tmp_path, monkeypatch, "echo 'Do you want to continue?'")
-    Kubectl().show("delete", "namespace", "shop", "-i")
+def test_interactive_kubectl_output_goes_directly_to_the_user(tmp_path, monkeypatch, capfd):
+    """A deletion may take minutes, or prompt for confirmation."""
+    install_kubectl_script(tmp_path, monkeypatch, "echo 'Do you want to continue?'")
+    Kubectl().run_streaming("delete", "namespace", "shop", "-i")
     assert capfd.readouterr().out == "Do you want to continue?\n"
 
 
-def test_there_is_no_kubectl(monkeypatch):
+def test_missing_kubectl_raises_an_error_that_says_to_install_it(monkeypatch):
     monkeypatch.setenv("PATH", "")
     with pytest.raises(KubectlError, match="Install it"):
-        Kubectl().read("get", "something")
+        Kubectl().run_json("get", "something")
 
 
 @pytest.mark.parametrize(
@@ -139,16 +148,18 @@ def test_there_is_no_kubectl(monkeypatch):
         ),
     ],
 )
-def test_the_persons_defaults_for_kubectl_do_not_change_our_calls(
+def test_users_kuberc_defaults_do_not_affect_the_plugins_kubectl_calls(
     settings, counts, tmp_path, monkeypatch
 ):
     (tmp_path / ".kube").mkdir()
     (tmp_path / ".kube/kuberc").write_text(settings)
-    install(tmp_path, monkeypatch, 'printf "${KUBERC:-unset}"')
+    install_kubectl_script(tmp_path, monkeypatch, 'printf "${KUBERC:-unset}"')
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.delenv("KUBERC", raising=False)
-    assert Kubectl().text("get") == counts
-    assert Kubectl().logged_in_by("agent").text("get") == "unset", "the agent's kubectl has them"
+    assert Kubectl().run_text("get") == counts
+    assert Kubectl().with_kubeconfig("agent").run_text("get") == "unset", (
+        "the agent's kubectl has them"
+    )
 
 
 @pytest.mark.parametrize(
@@ -160,7 +171,7 @@ def test_the_persons_defaults_for_kubectl_do_not_change_our_calls(
         ("https://cluster:6443", "v1.33.4", "/api"),
     ],
 )
-def test_the_servers_path_is_added_only_where_kubectl_drops_it(
+def test_server_path_prefix_is_added_only_if_the_kubectl_version_drops_it(
     tmp_path, monkeypatch, server, version, path
 ):
     script = f"""case $1 in
@@ -168,8 +179,8 @@ def test_the_servers_path_is_added_only_where_kubectl_drops_it(
         version) echo '{{"clientVersion": {{"gitVersion": "{version}"}}}}';;
         *) echo "[\\"$2\\"]";;
     esac"""
-    install(tmp_path, monkeypatch, script)
-    assert Kubectl().raw("get", "/api") == [f"--raw={path}"]
+    install_kubectl_script(tmp_path, monkeypatch, script)
+    assert Kubectl().send_raw_request("get", "/api") == [f"--raw={path}"]
 
 
 @pytest.mark.parametrize(
@@ -189,5 +200,5 @@ def test_a_cluster_role_is_suggested_only_if_it_grants_the_request(
         f'Error from server (Forbidden): x is forbidden: User "bob" cannot {verb} resource "{resource}" in API group "{group}"'
     )
     with pytest.raises(KubectlError, match="Ask a cluster administrator") as caught:
-        Kubectl().read("get", "something")
+        Kubectl().run_json("get", "something")
     assert ("countersign-reviewer" in str(caught.value)) is names_the_role

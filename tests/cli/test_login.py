@@ -1,6 +1,6 @@
-"""A program that logs the person in, as clouds have them.
+"""Tests with a credential plugin such as cloud providers use to log the user in.
 
-It may ask for something. kubectl is a script that does its work.
+The plugin may prompt the user. Here kubectl is a script that plays its part.
 """
 
 import subprocess
@@ -8,8 +8,8 @@ import sys
 
 import pytest
 
-from countersign.cli.kubectl import Kubectl, KubectlError, at_once
-from tests.support.fake_kubectl import install
+from countersign.cli.kubectl import Kubectl, KubectlError, run_concurrently
+from tests.support.fake_kubectl import install_kubectl_script
 
 QUESTION = "Open https://login.example.com and enter ABCD-1234: "
 KUBECTL = f"""\
@@ -35,7 +35,7 @@ print(at_once(*[lambda: kubectl.read("get", "something")] * 3))
 
 @pytest.fixture
 def home(tmp_path, monkeypatch):
-    install(tmp_path, monkeypatch, KUBECTL)
+    install_kubectl_script(tmp_path, monkeypatch, KUBECTL)
     (tmp_path / "config").write_text(
         "users:\n- name: bob\n  user:\n    exec:\n      command: login\n"
     )
@@ -43,11 +43,11 @@ def home(tmp_path, monkeypatch):
     return tmp_path
 
 
-def three_times(kubectl):
-    return at_once(*[lambda: kubectl.read("get", "something")] * 3)
+def call_kubectl_three_times(kubectl):
+    return run_concurrently(*[lambda: kubectl.run_json("get", "something")] * 3)
 
 
-def test_the_person_sees_the_question_at_once_and_logs_in_once(home):
+def test_concurrent_calls_show_the_login_prompt_immediately_and_log_in_once(home):
     with subprocess.Popen(
         [sys.executable, "-c", THREE_CALLS],
         stdout=subprocess.PIPE,
@@ -61,34 +61,36 @@ def test_the_person_sees_the_question_at_once_and_logs_in_once(home):
     assert (home / "logins").read_text() == "\n"
 
 
-def test_a_login_that_fails_is_not_tried_again(home, capsys):
+def test_failed_interactive_login_is_not_retried(home, capsys):
     (home / "refused").touch()
     with pytest.raises(KubectlError, match="getting credentials"):
-        three_times(Kubectl())
+        call_kubectl_three_times(Kubectl())
     assert (home / "logins").read_text() == "\n"
     assert capsys.readouterr().err == "", "its error is no question"
 
 
-def test_a_login_that_fails_while_an_agent_works_is_tried_again(home):
-    """Otherwise one renewal without a network would be the end of the agent's token."""
+def test_failed_login_during_unattended_renewal_is_retried(home):
+    """Otherwise a single renewal without a network connection would let the agent's token expire
+    for good.
+    """
     (home / "refused").touch()
-    kubectl = Kubectl().unattended()
+    kubectl = Kubectl().without_stdin()
     with pytest.raises(KubectlError, match="getting credentials"):
-        kubectl.read("get", "something")
+        kubectl.run_json("get", "something")
     (home / "in").touch()
-    assert kubectl.read("get", "something") == {}
+    assert kubectl.run_json("get", "something") == {}
 
 
-def test_an_answer_of_the_api_server_is_no_failed_login(home):
+def test_api_server_error_does_not_count_as_a_failed_login(home):
     (home / "in").touch()
     (home / "missing").touch()
     kubectl = Kubectl()
     with pytest.raises(KubectlError, match="it is not there"):
-        kubectl.read("get", "something")
-    assert three_times(kubectl) == [{}, {}, {}]
+        kubectl.run_json("get", "something")
+    assert call_kubectl_three_times(kubectl) == [{}, {}, {}]
 
 
-def test_a_login_program_may_ask_at_the_keyboard_unless_an_agent_has_it(home):
+def test_credential_plugin_may_read_stdin_unless_running_unattended(home):
     script = "from countersign.cli.kubectl import Kubectl\nprint([each.text('ask') for each in (Kubectl().unattended(), Kubectl())])"
     (home / "in").touch()
     done = subprocess.run(

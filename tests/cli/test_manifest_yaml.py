@@ -1,4 +1,6 @@
-"""YAML as people write it: whatever is in a document, a YAML library reads it back."""
+"""The plugin prints YAML that looks hand-written, and a YAML library parses it back to the same
+documents.
+"""
 
 import yaml
 from hypothesis import given
@@ -20,11 +22,11 @@ _TREE = st.recursive(
 
 
 @given(st.lists(st.dictionaries(_TEXT, _TREE, min_size=1), min_size=1, max_size=3))
-def test_yaml_reads_back_what_was_written(documents):
+def test_generated_yaml_parses_back_to_the_same_documents(documents):
     assert list(yaml.safe_load_all(to_yaml(documents))) == documents
 
 
-def test_it_looks_as_people_write_it():
+def test_generated_yaml_uses_block_style_and_quotes_only_where_needed():
     document = {
         "kind": "Reviewer",
         "spec": {

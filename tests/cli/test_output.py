@@ -1,5 +1,5 @@
-"""What a command does where its output cannot be written: the disk is full, or the reader has
-enough.
+"""Tests for commands whose output cannot be written, because the disk is full or the pipe is
+closed.
 """
 
 import os
@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.fake_kubectl import install
+from tests.support.fake_kubectl import install_kubectl_script
 
 KUBECTL = """\
 case "$*" in
@@ -41,12 +41,12 @@ def start(tmp_path, monkeypatch):
             check=False,
         )
 
-    install(tmp_path, monkeypatch, KUBECTL)
+    install_kubectl_script(tmp_path, monkeypatch, KUBECTL)
     return start
 
 
 @pytest.mark.parametrize("command", COMMANDS)
-def test_a_full_disk_is_told_in_one_line(start, command):
+def test_full_disk_is_reported_in_one_line(start, command):
     with Path("/dev/full").open("w") as full:
         done = start(command, full)
     assert (done.returncode, done.stderr) == (
@@ -55,13 +55,13 @@ def test_a_full_disk_is_told_in_one_line(start, command):
     )
 
 
-def test_an_error_that_cannot_be_written_is_still_an_exit_code(start):
+def test_exit_code_is_1_even_if_the_error_cannot_be_written(start):
     with Path("/dev/full").open("w") as full:
         assert start("approve nothing", full, full).returncode == 1
 
 
 @pytest.mark.parametrize("command", COMMANDS)
-def test_a_reader_that_has_enough_hears_nothing(start, command):
+def test_closed_pipe_exits_with_1_and_prints_nothing(start, command):
     theirs, ours = os.pipe()
     os.close(theirs)
     done = start(command, ours)

@@ -1,4 +1,4 @@
-"""The same line, started twice, does its work once."""
+"""If the same command is started twice, it does its work only once."""
 
 from concurrent.futures import ThreadPoolExecutor
 from threading import Event
@@ -6,7 +6,7 @@ from time import time
 
 import pytest
 
-from countersign.cli.process_lock import once
+from countersign.cli.process_lock import run_job_once
 
 
 @pytest.fixture(autouse=True)
@@ -15,10 +15,10 @@ def _home(tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize("first_dies", [False, True])
-def test_the_second_gets_the_result_of_the_first_or_takes_over(first_dies):
+def test_concurrent_duplicate_command_reuses_the_first_result_or_takes_over(first_dies):
     began, second_waits = Event(), Event()
 
-    def first():
+    def run_first_command():
         began.set()
         assert second_waits.wait(30)
         if first_dies:
@@ -26,28 +26,32 @@ def test_the_second_gets_the_result_of_the_first_or_takes_over(first_dies):
         return 7
 
     with ThreadPoolExecutor(1) as pool:
-        pool.submit(once, ["job"], first, print, time())
+        pool.submit(run_job_once, ["job"], run_first_command, print, time())
         assert began.wait(30)
-        assert once(["another job"], lambda: 3, print, time()) == 3
-        assert once(["job"], lambda: 9, lambda _: second_waits.set(), time()) == (
+        assert run_job_once(["another job"], lambda: 3, print, time()) == 3
+        assert run_job_once(["job"], lambda: 9, lambda _: second_waits.set(), time()) == (
             9 if first_dies else 7
         )
 
 
-def test_later_only_what_failed_runs_again():
+def test_repeated_command_runs_again_only_if_it_failed():
     statuses = [1, 0, 5]
-    assert [once(["job"], lambda: statuses.pop(0), print, time()) for _ in range(3)] == [1, 0, 1]
+    assert [run_job_once(["job"], lambda: statuses.pop(0), print, time()) for _ in range(3)] == [
+        1,
+        0,
+        1,
+    ]
     assert statuses == [5]
 
 
-def test_a_slow_duplicate_shares_the_result_only_in_the_same_folder(tmp_path, monkeypatch):
+def test_slow_duplicate_command_shares_the_result_only_in_the_same_folder(tmp_path, monkeypatch):
     started = time()
-    assert once(["job"], lambda: 0, print, started) == 0
-    assert once(["job"], pytest.fail, print, started) == 0
+    assert run_job_once(["job"], lambda: 0, print, started) == 0
+    assert run_job_once(["job"], pytest.fail, print, started) == 0
     monkeypatch.chdir(tmp_path)
-    assert once(["job"], pytest.fail, print, started) == 1
+    assert run_job_once(["job"], pytest.fail, print, started) == 1
 
 
-def test_it_works_without_a_place_to_write(tmp_path):
+def test_command_still_runs_when_its_result_cannot_be_stored(tmp_path):
     (tmp_path / ".kube").touch()
-    assert once(["job"], lambda: 7, print, time()) == 7
+    assert run_job_once(["job"], lambda: 7, print, time()) == 7

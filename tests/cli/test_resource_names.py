@@ -1,5 +1,5 @@
-"""Whatever people and agents are called, their objects have names that Kubernetes takes, always the
-same, and each its own.
+"""For any username or agent name, the derived object name is valid in Kubernetes, stable and
+unique.
 """
 
 import re
@@ -7,7 +7,11 @@ import re
 import pytest
 
 from countersign.api.v1alpha1.base import DNS_SUBDOMAIN
-from countersign.cli.resource_names import agent_name, namespace_name, reviewer_name
+from countersign.cli.resource_names import (
+    derive_agent_name,
+    derive_reviewer_name,
+    validate_namespace_name,
+)
 from countersign.kube.errors import CountersignError
 
 
@@ -22,22 +26,22 @@ from countersign.kube.errors import CountersignError
         ("j._doe@example.com", "j-doe-89f16326"),
     ],
 )
-def test_a_reviewers_name_never_changes(username, name):
-    """Git repositories have it."""
-    assert reviewer_name(username) == name
+def test_reviewer_object_name_for_a_username_never_changes(username, name):
+    """Manifests in users' Git repositories contain these names."""
+    assert derive_reviewer_name(username) == name
 
 
-def test_agents_keep_the_names_that_kubernetes_takes():
-    assert [agent_name(name) for name in ("kiro", "Kiro", "a.b-c", "x" * 253)] == [
+def test_agent_name_that_is_a_valid_object_name_is_kept():
+    assert [derive_agent_name(name) for name in ("kiro", "Kiro", "a.b-c", "x" * 253)] == [
         "kiro",
         "kiro",
         "a.b-c",
         "x" * 253,
     ]
-    assert agent_name("Claude Code").startswith("claude-code-")
+    assert derive_agent_name("Claude Code").startswith("claude-code-")
 
 
-def test_no_two_names_become_one():
+def test_different_usernames_get_different_valid_object_names():
     persons = [
         "李娜",
         "李雷",
@@ -56,8 +60,8 @@ def test_no_two_names_become_one():
         "x" * 253,
     ]
     for names in (
-        [agent_name(person) for person in persons],
-        [reviewer_name(f"{person}@example.com") for person in persons],
+        [derive_agent_name(person) for person in persons],
+        [derive_reviewer_name(f"{person}@example.com") for person in persons],
     ):
         assert len(set(names)) == len(persons)
         for name in names:
@@ -65,14 +69,14 @@ def test_no_two_names_become_one():
             assert len(name) <= 253
 
 
-def test_a_name_that_is_missing_is_told():
-    for name in (agent_name, reviewer_name):
+def test_empty_agent_or_reviewer_name_raises_an_error():
+    for name in (derive_agent_name, derive_reviewer_name):
         with pytest.raises(CountersignError, match="empty"):
             name(" ")
 
 
 @pytest.mark.parametrize("name", ["Payments", "pay.ments", "支付", "", "a\n"])
-def test_a_namespace_that_cannot_be(name):
-    assert namespace_name("payments") == "payments"
+def test_invalid_namespace_name_raises_an_error(name):
+    assert validate_namespace_name("payments") == "payments"
     with pytest.raises(CountersignError, match="is not a valid namespace name"):
-        namespace_name(name)
+        validate_namespace_name(name)

@@ -1,58 +1,70 @@
-"""A sponsor who is no Reviewer could sign for their own agent: people hear it before they agree."""
+"""A sponsor who is not a registered Reviewer could approve their own agent's requests under another
+name. The plugin warns about this before the user confirms.
+"""
 
 import pytest
 
-from countersign.cli.accounts import warn_of_strangers
-from countersign.cli.agent_setup import agent_documents
-from countersign.cli.apply import add
+from countersign.cli.accounts import warn_of_unregistered_sponsors
+from countersign.cli.agent_setup import build_agent_manifests
+from countersign.cli.apply import apply_manifests
 from countersign.kube.errors import CountersignError
 from tests.support.fake_kubectl import FakeKubectl
-from tests.support.signing_desk import reviewer
+from tests.support.signing_desk import build_reviewer_document
 
-PEOPLE = [reviewer(name) for name in ("bob", "carol", "alice", "dora", "erin", "frank", "grace")]
-MEANS = "Check the spelling: a sponsor who is a reviewer under a different name could approve their own agent's requests."
+PEOPLE = [
+    build_reviewer_document(name)
+    for name in ("bob", "carol", "alice", "dora", "erin", "frank", "grace")
+]
+SPONSOR_RISK_SENTENCE = "Check the spelling: a sponsor who is a reviewer under a different name could approve their own agent's requests."
 
 
-def told(*sponsors, registered=None):
+def get_sponsor_warning(*sponsors, registered=None):
     cluster = FakeKubectl(*PEOPLE[:registered])
-    warn_of_strangers(cluster, cluster.printing(), [agent_documents("kiro", sponsors)[1]])
+    warn_of_unregistered_sponsors(
+        cluster, cluster.build_redirected_terminal(), [build_agent_manifests("kiro", sponsors)[1]]
+    )
     return cluster.shown
 
 
-def test_a_misspelt_sponsor():
+def test_misspelt_sponsor_gets_a_warning_with_a_suggestion():
     assert (
-        told("alice", "alcie")
-        == f"These sponsors are not registered as reviewers: alcie. Did you mean alice? {MEANS}\n"
+        get_sponsor_warning("alice", "alcie")
+        == f"These sponsors are not registered as reviewers: alcie. Did you mean alice? {SPONSOR_RISK_SENTENCE}\n"
     )
 
 
-def test_a_reviewer_is_known_by_name_and_by_username():
-    assert told("alice", "bob@example.com", "Carol@example.com") == ""
+def test_sponsor_may_be_given_by_reviewer_name_or_username():
+    assert get_sponsor_warning("alice", "bob@example.com", "Carol@example.com") == ""
 
 
-def test_nobody_is_registered():
+def test_sponsor_warning_has_no_suggestion_when_no_reviewer_is_registered():
     assert (
-        told("admin", registered=0)
-        == f"These sponsors are not registered as reviewers: admin. {MEANS}\n"
+        get_sponsor_warning("admin", registered=0)
+        == f"These sponsors are not registered as reviewers: admin. {SPONSOR_RISK_SENTENCE}\n"
     )
 
 
-def test_many_agents_are_told_in_one_sentence():
+def test_unregistered_sponsors_of_many_agents_are_reported_in_one_sentence():
     cluster = FakeKubectl(*PEOPLE)
     identities = [
-        agent_documents(f"claude-{number}", [f"dev-{number}", "bob"])[1] for number in range(40)
+        build_agent_manifests(f"claude-{number}", [f"dev-{number}", "bob"])[1]
+        for number in range(40)
     ]
-    warn_of_strangers(cluster, cluster.printing(), identities)
+    warn_of_unregistered_sponsors(cluster, cluster.build_redirected_terminal(), identities)
     [sentence] = cluster.shown.splitlines()
     assert sentence.startswith(
         "These sponsors are not registered as reviewers: dev-0, dev-1, dev-2, dev-3, dev-4 and 35 more. "
     )
 
 
-def test_it_stands_right_before_the_question():
+def test_sponsor_warning_appears_directly_before_the_confirmation_prompt():
     cluster = FakeKubectl(*PEOPLE)
     with pytest.raises(CountersignError, match="Nothing was changed"):
-        add(cluster, cluster.typing("n"), agent_documents("kiro", ["alcie"]))
+        apply_manifests(
+            cluster,
+            cluster.build_interactive_terminal("n"),
+            build_agent_manifests("kiro", ["alcie"]),
+        )
     *_, warning, question = cluster.shown.splitlines()
     assert "These sponsors are not registered as reviewers: alcie." in warning
     assert question.startswith("Apply this to prod-eu-1?")

@@ -1,4 +1,4 @@
-"""A person's keys, found and used by the real ssh programs."""
+"""Finding a user's SSH keys and signing with them, using the real OpenSSH programs."""
 
 import os
 import signal
@@ -11,11 +11,17 @@ from pathlib import Path
 import pytest
 
 from countersign.cli import ssh
-from countersign.cli.ssh import OwnKey, data_of, own_key, own_keys, sign
+from countersign.cli.ssh import (
+    LocalSshKey,
+    extract_key_data,
+    find_local_keys,
+    load_local_key,
+    sign_statement,
+)
 from countersign.kube.errors import CountersignError
 from tests.support import sshkeygen
-from tests.support.conversation import converse
-from tests.support.sshkeygen import make_pair, pair
+from tests.support.conversation import run_in_terminal
+from tests.support.sshkeygen import generate_key_pair, get_key_pair
 
 NAMESPACE = "approve@kube-countersign.dev"
 
@@ -29,14 +35,16 @@ def home(tmp_path, monkeypatch):
 
 
 @contextmanager
-def ssh_agent(address, *added):
-    """One that has these keys. `-c` among them: it asks before it signs, and nobody answers."""
+def run_ssh_agent(address, *added):
+    """Runs an ssh-agent with these keys. If `-c` is among the arguments, it asks for confirmation
+    before signing, and nobody answers.
+    """
     environment = {"PATH": os.environ["PATH"], "SSH_ASKPASS": "/bin/false"}
     with subprocess.Popen(
         ["ssh-agent", "-D", "-a", address], stdout=subprocess.PIPE, env=environment
     ) as process:
         try:
-            process.stdout.readline()  # it listens now
+            process.stdout.readline()  # the agent is listening now
             subprocess.run(
                 ["ssh-add", "-q", *added],
                 check=True,
@@ -47,15 +55,17 @@ def ssh_agent(address, *added):
             process.terminate()
 
 
-def signs(key):
-    return sshkeygen.verifies(key.line, b"text\n", sign("text\n", NAMESPACE, key), NAMESPACE)
+def can_sign(key):
+    return sshkeygen.is_accepted_by_ssh_keygen(
+        key.line, b"text\n", sign_statement("text\n", NAMESPACE, key), NAMESPACE
+    )
 
 
-def test_keys_of_the_home_folder_and_of_git(home):
-    make_pair(home / ".ssh/id_ed25519", "-t", "ed25519")
-    make_pair(home / "work", "-t", "ed25519")
+def test_keys_are_found_in_the_ssh_folder_and_in_git_config(home):
+    generate_key_pair(home / ".ssh/id_ed25519", "-t", "ed25519")
+    generate_key_pair(home / "work", "-t", "ed25519")
     (home / ".gitconfig").write_text("[user]\n  signingkey = ~/work\n")
-    assert [key.file for key in own_keys().keys] == [home / ".ssh/id_ed25519", home / "work"]
+    assert [key.file for key in find_local_keys().keys] == [home / ".ssh/id_ed25519", home / "work"]
 
 
 @pytest.mark.parametrize(
@@ -69,22 +79,22 @@ def test_keys_of_the_home_folder_and_of_git(home):
         "A" * 5000,
     ],
 )
-def test_git_may_name_no_file(home, key):
+def test_git_signing_key_that_is_not_a_file_is_ignored(home, key):
     (home / ".gitconfig").write_text(f"[user]\n  signingkey = {key}\n")
-    assert own_keys() == ([], [])
+    assert find_local_keys() == ([], [])
 
 
 @pytest.mark.usefixtures("home")
 def test_nobody_has_to_have_keys_git_or_an_agent(monkeypatch):
     monkeypatch.setenv("PATH", "")
-    assert own_keys() == ([], [])
+    assert find_local_keys() == ([], [])
     with pytest.raises(CountersignError, match="Install OpenSSH"):
-        sign("text", NAMESPACE, OwnKey("", Path("any")))
+        sign_statement("text", NAMESPACE, LocalSshKey("", Path("any")))
 
 
-def test_what_cannot_be_read_is_passed_over(home):
+def test_unreadable_key_files_are_skipped_and_reported(home):
     folder = home / ".ssh"
-    good = make_pair(folder / "id_ed25519", "-t", "ed25519")
+    good = generate_key_pair(folder / "id_ed25519", "-t", "ed25519")
     (folder / "a-link.pub").symlink_to("/Volumes/backup/id_old.pub")
     (folder / "b-folder.pub").mkdir()
     os.mkfifo(folder / "c-pipe.pub")
@@ -92,7 +102,7 @@ def test_what_cannot_be_read_is_passed_over(home):
     (folder / "e-empty.pub").touch()
     with socket.socket(socket.AF_UNIX) as listening:
         listening.bind(str(folder / "f-socket.pub"))
-        found = own_keys()
+        found = find_local_keys()
     assert [key.line for key in found.keys] == [good.public_key.strip()]
     assert [each.removeprefix(f"{folder}/") for each in found.unread] == [
         "a-link.pub cannot be read: No such file or directory.",
@@ -104,14 +114,14 @@ def test_what_cannot_be_read_is_passed_over(home):
     ]
 
 
-def test_a_key_that_only_the_agent_has(home, monkeypatch):
-    made = make_pair(home / "gone", "-t", "ed25519")
-    with ssh_agent(home / "agent", made.path) as address:
+def test_key_that_exists_only_in_the_ssh_agent_can_sign(home, monkeypatch):
+    made = generate_key_pair(home / "gone", "-t", "ed25519")
+    with run_ssh_agent(home / "agent", made.path) as address:
         monkeypatch.setenv("SSH_AUTH_SOCK", str(address))
         made.path.unlink()
-        [key] = own_keys().keys
+        [key] = find_local_keys().keys
         assert key.file is None
-        assert signs(key)
+        assert can_sign(key)
 
 
 @pytest.mark.parametrize(
@@ -123,65 +133,67 @@ def test_a_key_that_only_the_agent_has(home, monkeypatch):
         "Host github.com\n  IdentityAgent none\nHost *\n  IdentityAgent $ITS_AGENT\n",
     ],
 )
-def test_an_agent_that_only_ssh_s_configuration_names(home, monkeypatch, configuration):
-    """As 1Password and Secretive tell people to set it up."""
-    made = make_pair(home / "gone", "-t", "ed25519")
+def test_ssh_agent_named_only_by_identity_agent_in_ssh_config_is_used(
+    home, monkeypatch, configuration
+):
+    """1Password and Secretive tell their users to configure it this way."""
+    made = generate_key_pair(home / "gone", "-t", "ed25519")
     (home / ".ssh/config").write_text(configuration.format(folder=home))
     (home / "more").write_text(f'IdentityAgent "{home}/its agent"\n')
     monkeypatch.setenv("FOLDER", str(home))
     monkeypatch.setenv("ITS_AGENT", f"{home}/its agent")
     monkeypatch.setenv("SSH_AUTH_SOCK", str(home / "nobody-listens"))
-    with ssh_agent(home / "its agent", made.path):
+    with run_ssh_agent(home / "its agent", made.path):
         made.path.unlink()
-        [key] = own_keys().keys
-        assert signs(key)
-        assert signs(own_key(home / "gone.pub"))
+        [key] = find_local_keys().keys
+        assert can_sign(key)
+        assert can_sign(load_local_key(home / "gone.pub"))
 
 
-def test_the_file_signs_where_the_agent_refuses(home, monkeypatch, capsys):
-    made = make_pair(home / ".ssh/id_ed25519", "-t", "ed25519")
-    with ssh_agent(home / "agent", "-c", made.path) as address:
+def test_signing_falls_back_to_the_key_file_when_the_ssh_agent_refuses(home, monkeypatch, capsys):
+    made = generate_key_pair(home / ".ssh/id_ed25519", "-t", "ed25519")
+    with run_ssh_agent(home / "agent", "-c", made.path) as address:
         monkeypatch.setenv("SSH_AUTH_SOCK", str(address))
-        [key] = own_keys().keys
+        [key] = find_local_keys().keys
         assert key.agent
-        assert signs(key)
+        assert can_sign(key)
         assert capsys.readouterr().err == f"Your ssh-agent did not sign, so {made.path} is used.\n"
         with pytest.raises(CountersignError, match="did not sign"):
-            signs(key._replace(file=None))
+            can_sign(key._replace(file=None))
 
 
-def test_a_configuration_that_hangs(home, monkeypatch):
-    make_pair(home / "work", "-t", "ed25519")
+def test_key_discovery_times_out_if_ssh_config_hangs(home, monkeypatch):
+    generate_key_pair(home / "work", "-t", "ed25519")
     (home / ".ssh/config").write_text('Match exec "sleep 2"\n  IdentityFile ~/work\n')
-    monkeypatch.setattr(ssh, "_SECONDS", 0.1)
-    assert own_keys() == ([], [])
+    monkeypatch.setattr(ssh, "_COMMAND_TIMEOUT", 0.1)
+    assert find_local_keys() == ([], [])
 
 
 @pytest.mark.parametrize("half", ["", ".pub"])
 @pytest.mark.parametrize("kind", ["ed25519", "ecdsa-256", "rsa-3072"])
-def test_either_half_s_file_signs(kind, half):
-    made = pair(kind)
+def test_key_can_be_given_by_its_private_or_public_file(kind, half):
+    made = get_key_pair(kind)
     made.path.with_name(f"{made.path.name}.pub").write_text(made.public_key)
-    key = own_key(Path(f"{made.path}{half}"))
-    assert key.data == data_of(made.public_key)
-    assert signs(key)
+    key = load_local_key(Path(f"{made.path}{half}"))
+    assert key.data == extract_key_data(made.public_key)
+    assert can_sign(key)
 
 
 @pytest.mark.parametrize("passphrase", ["", "secret"])
-def test_a_private_half_alone(home, passphrase):
-    """Whoever moved to another machine may have copied no more."""
-    made = make_pair(home / ".ssh/id_ed25519", "-t", "ed25519")
+def test_private_key_without_a_pub_file_is_found(home, passphrase):
+    """Somebody who moved to another machine may have copied only the private key."""
+    made = generate_key_pair(home / ".ssh/id_ed25519", "-t", "ed25519")
     subprocess.run(
         ["ssh-keygen", "-q", "-p", "-N", passphrase, "-f", made.path],
         check=True,
         stdout=subprocess.DEVNULL,
     )
     (home / ".ssh/id_ed25519.pub").unlink()
-    assert [key.data for key in own_keys().keys] == [data_of(made.public_key)]
+    assert [key.data for key in find_local_keys().keys] == [extract_key_data(made.public_key)]
 
 
-def test_an_old_private_half_that_does_not_tell_its_key(home):
-    made = make_pair(home / "old", "-t", "ecdsa", "-m", "PEM")
+def test_encrypted_pem_key_without_a_pub_file_gets_a_command_to_create_it(home):
+    made = generate_key_pair(home / "old", "-t", "ecdsa", "-m", "PEM")
     subprocess.run(
         ["ssh-keygen", "-q", "-p", "-m", "PEM", "-N", "secret", "-f", made.path],
         check=True,
@@ -191,49 +203,50 @@ def test_an_old_private_half_that_does_not_tell_its_key(home):
     with pytest.raises(
         CountersignError, match=r"To create it, run: ssh-keygen -y -f \S+/old > \S+/old.pub$"
     ):
-        own_key(made.path)
+        load_local_key(made.path)
 
 
-def test_no_room_for_temporary_files(home, monkeypatch):
-    made = make_pair(home / "key", "-t", "ed25519")
+def test_signing_without_a_usable_temp_folder_suggests_setting_tmpdir(home, monkeypatch):
+    made = generate_key_pair(home / "key", "-t", "ed25519")
     monkeypatch.setattr("tempfile.tempdir", str(home / "nothing"))
     with pytest.raises(
         CountersignError, match=r"temporary file for the text to sign: .*set TMPDIR"
     ):
-        sign("text", NAMESPACE, own_key(made.path))
+        sign_statement("text", NAMESPACE, load_local_key(made.path))
 
 
 @pytest.mark.usefixtures("home")
 @pytest.mark.parametrize("file", ["", "/", "~nobody1/key", "id_ed25519"])
 def test_no_key_file(file):
     with pytest.raises(CountersignError, match="There is no key file"):
-        own_key(Path(file))
+        load_local_key(Path(file))
 
 
-def test_a_key_that_cannot_sign(home):
-    made = make_pair(home / "halved", "-t", "ed25519")
+def test_signing_without_the_private_key_raises_a_clear_error(home):
+    made = generate_key_pair(home / "halved", "-t", "ed25519")
     made.path.unlink()
     with pytest.raises(
         CountersignError, match="private key is neither on this machine nor in an ssh-agent"
     ):
-        signs(own_key(Path(f"{made.path}.pub")))
+        can_sign(load_local_key(Path(f"{made.path}.pub")))
 
 
-def test_hardware_keys_are_told_by_their_type():
-    assert OwnKey("sk-ssh-ed25519@openssh.com AAAA").is_hardware
-    assert not OwnKey("ssh-ed25519 AAAA sk-").is_hardware
+def test_hardware_keys_are_recognised_by_their_key_type():
+    assert LocalSshKey("sk-ssh-ed25519@openssh.com AAAA").is_hardware
+    assert not LocalSshKey("ssh-ed25519 AAAA sk-").is_hardware
 
 
 @pytest.mark.parametrize(("number", "status"), [(signal.SIGTERM, 143), (signal.SIGHUP, 129)])
-def test_a_signal_while_it_waits_for_the_passphrase_leaves_nothing(home, number, status):
-    made = make_pair(home / "key", "-t", "ed25519")
+def test_signal_at_the_passphrase_prompt_removes_temp_files_and_restores_echo(home, number, status):
+    made = generate_key_pair(home / "key", "-t", "ed25519")
     subprocess.run(
         ["ssh-keygen", "-q", "-p", "-N", "secret", "-f", made.path],
         check=True,
         stdout=subprocess.DEVNULL,
     )
     (home / "tmp").mkdir()
-    # Another program ends it when it has asked. The terminal then shows again what is typed.
+    # Another program sends the signal once the prompt has appeared. The terminal must then echo
+    # input again.
     script = f"""
 import os, pathlib, subprocess, sys
 from countersign.cli.ssh import own_key, sign
@@ -241,7 +254,7 @@ subprocess.Popen(["sh", "-c", "until stty -a | grep -q -- -echo\\ ; do sleep 0.1
 sign("text", "{NAMESPACE}", own_key(pathlib.Path("{made.path}")))
 """
     then = '"$0" -c "$1"; echo "status $?"; stty -a'
-    ran = converse(
+    ran = run_in_terminal(
         ["sh", "-c", then, sys.executable, script],
         [],
         folder=home,
@@ -256,10 +269,10 @@ sign("text", "{NAMESPACE}", own_key(pathlib.Path("{made.path}")))
     ("said", "told"),
     [("unknown option -- Y", r"OpenSSH 8\.2"), ("incorrect passphrase", "did not sign")],
 )
-def test_an_openssh_that_is_too_old_is_named(home, monkeypatch, said, told):
-    key = own_key(make_pair(home / "key", "-t", "ed25519").path)
+def test_outdated_openssh_is_named_as_the_cause_of_a_signing_error(home, monkeypatch, said, told):
+    key = load_local_key(generate_key_pair(home / "key", "-t", "ed25519").path)
     (home / "ssh-keygen").write_text(f"#!/bin/sh\necho '{said}' >&2\nexit 1\n")
     (home / "ssh-keygen").chmod(0o755)
     monkeypatch.setenv("PATH", str(home))
     with pytest.raises(CountersignError, match=told):
-        sign("statement", NAMESPACE, key)
+        sign_statement("statement", NAMESPACE, key)

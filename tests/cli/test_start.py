@@ -1,5 +1,5 @@
-"""`kubectl countersign` starts in less than 0.15 s, since it loads what takes long only where it
-needs it.
+"""Tests that `kubectl countersign` imports slow modules only when it needs them, so that it starts
+in less than 0.15 seconds.
 """
 
 import subprocess
@@ -20,7 +20,7 @@ SLOW = (
 
 
 @pytest.mark.parametrize("command", ["list", "show", "approve", "undo", "discard"])
-def test_the_commands_of_reviewers_load_nothing_slow(command):
+def test_reviewer_commands_import_no_slow_modules(command):
     script = f"import sys, countersign.__main__, {_COMMANDS[command].partition(':')[0]}; print(*sorted(sys.modules.keys() & {{*{SLOW}}}))"
     assert (
         subprocess.run(
@@ -30,7 +30,7 @@ def test_the_commands_of_reviewers_load_nothing_slow(command):
     )
 
 
-def test_the_overview_loads_no_command():
+def test_top_level_help_imports_no_command_module():
     script = "import sys; from countersign.__main__ import main; main(['--help']); print(*sorted(sys.modules))"
     last = subprocess.run(
         [sys.executable, "-c", script], check=True, capture_output=True, text=True
@@ -61,8 +61,8 @@ sys.exit(main(sys.argv[1:]))
 """
 
 
-def plugin(*arguments):
-    """As people install it, without the packages that a cluster's pods need."""
+def run_plugin(*arguments):
+    """Runs the plugin as users install it, without the packages that only the cluster's pods need."""
     return subprocess.run(
         [sys.executable, "-c", WITHOUT, *arguments],
         check=False,
@@ -73,14 +73,14 @@ def plugin(*arguments):
 
 
 @pytest.mark.parametrize("command", sorted({*_NAMES, *_COMMANDS, "log show", "log verify"}))
-def test_every_command_explains_itself(command):
-    done = plugin(*command.split(), "--help")
+def test_every_command_prints_help_without_the_cluster_packages(command):
+    done = run_plugin(*command.split(), "--help")
     assert (done.returncode, done.stderr) == (0, "")
     assert done.stdout.startswith("usage: ")
 
 
 @pytest.mark.parametrize("command", ["webhook", "operator", "selftest"])
-def test_packages_that_are_missing_are_named_with_their_remedy(command):
+def test_missing_cluster_packages_are_reported_with_the_install_command(command):
     cluster = {"COUNTERSIGN_API_SERVER": "https://127.0.0.1:1"}
     done = subprocess.run(
         [sys.executable, "-c", WITHOUT, command],
@@ -94,16 +94,16 @@ def test_packages_that_are_missing_are_named_with_their_remedy(command):
     assert done.stderr.count("\n") == 1
 
 
-def test_an_extra_argument_is_refused():
-    done = plugin("webhook", "--port=1")
+def test_unknown_argument_is_rejected():
+    done = run_plugin("webhook", "--port=1")
     assert (done.returncode, "unrecognized arguments: --port=1" in done.stderr) == (2, True)
 
 
 @pytest.mark.parametrize(
     ("typed", "told"), [("aprove", " Did you mean approve?"), ("frobnicate", "")]
 )
-def test_a_misspelt_command_is_told_in_one_line(typed, told):
-    done = plugin(typed)
+def test_misspelt_command_is_reported_in_one_line(typed, told):
+    done = run_plugin(typed)
     assert (done.returncode, done.stdout) == (2, "")
     assert done.stderr.endswith(
         f"There is no command '{typed}'.{told} See them all with: countersign --help\n"

@@ -8,6 +8,6 @@ STORED = Path(__file__).with_name("stored")
 COMMITS = [file.parent.name for file in sorted(STORED.glob("*/objects.json"))]
 
 
-def stored(commit: str) -> list[dict[str, Any]]:
+def load_stored_objects(commit: str) -> list[dict[str, Any]]:
     found: list[dict[str, Any]] = json.loads((STORED / commit / "objects.json").read_text())
     return found

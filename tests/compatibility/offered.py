@@ -1,8 +1,8 @@
-"""What Countersign offers to people and their programs, read from the code: `python -m
-tests.compatibility.offered` notes what is new.
+"""Extracts Countersign's public interface from the code. `python -m tests.compatibility.offered`
+records what is new.
 
-offered.json is the note. What stands in it stays (docs/upgrade.md), so nothing is taken out of it
-by itself.
+The record is offered.json. Everything in it must keep working (docs/upgrade.md), so nothing is ever
+removed from it automatically.
 """
 
 import argparse
@@ -23,15 +23,15 @@ from countersign.api import crds, names
 from countersign.cli.commands.doctor import Finding
 from countersign.config import settings
 from countersign.decision.response import Reason
-from tests.chart.reference import CHART, SCHEMA, resolved, written
+from tests.chart.reference import CHART, SCHEMA, format_compact_json, resolve_ref
 from tests.controlplane.paths import ROOT
 from tests.docs import metrics
-from tests.support.objects import user
-from tests.support.replicas import Story, request_in
+from tests.support.objects import build_user_info
+from tests.support.replicas import WebhookScenario, get_change_request_name
 
 NOTE: Final = Path(__file__).with_name("offered.json")
 _SOURCE: Final = ROOT / "controller" / "countersign"
-# Of a schema: what may only become more, and what may only become less.
+# Schema limits that may only rise (_MOST), and limits that may only fall (_LEAST).
 _MOST: Final = ("maxItems", "maxLength", "maxProperties", "maximum")
 _LEAST: Final = ("minItems", "minLength", "minProperties", "minimum")
 
@@ -39,24 +39,24 @@ Limits: TypeAlias = Mapping[str, Any]
 Offered: TypeAlias = dict[str, dict[str, Limits]]
 
 
-def offered() -> Offered:
-    """By what it is (`commands`, `chart values`, …), each name with what limits it."""
-    refusal = Story().delete()
+def collect_public_interface() -> Offered:
+    """Returns each public name with its constraints, by category (`commands`, `chart values`, …)."""
+    refusal = WebhookScenario().delete()
     named: dict[str, Iterable[str]] = {
-        "commands": _commands(),
-        "fields of -o json": _outputs(),
-        "environment variables": _variables(),
-        "columns and names of kinds": _kubectl(),
-        "labels and annotations": _marks(),
-        "conditions": _found(r'Condition\(\s*"([A-Za-z]+)"'),
-        "metrics": metrics.families(),
+        "commands": _list_commands(),
+        "fields of -o json": _list_output_fields(),
+        "environment variables": _list_environment_variables(),
+        "columns and names of kinds": _list_kubectl_names(),
+        "labels and annotations": _list_labels_and_annotations(),
+        "conditions": _search_source(r'Condition\(\s*"([A-Za-z]+)"'),
+        "metrics": metrics.list_metric_names(),
         "alerts": re.findall(r"alert: (\w+)", (CHART / "files" / "alerts.yaml").read_text()),
-        "fields of the decision log": _log(),
+        "fields of the decision log": _list_decision_log_fields(),
         "reasons of decisions": map(str, Reason),
         "annotations of the API server's audit log": refusal.audit,
         "what agents read in a refusal": [refusal.message.partition(":")[0], *dict(refusal.causes)],
-        "HTTP paths": _found(r'(?m)(?:^PATH: Final = |(?:app|web)\.get\()"(/[a-z]+)"'),
-        "objects of the chart": _objects(),
+        "HTTP paths": _search_source(r'(?m)(?:^PATH: Final = |(?:app|web)\.get\()"(/[a-z]+)"'),
+        "objects of the chart": _list_chart_objects(),
         "scripts": [
             f"deploy/{file.name}"
             for file in (ROOT / "deploy").iterdir()
@@ -64,37 +64,39 @@ def offered() -> Offered:
         ],
     }
     return {
-        "chart values": dict(_parts(json.loads(SCHEMA.read_text()))),
-        "fields": {path: limits for made in crds.manifests() for path, limits in _fields(made)},
+        "chart values": dict(_list_chart_values(json.loads(SCHEMA.read_text()))),
+        "fields": {
+            path: limits for made in crds.build_crds() for path, limits in _list_crd_fields(made)
+        },
         **{kind: {name: {} for name in found} for kind, found in named.items()},
     }
 
 
-def gone(before: Offered, now: Offered) -> list[str]:
-    """What was offered and is not any more, or takes less than it took."""
+def find_breaking_changes(before: Offered, now: Offered) -> list[str]:
+    """Returns what has been removed from the interface, or now accepts less than before."""
     lost = []
     for kind, things in before.items():
         for name, limits in things.items():
             if name not in now.get(kind, {}):
                 lost.append(f"{kind}: {name}")
-            elif fault := _narrowed(limits, now[kind][name]):
+            elif fault := _describe_narrowing(limits, now[kind][name]):
                 lost.append(f"{kind}: {name} {fault}")
     return lost
 
 
-def _types(limits: Limits) -> set[str]:
+def _get_schema_types(limits: Limits) -> set[str]:
     named = limits.get("type", "anything")
     return {named} if isinstance(named, str) else set(named)
 
 
-def _narrowed(before: Limits, now: Limits) -> str:
+def _describe_narrowing(before: Limits, now: Limits) -> str:
     for limit in _MOST:
         if limit in now and now[limit] < before.get(limit, float("inf")):
             return f"has {limit} {now[limit]}, and had {before.get(limit, 'none')}"
     for limit in _LEAST:
         if now.get(limit, 0) > before.get(limit, 0):
             return f"has {limit} {now[limit]}, and had {before.get(limit, 'none')}"
-    if "type" in now and not _types(before) <= _types(now):
+    if "type" in now and not _get_schema_types(before) <= _get_schema_types(now):
         return f"is {now['type']}, and was {before.get('type', 'anything')}"
     if "enum" in now and not set(before.get("enum", [None])) <= set(now["enum"]):
         return f"takes {now['enum']}, and took {before.get('enum', 'anything')}"
@@ -103,23 +105,26 @@ def _narrowed(before: Limits, now: Limits) -> str:
     return ""
 
 
-def _commands() -> Iterator[str]:
-    """Each command, with its options and their choices.
+def _list_commands() -> Iterator[str]:
+    """Yields each command, with its options and their choices.
 
-    Other arguments have no names that anybody types.
+    Positional arguments are omitted, because users never type their names.
     """
     for command in program._NAMES:
-        for words in [[command], *([command, word] for word in program._PARTS.get(command, ()))]:
+        for words in [
+            [command],
+            *([command, word] for word in program._SUBCOMMANDS.get(command, ())),
+        ]:
             called = " ".join(words)
             yield called
-            for action in _parser(words)._actions:
+            for action in _capture_parser(words)._actions:
                 for option in action.option_strings if action.dest != "help" else ():
                     yield f"{called} {option}"
                     yield from (f"{called} {option} {choice}" for choice in action.choices or ())
 
 
-def _outputs() -> Iterator[str]:
-    """Where we make the documents ourselves."""
+def _list_output_fields() -> Iterator[str]:
+    """Yields the fields of the output documents that we generate ourselves."""
     with contextlib.redirect_stdout(io.TextIOWrapper(io.BytesIO(), write_through=True)) as printed:
         program.main(
             [
@@ -136,44 +141,45 @@ def _outputs() -> Iterator[str]:
     yield from (f"doctor: findings.{field.name}" for field in fields(Finding))
 
 
-class _Parsed(BaseException):  # so that no command takes it for an error of its own
+# A BaseException, so that no command catches it as its own error.
+class _ParserCaptured(BaseException):
     def __init__(self, parser: argparse.ArgumentParser) -> None:
         self.parser = parser
 
 
-def _parser(words: list[str]) -> argparse.ArgumentParser:
-    """Of a command that reads its arguments with one; else an empty one."""
+def _capture_parser(words: list[str]) -> argparse.ArgumentParser:
+    """Returns the command's ArgumentParser, or an empty parser if the command uses none."""
 
     def stop(parser: argparse.ArgumentParser, *_: object, **__: object) -> None:
-        raise _Parsed(parser)
+        raise _ParserCaptured(parser)
 
     kept, argparse.ArgumentParser.parse_known_args = argparse.ArgumentParser.parse_known_args, stop
     try:
         with contextlib.redirect_stderr(io.StringIO()), contextlib.redirect_stdout(io.StringIO()):
             program.main([*words, "--help"])
-    except _Parsed as stopped:
+    except _ParserCaptured as stopped:
         return stopped.parser
     finally:
         argparse.ArgumentParser.parse_known_args = kept
     return argparse.ArgumentParser(add_help=False)
 
 
-def _variables() -> list[str]:
+def _list_environment_variables() -> list[str]:
     read = [str(field.validation_alias) for field in settings.Settings.model_fields.values()]
-    return sorted([*read, *(f"COUNTERSIGN_{name}" for name in settings._WITHOUT_EFFECT)])
+    return sorted([*read, *(f"COUNTERSIGN_{name}" for name in settings._OBSOLETE_VARIABLES)])
 
 
-def _parts(schema: Mapping[str, Any]) -> Iterator[tuple[str, Limits]]:
-    """Of the chart's schema."""
-    return _walk(schema, "", lambda node: resolved(node, dict(schema)))
+def _list_chart_values(schema: Mapping[str, Any]) -> Iterator[tuple[str, Limits]]:
+    """Yields each value in the chart's schema, with its constraints."""
+    return _walk_schema(schema, "", lambda node: resolve_ref(node, dict(schema)))
 
 
-def _fields(definition: Mapping[str, Any]) -> Iterator[tuple[str, Limits]]:
-    """What people write, with its limits, and what they read in the status."""
+def _list_crd_fields(definition: Mapping[str, Any]) -> Iterator[tuple[str, Limits]]:
+    """Yields the spec fields with their constraints, and the status fields."""
     plural = definition["spec"]["names"]["plural"]
     for version in definition["spec"]["versions"]:
         for part in ("spec", "status"):
-            for path, limits in _walk(
+            for path, limits in _walk_schema(
                 version["schema"]["openAPIV3Schema"]["properties"][part],
                 f"{plural}.{part}",
                 lambda node: node,
@@ -181,7 +187,7 @@ def _fields(definition: Mapping[str, Any]) -> Iterator[tuple[str, Limits]]:
                 yield path, limits if part == "spec" else {}
 
 
-def _walk(
+def _walk_schema(
     node: Mapping[str, Any], path: str, follow: Callable[[Any], Any]
 ) -> Iterator[tuple[str, Limits]]:
     node = follow(node)
@@ -195,14 +201,14 @@ def _walk(
             },
         )
     for name, inner in node.get("properties", {}).items():
-        yield from _walk(inner, f"{path}.{name}".lstrip("."), follow)
+        yield from _walk_schema(inner, f"{path}.{name}".lstrip("."), follow)
     for inside in ("items", "additionalProperties"):
         if isinstance(node.get(inside), Mapping):
-            yield from _walk(node[inside], f"{path}[]", follow)
+            yield from _walk_schema(node[inside], f"{path}[]", follow)
 
 
-def _kubectl() -> Iterator[str]:
-    for made in crds.manifests():
+def _list_kubectl_names() -> Iterator[str]:
+    for made in crds.build_crds():
         spec = made["spec"]
         yield from (
             f"{spec['names']['plural']}: {name}"
@@ -220,8 +226,8 @@ def _kubectl() -> Iterator[str]:
             )
 
 
-def _marks() -> list[str]:
-    """Also those that only the chart's templates have."""
+def _list_labels_and_annotations() -> list[str]:
+    """This includes those that appear only in the chart's templates."""
     ours = {
         value
         for value in vars(names).values()
@@ -234,33 +240,37 @@ def _marks() -> list[str]:
     )
 
 
-def _found(pattern: str) -> list[str]:
+def _search_source(pattern: str) -> list[str]:
     return sorted(
         {found for file in _SOURCE.rglob("*.py") for found in re.findall(pattern, file.read_text())}
     )
 
 
-def _log() -> list[str]:
-    """As the webhook writes them for an agent's refused, signed and allowed deletion, and for a
-    person's in a trial.
+def _list_decision_log_fields() -> list[str]:
+    """Returns the fields that the webhook logs for an agent's denied, approved and allowed
+    deletion, and for a human's deletion in a trial.
     """
-    story = Story()
-    story.sign(request_in(story.delete()))
+    story = WebhookScenario()
+    story.sign(get_change_request_name(story.delete()))
     story.delete()
-    story.environment("trial", protectFrom="People", mode="Audit")
-    story.delete(by=user("alice@example.com"))
-    return sorted({path for line in story.main.log.lines for path in _members(json.loads(line))})
+    story.add_environment("trial", protectFrom="People", mode="Audit")
+    story.delete(by=build_user_info("alice@example.com"))
+    return sorted(
+        {path for line in story.main.log.lines for path in _list_field_paths(json.loads(line))}
+    )
 
 
-def _members(record: Mapping[str, Any], path: str = "") -> Iterable[str]:
+def _list_field_paths(record: Mapping[str, Any], path: str = "") -> Iterable[str]:
     for name, value in record.items():
         yield path + name
         if isinstance(value, dict):
-            yield from _members(value, f"{path}{name}.")
+            yield from _list_field_paths(value, f"{path}{name}.")
 
 
-def _objects() -> list[str]:
-    """What people bind, fill or read. What the operator makes is its own."""
+def _list_chart_objects() -> list[str]:
+    """Returns the objects that users bind, fill or read. The objects that the operator creates are
+    internal.
+    """
     rendered = yaml.load_all(
         (ROOT / "deploy" / "manifests" / "countersign.yaml").read_text(), yaml.CSafeLoader
     )
@@ -270,19 +280,21 @@ def _objects() -> list[str]:
     )
 
 
-def noted() -> Offered:
+def load_recorded_interface() -> Offered:
     read: Offered = json.loads(NOTE.read_text()) if NOTE.exists() else {}
     return read
 
 
 def main() -> int:
-    before, now = noted(), offered()
+    before, now = load_recorded_interface(), collect_public_interface()
     for kind, things in before.items():
         for name, limits in things.items():
-            if name not in now.setdefault(kind, {}) or _narrowed(limits, now[kind][name]):
-                now[kind][name] = limits  # the test says what to do about it
+            if name not in now.setdefault(kind, {}) or _describe_narrowing(limits, now[kind][name]):
+                # Keep the old entry, so that the test fails and says what to do.
+                now[kind][name] = limits
     NOTE.write_text(
-        written({kind: dict(sorted(things.items())) for kind, things in now.items()}) + "\n"
+        format_compact_json({kind: dict(sorted(things.items())) for kind, things in now.items()})
+        + "\n"
     )
     return 0
 

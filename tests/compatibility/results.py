@@ -1,4 +1,4 @@
-"""Plays users' scripts against a plugin, and records the results of released ones.
+"""Runs users' scripts against the plugin, and records the results of released versions.
 
 `python -m tests.compatibility.results COMMIT` writes results/COMMIT.json. Record each release once,
 and again only after adding a script.
@@ -24,11 +24,15 @@ _KUBECTL: Final = """#!/bin/sh
 [ "$1" = get ] && [ -n "$OUTCOME" ] || { echo "The connection to the server localhost:8080 was refused" >&2; exit 1; }
 echo '{"metadata": {"name": "'$3'", "uid": "'${REQUEST_UID:-1}'"}, "status": {"outcome": "'$OUTCOME'", "message": "."}}'
 """
-"""It knows one change request, with the outcome $OUTCOME. Without that, there is no cluster."""
+"""A fake kubectl that knows one change request, with the outcome $OUTCOME. If that is unset, the
+cluster is unreachable.
+"""
 
 
-def play(script: str, source: Path, folder: Path) -> dict[str, Any]:
-    """Exit code and standard output, with the package in `source`, and `folder` as the home."""
+def run_script(script: str, source: Path, folder: Path) -> dict[str, Any]:
+    """Runs a script with the package in `source` and with `folder` as the home directory. Returns
+    its exit code and standard output.
+    """
     shutil.copytree(HERE / "stored/0fcfe43", folder, dirs_exist_ok=True)
     (folder / "bin").mkdir()
     for name, program in (("countersign", _PLUGIN), ("kubectl", _KUBECTL)):
@@ -52,12 +56,12 @@ def play(script: str, source: Path, folder: Path) -> dict[str, Any]:
     return {"code": done.returncode, "output": done.stdout}
 
 
-def record(commit: str) -> None:
+def record_release_results(commit: str) -> None:
     with TemporaryDirectory() as folder:
         archive = subprocess.check_output(["git", "archive", commit, "controller"], cwd=ROOT)
         subprocess.run(["tar", "-x", "-C", folder], input=archive, check=True)
         results = {
-            name: play(script, Path(folder, "controller"), Path(folder, str(number)))
+            name: run_script(script, Path(folder, "controller"), Path(folder, str(number)))
             for number, (name, script) in enumerate(SCRIPTS.items())
         }
     RESULTS.mkdir(exist_ok=True)
@@ -65,4 +69,4 @@ def record(commit: str) -> None:
 
 
 if __name__ == "__main__":
-    record(sys.argv[1])
+    record_release_results(sys.argv[1])

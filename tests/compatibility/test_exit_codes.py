@@ -1,6 +1,6 @@
-"""Exit codes, by which scripts go (docs/upgrade.md).
+"""Tests for the exit codes that scripts rely on (docs/upgrade.md).
 
-Each command's own tests have its yes and no.
+Each command's own tests cover its success and failure codes.
 """
 
 import sys
@@ -16,14 +16,14 @@ from countersign.kube.errors import CountersignError
     ("raised", "code"),
     [(CountersignError("no"), 1), (KeyboardInterrupt(), 130), (BrokenPipeError(), 1)],
 )
-def test_how_a_command_ends(
+def test_each_exception_type_maps_to_its_exit_code(
     monkeypatch: pytest.MonkeyPatch, raised: BaseException, code: int
 ) -> None:
     def fail(_: object) -> NoReturn:
         raise raised
 
     monkeypatch.setattr("countersign.cli.commands.log.log_command", fail)
-    for stream in ("stdout", "stderr"):  # a closed pipe is the end of both
+    for stream in ("stdout", "stderr"):  # After a broken pipe, the program closes both streams.
         monkeypatch.setattr(sys, stream, getattr(sys, stream))
     assert program.main(["log", "show"]) == code
 
@@ -32,5 +32,7 @@ def test_how_a_command_ends(
     ("arguments", "code"),
     [(["--version"], 0), (["--help"], 0), (["nonsense"], 2), (["log", "verify", "/dev/null"], 2)],
 )
-def test_what_is_not_usable_is_told_from_a_no(arguments: list[str], code: int) -> None:
+def test_unusable_input_has_a_different_exit_code_than_a_negative_result(
+    arguments: list[str], code: int
+) -> None:
     assert program.main(arguments) == code

@@ -1,10 +1,15 @@
-"""Nothing that people rely on goes: offered.json has all that was ever offered, and today's code
-still has it. What is new passes.
+"""Tests backward compatibility: offered.json lists everything that was ever public, and the current
+code must still have it. Additions pass.
 """
 
 import pytest
 
-from tests.compatibility.offered import Limits, gone, noted, offered
+from tests.compatibility.offered import (
+    Limits,
+    collect_public_interface,
+    find_breaking_changes,
+    load_recorded_interface,
+)
 
 WHAT_TO_DO = """Main offered this, and people rely on it (docs/upgrade.md):
 
@@ -14,16 +19,16 @@ Keep it working. If it does nothing any more, go on accepting it, and say so in 
 charts/countersign/files/without-effect.yaml, a field keeps its place in the schema, an option keeps its name."""
 
 
-def test_what_was_offered_is_still_there() -> None:
-    lost = gone(noted(), offered())
+def test_recorded_public_interface_is_still_supported() -> None:
+    lost = find_breaking_changes(load_recorded_interface(), collect_public_interface())
     assert not lost, WHAT_TO_DO.format("\n  ".join(lost))
 
 
-def test_every_kind_of_thing_is_noted() -> None:
-    """Else a reader that finds nothing would hold nothing."""
-    assert {kind: bool(things) for kind, things in noted().items()} == dict.fromkeys(
-        offered(), True
-    )
+def test_every_interface_category_has_recorded_entries() -> None:
+    """Otherwise an extractor that finds nothing would check nothing."""
+    assert {
+        kind: bool(things) for kind, things in load_recorded_interface().items()
+    } == dict.fromkeys(collect_public_interface(), True)
 
 
 @pytest.mark.parametrize(
@@ -45,15 +50,15 @@ def test_every_kind_of_thing_is_noted() -> None:
         ({"type": "string"}, {"type": ["string", "number"]}, ""),
     ],
 )
-def test_what_takes_less_is_named_and_what_takes_more_is_not(
+def test_narrowed_constraint_is_reported_and_widened_one_is_not(
     before: Limits, now: Limits, fault: str
 ) -> None:
-    assert gone({"values": {"x": before}}, {"values": {"x": now, "new": {}}}) == (
+    assert find_breaking_changes({"values": {"x": before}}, {"values": {"x": now, "new": {}}}) == (
         [f"values: x {fault}"] if fault else []
     )
 
 
-def test_what_is_gone_is_named() -> None:
-    assert gone({"commands": {"list": {}, "posture": {}}}, {"commands": {"list": {}}}) == [
-        "commands: posture"
-    ]
+def test_removed_command_is_reported_as_a_breaking_change() -> None:
+    assert find_breaking_changes(
+        {"commands": {"list": {}, "posture": {}}}, {"commands": {"list": {}}}
+    ) == ["commands: posture"]

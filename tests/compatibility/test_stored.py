@@ -1,9 +1,9 @@
-"""What an earlier version stored opens, whole: objects with their signatures, a decision log, and
-values of the chart.
+"""Tests that the current code can fully read what earlier versions stored: objects with their
+signatures, a decision log, and chart values.
 
-The folders in `stored` are named for the commit that wrote them. Its own webhook, operator and
-reviewers made them, on a real API server. Nobody may change them: what does not open any more is a
-fault of today's code.
+Each folder in `load_stored_objects` is named after the commit that wrote it, with that commit's
+webhook, operator and reviewers on a real API server. Never edit these files. If one can no longer
+be read, the bug is in the current code.
 """
 
 import json
@@ -17,12 +17,12 @@ import yaml
 
 from countersign.__main__ import main
 from countersign.api import v1alpha1
-from countersign.decision.votes import prove
+from countersign.decision.votes import verify_approval_signature
 from countersign.signatures import statement
-from tests.chart._validation import all_faults
+from tests.chart._validation import validate_documents
 from tests.chart.rendering import CHART, IMAGE, Chart
 from tests.chart.schemas import VERSIONS
-from tests.compatibility._stored import COMMITS, STORED, stored
+from tests.compatibility._stored import COMMITS, STORED, load_stored_objects
 
 PARSERS = {
     "AgentIdentity": v1alpha1.parse_agent_identity,
@@ -36,30 +36,30 @@ DEFAULTS = [file for file in VALUES if file.stem == "defaults"]
 
 
 @pytest.mark.parametrize("commit", COMMITS)
-def test_objects_are_what_todays_definitions_take_and_what_we_read(commit: str) -> None:
-    """Whole: the schemas are closed, so a field that is gone is a fault."""
-    objects = stored(commit)
+def test_objects_of_earlier_versions_match_current_crds_and_parse(commit: str) -> None:
+    """The schemas forbid unknown fields, so removing a field from a CRD fails this test."""
+    objects = load_stored_objects(commit)
     assert {each["kind"] for each in objects} == set(PARSERS)
-    assert all_faults(VERSIONS[-1], objects) == []
+    assert validate_documents(VERSIONS[-1], objects) == []
     for each in objects:
         PARSERS[each["kind"]](each)
 
 
 @pytest.mark.parametrize("commit", COMMITS)
-def test_signatures_hold_for_the_statement_as_it_is_rebuilt(commit: str) -> None:
+def test_signatures_of_earlier_versions_verify_against_rebuilt_statements(commit: str) -> None:
     by_kind: dict[str, dict[str, Any]] = {kind: {} for kind in PARSERS}
-    for each in stored(commit):
+    for each in load_stored_objects(commit):
         by_kind[each["kind"]][each["metadata"]["name"]] = PARSERS[each["kind"]](each)
     for name, request in by_kind["ChangeRequest"].items():
-        assert statement.render(request) == request.statement
-        assert name in statement.names_of(request), "the name binds the act"
+        assert statement.render_statement(request) == request.statement
+        assert name in statement.list_request_names(request), "the name binds the act"
     types = set()
     for approval in by_kind["Approval"].values():
         request, reviewer = (
             by_kind["ChangeRequest"][approval.change_request],
             by_kind["Reviewer"][approval.reviewer],
         )
-        _, key = prove(
+        _, key = verify_approval_signature(
             approval, reviewer, request.statement.encode("ascii"), approval.meta.created, None
         )
         types.add((key.type, approval.verdict))
@@ -67,7 +67,7 @@ def test_signatures_hold_for_the_statement_as_it_is_rebuilt(commit: str) -> None
 
 
 @pytest.mark.parametrize("commit", COMMITS)
-def test_the_decision_log_verifies_and_shows(
+def test_decision_logs_of_earlier_versions_can_be_verified_and_shown(
     commit: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     log = str(STORED / commit / "decisions.log")
@@ -87,22 +87,24 @@ def test_the_decision_log_verifies_and_shows(
     assert "kiro" in capsys.readouterr().out
 
 
-def named(file: Path) -> str:
+def format_test_id(file: Path) -> str:
     return f"{file.parent.parent.name}-{file.stem}"
 
 
-@pytest.mark.parametrize("file", VALUES, ids=named)
-def test_values_of_an_earlier_chart_install_todays(chart: Chart, file: Path) -> None:
-    """As `--reset-then-reuse-values` brings them along."""
+@pytest.mark.parametrize("file", VALUES, ids=format_test_id)
+def test_current_chart_accepts_the_values_of_earlier_charts(chart: Chart, file: Path) -> None:
+    """`helm upgrade --reset-then-reuse-values` carries such values over."""
     kinds = {each["kind"] for each in chart.objects(yaml.safe_load(file.read_text()))}
     assert kinds >= {"ClusterRole", "ProtectedEnvironment"}
 
 
-@pytest.mark.parametrize("file", DEFAULTS, ids=named)
-def test_the_defaults_of_an_earlier_chart_install_todays(
+@pytest.mark.parametrize("file", DEFAULTS, ids=format_test_id)
+def test_current_chart_renders_with_the_defaults_of_earlier_charts(
     chart: Chart, tmp_path: Path, file: Path
 ) -> None:
-    """As `--reuse-values` brings them along: what is new since then has no value at all."""
+    """`helm upgrade --reuse-values` carries the old defaults over, so values that were added since
+    then are not set at all.
+    """
     shutil.copytree(CHART, tmp_path / "chart")
     shutil.copy(file, tmp_path / "chart" / "values.yaml")
     command: list[str | Path] = [

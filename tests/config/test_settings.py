@@ -4,8 +4,8 @@ from pathlib import Path
 import pytest
 
 from countersign.api.types import Profile
-from countersign.config.settings import SettingsError, read
-from tests.support.pems import Authority
+from countersign.config.settings import SettingsError, load_settings
+from tests.support.pems import FakeCertificateAuthority
 
 MINIMAL = {
     "COUNTERSIGN_API_SERVER": "https://127.0.0.1:6443",
@@ -13,8 +13,8 @@ MINIMAL = {
 }
 
 
-def test_what_is_not_said_has_the_defaults_of_the_rules():
-    settings = read(MINIMAL, listen="0.0.0.0:8443")
+def test_unset_variables_get_the_documented_defaults():
+    settings = load_settings(MINIMAL, default_listen="0.0.0.0:8443")
     assert (settings.request_ttl, settings.cool_off) == (timedelta(hours=24), timedelta(hours=1))
     assert (settings.listen_host, settings.listen_port) == ("0.0.0.0", 8443)
     assert settings.token_file == Path("/var/run/secrets/kubernetes.io/serviceaccount/token")
@@ -23,34 +23,34 @@ def test_what_is_not_said_has_the_defaults_of_the_rules():
     assert settings.profile is Profile.STANDARD
 
 
-def test_a_cluster_need_not_be_named():
+def test_cluster_name_is_optional():
     assert (
-        read(
+        load_settings(
             {"COUNTERSIGN_API_SERVER": "https://127.0.0.1:6443", "COUNTERSIGN_CLUSTER_NAME": ""},
-            listen="0.0.0.0:8443",
+            default_listen="0.0.0.0:8443",
         ).cluster_name
         == ""
     )
 
 
-def test_in_a_pod_the_api_server_is_where_the_kubelet_says():
+def test_api_server_url_in_a_pod_comes_from_kubernetes_service_variables():
     pod = {
         "COUNTERSIGN_CLUSTER_NAME": "prod",
         "KUBERNETES_SERVICE_HOST": "fd00::1",
         "KUBERNETES_SERVICE_PORT": "6443",
     }
-    assert read(pod, listen="0.0.0.0:1").api_server == "https://[fd00::1]:6443"
+    assert load_settings(pod, default_listen="0.0.0.0:1").api_server == "https://[fd00::1]:6443"
 
 
-def test_every_fault_is_reported_at_once_by_its_variable():
+def test_all_invalid_settings_are_reported_together_by_variable_name():
     with pytest.raises(SettingsError) as refused:
-        read(
+        load_settings(
             {
                 "COUNTERSIGN_API_SERVER": "http://plain",
                 "COUNTERSIGN_COOL_OFF": "soon",
                 "COUNTERSIGN_LISTEN": "8443",
             },
-            listen="0.0.0.0:1",
+            default_listen="0.0.0.0:1",
         )
     lines = str(refused.value).splitlines()[1:]
     assert [line.split("=")[0].split(" ")[0] for line in lines] == [
@@ -83,53 +83,58 @@ def test_every_fault_is_reported_at_once_by_its_variable():
         ("LOG_LEVEL", "loud"),
     ],
 )
-def test_what_cannot_be_used_is_refused(name, value):
+def test_invalid_setting_value_raises_an_error_that_names_the_variable(name, value):
     with pytest.raises(SettingsError, match=f"COUNTERSIGN_{name}="):
-        read({**MINIMAL, f"COUNTERSIGN_{name}": value}, listen="0.0.0.0:1")
+        load_settings({**MINIMAL, f"COUNTERSIGN_{name}": value}, default_listen="0.0.0.0:1")
 
 
-def test_owners_of_namespaces_are_listed_with_commas():
-    settings = read(
+def test_namespace_owners_are_parsed_from_a_comma_separated_list():
+    settings = load_settings(
         {**MINIMAL, "COUNTERSIGN_NAMESPACE_OWNERS": "capsule.clastix.io/Tenant, a.b/C"},
-        listen="0.0.0.0:1",
+        default_listen="0.0.0.0:1",
     )
     assert settings.namespace_owners == ("capsule.clastix.io/Tenant", "a.b/C")
 
 
-def test_the_hardened_profile_is_chosen_by_name():
+def test_profile_variable_selects_the_hardened_profile():
     assert (
-        read({**MINIMAL, "COUNTERSIGN_PROFILE": "hardened"}, listen="0.0.0.0:1").profile
+        load_settings(
+            {**MINIMAL, "COUNTERSIGN_PROFILE": "hardened"}, default_listen="0.0.0.0:1"
+        ).profile
         is Profile.HARDENED
     )
 
 
-def test_the_authorizer_is_off_unless_chosen():
-    assert not read(MINIMAL, listen="0.0.0.0:1").authorizer
-    chosen = read(
+def test_authorizer_is_off_by_default():
+    assert not load_settings(MINIMAL, default_listen="0.0.0.0:1").authorizer
+    chosen = load_settings(
         {
             **MINIMAL,
             "COUNTERSIGN_AUTHORIZER": "true",
             "COUNTERSIGN_AUTHORIZER_FOLDER": "/var/lib/countersign",
         },
-        listen="0.0.0.0:1",
+        default_listen="0.0.0.0:1",
     )
     assert (chosen.authorizer, chosen.authorizer_folder) == (True, "/var/lib/countersign")
 
 
-def test_an_authority_of_client_certificates_comes_with_the_names_that_count():
-    authority = Authority().pem.decode()
+def test_client_ca_and_client_names_must_be_set_together():
+    authority = FakeCertificateAuthority().pem.decode()
     both = {**MINIMAL, "COUNTERSIGN_CLIENT_CA": authority, "COUNTERSIGN_CLIENT_NAMES": "a, b"}
-    settings = read(both, listen="0.0.0.0:1")
+    settings = load_settings(both, default_listen="0.0.0.0:1")
     assert (settings.client_authorities, settings.client_names) == (authority, ("a", "b"))
     for one in ("COUNTERSIGN_CLIENT_CA", "COUNTERSIGN_CLIENT_NAMES"):
         with pytest.raises(SettingsError, match="go together"):
-            read({name: value for name, value in both.items() if name != one}, listen="0.0.0.0:1")
+            load_settings(
+                {name: value for name, value in both.items() if name != one},
+                default_listen="0.0.0.0:1",
+            )
 
 
-def test_a_variable_without_effect_is_taken_and_named(caplog):
-    assert read({**MINIMAL, "COUNTERSIGN_NOTE_EVERY": "1m"}, listen="0.0.0.0:1") == read(
-        MINIMAL, listen="0.0.0.0:1"
-    )
+def test_obsolete_variable_is_accepted_with_a_warning(caplog):
+    assert load_settings(
+        {**MINIMAL, "COUNTERSIGN_NOTE_EVERY": "1m"}, default_listen="0.0.0.0:1"
+    ) == load_settings(MINIMAL, default_listen="0.0.0.0:1")
     assert caplog.messages == [
         "COUNTERSIGN_NOTE_EVERY has no effect. Change requests show where the decision log stood."
     ]
@@ -137,17 +142,19 @@ def test_a_variable_without_effect_is_taken_and_named(caplog):
 
 def test_only_the_given_environment_is_read(monkeypatch):
     monkeypatch.setenv("COUNTERSIGN_PROFILE", "hardened")
-    assert read(MINIMAL, listen="0.0.0.0:1").profile is Profile.STANDARD
+    assert load_settings(MINIMAL, default_listen="0.0.0.0:1").profile is Profile.STANDARD
 
 
 @pytest.mark.parametrize("name", ["HISTORY", "history", "countersign_history"])
 def test_variable_with_another_spelling_is_ignored(name):
-    assert read({**MINIMAL, name: "false"}, listen="0.0.0.0:1").history
+    assert load_settings({**MINIMAL, name: "false"}, default_listen="0.0.0.0:1").history
 
 
 def test_errors_name_the_variable_its_value_and_the_remedy():
     with pytest.raises(SettingsError) as raised:
-        read({"COUNTERSIGN_HISTORY": "1", "COUNTERSIGN_API_SERVER": ""}, listen="0.0.0.0:1")
+        load_settings(
+            {"COUNTERSIGN_HISTORY": "1", "COUNTERSIGN_API_SERVER": ""}, default_listen="0.0.0.0:1"
+        )
     assert str(raised.value).splitlines() == [
         "Invalid environment variables:",
         "COUNTERSIGN_API_SERVER is not set.",

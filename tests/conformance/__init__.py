@@ -1,3 +1,3 @@
-"""Kubernetes' own conformance tests, without Countersign and with it: how we know that nobody is
-disturbed. `make conformance`.
+"""Runs Kubernetes' own conformance tests with and without Countersign, to show that it breaks
+nothing else: `make conformance`.
 """

@@ -1,5 +1,5 @@
-"""`make conformance`, `make conformance CONFORMANCE='standard/Agents hardened/Everyone'`: a table,
-and a failure where a spec is no longer green.
+"""`make conformance`, or `make conformance CONFORMANCE='standard/Agents hardened/Everyone'`, prints
+a table, and fails if a spec no longer passes.
 """
 
 import argparse
@@ -8,8 +8,8 @@ import sys
 from collections.abc import Sequence
 
 from tests.conformance import table
-from tests.conformance.installations import CONFIGURATIONS, USER, WITHOUT, ready
-from tests.conformance.specs import Run, run
+from tests.conformance.installations import CONFIGURATIONS, USER, WITHOUT, start_configured_cluster
+from tests.conformance.specs import ConformanceRun, run_specs
 from tests.controlplane import binaries
 from tests.controlplane.errors import HarnessError
 from tests.controlplane.paths import ROOT, Layout
@@ -30,7 +30,7 @@ def main() -> int:
     if unknown := [each for each in wanted if each not in CONFIGURATIONS]:
         parser.error(f"there is no configuration {', '.join(unknown)}")
     try:
-        return compare(
+        return compare_configurations(
             [each for each in CONFIGURATIONS if each == WITHOUT or not wanted or each in wanted],
             Progress(),
         )
@@ -39,22 +39,22 @@ def main() -> int:
         return 1
 
 
-def compare(configurations: Sequence[str], progress: Progress) -> int:
-    """The exit code. Raises HarnessError."""
-    binary = binaries.ensure(binaries.CONFORMANCE_TESTS, progress)["e2e.test"]
+def compare_configurations(configurations: Sequence[str], progress: Progress) -> int:
+    """Runs the specs in each configuration, and returns the exit code. Raises HarnessError."""
+    binary = binaries.ensure_programs(binaries.CONFORMANCE_TESTS, progress)["e2e.test"]
     shutil.rmtree(REPORTS, ignore_errors=True)
-    runs: list[Run] = []
+    runs: list[ConformanceRun] = []
     for configuration in configurations:
         progress.say(f"== {configuration}")
         folder = REPORTS / configuration.replace("/", "-")
-        with ready(configuration, Layout(STATE), progress) as cluster:
+        with start_configured_cluster(configuration, Layout(STATE), progress) as cluster:
             with progress.step("the conformance specs"):
-                runs.append(run(configuration, binary, cluster.paths.user(USER), folder))
+                runs.append(run_specs(configuration, binary, cluster.paths.user(USER), folder))
             shutil.copytree(cluster.paths.logs, folder / "logs", dirs_exist_ok=True)
         progress.say(f"  {len(runs[-1].passed)} passed, {len(runs[-1].failed)} failed")
-    progress.say("\n" + table.markdown(runs))
-    (REPORTS / "table.md").write_text(table.markdown(runs))
-    complaints = table.complaints(runs)
+    progress.say("\n" + table.format_runs_table(runs))
+    (REPORTS / "table.md").write_text(table.format_runs_table(runs))
+    complaints = table.find_regressions(runs)
     for complaint in complaints:
         progress.say(complaint)
     progress.say("make conformance " + (f"FAILED; see {REPORTS}" if complaints else "passed"))

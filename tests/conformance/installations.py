@@ -1,10 +1,10 @@
-"""The configurations that are compared, each on a control plane of its own.
+"""The configurations to compare, each on its own control plane.
 
-The tests run as a human of their own, a cluster administrator. Under `People` and `Everyone` that
-human would be held back, and rightly: it deletes namespaces by the dozen. So `default`, which
-covers every namespace, excepts it, as a team excepts whoever may delete without a second human;
-`canary` covers one labelled namespace and excepts nobody. That either holds back what it should is
-tried before each run.
+The tests run as a dedicated human user, who is a cluster administrator and deletes dozens of
+namespaces. Under `People` and `Everyone`, that would rightly require approval. So `default`, which
+covers every namespace, exempts this user, as a team would exempt anyone who may delete without
+approval. `canary` covers one labelled namespace and exempts nobody. Before each run, dry runs check
+that both environments require approval where they should.
 """
 
 from collections.abc import Iterator
@@ -21,7 +21,7 @@ from tests.controlplane.progress import Progress
 USER: Final = "conformance"
 TESTER: Final = f"{USER}@example.com"
 IN_FORCE_WITHIN: Final = 30.0
-"""A new environment is in force when the API server has taken up the webhook configuration that
+"""A new environment takes effect once the API server has loaded the webhook configuration that
 names it.
 """
 
@@ -37,11 +37,12 @@ CONFIGURATIONS: Final = (
 
 
 @contextmanager
-def ready(configuration: str, layout: Layout, progress: Progress) -> Iterator[Cluster]:
-    """A fresh control plane in this configuration, with the tester.
+def start_configured_cluster(
+    configuration: str, layout: Layout, progress: Progress
+) -> Iterator[Cluster]:
+    """Starts a new control plane in this configuration, with the test user.
 
-    Raises:
-        HarnessError: it could not be started, or it does not hold back what it should
+    Raises: HarnessError: it could not be started, or it does not require approval where it should.
     """
     up.down(layout, Progress(quiet=True))
     if configuration == WITHOUT:
@@ -62,8 +63,8 @@ def _configure(cluster: Cluster, profile: str, scope: str, *, progress: Progress
     excepted = [] if scope == "Agents" else [{"kind": "User", "name": TESTER}]
     canary = {"protectFrom": scope, "namespaces": {"selector": {"matchLabels": {"canary": "yes"}}}}
     with progress.step(f"profile {profile}, protectFrom {scope}"):
-        # At once, and before anything else: from the first environment on that says People,
-        # exceptions need a second human.
+        # Do this first and in one step, because once any environment says `People`, adding an
+        # exception requires approval.
         cluster.reconfigure(profile=profile, default={"protectFrom": scope, "except": excepted})
         cluster.api.create(
             path("protectedenvironments"), manifest("ProtectedEnvironment", "canary", canary)
@@ -71,22 +72,22 @@ def _configure(cluster: Cluster, profile: str, scope: str, *, progress: Progress
         cluster.namespace(name="canary", labels={"canary": "yes"})
         cluster.wait_in_force()
     with progress.step("it holds back whom it should, and nobody else"):
-        _try(cluster, scope)
+        _check_protection(cluster, scope)
 
 
-def _try(cluster: Cluster, scope: str) -> None:
-    """By dry runs. The agents of the story are held back whatever the scope: `reconfigure` has
-    waited for that.
+def _check_protection(cluster: Cluster, scope: str) -> None:
+    """Checks protection with dry runs. The predefined agents require approval in every scope, and
+    `reconfigure` has already waited for that.
     """
     machine = cluster.new_service_account("deployer", "cluster-admin", namespace="agents")
     held = {"alice": scope != "Agents", machine: scope == "Everyone", "rogue": True}
     for who, expected in held.items():
-        _expect(cluster, who, "agents", held=expected)
-    _expect(cluster, USER, "agents", held=False)
-    _expect(cluster, USER, "canary", held=scope != "Agents")
+        _wait_for_dry_run_result(cluster, who, "agents", held=expected)
+    _wait_for_dry_run_result(cluster, USER, "agents", held=False)
+    _wait_for_dry_run_result(cluster, USER, "canary", held=scope != "Agents")
 
 
-def _expect(cluster: Cluster, who: str, namespace: str, *, held: bool) -> None:
+def _wait_for_dry_run_result(cluster: Cluster, who: str, namespace: str, *, held: bool) -> None:
     def is_as_expected() -> bool:
         answer = cluster.delete_namespace(who, namespace, dry_run=True)
         seen.append(f"{answer.status} {answer.body}")

@@ -1,5 +1,5 @@
-"""The conformance specs that need no node, run by the real e2e.test: several processes at once,
-since they mostly wait.
+"""Runs the conformance specs that need no node with the real e2e.test. Several processes run at
+once, since the specs mostly wait.
 """
 
 import json
@@ -14,10 +14,10 @@ from itertools import chain
 from pathlib import Path
 from typing import Any, Final
 
-from tests.controlplane.errors import HarnessError, last_lines_of
+from tests.controlplane.errors import HarnessError, format_file_tail
 
-# One process each. The first wave makes no custom kinds: the quota controller stops to look around
-# whenever one comes or goes. The namespace specs are [Serial].
+# Each group gets one process. The first wave creates no CRDs, because the quota controller pauses
+# for discovery whenever one is added or removed. The namespace specs are [Serial].
 WAVES: Final = (
     (
         "ResourceQuota",
@@ -29,7 +29,7 @@ WAVES: Final = (
     ("FieldValidation", "CustomResourceDefinition resources", "Garbage collector"),
     ("Namespaces",),
 )
-# What needs a node, or a clock that nobody has.
+# Specs that need a node, or a clock that the test cluster does not have.
 SKIPPED: Final = "pods are removed|mount|token|pod |OIDC|keep the rc around|both valid owner|orphan pods created by rc"
 EXPECTED: Final = 50
 LONGEST: Final = 900.0
@@ -45,7 +45,7 @@ _FLAGS: Final = (
 
 
 @dataclass(frozen=True)
-class Spec:
+class SpecResult:
     name: str
     passed: bool
     seconds: float
@@ -53,42 +53,45 @@ class Spec:
 
 
 @dataclass(frozen=True)
-class Run:
-    """One configuration's outcome."""
+class ConformanceRun:
+    """The results of one configuration."""
 
     configuration: str
     seconds: float
-    specs: tuple[Spec, ...]
+    specs: tuple[SpecResult, ...]
 
     @property
     def passed(self) -> frozenset[str]:
         return frozenset(spec.name for spec in self.specs if spec.passed)
 
     @property
-    def failed(self) -> tuple[Spec, ...]:
+    def failed(self) -> tuple[SpecResult, ...]:
         return tuple(spec for spec in self.specs if not spec.passed)
 
 
-def run(configuration: str, binary: Path, kubeconfig: Path, folder: Path) -> Run:
-    """Runs them all against the cluster of a kubeconfig; logs and reports go into `folder`.
+def run_specs(configuration: str, binary: Path, kubeconfig: Path, folder: Path) -> ConformanceRun:
+    """Runs all specs against the kubeconfig's cluster, and writes logs and reports into `folder`.
 
-    Raises:
-        HarnessError: a process ended without a report
+    Raises: HarnessError: a process exited without a report.
     """
     folder.mkdir(parents=True, exist_ok=True)
     begun = time.monotonic()
-    found: list[tuple[Spec, ...]] = []
+    found: list[tuple[SpecResult, ...]] = []
     for wave in WAVES:
         with ThreadPoolExecutor(len(wave)) as together:
-            found += together.map(lambda group: _group(group, binary, kubeconfig, folder), wave)
-    return Run(
+            found += together.map(
+                lambda group: _run_spec_group(group, binary, kubeconfig, folder), wave
+            )
+    return ConformanceRun(
         configuration,
         time.monotonic() - begun,
         tuple(sorted(chain.from_iterable(found), key=lambda spec: spec.name)),
     )
 
 
-def _group(group: str, binary: Path, kubeconfig: Path, folder: Path) -> tuple[Spec, ...]:
+def _run_spec_group(
+    group: str, binary: Path, kubeconfig: Path, folder: Path
+) -> tuple[SpecResult, ...]:
     stem = re.sub(r"\W", "", group)
     report, log = folder / f"{stem}.json", folder / f"{stem}.log"
     report.unlink(missing_ok=True)
@@ -114,30 +117,32 @@ def _group(group: str, binary: Path, kubeconfig: Path, folder: Path) -> tuple[Sp
             )
         except subprocess.TimeoutExpired as error:
             raise HarnessError(
-                f"the conformance tests of {group} did not end within {LONGEST:.0f} s\n{last_lines_of(log)}"
+                f"the conformance tests of {group} did not end within {LONGEST:.0f} s\n{format_file_tail(log)}"
             ) from error
     if not report.exists():
-        raise HarnessError(f"the conformance tests of {group} left no report\n{last_lines_of(log)}")
+        raise HarnessError(
+            f"the conformance tests of {group} left no report\n{format_file_tail(log)}"
+        )
     specs = read_report(json.loads(report.read_text()))
-    report.unlink()  # it lists the 7,500 specs that were skipped, too: 13 MB
+    report.unlink()  # The report takes 13 MB, because it also lists the 7,500 skipped specs.
     return specs
 
 
-def read_report(suites: list[Mapping[str, Any]]) -> tuple[Spec, ...]:
-    """The specs that ran, of a report of ginkgo's."""
+def read_report(suites: list[Mapping[str, Any]]) -> tuple[SpecResult, ...]:
+    """Returns the specs that ran, according to a ginkgo report."""
     reports = [report for suite in suites for report in suite.get("SpecReports") or ()]
     return tuple(
-        _spec(report)
+        _parse_spec_result(report)
         for report in reports
         if report["LeafNodeType"] == "It" and report["State"] not in ("skipped", "pending")
     )
 
 
-def _spec(report: Mapping[str, Any]) -> Spec:
+def _parse_spec_result(report: Mapping[str, Any]) -> SpecResult:
     name = " ".join(
         (*(report.get("ContainerHierarchyTexts") or ()), report["LeafNodeText"])
     ).removesuffix(" [Conformance]")
     failure = report.get("Failure") or {}
-    return Spec(
+    return SpecResult(
         name, report["State"] == "passed", report["RunTime"] / 1e9, str(failure.get("Message", ""))
     )

@@ -1,11 +1,11 @@
-"""What the runs say when they are held side by side."""
+"""Compares the conformance runs of several configurations."""
 
 from collections.abc import Sequence
 
-from tests.conformance.specs import EXPECTED, Run
+from tests.conformance.specs import EXPECTED, ConformanceRun
 
 
-def markdown(runs: Sequence[Run]) -> str:
+def format_runs_table(runs: Sequence[ConformanceRun]) -> str:
     head = ("| configuration | specs | passed | failed | seconds |", "|---|---|---|---|---|")
     rows = (
         f"| {run.configuration} | {len(run.specs)} | {len(run.passed)} | {len(run.failed)} | {run.seconds:.0f} |"
@@ -14,9 +14,9 @@ def markdown(runs: Sequence[Run]) -> str:
     return "\n".join((*head, *rows)) + "\n"
 
 
-def complaints(runs: Sequence[Run]) -> list[str]:
-    """Sentences. The first run is the one without Countersign: what is green there has to be green
-    everywhere.
+def find_regressions(runs: Sequence[ConformanceRun]) -> list[str]:
+    """Returns one sentence for each problem. The first run is the baseline without Countersign:
+    each spec that passes there must pass in every run.
     """
     baseline, *others = runs
     found = []
@@ -25,17 +25,17 @@ def complaints(runs: Sequence[Run]) -> list[str]:
             f"Only {len(baseline.specs)} specs ran without Countersign, and there are {EXPECTED}: the comparison would say too little."
         )
     found += [
-        f"{baseline.configuration}: {spec.name} fails without Countersign as well: {_short(spec.message)}"
+        f"{baseline.configuration}: {spec.name} fails without Countersign as well: {_shorten_message(spec.message)}"
         for spec in baseline.failed
     ]
     for run in others:
         messages = {spec.name: spec.message for spec in run.specs}
         for name in sorted(baseline.passed - run.passed):
             found.append(
-                f"{run.configuration}: {name} is not green any more: {_short(messages.get(name, 'it did not run'))}"
+                f"{run.configuration}: {name} is not green any more: {_shorten_message(messages.get(name, 'it did not run'))}"
             )
     return found
 
 
-def _short(message: str) -> str:
+def _shorten_message(message: str) -> str:
     return " ".join(message.split())[:400]

@@ -1,11 +1,11 @@
-"""What the tests of the adapters over the API have in common."""
+"""Shared helpers for the tests of the adapters that call the Kubernetes API."""
 
 from tests.support.world import Json
 
 NAMESPACES = "/api/v1/namespaces"
 
 
-def status(code: int) -> Json:
+def build_status_body(code: int) -> Json:
     return {
         "kind": "Status",
         "status": "Failure",

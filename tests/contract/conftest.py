@@ -1,4 +1,6 @@
-"""The real adapters against a simulated API server; tests/e2e/test_contract.py has the real one."""
+"""Fixtures that run the real adapters against a simulated API server. tests/e2e/test_contract.py
+uses a real one.
+"""
 
 import ssl
 from contextlib import asynccontextmanager
@@ -7,14 +9,14 @@ import pytest
 from blockbuster import blockbuster_ctx
 
 from countersign.kube.client import KubernetesApi
-from tests.support.contracts import Site
-from tests.support.simulated_api import simulated_api
-from tests.support.world import World
+from tests.support.contracts import AdaptersUnderTest
+from tests.support.simulated_api import run_simulated_api
+from tests.support.world import InMemoryCluster
 
 
 @pytest.fixture(autouse=True)
 def nothing_blocks():
-    """A call of ours that blocks the event loop is an error: nothing else could be answered
+    """Fails a test if our code blocks the event loop, because no other request could be handled
     meanwhile.
     """
     with blockbuster_ctx("countersign"):
@@ -23,9 +25,9 @@ def nothing_blocks():
 
 @pytest.fixture
 def strict(monkeypatch):
-    """Certificates are checked as in Python 3.13 and newer.
+    """Verifies certificates as strictly as Python 3.13 and newer do.
 
-    The simulated API server's authority is one of an older cluster.
+    The simulated API server has a CA like that of an older cluster.
     """
     usual = ssl.create_default_context
 
@@ -39,29 +41,29 @@ def strict(monkeypatch):
 
 @pytest.fixture
 def world():
-    return World()
+    return InMemoryCluster()
 
 
 @pytest.fixture
 async def server(world, tmp_path):
-    async with simulated_api(world, tmp_path) as api:
+    async with run_simulated_api(world, tmp_path) as api:
         yield api
 
 
 @pytest.fixture
 async def api(server):
-    async with client_of(server) as client:
+    async with connect_client(server) as client:
         yield client
 
 
 @pytest.fixture
 async def site(api, world):
-    async with Site(api, world=world).running() as running:
+    async with AdaptersUnderTest(api, world=world).running() as running:
         yield running
 
 
 @asynccontextmanager
-async def client_of(server):
+async def connect_client(server):
     client = KubernetesApi(
         server=server.url, ca_file=server.ca_file, token_file=server.token_file, user_agent="tests"
     )

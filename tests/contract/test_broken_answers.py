@@ -1,4 +1,4 @@
-"""Answers that aiohttp cannot read: each ends in time, as an error of the API server."""
+"""Tests that each response that aiohttp cannot parse raises an ApiError within the timeout."""
 
 import asyncio
 from contextlib import asynccontextmanager, suppress
@@ -8,7 +8,7 @@ import pytest
 from countersign.kube.api import ApiError
 from countersign.kube.client import KubernetesApi
 from tests.contract._apis import NAMESPACES
-from tests.support.pems import Authority
+from tests.support.pems import FakeCertificateAuthority
 
 HEAD = b"HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nTransfer-Encoding: chunked\r\n\r\n"
 BEGUN = b'5\r\n{"a":\r\n'
@@ -22,9 +22,9 @@ BROKEN = {
 
 
 @asynccontextmanager
-async def saying(parts, folder):
-    """A client of a server that sends these to whoever asks, one after the other, and keeps the
-    connection.
+async def serve_raw_response(parts, folder):
+    """Yields a client of a server that answers every request with these byte strings, in order, and
+    keeps the connection open.
     """
 
     answering = list[asyncio.Task[None]]()
@@ -38,14 +38,14 @@ async def saying(parts, folder):
             await reader.read()
         writer.close()
         with suppress(ConnectionError):
-            # What was not sent yet would keep the socket open beyond the test.
+            # Unsent data would keep the socket open after the test.
             await writer.wait_closed()
 
     def accept(reader, writer):
         answering.append(asyncio.create_task(answer(reader, writer)))
 
     (folder / "token").write_text("any")
-    (folder / "ca.crt").write_bytes(Authority().pem)
+    (folder / "ca.crt").write_bytes(FakeCertificateAuthority().pem)
     server = await asyncio.start_server(accept, "127.0.0.1", 0)
     port = server.sockets[0].getsockname()[1]
     api = KubernetesApi(
@@ -63,8 +63,8 @@ async def saying(parts, folder):
 
 
 @pytest.mark.parametrize("parts", BROKEN.values(), ids=BROKEN.keys())
-async def test_an_answer_that_cannot_be_read_is_an_error_in_time(parts, tmp_path):
-    async with asyncio.timeout(5), saying(parts, tmp_path) as api:
+async def test_malformed_response_raises_api_error_within_the_timeout(parts, tmp_path):
+    async with asyncio.timeout(5), serve_raw_response(parts, tmp_path) as api:
         with pytest.raises(ApiError):
             await api.get(NAMESPACES, timeout=0.3)
         with pytest.raises(ApiError):

@@ -1,5 +1,5 @@
-"""The decision log on a descriptor and the one in memory keep the same promises; the real one also
-meets what pipes do.
+"""Contract tests for the file-descriptor decision log and its in-memory fake. The real one is also
+tested against pipe failures.
 """
 
 import os
@@ -11,14 +11,14 @@ from dataclasses import dataclass
 
 import pytest
 
-from countersign.decision_log.record import DecisionLog, verify
+from countersign.decision_log.record import DecisionLog, verify_log
 from countersign.decision_log.writer import StreamDecisionLog
 from tests.support.memory_log import MemoryDecisionLog
-from tests.support.world import HandClock
+from tests.support.world import ManualClock
 
 
 @dataclass
-class Bench:
+class LogUnderTest:
     log: DecisionLog
     lines: Callable[[], list[str]]
     break_it: Callable[[], None]
@@ -27,23 +27,23 @@ class Bench:
 @pytest.fixture(params=["memory", "pipe"])
 def bench(request):
     if request.param == "memory":
-        memory = MemoryDecisionLog(replica="r", clock=HandClock())
+        memory = MemoryDecisionLog(replica="r", clock=ManualClock())
 
         def break_memory():
             memory.broken = True
 
-        yield Bench(memory, lambda: list(memory.lines), break_memory)
+        yield LogUnderTest(memory, lambda: list(memory.lines), break_memory)
     else:
-        reader = Reader()
+        reader = PipeReader()
         log = StreamDecisionLog(
-            replica="r", version="0", clock=HandClock(), descriptor=reader.descriptor
+            replica="r", version="0", clock=ManualClock(), descriptor=reader.descriptor
         )
-        yield Bench(log, reader.lines, reader.hang_up)
+        yield LogUnderTest(log, reader.lines, reader.hang_up)
         reader.close()
 
 
-class Reader:
-    """Reads a pipe as a container runtime does, in a thread."""
+class PipeReader:
+    """Reads a pipe in a thread, as a container runtime does."""
 
     def __init__(self):
         self._end, self.descriptor = os.pipe()
@@ -59,8 +59,8 @@ class Reader:
                 self._changed.notify_all()
 
     def lines(self):
-        """All that was written before a mark of ours, which comes last; where nobody writes any
-        more, all that there is.
+        """Writes a marker to the pipe, and returns all lines before it. If the pipe has no writer
+        any more, it returns all lines.
         """
         with suppress(BrokenPipeError):
             os.write(self.descriptor, b"END\n")
@@ -81,30 +81,30 @@ class Reader:
         os.close(self._end)
 
 
-def test_it_begins_with_the_start_of_the_process(bench):
+def test_log_begins_with_a_process_start_record(bench):
     first, *rest = bench.lines()
     assert '"start":' in first
     assert rest == []
 
 
-def test_what_is_appended_stands_there_as_a_chain_of_lines(bench):
+def test_appended_records_form_a_valid_chain_with_one_line_each(bench):
     for number in range(5):
         bench.log.append({"user": f"u{number}", "text": "line\nbreak é \x00"})
     lines = bench.lines()
     assert len(lines) == 6
     assert [f'"u{number}"' in lines[number + 1] for number in range(5)] == [True] * 5
-    assert verify(lines).faults == {}
+    assert verify_log(lines).faults == {}
 
 
-def test_long_records_stand_on_one_line(bench):
+def test_long_record_is_written_on_one_line(bench):
     bench.log.append({"environments": ["e" * 60] * 2000})
     bench.log.append({})
     lines = bench.lines()
     assert [len(line) > 100_000 for line in lines] == [False, True, False]
-    assert verify(lines).faults == {}
+    assert verify_log(lines).faults == {}
 
 
-def test_what_cannot_be_written_is_an_error(bench):
+def test_append_raises_if_the_record_cannot_be_written(bench):
     bench.log.append({"n": 1})
     before = bench.lines()
     bench.break_it()
@@ -113,16 +113,16 @@ def test_what_cannot_be_written_is_an_error(bench):
     assert bench.lines() == before
 
 
-# --- what only a pipe does
+# --- Failures that only a real pipe has
 
 
-def small_pipe():
+def open_small_pipe():
     reading, writing = os.pipe()
     os.set_blocking(reading, False)
     return reading, writing
 
 
-def drained(reading):
+def drain_pipe(reading):
     data = b""
     while True:
         try:
@@ -134,10 +134,10 @@ def drained(reading):
         data += chunk
 
 
-def test_a_reader_that_takes_nothing_makes_an_error_in_bounded_time_and_the_chain_goes_on():
-    reading, writing = small_pipe()
+def test_blocked_pipe_raises_within_the_timeout_and_the_chain_continues():
+    reading, writing = open_small_pipe()
     log = StreamDecisionLog(
-        replica="r", version="0", clock=HandClock(), descriptor=writing, patience=0.2
+        replica="r", version="0", clock=ManualClock(), descriptor=writing, patience=0.2
     )
 
     def fill():
@@ -150,49 +150,50 @@ def test_a_reader_that_takes_nothing_makes_an_error_in_bounded_time_and_the_chai
     with pytest.raises(OSError, match="output is blocked"):
         log.append({"n": "again"})
     assert 0.1 < time.monotonic() - began < 2
-    whole = drained(reading)
+    whole = drain_pipe(reading)
     log.append({"n": "after"})
-    lines = (whole + drained(reading)).decode().splitlines()
+    lines = (whole + drain_pipe(reading)).decode().splitlines()
     assert '"after"' in lines[-1]
-    assert verify(lines).faults == {}
+    assert verify_log(lines).faults == {}
     os.close(reading)
     os.close(writing)
 
 
-def test_a_line_that_was_torn_is_found_and_the_next_stands_by_itself():
-    reading, writing = small_pipe()
+def test_partially_written_line_is_detected_and_next_record_is_intact():
+    reading, writing = open_small_pipe()
     log = StreamDecisionLog(
-        replica="r", version="0", clock=HandClock(), descriptor=writing, patience=0.2
+        replica="r", version="0", clock=ManualClock(), descriptor=writing, patience=0.2
     )
     with pytest.raises(OSError, match="output is blocked"):
-        log.append({"environments": ["e" * 60] * 5000})  # more than a pipe holds
-    whole = drained(reading)
+        # This record is larger than the pipe's buffer.
+        log.append({"environments": ["e" * 60] * 5000})
+    whole = drain_pipe(reading)
     log.append({"n": "after"})
-    lines = (whole + drained(reading)).decode().splitlines()
+    lines = (whole + drain_pipe(reading)).decode().splitlines()
     assert len(lines) == 3
-    faults = verify(lines).faults
+    faults = verify_log(lines).faults
     assert list(faults) == [2]
     os.close(reading)
     os.close(writing)
 
 
-def test_a_reader_that_is_gone_is_an_error_and_no_signal():
+def test_closed_pipe_raises_broken_pipe_error_instead_of_a_signal():
     reading, writing = os.pipe()
-    log = StreamDecisionLog(replica="r", version="0", clock=HandClock(), descriptor=writing)
+    log = StreamDecisionLog(replica="r", version="0", clock=ManualClock(), descriptor=writing)
     os.close(reading)
     with pytest.raises(BrokenPipeError):
         log.append({"n": 1})
     os.close(writing)
 
 
-def test_every_process_has_a_name_of_its_own(tmp_path):
+def test_each_process_writes_its_own_hash_chain(tmp_path):
     path = tmp_path / "log"
     descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND)
     for _ in range(2):
         StreamDecisionLog(
-            replica="r", version="0", clock=HandClock(), descriptor=descriptor
+            replica="r", version="0", clock=ManualClock(), descriptor=descriptor
         ).append({"n": 1})
     os.close(descriptor)
-    result = verify(path.read_text().splitlines())
+    result = verify_log(path.read_text().splitlines())
     assert result.faults == {}
     assert len(result.chains) == 2

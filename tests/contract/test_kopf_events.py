@@ -1,34 +1,34 @@
-"""kopf's own connection to the API server: it passes on what ours would."""
+"""Tests that kopf's own connection to the API server delivers the same events as our client would."""
 
 import asyncio
 from collections.abc import Collection
 
 import pytest
 
-from countersign.api.protected_kinds import SETTINGS
-from countersign.cache.kopf_events import KopfEvents
-from countersign.kube.document import text
+from countersign.api.protected_kinds import CONFIG_KINDS
+from countersign.cache.kopf_events import KopfWatcher
+from countersign.kube.document import get_string
 from countersign.operator import handlers
-from tests.support.background import running
-from tests.support.kinds import GROUP, KINDS, path_of
-from tests.support.simulated_api import until
+from tests.support.background import run_in_background
+from tests.support.kinds import GROUP, KINDS, build_api_path
+from tests.support.simulated_api import wait_until
 
-PLURALS = sorted(kind.resource for kind in SETTINGS)
+PLURALS = sorted(kind.resource for kind in CONFIG_KINDS)
 
 
-class Heard(dict[str, int]):
-    """Names, and how often each was heard."""
+class EventCounter(dict[str, int]):
+    """Counts the events received for each object name."""
 
-    brought: Collection[str] = tuple(map(path_of, PLURALS))
-    listed = brought
+    kopf_paths: Collection[str] = tuple(map(build_api_path, PLURALS))
+    synced_paths = kopf_paths
 
-    def heard(self, path, _event, document):
-        name = text(document, "metadata", "name")
-        assert path == path_of(name if name in PLURALS else "reviewers")
+    def handle_kopf_event(self, path, _event, document):
+        name = get_string(document, "metadata", "name")
+        assert path == build_api_path(name if name in PLURALS else "reviewers")
         self[name] = self.get(name, 0) + 1
 
 
-def _served(plural, kind):
+def _build_api_resource(plural, kind):
     return {
         "name": plural,
         "singularName": kind.lower(),
@@ -39,24 +39,31 @@ def _served(plural, kind):
 
 
 @pytest.fixture
-async def heard(server, strict):  # kopf checks as a new Python does
+async def heard(server, strict):  # With `strict`, kopf verifies certificates as a new Python does.
     version = {"groupVersion": f"{GROUP}/v1alpha1", "version": "v1alpha1"}
-    server.answer(r"/api$", 200, {"versions": ["v1"]})
-    server.answer(
+    server.queue_response(r"/api$", 200, {"versions": ["v1"]})
+    server.queue_response(
         r"/api/v1$",
         200,
-        {"resources": [_served("namespaces", "Namespace"), _served("events", "Event")]},
+        {
+            "resources": [
+                _build_api_resource("namespaces", "Namespace"),
+                _build_api_resource("events", "Event"),
+            ]
+        },
     )
-    server.answer(
+    server.queue_response(
         r"/apis$",
         200,
         {"groups": [{"name": GROUP, "versions": [version], "preferredVersion": version}]},
     )
-    server.answer(
-        r"/v1alpha1$", 200, {"resources": [_served(plural, KINDS[plural]) for plural in PLURALS]}
+    server.queue_response(
+        r"/v1alpha1$",
+        200,
+        {"resources": [_build_api_resource(plural, KINDS[plural]) for plural in PLURALS]},
     )
-    heard = Heard()
-    events = KopfEvents(
+    heard = EventCounter()
+    events = KopfWatcher(
         heard,
         handlers.registry,
         api_server=server.url,
@@ -64,22 +71,24 @@ async def heard(server, strict):  # kopf checks as a new Python does
         token_file=server.token_file,
         identity="tests",
     )
-    async with running(events.run()):
+    async with run_in_background(events.run()):
         yield heard
 
 
-async def test_it_hears_the_largest_object_of_a_cluster_with_an_older_authority(
+async def test_kopf_receives_a_maximum_size_object_from_a_cluster_with_an_older_ca(
     heard, server, world
 ):
-    await until(lambda: server.watching == len(PLURALS))
+    await wait_until(lambda: server.watching == len(PLURALS))
     world.create("reviewers", "large", spec={"x": "y" * 9_000_000})
-    await until(lambda: "large" in heard)
+    await wait_until(lambda: "large" in heard)
 
 
-async def test_a_watch_that_is_always_too_old_does_not_list_without_a_pause(heard, server, world):
+async def test_kopf_does_not_relist_in_a_tight_loop_when_watches_always_expire(
+    heard, server, world
+):
     server.forgets = 10**9
     world.create("reviewers", "there", spec={})
-    await until(lambda: "there" in heard)
+    await wait_until(lambda: "there" in heard)
     await asyncio.sleep(1)
     assert heard["there"] == 1
 
@@ -87,4 +96,4 @@ async def test_a_watch_that_is_always_too_old_does_not_list_without_a_pause(hear
 async def test_each_kind_that_the_informer_leaves_to_kopf_has_a_handler(heard, world):
     for plural in PLURALS:
         world.create(plural, plural, spec={})
-    await until(lambda: sorted(heard) == PLURALS)
+    await wait_until(lambda: sorted(heard) == PLURALS)

@@ -1,4 +1,6 @@
-"""The live look against a simulated API server: what it reads, and that any failure fails it."""
+"""Tests for live reads against a simulated API server: what they fetch, and that any failed call
+fails the whole read.
+"""
 
 import asyncio
 from datetime import UTC, datetime, timedelta
@@ -8,16 +10,21 @@ import pytest
 
 from countersign.api.types import Target
 from countersign.api.v1alpha1 import render_change_request
-from countersign.cache.live_read import ApiLiveLook
-from countersign.cache.views import Question
-from countersign.decision.quorum import MOST_APPROVALS
-from countersign.kube.client import MOST_OBJECTS, KubernetesApi, _error, _parse
-from countersign.kube.errors import UnableError
-from countersign.signatures.statement import act_of
-from tests.contract._apis import NAMESPACES, RUBBISH, status
+from countersign.cache.live_read import ApiLiveReader
+from countersign.cache.views import LiveReadQuery
+from countersign.decision.quorum import MAX_APPROVALS
+from countersign.kube.client import (
+    MAX_PAGE_OBJECTS,
+    KubernetesApi,
+    _build_status_error,
+    _parse_response,
+)
+from countersign.kube.errors import CannotDecideError
+from countersign.signatures.statement import compute_act_digest
+from tests.contract._apis import NAMESPACES, RUBBISH, build_status_body
 from tests.support.contracts import ENVIRONMENT
-from tests.support.objects import change_request
-from tests.support.world import HandClock, MemoryApi, World
+from tests.support.objects import build_change_request
+from tests.support.world import InMemoryCluster, ManualClock, MemoryApi
 
 SPACE = Target("", "v1", "namespaces", "payments")
 
@@ -26,14 +33,14 @@ SPACE = Target("", "v1", "namespaces", "payments")
 def look(api, world):
     world.create("namespaces", "payments")
     world.create("protectedenvironments", "default", spec=ENVIRONMENT)
-    return ApiLiveLook(api, world.snapshot)
+    return ApiLiveReader(api, world.snapshot)
 
 
-ASKED = Question(("delete-namespace-payments-00000000",), "payments", (SPACE,))
+ASKED = LiveReadQuery(("delete-namespace-payments-00000000",), "payments", (SPACE,))
 
 
-async def test_a_sound_look(look, server):
-    found = await look.look(ASKED, timeout=5)
+async def test_live_read_uses_consistent_reads_and_metadata_only_lists(look, server):
+    found = await look.read_live(ASKED, timeout=5)
     assert set(found.snapshot.environments) == {"default"}
     assert all("resourceVersion" not in asked.query for asked in server.asked), (
         "a consistent read names no version"
@@ -46,11 +53,11 @@ async def test_a_sound_look(look, server):
     assert all("PartialObjectMetadataList" in asked.headers["Accept"] for asked in settings)
 
 
-async def test_losses_for_a_refusal_are_those_that_the_api_server_has_at_hand(look, server, world):
-    """Only the first part of a list may name a version."""
-    for number in range(MOST_OBJECTS + 1):
+async def test_losses_for_a_denial_are_counted_from_the_api_servers_cache(look, server, world):
+    """Only the first page of a list may specify a resourceVersion."""
+    for number in range(MAX_PAGE_OBJECTS + 1):
         world.create("persistentvolumeclaims", f"data-{number}", namespace="payments", spec={})
-    assert (await look.losses(SPACE, timeout=5)).volumes == MOST_OBJECTS + 1
+    assert (await look.count_losses(SPACE, timeout=5)).volumes == MAX_PAGE_OBJECTS + 1
     parts = [
         asked.query for asked in server.asked if asked.path.endswith("/persistentvolumeclaims")
     ]
@@ -60,9 +67,9 @@ async def test_losses_for_a_refusal_are_those_that_the_api_server_has_at_hand(lo
     ]
 
 
-async def test_a_clock_that_was_set_refuses(world):
-    """Expiry and windows are by our clock, signatures' times by the API server's, which says what
-    it is with every answer.
+async def test_live_read_fails_if_clock_skew_exceeds_five_minutes(world):
+    """Expiry is checked against our clock, but signatures carry the API server's time. The API
+    server sends its time with every response.
     """
     for minutes, sentence in (
         (4, ""),
@@ -71,18 +78,18 @@ async def test_a_clock_that_was_set_refuses(world):
         (-6, "360 s behind"),
         (-1800, "108000 s behind"),
     ):
-        look = ApiLiveLook(
+        look = ApiLiveReader(
             MemoryApi(world=world), world.snapshot, clock_ahead=partial(timedelta, minutes=minutes)
         )
         if sentence:
-            with pytest.raises(UnableError, match=f"{sentence} the API server's"):
-                await look.look(Question(), timeout=5)
+            with pytest.raises(CannotDecideError, match=f"{sentence} the API server's"):
+                await look.read_live(LiveReadQuery(), timeout=5)
         else:
-            await look.look(Question(), timeout=5)
+            await look.read_live(LiveReadQuery(), timeout=5)
 
 
-async def test_the_api_server_says_what_time_it_is(server):
-    clock = HandClock(skew=datetime.now(UTC) - World().now + timedelta(minutes=6))
+async def test_clock_skew_is_measured_from_the_api_servers_date_header(server):
+    clock = ManualClock(skew=datetime.now(UTC) - InMemoryCluster().now + timedelta(minutes=6))
     api = KubernetesApi(
         server=server.url,
         ca_file=server.ca_file,
@@ -100,14 +107,16 @@ async def test_the_api_server_says_what_time_it_is(server):
         "Sun, 22 Nov 2026 25:61:00 GMT",
         "Sun, 22 Nov 2026 12:00:00 -0000",
     ):
-        api._compare_clocks(date)
+        api._update_clock_skew(date)
         assert api.clock_ahead == heard, "a date that is none says nothing"
 
 
-async def test_more_approvals_than_can_be_looked_at_refuse(look, server, world):
-    """In one page, bounded by the API server, so that nobody fills our memory with them."""
-    request = change_request()
-    for number in range(2 * MOST_APPROVALS + 1):
+async def test_live_read_fails_if_a_request_has_too_many_approvals(look, server, world):
+    """Approvals are read in one page, which the API server limits, so that nobody can exhaust our
+    memory with them.
+    """
+    request = build_change_request()
+    for number in range(2 * MAX_APPROVALS + 1):
         world.create(
             "approvals",
             f"a-{number}",
@@ -118,137 +127,147 @@ async def test_more_approvals_than_can_be_looked_at_refuse(look, server, world):
                 "signature": "x",
             },
         )
-    with pytest.raises(UnableError, match=f"more than {2 * MOST_APPROVALS} approvals"):
-        await look.look(Question((request.meta.name,)), timeout=5)
+    with pytest.raises(CannotDecideError, match=f"more than {2 * MAX_APPROVALS} approvals"):
+        await look.read_live(LiveReadQuery((request.meta.name,)), timeout=5)
     assert all(
-        asked.query["limit"] == str(2 * MOST_APPROVALS)
+        asked.query["limit"] == str(2 * MAX_APPROVALS)
         for asked in server.asked
         if asked.path.endswith("/approvals")
     )
     world.delete("approvals", "a-0")
-    found = await look.look(Question((request.meta.name,)), timeout=5)
-    assert len(found.snapshot.approvals[request.meta.name]) == 2 * MOST_APPROVALS
+    found = await look.read_live(LiveReadQuery((request.meta.name,)), timeout=5)
+    assert len(found.snapshot.approvals[request.meta.name]) == 2 * MAX_APPROVALS
 
 
-async def test_any_read_that_fails_fails_the_look(world):
-    """Else a proxy's friendly 200 would mean: no agents, no environments, nothing to lose."""
+async def test_live_read_fails_if_any_of_its_api_calls_fails(world):
+    """Otherwise a proxy's generic 200 response would mean that there are no agents, no environments
+    and no losses.
+    """
     api, [request] = MemoryApi(world=world), ASKED.requests
-    look = ApiLiveLook(api, world.snapshot)
-    await look.look(ASKED, timeout=5)
+    look = ApiLiveReader(api, world.snapshot)
+    await look.read_live(ASKED, timeout=5)
     paths = dict.fromkeys(path for _, path in api.calls)
     assert len(paths) == 8
     for path in paths:
         is_list = not path.endswith(("/payments", request))
         for code in (401, 403, 410, 429, 500, 503, *([404] if is_list else [])):
-            api.failing = {("GET", path): _error(status(code))}
-            with pytest.raises(UnableError):
-                await look.look(ASKED, timeout=5)
+            api.failing = {("GET", path): _build_status_error(build_status_body(code))}
+            with pytest.raises(CannotDecideError):
+                await look.read_live(ASKED, timeout=5)
         api.failing = {}
         for body in RUBBISH if is_list else ():
-            api.answers = {path.rpartition("/")[2]: partial(lambda raw, _: _parse(raw), body)}
-            with pytest.raises(UnableError):
-                await look.look(ASKED, timeout=5)
+            api.answers = {
+                path.rpartition("/")[2]: partial(lambda raw, _: _parse_response(raw), body)
+            }
+            with pytest.raises(CannotDecideError):
+                await look.read_live(ASKED, timeout=5)
         api.answers = {}
-    await look.look(ASKED, timeout=5)
+    await look.read_live(ASKED, timeout=5)
 
 
-async def test_only_what_has_changed_is_fetched(look, server, world):
+async def test_live_read_fetches_only_objects_that_differ_from_the_cache(look, server, world):
     memory = world.snapshot()
-    kept = ApiLiveLook(look._api, lambda: memory)
-    await kept.look(Question(), timeout=5)
+    kept = ApiLiveReader(look._api, lambda: memory)
+    await kept.read_live(LiveReadQuery(), timeout=5)
     assert not any(asked.path.endswith("/default") for asked in server.asked)
     world.update("protectedenvironments", "default", lambda doc: doc["spec"].update(mode="Audit"))
-    found = await kept.look(Question(), timeout=5)
+    found = await kept.read_live(LiveReadQuery(), timeout=5)
     assert found.snapshot.environments["default"].mode == "Audit"
     world.delete("protectedenvironments", "default")
     world.create("protectedenvironments", "default", spec=ENVIRONMENT)
-    assert (await kept.look(Question(), timeout=5)).snapshot.environments[
+    assert (await kept.read_live(LiveReadQuery(), timeout=5)).snapshot.environments[
         "default"
     ].mode == "Enforce"
 
 
-async def test_what_memory_has_not_heard_of_is_found_by_its_act(look, world):
+async def test_live_read_finds_a_change_request_missing_from_the_cache(look, world):
     memory = world.snapshot()
-    request = change_request()
+    request = build_change_request()
     world.create("changerequests", request.meta.name, spec=render_change_request(request)["spec"])
-    found = (await ApiLiveLook(look._api, lambda: memory).look(ASKED, timeout=5)).snapshot
-    assert [each.meta.name for each in found.rounds[act_of(request)]] == [request.meta.name]
+    found = (await ApiLiveReader(look._api, lambda: memory).read_live(ASKED, timeout=5)).snapshot
+    assert [each.meta.name for each in found.rounds[compute_act_digest(request)]] == [
+        request.meta.name
+    ]
     assert found.namespaces.keys() == {"payments", "kube-system"}
     memory = world.snapshot()
     world.delete("changerequests", request.meta.name)
     world.delete("namespaces", "payments")
-    found = (await ApiLiveLook(look._api, lambda: memory).look(ASKED, timeout=5)).snapshot
+    found = (await ApiLiveReader(look._api, lambda: memory).read_live(ASKED, timeout=5)).snapshot
     assert request.meta.name not in found.requests
-    assert tuple(found.rounds.get(act_of(request), ())) == ()
+    assert tuple(found.rounds.get(compute_act_digest(request), ())) == ()
     assert "payments" not in found.namespaces
     assert "kube-system" in found.namespaces
 
 
-async def test_a_setting_that_cannot_be_read_fails_the_look(look, world):
+async def test_live_read_fails_on_an_unparsable_protected_environment(look, world):
     memory = world.snapshot()
     world.update(
         "protectedenvironments", "default", lambda doc: doc["spec"].update(protectFrom="Somebody")
     )
-    with pytest.raises(UnableError):
-        await ApiLiveLook(look._api, lambda: memory).look(Question(), timeout=5)
+    with pytest.raises(CannotDecideError):
+        await ApiLiveReader(look._api, lambda: memory).read_live(LiveReadQuery(), timeout=5)
 
 
-async def test_an_approval_that_cannot_be_read_fails_the_look(look, world):
+async def test_live_read_fails_on_an_unparsable_approval(look, world):
     world.create("approvals", "x", spec={"changeRequest": ASKED.requests[0], "decision": "Maybe"})
-    memory = World().snapshot()
-    with pytest.raises(UnableError):
-        await ApiLiveLook(look._api, lambda: memory).look(ASKED, timeout=5)
+    memory = InMemoryCluster().snapshot()
+    with pytest.raises(CannotDecideError):
+        await ApiLiveReader(look._api, lambda: memory).read_live(ASKED, timeout=5)
 
 
-async def test_a_look_keeps_to_its_time(look, server):
+async def test_live_read_respects_its_timeout(look, server):
     server.delay = 5
     begun = asyncio.get_running_loop().time()
     for reading in (
-        look.look(ASKED, timeout=0.1),
-        look.losses(SPACE, timeout=0.1),
-        look.target(SPACE, timeout=0.1),
+        look.read_live(ASKED, timeout=0.1),
+        look.count_losses(SPACE, timeout=0.1),
+        look.read_target(SPACE, timeout=0.1),
     ):
-        with pytest.raises(UnableError):
+        with pytest.raises(CannotDecideError):
             await reading
     assert asyncio.get_running_loop().time() - begun < 3
 
 
 @pytest.mark.parametrize("plural", ["persistentvolumeclaims", "services"])
 @pytest.mark.parametrize("code", [403, 500])
-async def test_a_count_that_fails(look, server, plural, code):
-    server.answer(f"/{plural}", code, status(code))
-    with pytest.raises(UnableError, match="counting the losses failed"):
-        await look.losses(SPACE, timeout=5)
+async def test_counting_losses_fails_if_pvcs_or_services_cannot_be_listed(
+    look, server, plural, code
+):
+    server.queue_response(f"/{plural}", code, build_status_body(code))
+    with pytest.raises(CannotDecideError, match="counting the losses failed"):
+        await look.count_losses(SPACE, timeout=5)
 
 
-async def test_a_kind_that_may_not_be_read_names_the_role(look, server):
-    server.answer("/applications/", 403, status(403))
+async def test_forbidden_target_read_says_how_to_grant_the_permission(look, server):
+    server.queue_response("/applications/", 403, build_status_body(403))
     with pytest.raises(
-        UnableError,
+        CannotDecideError,
         match=r'An administrator must grant it `get` on them, .*aggregate-to-webhook: "true"',
     ):
-        await look.target(
+        await look.read_target(
             Target("argoproj.io", "v1alpha1", "applications", "web", "argocd"), timeout=5
         )
     assert server.asked[-1].path == "/apis/argoproj.io/v1alpha1/namespaces/argocd/applications/web"
 
 
 @pytest.mark.parametrize("name", ["payments?watch=true", "payments#x", "p a", "system:x"])
-async def test_a_forged_name_stays_a_name(look, server, name):
-    await look.target(Target("", "v1", "persistentvolumeclaims", name, "payments"), timeout=5)
+async def test_special_characters_in_a_target_name_cannot_alter_the_url(look, server, name):
+    await look.read_target(Target("", "v1", "persistentvolumeclaims", name, "payments"), timeout=5)
     assert server.asked[-1].query == {}
 
 
 @pytest.mark.parametrize("name", ["payments/status", "..", ".", "payments%2fstatus"])
-async def test_a_name_that_nothing_can_bear_is_not_even_asked_for(look, server, name):
-    assert await look.target(Target("", "v1", "namespaces", name), timeout=5) is None
+async def test_invalid_target_name_is_never_sent_to_the_api_server(look, server, name):
+    assert await look.read_target(Target("", "v1", "namespaces", name), timeout=5) is None
     assert server.asked == []
 
 
-async def test_every_record_is_read_where_all_are_asked_for(look, world):
-    for number in range(MOST_OBJECTS + 5):
+async def test_live_read_pages_through_all_change_requests_when_asked_to(look, world):
+    for number in range(MAX_PAGE_OBJECTS + 5):
         world.create(
-            "changerequests", f"r-{number}", spec=render_change_request(change_request())["spec"]
+            "changerequests",
+            f"r-{number}",
+            spec=render_change_request(build_change_request())["spec"],
         )
-    found = await look.look(Question(all_requests=True), timeout=10)
-    assert len(found.snapshot.requests) == MOST_OBJECTS + 5
+    found = await look.read_live(LiveReadQuery(all_requests=True), timeout=10)
+    assert len(found.snapshot.requests) == MAX_PAGE_OBJECTS + 5

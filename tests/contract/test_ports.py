@@ -1,7 +1,7 @@
-"""The adapters keep what the ports promise, on a simulated API server."""
+"""Runs the contract tests for the real adapters against a simulated API server."""
 
-from tests.support.contracts import Ports
+from tests.support.contracts import AdapterContractTests
 
 
-class TestPorts(Ports):
-    """Against the site of conftest.py."""
+class TestPorts(AdapterContractTests):
+    """Uses the `site` fixture from conftest.py."""

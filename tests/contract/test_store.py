@@ -1,4 +1,4 @@
-"""The store that watches feed says at any moment what a fresh look would say."""
+"""Tests that the cache, which watch events update, always matches a fresh read of the cluster."""
 
 from dataclasses import replace
 
@@ -8,23 +8,28 @@ from hypothesis import strategies as st
 
 from countersign.api.types import Requester
 from countersign.api.v1alpha1 import render_change_request
-from countersign.cache.store import ClusterStore
-from countersign.decision.queues import EVERYBODY, of_identity, of_requester, queues_of
-from countersign.kube.errors import UnableError
+from countersign.cache.store import ClusterCache
+from countersign.decision.queues import (
+    CLUSTER_QUEUE_KEY,
+    build_identity_queue_key,
+    build_requester_queue_key,
+    list_queue_keys,
+)
+from countersign.kube.errors import CannotDecideError
 from tests.support.contracts import ENVIRONMENT, IDENTITY
-from tests.support.objects import HOUR, KIRO, NOW, change_request
-from tests.support.replicas import reviewer_spec
-from tests.support.world import OURS, World
+from tests.support.objects import HOUR, KIRO, NOW, build_change_request
+from tests.support.replicas import build_reviewer_spec
+from tests.support.world import OURS, InMemoryCluster
 
 NAMES = ("a", "b", "c")
 
 
-def spec_of(plural, name, variant):
+def build_spec(plural, name, variant):
     match plural:
         case "agentidentities":
             return {**IDENTITY, "subjects": [{"kind": "User", "name": f"{name}-{variant}"}]}
         case "reviewers":
-            return reviewer_spec(f"{name}{variant}")
+            return build_reviewer_spec(f"{name}{variant}")
         case "protectedenvironments":
             return {**ENVIRONMENT, "protectFrom": ("Agents", "People", "Everyone")[variant]}
         case "changerequests":
@@ -32,7 +37,7 @@ def spec_of(plural, name, variant):
                 "requester": Requester(KIRO, KIRO, NAMES[variant:], ()),
                 "expires_at": NOW + variant % 2 * HOUR,
             }
-            return render_change_request(change_request(round=variant + 1, **asked))["spec"]
+            return render_change_request(build_change_request(round=variant + 1, **asked))["spec"]
         case _:
             return {
                 "changeRequest": NAMES[variant],
@@ -42,16 +47,16 @@ def spec_of(plural, name, variant):
             }
 
 
-def shape(snapshot):
-    """All of it, with the order in which things of one key came left out; what is derived is asked
-    for.
+def normalize_snapshot(snapshot):
+    """Returns the whole snapshot, including derived data, in a form that ignores the arrival order
+    of objects with the same key.
     """
     grouped = (
         {key: sorted(each.meta.name for each in group) for key, group in by.items()}
         for by in (snapshot.rounds, snapshot.approvals)
     )
     people = {
-        f"{name}-{variant}": type(snapshot.directory.named(f"{name}-{variant}"))
+        f"{name}-{variant}": type(snapshot.directory.identify_username(f"{name}-{variant}"))
         for name in NAMES
         for variant in range(3)
     }
@@ -78,54 +83,64 @@ def shape(snapshot):
         max_size=25,
     )
 )
-def test_after_any_events_it_says_what_there_is(steps):
-    world, followed = World(), ClusterStore("prod-eu-1")
-    for document in world.listed("namespaces"):
-        followed.apply("namespaces", "ADDED", document)
+def test_cache_matches_the_cluster_after_any_sequence_of_events(steps):
+    world, followed = InMemoryCluster(), ClusterCache("prod-eu-1")
+    for document in world.list_objects("namespaces"):
+        followed.apply_watch_event("namespaces", "ADDED", document)
     for plural, name, variant, remove in steps:
         told = len(world.events)
         there = world.get(plural, name) is not None
         if there and remove:
             world.delete(plural, name)
         elif there:
-            spec = spec_of(plural, name, variant)
+            spec = build_spec(plural, name, variant)
             world.update(plural, name, lambda document, spec=spec: document.update(spec=dict(spec)))
         elif plural == "namespaces":
             world.create(plural, name, labels={"variant": str(variant)})
         else:
-            world.create(plural, name, spec=spec_of(plural, name, variant))
+            world.create(plural, name, spec=build_spec(plural, name, variant))
         for kind, what, document in world.events[told:]:
-            followed.apply(what, kind, document)
-        assert shape(followed.snapshot()) == shape(world.snapshot())
-        assert all(queued(followed.snapshot(), now) for now in (NOW - HOUR, NOW, NOW + HOUR))
+            followed.apply_watch_event(what, kind, document)
+        assert normalize_snapshot(followed.snapshot()) == normalize_snapshot(world.snapshot())
+        assert all(
+            are_queues_consistent(followed.snapshot(), now) for now in (NOW - HOUR, NOW, NOW + HOUR)
+        )
 
 
-def queued(snapshot, now):
-    """Whether the queues have exactly what a look at every request finds open."""
-    queues = (EVERYBODY, of_requester(KIRO), *map(of_identity, NAMES))
+def are_queues_consistent(snapshot, now):
+    """Returns whether the queues hold exactly the requests that a scan of all requests finds open."""
+    queues = (
+        CLUSTER_QUEUE_KEY,
+        build_requester_queue_key(KIRO),
+        *map(build_identity_queue_key, NAMES),
+    )
     alive = [request for request in snapshot.requests.values() if now < request.expires_at]
     return all(
-        sorted(each.meta.name for each in snapshot.queues.open(queue, now))
-        == sorted(each.meta.name for each in alive if queue in queues_of(each.requester))
+        sorted(each.meta.name for each in snapshot.queues.list_unexpired(queue, now))
+        == sorted(each.meta.name for each in alive if queue in list_queue_keys(each.requester))
         for queue in queues
     )
 
 
-def test_a_statement_that_its_fields_do_not_make_is_remembered():
-    """No signature counts for such a request; of all others memory keeps no copy."""
-    world, store = World(), ClusterStore("prod-eu-1")
-    honest = change_request()
+def test_cache_keeps_a_statement_that_differs_from_its_requests_fields():
+    """No signature counts for such a request. For all other requests, the cache keeps no copy of
+    the statement.
+    """
+    world, store = InMemoryCluster(), ClusterCache("prod-eu-1")
+    honest = build_change_request()
     for document in (
-        *world.listed("namespaces"),
+        *world.list_objects("namespaces"),
         world.create("changerequests", "honest", spec=render_change_request(honest)["spec"]),
     ):
-        store.apply(
+        store.apply_watch_event(
             "changerequests" if "statement" in document["spec"] else "namespaces", "ADDED", document
         )
     forged = render_change_request(
         replace(honest, statement=honest.statement.replace("payments", "staging"))
     )["spec"]
-    store.apply("changerequests", "ADDED", world.create("changerequests", "forged", spec=forged))
+    store.apply_watch_event(
+        "changerequests", "ADDED", world.create("changerequests", "forged", spec=forged)
+    )
     requests = store.snapshot().requests
     assert (requests["honest"].statement, requests["forged"].statement) == (
         None,
@@ -133,14 +148,14 @@ def test_a_statement_that_its_fields_do_not_make_is_remembered():
     )
 
 
-def test_with_an_object_that_it_cannot_read_it_says_nothing():
-    """A field of a newer version may protect more than this replica knows."""
-    world, store = World(), ClusterStore("prod-eu-1")
-    for document in world.listed("namespaces"):
-        store.apply("namespaces", "ADDED", document)
+def test_cache_gives_no_snapshot_while_it_holds_an_unparsable_object():
+    """A field from a newer version may protect more than this replica understands."""
+    world, store = InMemoryCluster(), ClusterCache("prod-eu-1")
+    for document in world.list_objects("namespaces"):
+        store.apply_watch_event("namespaces", "ADDED", document)
     newer = {"metadata": {"name": "newer", "uid": "u"}, "spec": {**ENVIRONMENT, "later": "x"}}
-    store.apply("protectedenvironments", "ADDED", newer)
-    with pytest.raises(UnableError, match="protectedenvironments that it cannot read: newer"):
+    store.apply_watch_event("protectedenvironments", "ADDED", newer)
+    with pytest.raises(CannotDecideError, match="protectedenvironments that it cannot read: newer"):
         store.snapshot()
-    store.apply("protectedenvironments", "DELETED", newer)
+    store.apply_watch_event("protectedenvironments", "DELETED", newer)
     assert "newer" not in store.snapshot().environments

@@ -1,6 +1,6 @@
-"""The clusters that the suites, the demo and `make up` run on: real etcd, kube-apiserver and
-kube-controller-manager as plain processes (`local`), or a kind cluster (`kind`), each with
-Countersign installed by its chart.
+"""The clusters for the test suites, the demo and `make up`. `local` runs real etcd, kube-apiserver
+and kube-controller-manager as plain processes, and `kind` is a kind cluster. The chart installs
+Countersign on both.
 
-Start reading at `cluster.py` (what tests use) and `up.py` (the order of the steps).
+Start reading at `cluster.py` (the API for tests) and `up.py` (the startup steps).
 """

@@ -1,4 +1,4 @@
-"""`python -m tests.controlplane up|down|logs|build|where`: what the Makefile calls."""
+"""The entry point that the Makefile calls: `python -m tests.controlplane up|down|logs|build|where`."""
 
 import argparse
 import os
@@ -38,12 +38,12 @@ def run(command: str, cluster: str, *, bare: bool) -> None:
     layout, progress = Layout.from_environment(), Progress()
     match command:
         case "up":
-            kind = state.kind_of(cluster)
+            kind = state.parse_cluster_kind(cluster)
             progress.say(
                 f"Starting a {kind} cluster {'without' if bare else 'with'} Countersign in {layout.state}"
             )
             up.up(layout, kind, progress, bare=bare)
-            progress.say("" if bare else up.summary(layout, kind))
+            progress.say("" if bare else up.format_next_steps(layout, kind))
         case "down":
             up.down(layout, progress)
         case "logs":
@@ -52,12 +52,12 @@ def run(command: str, cluster: str, *, bare: bool) -> None:
         case "build":
             names = (
                 binaries.LOCAL_CLUSTER
-                if state.kind_of(cluster) == "local"
+                if state.parse_cluster_kind(cluster) == "local"
                 else binaries.KIND_CLUSTER
             )
-            binaries.ensure(names, progress)
+            binaries.ensure_programs(names, progress)
         case _:
-            progress.say(str(binaries.home(binaries.KUBERNETES)))
+            progress.say(str(binaries.get_module_cache_folder(binaries.KUBERNETES)))
 
 
 if __name__ == "__main__":

@@ -1,5 +1,5 @@
-"""The raw API of a cluster, as any user: JSON in, JSON out, no client library between a test and
-what the server says.
+"""A raw Kubernetes API client for any user. It sends and returns JSON, with no client library
+between a test and the server's response.
 """
 
 import json
@@ -53,11 +53,10 @@ def path(
     namespace: str | None = None,
     subresource: str | None = None,
 ) -> str:
-    """The URL path of a resource by its plural: path("pods", "x", namespace="n"),
-    path("changerequests", name).
+    """Returns the URL path of a resource, given its plural name: path("pods", "x", namespace="n"),
+    or path("changerequests", name).
 
-    Raises:
-        KeyError: a plural that is not listed above; write its path out.
+    Raises: KeyError: the plural is not listed above; write its path out instead.
     """
     version = _VERSIONS[resource]
     parts = ["apis" if "/" in version else "api", version]
@@ -71,8 +70,8 @@ def path(
 
 
 @dataclass(frozen=True, slots=True)
-class Answer:
-    """What the API server said, taken apart."""
+class ApiResponse:
+    """A parsed response of the API server."""
 
     status: int
     body: Json
@@ -84,12 +83,12 @@ class Answer:
 
     @property
     def message(self) -> str:
-        """Without what the API server puts before a webhook's own words."""
+        """The message, without the prefix that the API server adds to a webhook's denial."""
         return _DENIED.sub("", str(self.body.get("message", "")))
 
     @property
     def causes(self) -> dict[str, str]:
-        """A refusal's facts for machines."""
+        """The machine-readable details of a denial."""
         return {
             cause.get("reason", ""): cause.get("message", "")
             for cause in (self.body.get("details") or {}).get("causes") or []
@@ -101,9 +100,9 @@ class Answer:
 
     @property
     def would_wait(self) -> bool:
-        """Of a dry run: whether the real request would wait for signatures.
+        """For a dry run: whether the real request would require approval.
 
-        That of a setting passes, with a warning.
+        A dry run on one of our custom resources is allowed, with a warning.
         """
         return self.outcome == "DryRun" or any(
             "countersign: DRY RUN" in each for each in self.warnings
@@ -115,19 +114,21 @@ class Answer:
 
     @property
     def signature(self) -> str:
-        """What is wrong with a refused signature."""
+        """Why a signature was denied."""
         return self.causes.get("signature", "")
 
     @property
     def request(self) -> str:
-        """The name of the change request that a refusal names."""
+        """The name of the change request in a denial."""
         return self.causes.get("changeRequest", "").removeprefix(f"changerequests.{OURS}/")
 
     def __str__(self) -> str:
         return f"{self.status} {self.causes} {self.body.get('message', '')}"
 
     def held(self) -> str:
-        """Demands a refusal that waits for signatures. Returns its change request."""
+        """Asserts that the request was denied pending approval, and returns the change request's
+        name.
+        """
         assert self.outcome == "Pending", f"not held: {self}"
         return self.request
 
@@ -135,16 +136,18 @@ class Answer:
         assert self.ok, f"not let through: {self}"
 
     def refused(self, *words: str) -> None:
-        """By a policy of ours, with a sentence in which these words are."""
+        """Asserts that one of our policies denied the request, with a message that contains these
+        words.
+        """
         for word in ("ValidatingAdmissionPolicy 'countersign-", *words):
             assert not self.ok, f"let through: {self}"
             assert word in self.message, f"{word!r} is not in: {self}"
 
 
 class ApiError(HarnessError):
-    """The API server said no. `body` is its Status, whole."""
+    """The API server returned an error. `body` is its complete Status object."""
 
-    def __init__(self, answer: Answer, what: str) -> None:
+    def __init__(self, answer: ApiResponse, what: str) -> None:
         self.status = answer.status
         self.body = answer.body
         self.reason = str(answer.body.get("reason", ""))
@@ -152,7 +155,7 @@ class ApiError(HarnessError):
         super().__init__(f"{what}: {self.status} {self.reason}: {self.message}")
 
 
-def _tls(credentials: Credentials) -> ssl.SSLContext:
+def _build_tls_context(credentials: Credentials) -> ssl.SSLContext:
     context = ssl.create_default_context(cadata=credentials.server.authority.decode())
     if credentials.pair is not None:
         credentials.pair.load_into(context)
@@ -160,14 +163,14 @@ def _tls(credentials: Credentials) -> ssl.SSLContext:
 
 
 class Api:
-    """One user's connection. Close it, or use it as a context manager."""
+    """One user's connection to the API server. Close it, or use it as a context manager."""
 
     def __init__(self, credentials: Credentials, *, timeout: float = 30) -> None:
         headers = {"Authorization": f"Bearer {credentials.token}"} if credentials.token else {}
         self.user = credentials.user
         self._client = httpx.Client(
             base_url=credentials.server.url,
-            verify=_tls(credentials),
+            verify=_build_tls_context(credentials),
             headers=headers,
             timeout=timeout,
             trust_env=False,
@@ -190,31 +193,30 @@ class Api:
         params: Json | None = None,
         content_type: str | None = None,
         headers: dict[str, str] | None = None,
-    ) -> Answer:
-        """Any request; a refusal is an answer like another.
+    ) -> ApiResponse:
+        """Sends any request, and returns error responses instead of raising.
 
-        A body of bytes is sent as it is, everything else as JSON.
+        A bytes body is sent unchanged, and anything else as JSON.
         """
         sent = {"Content-Type": content_type or "application/json"} if body is not None else {}
         content = body if body is None or isinstance(body, bytes) else json.dumps(body)
         response = self._client.request(
             method, url, content=content, params=params, headers=sent | (headers or {})
         )
-        return Answer(
+        return ApiResponse(
             response.status_code,
-            _decoded(response),
-            [_warning(text) for text in response.headers.get_list("warning")],
+            _decode_body(response),
+            [_parse_warning_header(text) for text in response.headers.get_list("warning")],
         )
 
     def text(self, url: str) -> str:
-        """GET of something that is not JSON.
+        """Sends a GET for a response that is not JSON.
 
-        Raises:
-            httpx.HTTPStatusError
+        Raises: httpx.HTTPStatusError
         """
         return self._client.get(url).raise_for_status().text
 
-    def _demand(
+    def _request_or_raise(
         self, method: str, url: str, body: Any, params: Json, content_type: str | None = None
     ) -> Json:
         answer = self.request(method, url, body, params, content_type)
@@ -223,36 +225,35 @@ class Api:
         return answer.body
 
     def get(self, url: str, **params: Any) -> Json:
-        return self._demand("GET", url, None, params)
+        return self._request_or_raise("GET", url, None, params)
 
     def list(self, url: str, **params: Any) -> list[Json]:
         items: list[Json] = self.get(url, **params)["items"]
         return items
 
     def create(self, url: str, body: Json, **params: Any) -> Json:
-        """POST to a collection: path("namespaces"), not the object's own path."""
-        return self._demand("POST", url, body, params)
+        """Sends a POST. `url` is the collection's path, not the object's own."""
+        return self._request_or_raise("POST", url, body, params)
 
     def replace(self, url: str, body: Json, **params: Any) -> Json:
-        return self._demand("PUT", url, body, params)
+        return self._request_or_raise("PUT", url, body, params)
 
     def patch(self, url: str, body: Any, *, kind: str = "merge", **params: Any) -> Json:
-        return self._demand("PATCH", url, body, params, _PATCHES[kind])
+        return self._request_or_raise("PATCH", url, body, params, _PATCHES[kind])
 
     def apply(self, url: str, body: Json, **params: Any) -> Json:
-        """Server-side apply of one object, as the field manager `harness`, conflicts overruled."""
-        return self._demand(
+        """Applies one object server-side as the field manager `harness`, and forces conflicts."""
+        return self._request_or_raise(
             "PATCH", url, body, {"fieldManager": "harness", "force": "true", **params}, _APPLY
         )
 
     def delete(self, url: str, body: Json | None = None, **params: Any) -> Json:
-        return self._demand("DELETE", url, body, params)
+        return self._request_or_raise("DELETE", url, body, params)
 
     def watch(self, url: str, version: str) -> Iterator[Json]:
-        """The events after a version, until the connection ends.
+        """Yields the watch events after a resourceVersion, until the connection ends.
 
-        Raises:
-            httpx.HTTPError
+        Raises: httpx.HTTPError
         """
         with self._client.stream(
             "GET", url, params={"watch": "true", "resourceVersion": version}
@@ -273,7 +274,7 @@ class Api:
 
     @contextmanager
     def kept(self, collection: str, body: Json) -> Iterator[str]:
-        """An object that is there for a while. Returns its path."""
+        """Creates an object for the duration of the `with` block, and yields its path."""
         url = f"{collection}/{body['metadata']['name']}"
         self.create(collection, body)
         try:
@@ -284,9 +285,9 @@ class Api:
                 raise ApiError(answer, f"DELETE {url} as {self.user}")
 
     @contextmanager
-    def patched(self, url: str, spec: Mapping[str, Any]) -> Iterator[None]:
-        """An object of ours with another spec for a while; the fields that `spec` names are put
-        back as they were.
+    def patch_temporarily(self, url: str, spec: Mapping[str, Any]) -> Iterator[None]:
+        """Patches the spec of one of our custom resources for the duration of the `with` block, and
+        then restores those fields.
         """
         before = self.get(url)["spec"]
         self.patch(url, {"spec": dict(spec)})
@@ -296,7 +297,7 @@ class Api:
             self.patch(url, {"spec": {name: before.get(name) for name in spec}})
 
 
-def _decoded(response: httpx.Response) -> Json:
+def _decode_body(response: httpx.Response) -> Json:
     try:
         body = response.json()
     except ValueError:
@@ -304,7 +305,7 @@ def _decoded(response: httpx.Response) -> Json:
     return body if isinstance(body, dict) else {"message": response.text}
 
 
-def _warning(header: str) -> str:
-    """The text of `299 - "text"`."""
+def _parse_warning_header(header: str) -> str:
+    """Extracts the text from `299 - "text"`."""
     text = header.partition('"')[2].rpartition('"')[0]
     return text.replace('\\"', '"').replace("\\\\", "\\")

@@ -1,9 +1,9 @@
-"""An HTTPS proxy before the API server whose answers can be withheld: a broken watch, a frozen
-cache, a dead connection.
+"""An HTTPS proxy in front of the API server that can hold back responses, to simulate a broken
+watch, a stale cache or a dead connection.
 
-It ends TLS itself (its certificate is of the cluster's CA), since only so can it tell a watch from
-a read. It asks the API server to close each connection after its answer, so that no later request
-shares a frozen one.
+It terminates TLS with a certificate from the cluster's CA, because only then can it distinguish a
+watch from a read. It asks the API server to close each connection after the response, so that no
+later request shares a frozen connection.
 """
 
 import asyncio
@@ -21,7 +21,7 @@ PATIENCE = 10.0
 
 
 class ApiProxy:
-    """Runs in a thread of its own; use it as a context manager.
+    """The proxy runs in its own thread; use it as a context manager.
 
     Its methods may be called from any thread.
     """
@@ -50,28 +50,30 @@ class ApiProxy:
         self._loop.close()
 
     def freeze_watches(self) -> None:
-        """From now on no watch, open or new, says anything; every other request goes on."""
-        self._call(self._set(watches=True, everything=self._all_frozen))
+        """Stops delivering events on open and new watches. All other requests still work."""
+        self._call(self._set_frozen(watches=True, everything=self._all_frozen))
 
     def freeze(self) -> None:
-        """From now on nothing is answered, and nothing is closed."""
-        self._call(self._set(watches=self._watches_frozen, everything=True))
+        """Stops delivering all responses, without closing any connection."""
+        self._call(self._set_frozen(watches=self._watches_frozen, everything=True))
 
     def thaw(self) -> None:
-        """Everything flows again, what was withheld first."""
-        self._call(self._set(watches=False, everything=False))
+        """Resumes delivery, starting with the data that was held back."""
+        self._call(self._set_frozen(watches=False, everything=False))
 
-    def cut(self) -> None:
+    def drop_connections(self) -> None:
         """Drops every connection that is open now; new ones are served."""
         self._call(self._cut())
 
-    # --- in the thread ------------------------------------------------------------------------
+    # --- Code that runs in the proxy's thread ---
 
     def _call(self, coroutine: Coroutine[Any, Any, None]) -> None:
         asyncio.run_coroutine_threadsafe(coroutine, self._loop).result(PATIENCE)
 
-    async def _set(self, *, watches: bool, everything: bool) -> None:
-        """In the thread, so that what had arrived before passes before."""
+    async def _set_frozen(self, *, watches: bool, everything: bool) -> None:
+        """This runs in the proxy's thread, so that data that has already arrived is delivered
+        first.
+        """
         self._watches_frozen, self._all_frozen = watches, everything
 
     async def _listen(self) -> None:
@@ -91,8 +93,8 @@ class ApiProxy:
             writer.transport.abort()
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        """One request. Where the client or the API server has gone, the other side sees it by the
-        closing.
+        """Handles one request. If either side disconnects, the proxy closes the other side's
+        connection.
         """
         with (
             contextlib.suppress(OSError, asyncio.IncompleteReadError, asyncio.LimitOverrunError),
@@ -103,9 +105,9 @@ class ApiProxy:
             answers, upstream = await asyncio.open_connection(host, port, ssl=self._to_upstream)
             with self._closing(upstream):
                 upstream.write(head.replace(b"\r\n", b"\r\nConnection: close\r\n", 1))
-                sending = asyncio.create_task(_pump(reader, upstream))
+                sending = asyncio.create_task(_forward_request_body(reader, upstream))
                 try:
-                    await self._answer(
+                    await self._forward_response(
                         answers,
                         writer,
                         is_watch=b"watch=true" in head.partition(b"\r\n")[0].lower(),
@@ -122,13 +124,13 @@ class ApiProxy:
             self._open.discard(writer)
             writer.close()
 
-    async def _answer(
+    async def _forward_response(
         self, answers: asyncio.StreamReader, client: asyncio.StreamWriter, *, is_watch: bool
     ) -> None:
-        """What comes back passes only while nothing is frozen, and so does the end of it."""
+        """Forwards the response, and the end of the connection, only while the proxy is not frozen."""
         while True:
             data = await answers.read(CHUNK)
-            while self._all_frozen or (self._watches_frozen and is_watch):  # noqa: ASYNC110  # a twentieth of a second does not matter
+            while self._all_frozen or (self._watches_frozen and is_watch):  # noqa: ASYNC110  # Polling every 0.05 seconds is precise enough.
                 await asyncio.sleep(0.05)
             if not data:
                 return
@@ -136,8 +138,8 @@ class ApiProxy:
             await client.drain()
 
 
-async def _pump(source: asyncio.StreamReader, sink: asyncio.StreamWriter) -> None:
-    """The request's body, and the client's hanging up."""
+async def _forward_request_body(source: asyncio.StreamReader, sink: asyncio.StreamWriter) -> None:
+    """Forwards the request's body, and the client's disconnect."""
     while data := await source.read(CHUNK):
         sink.write(data)
         await sink.drain()

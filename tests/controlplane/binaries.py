@@ -1,9 +1,10 @@
-"""The programs of the control plane: downloaded, installed from conda-forge, or built from their Go
-modules, and kept by the hash of what they are made from.
+"""Provides the control plane's binaries. They are downloaded, installed from conda-forge, or built
+from their Go modules, and cached by the hash of their inputs.
 
-`kubernetes` and `helm` are two modules, so that a new helm does not throw away the API server, and
-so that CACHE/kubernetes-HASH can serve a builder of kind node images too (it looks for its binaries
-in `bin/`). `conformance` is a third, since only `make conformance` wants it.
+`kubernetes` and `helm` are separate modules, so that a new helm does not invalidate the cached API
+server, and so that CACHE/kubernetes-HASH can also serve a builder of kind node images (which looks
+for its binaries in `bin/`). `conformance` is a third module, since only `make conformance` needs
+it.
 """
 
 import hashlib
@@ -19,15 +20,15 @@ from pathlib import Path
 from typing import Any
 
 from tests.controlplane import cache, conda, downloads, gotoolchain
-from tests.controlplane.errors import DownloadFailed, HarnessError, last_lines_of
+from tests.controlplane.errors import DownloadFailed, HarnessError, format_file_tail
 from tests.controlplane.files import lock
 from tests.controlplane.paths import HERE
 from tests.controlplane.progress import Progress, Step
 
 KUBERNETES_VERSION = "v1.36.3"
 STRIPPED = "-s -w"
-# CGO_ENABLED as in every other build of these modules: another setting is another compiler cache,
-# and ten more minutes.
+# CGO_ENABLED must match every other build of these modules. Another value uses another compiler
+# cache, and costs ten more minutes.
 BUILD_ENVIRONMENT = {
     "CGO_ENABLED": "0",
     "GOFLAGS": "-mod=readonly -buildvcs=false",
@@ -36,19 +37,19 @@ BUILD_ENVIRONMENT = {
 }
 
 
-def _stamped(version: str) -> str:
-    """Linker flags that tell a program of Kubernetes its version."""
+def _build_version_ldflags(version: str) -> str:
+    """Returns the linker flags that set a Kubernetes binary's version."""
     place = "k8s.io/component-base/version"
     major, minor, *_ = version.removeprefix("v").split(".")
     return f"{STRIPPED} -X {place}.gitVersion={version} -X {place}.gitMajor={major} -X {place}.gitMinor={minor}"
 
 
-STAMPED = _stamped(KUBERNETES_VERSION)
+STAMPED = _build_version_ldflags(KUBERNETES_VERSION)
 
 
 @dataclass(frozen=True, slots=True)
 class Tool:
-    """One whose name ends in `.test` is compiled from its package's tests."""
+    """A Go program to build. If its name ends in `.test`, it is compiled from its package's tests."""
 
     name: str
     package: str
@@ -56,7 +57,9 @@ class Tool:
 
     @property
     def made_as(self) -> str:
-        """What Go calls the program: the last part of its package's path that is no version."""
+        """The name that Go gives the binary: the last element of its package path that is not a
+        version.
+        """
         return re.sub(r"/v\d+$", "", self.package).rpartition("/")[2] + (
             ".test" if self.name.endswith(".test") else ""
         )
@@ -64,7 +67,7 @@ class Tool:
 
 @dataclass(frozen=True, slots=True)
 class Module:
-    """A go.mod under tools/ and what is built from it."""
+    """A go.mod under tools/, and the programs built from it."""
 
     name: str
     tools: tuple[Tool, ...]
@@ -75,7 +78,7 @@ class Module:
 
     @property
     def go(self) -> tuple[int, ...]:
-        """The oldest Go that compiles it."""
+        """The oldest Go version that can compile the module."""
         asked = re.search(r"^go (\d+)\.(\d+)", (self.source / "go.mod").read_text(), re.MULTILINE)
         return tuple(map(int, asked.groups())) if asked else gotoolchain.OLDEST
 
@@ -93,11 +96,15 @@ HELM = Module("helm", (Tool("helm", "helm.sh/helm/v4/cmd/helm"), Tool("kind", "s
 CONFORMANCE = Module("conformance", (Tool("e2e.test", "k8s.io/kubernetes/test/e2e", STAMPED),))
 MODULES = (KUBERNETES, HELM, CONFORMANCE)
 _SERVERS = ("kube-apiserver", "kube-controller-manager")
-# By KUBERNETES_VERSION, these replace those of KUBERNETES. Always compiled.
+# KUBERNETES_VERSION can select one of these modules to replace the binaries of KUBERNETES. They are
+# always compiled.
 NEWER = {
     minor: Module(
         f"kubernetes-{minor}",
-        tuple(Tool(name, f"k8s.io/kubernetes/cmd/{name}", _stamped(version)) for name in _SERVERS),
+        tuple(
+            Tool(name, f"k8s.io/kubernetes/cmd/{name}", _build_version_ldflags(version))
+            for name in _SERVERS
+        ),
     )
     for minor, version in (("1.37", "v1.37.2"), ("1.38", "v1.38.0-rc.0"))
 }
@@ -106,9 +113,9 @@ KIND_CLUSTER = ("kubectl", "helm", "kind")
 CONFORMANCE_TESTS = ("e2e.test",)
 
 
-def digest(module: Module, target: str) -> str:
-    """Sixteen hex digits for all that decides what the binaries are: the two module files, the
-    flags, the machine's kind.
+def compute_module_digest(module: Module, target: str) -> str:
+    """Returns 16 hex digits that hash every input of the binaries: go.mod, go.sum, the flags and
+    the platform.
     """
     content = hashlib.sha256()
     for name in ("go.mod", "go.sum"):
@@ -117,23 +124,22 @@ def digest(module: Module, target: str) -> str:
     return content.hexdigest()[:16]
 
 
-def home(module: Module) -> Path:
-    """The folder of this module's binaries in the cache."""
+def get_module_cache_folder(module: Module) -> Path:
+    """Returns the cache folder for this module's binaries."""
     return (
-        cache.folder()
-        / f"{module.name}-{digest(module, f'{platform.system()}-{platform.machine()}'.lower())}"
+        cache.get_cache_folder()
+        / f"{module.name}-{compute_module_digest(module, f'{platform.system()}-{platform.machine()}'.lower())}"
     )
 
 
-def ensure(names: Iterable[str], progress: Progress) -> dict[str, Path]:
-    """The named programs. KUBERNETES_BINARIES says where they come from:
+def ensure_programs(names: Iterable[str], progress: Progress) -> dict[str, Path]:
+    """Returns the paths of the named programs. KUBERNETES_BINARIES selects their source:
 
-    `download` (official releases), `conda` (conda-forge), `build` (compiled here), or a folder that
-    holds them. Unset, what is in the cache is used, and the rest comes from the first of these three
-    that works. `kind` is taken from the PATH if it is there.
+    `download` (official releases), `conda` (conda-forge), `build` (compiled locally), or a folder
+    that holds them. If it is unset, cached programs are used, and the rest come from the first of
+    these three sources that works. `kind` is taken from the PATH if it is there.
 
-    Raises:
-        HarnessError
+    Raises: HarnessError
     """
     wanted = list(names)
     found: dict[str, Path] = {}
@@ -143,7 +149,7 @@ def ensure(names: Iterable[str], progress: Progress) -> dict[str, Path]:
         case "" | "1.36":
             pass
         case minor if minor in NEWER:
-            found |= _built(
+            found |= _ensure_module_built(
                 NEWER[minor], [tool for tool in NEWER[minor].tools if tool.name in wanted], progress
             )
         case other:
@@ -153,79 +159,83 @@ def ensure(names: Iterable[str], progress: Progress) -> dict[str, Path]:
     remaining = [name for name in wanted if name not in found]
     match os.environ.get("KUBERNETES_BINARIES", ""):
         case "":
-            return found | _soonest(remaining, progress)
+            return found | _get_from_fastest_source(remaining, progress)
         case "download":
-            return found | downloads.ensure(remaining, progress)
+            return found | downloads.ensure_programs(remaining, progress)
         case "conda":
-            return found | _from_conda(remaining, progress)
+            return found | _get_from_conda(remaining, progress)
         case "build":
-            return found | _compiled(remaining, progress)
+            return found | _get_by_compiling(remaining, progress)
         case folder:
-            return found | _in_folder(Path(folder).expanduser().resolve(), remaining)
+            return found | _find_in_folder(Path(folder).expanduser().resolve(), remaining)
 
 
-def describe(programs: Mapping[str, Path]) -> str:
-    """Which Kubernetes these programs are, and where they came from."""
+def describe_version_and_source(programs: Mapping[str, Path]) -> str:
+    """Describes the Kubernetes version of these programs, and their source."""
     server = programs["kube-apiserver"]
     asked = subprocess.run([server, "--version"], capture_output=True, text=True, check=False)
-    if server == downloads.place(server.name):
+    if server == downloads.get_download_path(server.name):
         source = "from the official downloads"
-    elif server == conda.place(server.name):
+    elif server == conda.get_program_path(server.name):
         source = "from conda-forge"
-    elif server.is_relative_to(cache.folder()):
+    elif server.is_relative_to(cache.get_cache_folder()):
         source = "compiled from its Go modules"
     else:
         source = f"from {server.parent}"
     return f"{asked.stdout.strip() or 'Kubernetes'}, {source}"
 
 
-def _soonest(names: list[str], progress: Progress) -> dict[str, Path]:
-    """conda-forge has an older Kubernetes, so it is left out if KUBERNETES_VERSION names one."""
-    found = _cached(names)
+def _get_from_fastest_source(names: list[str], progress: Progress) -> dict[str, Path]:
+    """conda-forge has an older Kubernetes, so it is skipped if KUBERNETES_VERSION is set."""
+    found = _find_cached(names)
     if len(found) == len(names):
         return found
     may_use_conda = not os.environ.get("KUBERNETES_VERSION") and not conda.PROGRAMS.isdisjoint(
         names
     )
     if may_use_conda and conda.is_installed():
-        return _from_conda(names, progress)
+        return _get_from_conda(names, progress)
     try:
-        return found | downloads.ensure([name for name in names if name not in found], progress)
+        return found | downloads.ensure_programs(
+            [name for name in names if name not in found], progress
+        )
     except DownloadFailed as error:
         progress.say(f"  {error}")
-    if may_use_conda and conda.client():
+    if may_use_conda and conda.find_conda_client():
         try:
-            return _from_conda(names, progress)
+            return _get_from_conda(names, progress)
         except DownloadFailed as error:
             progress.say(f"  {error}")
     progress.say(
         "  Compiling instead: once, for up to a quarter of an hour on two cores."
-        + ("" if conda.client() else " With micromamba on the PATH it takes seconds.")
+        + ("" if conda.find_conda_client() else " With micromamba on the PATH it takes seconds.")
     )
-    found = _cached(names)
-    return found | _compiled([name for name in names if name not in found], progress)
+    found = _find_cached(names)
+    return found | _get_by_compiling([name for name in names if name not in found], progress)
 
 
-def _from_conda(names: list[str], progress: Progress) -> dict[str, Path]:
-    """What conda-forge does not give comes from the other sources."""
-    found = conda.ensure([name for name in names if name in conda.PROGRAMS], progress)
-    return found | _soonest([name for name in names if name not in found], progress)
+def _get_from_conda(names: list[str], progress: Progress) -> dict[str, Path]:
+    """Programs that conda-forge lacks come from the other sources."""
+    found = conda.ensure_programs([name for name in names if name in conda.PROGRAMS], progress)
+    return found | _get_from_fastest_source([name for name in names if name not in found], progress)
 
 
-def _cached(names: Iterable[str]) -> dict[str, Path]:
+def _find_cached(names: Iterable[str]) -> dict[str, Path]:
     compiled = {
-        tool.name: home(module) / "bin" / tool.name for module in MODULES for tool in module.tools
+        tool.name: get_module_cache_folder(module) / "bin" / tool.name
+        for module in MODULES
+        for tool in module.tools
     }
     places = [
         (name, place)
         for name in names
-        for place in (downloads.place(name), compiled[name])
+        for place in (downloads.get_download_path(name), compiled[name])
         if place
     ]
     return {name: place for name, place in places if place.exists()}
 
 
-def _in_folder(folder: Path, names: Iterable[str]) -> dict[str, Path]:
+def _find_in_folder(folder: Path, names: Iterable[str]) -> dict[str, Path]:
     paths = {name: folder / name for name in names}
     missing = [
         name for name, path in paths.items() if not os.access(path, os.X_OK) or not path.is_file()
@@ -238,20 +248,24 @@ def _in_folder(folder: Path, names: Iterable[str]) -> dict[str, Path]:
     return paths
 
 
-def _compiled(names: Iterable[str], progress: Progress) -> dict[str, Path]:
+def _get_by_compiling(names: Iterable[str], progress: Progress) -> dict[str, Path]:
     found: dict[str, Path] = {}
     for module in MODULES:
-        found |= _built(module, [tool for tool in module.tools if tool.name in names], progress)
+        found |= _ensure_module_built(
+            module, [tool for tool in module.tools if tool.name in names], progress
+        )
     return found
 
 
-def _built(module: Module, tools: list[Tool], progress: Progress) -> Mapping[str, Path]:
-    folder = home(module)
+def _ensure_module_built(
+    module: Module, tools: list[Tool], progress: Progress
+) -> Mapping[str, Path]:
+    folder = get_module_cache_folder(module)
     paths = {tool.name: folder / "bin" / tool.name for tool in tools}
     if all(path.exists() for path in paths.values()):
         return paths
-    cache.require_space(cache.folder())
-    go = gotoolchain.find(progress, module.go)
+    cache.require_space(cache.get_cache_folder())
+    go = gotoolchain.find_go(progress, module.go)
     with lock(
         folder.with_suffix(".lock"),
         lambda: progress.say(f"  waiting for another process that builds {module.name}"),
@@ -263,10 +277,13 @@ def _built(module: Module, tools: list[Tool], progress: Progress) -> Mapping[str
 
 
 def _compile(go: Path, module: Module, tools: list[Tool], step: Step) -> None:
-    """All in one build: while one program is linked, which takes one processor, the others are
-    compiled.
+    """Builds all tools in one command, so that the others compile while one is linked, which uses
+    only one core.
     """
-    unfinished, finished = home(module) / "unfinished", home(module) / "bin"
+    unfinished, finished = (
+        get_module_cache_folder(module) / "unfinished",
+        get_module_cache_folder(module) / "bin",
+    )
     shutil.rmtree(unfinished, ignore_errors=True)
     unfinished.mkdir(parents=True)
     finished.mkdir(exist_ok=True)
@@ -276,7 +293,7 @@ def _compile(go: Path, module: Module, tools: list[Tool], step: Step) -> None:
     log = unfinished / "log"
     where: Mapping[str, Any] = {
         "cwd": module.source,
-        "env": {**_compiler_memory(), **os.environ, **BUILD_ENVIRONMENT},
+        "env": {**_build_compiler_gc_env(), **os.environ, **BUILD_ENVIRONMENT},
     }
     listed = subprocess.run(
         [go, "list", "-deps", *packages], **where, capture_output=True, check=False
@@ -295,16 +312,16 @@ def _compile(go: Path, module: Module, tools: list[Tool], step: Step) -> None:
                 build.wait(1)
     if build.returncode != 0:
         raise HarnessError(
-            f"compiling {module.name} failed ({go} {verb[0]} {' '.join(packages)}, in {module.source}):\n{last_lines_of(log)}"
+            f"compiling {module.name} failed ({go} {verb[0]} {' '.join(packages)}, in {module.source}):\n{format_file_tail(log)}"
         )
     for tool in tools:
         (unfinished / tool.made_as).replace(finished / tool.name)
 
 
-def _compiler_memory() -> dict[str, str]:
-    """The compiler collects garbage for a quarter of its time.
+def _build_compiler_gc_env() -> dict[str, str]:
+    """The Go compiler spends a quarter of its time on garbage collection.
 
-    One runs on each core: their shares of half the memory let them do without.
+    One compiler runs on each core, and an equal share of half the memory lets each one skip it.
     """
     share = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") // 2 // (os.cpu_count() or 1)
     return {"GOGC": "off", "GOMEMLIMIT": str(share)} if share >= 1 << 30 else {}

@@ -1,5 +1,5 @@
-"""The cache folder, shared by all checkouts of one person: finished binaries by the hash of what
-they are made from.
+"""The cache folder that all of one user's checkouts share. It stores finished binaries by the hash
+of their inputs.
 """
 
 import os
@@ -11,8 +11,8 @@ from tests.controlplane.errors import HarnessError
 NEEDED_BYTES = 1 << 30
 
 
-def folder() -> Path:
-    """COUNTERSIGN_CACHE, else `countersign` in XDG_CACHE_HOME or ~/.cache."""
+def get_cache_folder() -> Path:
+    """Returns COUNTERSIGN_CACHE, or else `countersign` in XDG_CACHE_HOME or ~/.cache."""
     named = os.environ.get("COUNTERSIGN_CACHE")
     if named:
         return Path(named).expanduser().resolve()
@@ -21,7 +21,7 @@ def folder() -> Path:
 
 
 def require_space(place: Path) -> None:
-    """Fails before a long build rather than at its end."""
+    """Checks free disk space, so that a long build fails before it starts and not at its end."""
     place.mkdir(parents=True, exist_ok=True)
     if shutil.disk_usage(place).free < NEEDED_BYTES:
         raise HarnessError(

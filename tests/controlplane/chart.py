@@ -1,4 +1,4 @@
-"""Countersign's chart, installed as anybody would."""
+"""Installs Countersign's chart with Helm, as a user would."""
 
 import json
 import os
@@ -12,7 +12,7 @@ import yaml
 
 from tests.controlplane import kubeconfig, waiting
 from tests.controlplane.api import Api, path
-from tests.controlplane.errors import HarnessError, last_lines
+from tests.controlplane.errors import HarnessError, format_last_lines
 from tests.controlplane.files import write_json
 from tests.controlplane.paths import ROOT, Layout
 from tests.controlplane.people import ADMIN_ROLE, AGENT_ROLE, AGENTS, create_if_absent
@@ -23,25 +23,25 @@ CONFIGURATION = "countersign"
 Process = Literal["webhook", "operator"]
 PROCESSES: tuple[Process, ...] = ("operator", "webhook")
 IN_FORCE_WITHIN = 60.0
-# The suites ask for hundreds of things as the same few agents.
+# The suites open hundreds of change requests as the same few agents.
 ROOMY: Mapping[str, Any] = {"maxOpenRequests": 1000}
 
 
-def merged(base: Mapping[str, Any], over: Mapping[str, Any]) -> dict[str, Any]:
-    """As helm merges values: maps are merged, all else is replaced."""
+def merge_values(base: Mapping[str, Any], over: Mapping[str, Any]) -> dict[str, Any]:
+    """Merges values as Helm does: maps are merged, and everything else is replaced."""
     result = dict(base)
     for key, value in over.items():
         below = result.get(key)
         result[key] = (
-            merged(below, value)
+            merge_values(below, value)
             if isinstance(below, Mapping) and isinstance(value, Mapping)
             else value
         )
     return result
 
 
-def values(layout: Layout) -> dict[str, Any]:
-    """The values of the last installation, none before the first."""
+def load_installed_values(layout: Layout) -> dict[str, Any]:
+    """Returns the values of the last installation, or no values before the first."""
     try:
         read: dict[str, Any] = json.loads(layout.values_file.read_text())
     except FileNotFoundError:
@@ -57,7 +57,7 @@ def run_helm(
     values: Mapping[str, Any] | None = None,
     timeout: float = 300,
 ) -> subprocess.CompletedProcess[str]:
-    """`values` go in by stdin."""
+    """Runs helm, and passes `values` on stdin."""
     homes = {
         f"HELM_{name}_HOME": str(layout.state / "helm") for name in ("CACHE", "CONFIG", "DATA")
     }
@@ -68,19 +68,18 @@ def run_helm(
         capture_output=True,
         text=True,
         check=False,
-        # It ends in a second.
+        # helm exits within a second, so it needs no garbage collection.
         env={"PATH": os.environ["PATH"], "HOME": str(layout.state), "GOGC": "off", **homes},
         timeout=timeout,
     )
 
 
 def install(layout: Layout, helm: Path, wanted: Mapping[str, Any]) -> None:
-    """`helm upgrade --install` with these values, which are remembered.
+    """Runs `helm upgrade --install` with these values, and saves them.
 
-    Raises:
-        HarnessError: helm refused; with its last lines
+    Raises: HarnessError: helm failed; the message has its last lines.
     """
-    _forget_interrupted(layout)
+    _delete_interrupted_releases(layout)
     write_json(layout.values_file, wanted)
     arguments = (
         "upgrade",
@@ -94,12 +93,12 @@ def install(layout: Layout, helm: Path, wanted: Mapping[str, Any]) -> None:
     answer = run_helm(helm, layout, "admin", *arguments, values=wanted)
     if answer.returncode != 0:
         raise HarnessError(
-            f"helm upgrade --install {RELEASE} failed:\n{last_lines(answer.stdout + answer.stderr)}"
+            f"helm upgrade --install {RELEASE} failed:\n{format_last_lines(answer.stdout + answer.stderr)}"
         )
 
 
-def define(admin: Api) -> None:
-    """Our kinds, as Helm would define them; those that are there are left as they are."""
+def install_crds(admin: Api) -> None:
+    """Creates our CRDs, as Helm would. Existing ones are left unchanged."""
     bodies = [yaml.safe_load(file.read_text()) for file in (CHART / "crds").iterdir()]
     for body in bodies:
         create_if_absent(admin, path("customresourcedefinitions"), body)
@@ -109,9 +108,9 @@ def define(admin: Api) -> None:
     )
 
 
-def _forget_interrupted(layout: Layout) -> None:
-    """Helm refuses to go on from an installation that was killed half-way; without its note of that
-    it starts anew and adopts what is there.
+def _delete_interrupted_releases(layout: Layout) -> None:
+    """Helm cannot continue after an installation that was killed halfway. Without that release's
+    Secret, it starts again and adopts the existing objects.
     """
     secrets = path("secrets", namespace=NAMESPACE)
     with Api(kubeconfig.load(layout.kubeconfig)) as admin:
@@ -123,26 +122,24 @@ def _forget_interrupted(layout: Layout) -> None:
 
 
 def wait_in_force(admin: Api, agent: Api, *, timeout: float = IN_FORCE_WITHIN) -> None:
-    """Until the webhook is registered everywhere and holds an agent's deletion back.
+    """Waits until the webhook is fully registered, and denies an agent's deletion.
 
-    The probe is a dry run on the agents' own namespace: it leaves nothing behind, and would delete
-    nothing if it passed.
+    The probe is a dry run on the agents' own namespace, so it leaves nothing behind, and would
+    delete nothing if it were allowed.
 
-    Raises:
-        StartFailed: with what stands in the way
+    Raises: StartFailed: the message says what is missing.
     """
-    waiting.until_nothing(
-        lambda: _unregistered(admin) or _unguarded(agent),
+    waiting.until_no_obstacle(
+        lambda: _describe_missing_registration(admin) or _describe_missing_protection(agent),
         "Countersign was to come into force",
         timeout=timeout,
     )
 
 
 def wait_labelled(agent: Api) -> None:
-    """Until an agent's objects get their label, which may begin a second after the denials.
+    """Waits until an agent's objects get their label, which may start a second after the denials.
 
-    Raises:
-        StartFailed
+    Raises: StartFailed
     """
     probe = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "label-probe"}}
 
@@ -151,46 +148,46 @@ def wait_labelled(agent: Api) -> None:
         labels = answer.body["metadata"].get("labels", {}) if answer.ok else {}
         return "" if "kube-countersign.dev/agent" in labels else f"a dry run got {answer}"
 
-    waiting.until_nothing(obstacle, f"the objects of {agent.user} were to be labelled")
+    waiting.until_no_obstacle(obstacle, f"the objects of {agent.user} were to be labelled")
 
 
-def wait_held(agent: Api, role: str | None) -> None:
-    """Until a new agent's deletions are held back, which takes the operator and the API server a
-    second.
+def wait_until_approval_required(agent: Api, role: str | None) -> None:
+    """Waits until a new agent's deletions require approval, which takes the operator and the API
+    server a second.
 
-    Returns at once for one whose role lets it delete no namespace: there is nothing to see.
+    Returns at once if the agent's role cannot delete namespaces, because then there is nothing to
+    observe.
 
-    Raises:
-        StartFailed
+    Raises: StartFailed
     """
 
     def obstacle() -> str:
-        found = _unguarded(agent)
+        found = _describe_missing_protection(agent)
         return (
             ""
             if role not in (AGENT_ROLE, ADMIN_ROLE) and "cannot delete resource" in found
             else found
         )
 
-    waiting.until_nothing(obstacle, f"the agent {agent.user} was to be held", timeout=15)
+    waiting.until_no_obstacle(obstacle, f"the agent {agent.user} was to be held", timeout=15)
 
 
-def registered(admin: Api) -> list[dict[str, Any]]:
-    """The webhook entries of our configuration, none while there is no configuration."""
+def get_webhook_entries(admin: Api) -> list[dict[str, Any]]:
+    """Returns the entries of our webhook configuration, or none if it does not exist."""
     answer = admin.request("GET", path("validatingwebhookconfigurations", CONFIGURATION))
     webhooks: list[dict[str, Any]] = answer.body.get("webhooks") or [] if answer.ok else []
     return webhooks
 
 
-def _unregistered(admin: Api) -> str:
-    webhooks = registered(admin)
+def _describe_missing_registration(admin: Api) -> str:
+    webhooks = get_webhook_entries(admin)
     if not webhooks:
         return f"the ValidatingWebhookConfiguration {CONFIGURATION} is missing or empty: see the operator's log"
     bare = [webhook["name"] for webhook in webhooks if not webhook["clientConfig"].get("caBundle")]
     return f"no caBundle yet in {', '.join(bare)}: see the operator's log" if bare else ""
 
 
-def _unguarded(agent: Api) -> str:
+def _describe_missing_protection(agent: Api) -> str:
     try:
         answer = agent.request("DELETE", path("namespaces", AGENTS), params={"dryRun": "All"})
     except httpx.TransportError as error:
@@ -198,7 +195,7 @@ def _unguarded(agent: Api) -> str:
     message = str(answer.body.get("message", ""))
     if answer.ok:
         return f"a dry run of deleting the namespace {AGENTS} as {agent.user} is let through"
-    # An entry for everybody may go soon.
+    # A webhook entry that matches all users may soon be removed, so it is no proof.
     if answer.status != httpx.codes.FORBIDDEN or 'admission webhook "agents-' not in message:
         return f"a dry run of deleting the namespace {AGENTS} as {agent.user} is answered: {answer.status} {message}"
     return ""

@@ -1,5 +1,5 @@
-"""A cluster as the suites, the demo and the benchmark use it: somebody asks, people sign, and one
-reads what was recorded.
+"""The cluster API for the test suites, the demo and the benchmarks: send requests, approve them,
+and read what was recorded.
 """
 
 import contextlib
@@ -15,7 +15,7 @@ from typing import Any
 import httpx
 
 from tests.controlplane import chart, state, up, waiting
-from tests.controlplane.api import Answer, Json, path
+from tests.controlplane.api import ApiResponse, Json, path
 from tests.controlplane.errors import HarnessError
 from tests.controlplane.objects import (
     MERGE,
@@ -23,21 +23,21 @@ from tests.controlplane.objects import (
     PROTECTED,
     approval,
     claim,
-    condition,
+    find_condition,
     manifest,
-    unique,
+    unique_name,
 )
 from tests.controlplane.paths import ROOT, Layout
 from tests.controlplane.people import APPROVE, REJECT, Key
 from tests.controlplane.progress import Progress
-from tests.controlplane.running import Running
+from tests.controlplane.running import RunningCluster
 
 
 @dataclass(frozen=True, slots=True)
 class Person:
-    """`name` is the Reviewer's, `user` the kubeconfig's.
+    """A reviewer. `name` is the Reviewer's name, and `user` is the kubeconfig's user.
 
-    The first key is the one signed with if none is named.
+    The first key signs unless another is named.
     """
 
     name: str
@@ -48,15 +48,15 @@ class Person:
         return self.keys[name or next(iter(self.keys))]
 
 
-def label_of(environment: str) -> str:
-    """The label by which an environment of `Cluster.protected` selects."""
+def build_environment_label(environment: str) -> str:
+    """Returns the label by which an environment from `Cluster.protected` selects namespaces."""
     return f"e2e.example.com/{environment}"
 
 
-class Cluster(Running):
-    """See Running for who there is, and for what can be started, stopped and spoilt."""
+class Cluster(RunningCluster):
+    """The base class has the users, and the methods that start, stop and break components."""
 
-    # --- things to lose -----------------------------------------------------------------------
+    # --- Objects to delete ---
 
     def namespace(
         self,
@@ -66,17 +66,17 @@ class Cluster(Running):
         user: str = "admin",
         name: str = "",
     ) -> str:
-        name = name or unique(word)
+        name = name or unique_name(word)
         self.api_as(user).create(path("namespaces"), manifest("Namespace", name, labels=labels))
         return name
 
-    def claim(self, namespace: str, name: str = "data") -> str:
-        """A PersistentVolumeClaim. Returns its path."""
+    def create_pvc(self, namespace: str, name: str = "data") -> str:
+        """Creates a PersistentVolumeClaim, and returns its path."""
         collection = path("persistentvolumeclaims", namespace=namespace)
         self.api.create(collection, claim(name))
         return f"{collection}/{name}"
 
-    def load_balancer(self, namespace: str) -> None:
+    def create_load_balancer(self, namespace: str) -> None:
         spec = {"type": "LoadBalancer", "ports": [{"port": 80}], "selector": {"app": "front"}}
         self.api.create(path("services", namespace=namespace), manifest("Service", "front", spec))
 
@@ -84,12 +84,13 @@ class Cluster(Running):
     def protected(
         self, word: str = "environment", *, protect_from: str = "Agents", **approvals: Any
     ) -> Iterator[str]:
-        """An environment over the namespaces that bear its label, in force on entry.
+        """Creates an environment for the namespaces that have its label, and waits until it takes
+        effect.
 
-        Returns its name.
+        Yields its name.
         """
-        name = unique(word)
-        namespaces = {"selector": {"matchLabels": {label_of(name): "yes"}}}
+        name = unique_name(word)
+        namespaces = {"selector": {"matchLabels": {build_environment_label(name): "yes"}}}
         url = path("protectedenvironments", name)
         spec = {"namespaces": namespaces, "protectFrom": protect_from, "approvals": approvals}
         self.api.create(path("protectedenvironments"), manifest("ProtectedEnvironment", name, spec))
@@ -106,7 +107,7 @@ class Cluster(Running):
                 f"the API server was to be told of {name}",
             )
             if protect_from != "Agents":
-                waiting.refused(
+                waiting.until_denied(
                     lambda: self.delete_namespace("admin", probe, dry_run=True),
                     f"a deletion in {name}",
                 )
@@ -115,11 +116,13 @@ class Cluster(Running):
             self.remove(url)
 
     def inside(self, *environments: str) -> str:
-        """A namespace in environments made by `protected`."""
-        return self.namespace(labels={label_of(name): "yes" for name in environments})
+        """Creates a namespace in environments that `protected` created."""
+        return self.namespace(
+            labels={build_environment_label(name): "yes" for name in environments}
+        )
 
-    def signed_for(self, ask: Callable[[], Answer]) -> Answer:
-        """Where a request is held back, bob and carol sign, and it is sent again."""
+    def send_with_approval(self, ask: Callable[[], ApiResponse]) -> ApiResponse:
+        """Sends a request. If it requires approval, Bob and Carol approve it, and it is sent again."""
         answer = ask()
         if answer.outcome != "Pending":
             return answer
@@ -127,14 +130,16 @@ class Cluster(Running):
         return ask()
 
     def register(self, reviewer: Json) -> None:
-        """Free until registration closes; from then on it is signed for."""
-        self.signed_for(lambda: self.send("alice", "POST", path("reviewers"), reviewer)).passed()
+        """Registers a reviewer. Once registration is closed, this also gets the required approvals."""
+        self.send_with_approval(
+            lambda: self.send("alice", "POST", path("reviewers"), reviewer)
+        ).passed()
 
     def remove(self, url: str) -> None:
-        answer = self.signed_for(lambda: self.delete("alice", url))
+        answer = self.send_with_approval(lambda: self.delete("alice", url))
         assert answer.ok or answer.status == httpx.codes.NOT_FOUND, str(answer)
 
-    # --- asking -------------------------------------------------------------------------------
+    # --- Sending requests ---
 
     def send(
         self,
@@ -146,19 +151,19 @@ class Cluster(Running):
         *,
         dry_run: bool = False,
         **params: str,
-    ) -> Answer:
+    ) -> ApiResponse:
         return self.api_as(user).request(
             method, url, body, params | ({"dryRun": "All"} if dry_run else {}), kind
         )
 
-    def delete(self, user: str, url: str, *, dry_run: bool = False) -> Answer:
+    def delete(self, user: str, url: str, *, dry_run: bool = False) -> ApiResponse:
         return self.send(user, "DELETE", url, dry_run=dry_run)
 
-    def delete_namespace(self, user: str, name: str, *, dry_run: bool = False) -> Answer:
+    def delete_namespace(self, user: str, name: str, *, dry_run: bool = False) -> ApiResponse:
         return self.delete(user, path("namespaces", name), dry_run=dry_run)
 
-    def patch(self, user: str, url: str, body: Any, *, dry_run: bool = False) -> Answer:
-        """A merge patch."""
+    def patch(self, user: str, url: str, body: Any, *, dry_run: bool = False) -> ApiResponse:
+        """Sends a merge patch."""
         return self.send(user, "PATCH", url, body, MERGE, dry_run=dry_run)
 
     def helm(
@@ -168,29 +173,31 @@ class Cluster(Running):
         values: Mapping[str, Any] | None = None,
         timeout: float = 300,
     ) -> subprocess.CompletedProcess[str]:
-        """The real helm; `values` go in by stdin."""
+        """Runs the real helm, and passes `values` on stdin."""
         return chart.run_helm(
             self.paths.bin / "helm", self.paths, user, *arguments, values=values, timeout=timeout
         )
 
-    def review(self, review: Json) -> Answer:
-        """Posts to the webhook as anybody with network reach could; on kind through the API
-        server's service proxy.
+    def review(self, review: Json) -> ApiResponse:
+        """Posts an AdmissionReview to the webhook, as anyone with network access could. On kind, it
+        goes through the API server's service proxy.
         """
         if not self.is_local:
             url = f"/api/v1/namespaces/{chart.NAMESPACE}/services/https:countersign-webhook:https/proxy/validate"
             return self.api.request("POST", url, review)
-        [url, *_] = [webhook["clientConfig"]["url"] for webhook in chart.registered(self.api)]
+        [url, *_] = [
+            webhook["clientConfig"]["url"] for webhook in chart.get_webhook_entries(self.api)
+        ]
         answer = httpx.post(url, json=review, verify=False, timeout=15, trust_env=False)
-        return Answer(answer.status_code, answer.json(), [])
+        return ApiResponse(answer.status_code, answer.json(), [])
 
-    # --- signing ------------------------------------------------------------------------------
+    # --- Approving ---
 
     def person(self, who: str | Person) -> Person:
-        """alice, bob and carol are there from the beginning."""
+        """Returns a reviewer. Alice, Bob and Carol exist from the start."""
         return who if isinstance(who, Person) else Person(who, who, {"main": self.paths.ssh / who})
 
-    def bring(
+    def submit_approval(
         self,
         request: str,
         who: str | Person,
@@ -200,16 +207,16 @@ class Cluster(Running):
         reject: str = "",
         name: str = "",
         dry_run: bool = False,
-    ) -> Answer:
-        """Creates an Approval, or a rejection for this reason, that says it is this person's.
+    ) -> ApiResponse:
+        """Creates an Approval in this reviewer's name, or a rejection with this reason.
 
-        `by` is the user who brings it, if another.
+        `by` is the user who creates it, if that is somebody else.
         """
         person = self.person(who)
         body = approval(request, person.name, signature, reject=reject, name=name)
         return self.send(by or person.user, "POST", path("approvals"), body, dry_run=dry_run)
 
-    def sign_off(
+    def sign_and_submit(
         self,
         request: str,
         who: str | Person = "bob",
@@ -217,44 +224,46 @@ class Cluster(Running):
         key: str | None = None,
         reject: str = "",
         name: str = "",
-    ) -> Answer:
-        """As people do it: read the statement, sign it, create the Approval."""
+    ) -> ApiResponse:
+        """Does what a reviewer does: reads the statement, signs it, and creates the Approval."""
         text = self.request(request)["statement"]
         signature = self.signature(self.person(who).key(key), text, REJECT if reject else APPROVE)
-        return self.bring(request, who, signature, reject=reject, name=name)
+        return self.submit_approval(request, who, signature, reject=reject, name=name)
 
     def approve(self, request: str, *who: str | Person) -> None:
-        """These people sign, bob if none is named, and it is taken."""
+        """Approves the request as these reviewers, or as Bob by default, and asserts that the
+        Approvals are accepted.
+        """
         for person in who or ("bob",):
-            self.sign_off(request, person).passed()
+            self.sign_and_submit(request, person).passed()
 
-    def approved_deletion(self, *who: str | Person) -> tuple[str, str]:
-        """A namespace whose deletion by kiro would pass now, and its change request."""
+    def create_approved_deletion(self, *who: str | Person) -> tuple[str, str]:
+        """Returns a namespace that kiro may now delete, and its change request."""
         name = self.namespace("signed")
         request = self.delete_namespace("kiro", name).held()
         self.approve(request, *who)
         self.delete_namespace("kiro", name, dry_run=True).passed()
         return name, request
 
-    # --- reading ------------------------------------------------------------------------------
+    # --- Reading results ---
 
     def request(self, name: str) -> Json:
-        """The spec of a change request."""
+        """Returns the spec of a change request."""
         return dict(self.api.get(path("changerequests", name))["spec"])
 
-    def requests_for(self, target: str) -> list[Json]:
-        """The change requests about objects of this name."""
+    def list_requests_for_target(self, target: str) -> list[Json]:
+        """Returns the change requests whose target has this name."""
         return self.api.list(path("changerequests"), fieldSelector=f"spec.target.name={target}")
 
     def approvals(self, request: str) -> list[Json]:
         return self.api.list(path("approvals"), fieldSelector=f"spec.changeRequest={request}")
 
     def condition(self, url: str, kind: str) -> Json:
-        """One of an object's conditions."""
-        return condition(self.api.get(url).get("status", {}), kind)
+        """Returns one of an object's conditions."""
+        return find_condition(self.api.get(url).get("status", {}), kind)
 
     def wait_for(self, request: str, outcome: str) -> Json:
-        """Until the operator shows this outcome; returns the status."""
+        """Waits until the operator reports this outcome, and returns the status."""
         return self.wait_for_status(
             request,
             lambda status: "message" in status and status["outcome"] == outcome,
@@ -277,19 +286,19 @@ class Cluster(Running):
         )
         return status
 
-    def noticed(self) -> Callable[[], bool]:
-        """A new namespace with a wrong note of ours: whether an operator has heard of it by now,
-        and put it right.
+    def create_operator_probe(self) -> Callable[[], bool]:
+        """Creates a namespace with an incorrect Countersign annotation. Returns a function that
+        says whether an operator has corrected it yet.
         """
-        body = manifest("Namespace", unique("noticed"))
+        body = manifest("Namespace", unique_name("noticed"))
         body["metadata"]["annotations"] = {NOTED: "nowhere"}
         self.api.create(path("namespaces"), body)
         url = path("namespaces", body["metadata"]["name"])
         return lambda: NOTED not in self.api.get(url)["metadata"].get("annotations", {})
 
-    def wait_level(self, namespace: str, level: str | None) -> None:
-        """Until the operator has labelled a namespace with what protects it; None where only agents
-        are held back.
+    def wait_for_protection_label(self, namespace: str, level: str | None) -> None:
+        """Waits until the operator has labelled a namespace with its protection level. The level is
+        None if only agents require approval.
         """
         url = path("namespaces", namespace)
         waiting.until(
@@ -298,32 +307,34 @@ class Cluster(Running):
         )
 
     def events(self, name: str, reason: str = "") -> list[Json]:
-        """The Events on an object of the cluster: they lie in `default`."""
+        """Returns the Events of a cluster-scoped object, which are stored in the namespace
+        `default`.
+        """
         found = self.api.list(
             path("events", namespace="default"), fieldSelector=f"involvedObject.name={name}"
         )
         return [event for event in found if reason in ("", event["reason"])]
 
     def decisions_about(self, target: str) -> list[Json]:
-        """What the webhook recorded about objects of this name; what the authorizer denied is about
-        none.
+        """Returns the decision records for objects with this name. The authorizer's denials name no
+        object, so they are not included.
         """
         return [
             record for record in self.decisions() if record.get("target", {}).get("name") == target
         ]
 
-    def decided(self, what: str, matches: Callable[[Json], bool]) -> Json:
-        """The newest decision of that kind."""
-        return _newest(
+    def wait_for_decision(self, what: str, matches: Callable[[Json], bool]) -> Json:
+        """Returns the newest matching decision record."""
+        return _wait_for_newest_match(
             lambda: [record for record in self.decisions() if "decision" in record], what, matches
         )
 
-    def audited(self, what: str, matches: Callable[[Json], bool]) -> Json:
-        """The newest audit event of that kind."""
-        return _newest(self.audit, what, matches)
+    def wait_for_audit_event(self, what: str, matches: Callable[[Json], bool]) -> Json:
+        """Returns the newest matching audit event."""
+        return _wait_for_newest_match(self.audit, what, matches)
 
-    def received(self) -> float:
-        """How many requests have reached the webhook, over all its replicas."""
+    def count_webhook_requests(self) -> float:
+        """Returns how many requests have reached the webhook, summed over its replicas."""
         counted = [
             line
             for line in self.webhook_metrics().splitlines()
@@ -332,9 +343,9 @@ class Cluster(Running):
         return sum(float(line.split()[-1]) for line in counted)
 
     def guards(self) -> set[str]:
-        """What of ours lies in admissionregistration.k8s.io, as `collection/name`.
+        """Returns our objects in admissionregistration.k8s.io, as `collection/name`.
 
-        Below Kubernetes 1.36 some of it is not served.
+        Before Kubernetes 1.36, some of these collections are not served.
         """
         served = [
             each["name"]
@@ -349,8 +360,10 @@ class Cluster(Running):
         return {name for name in names if "/countersign" in name}
 
 
-def _newest(read: Callable[[], list[Json]], what: str, matches: Callable[[Json], bool]) -> Json:
-    """Logs are written a moment after the answer."""
+def _wait_for_newest_match(
+    read: Callable[[], list[Json]], what: str, matches: Callable[[Json], bool]
+) -> Json:
+    """Polls, because logs are written shortly after the response."""
     found: list[Json] = []
 
     def there() -> bool:
@@ -363,10 +376,10 @@ def _newest(read: Callable[[], list[Json]], what: str, matches: Callable[[Json],
 
 @contextlib.contextmanager
 def running_cluster(kind: str | None = None) -> Iterator[Cluster]:
-    """The cluster of a test session: one that is up already is left up, one that was started is
-    taken down (unless KEEP_CLUSTER is set).
+    """Yields the cluster for a test session. A cluster that was already running stays up. One that
+    this function started is stopped, unless KEEP_CLUSTER is set.
 
-    Its logs are kept in `build/logs-KIND/`.
+    Its logs are saved in `build/logs-KIND/`.
     """
     layout = Layout.from_environment()
     known = state.load(layout)
@@ -380,14 +393,14 @@ def running_cluster(kind: str | None = None) -> Iterator[Cluster]:
     try:
         yield cluster
     finally:
-        _keep_logs(cluster)
+        _save_logs(cluster)
         cluster.close()
         if not found and not os.environ.get("KEEP_CLUSTER"):
             cluster.down()
 
 
-def _keep_logs(cluster: Cluster) -> None:
-    # Suites run side by side: each keeps its own.
+def _save_logs(cluster: Cluster) -> None:
+    # Suites run in parallel, so each one has its own log folder.
     suite = cluster.paths.state.name.removeprefix(".cluster").removeprefix("-e2e")
     target = ROOT / "build" / f"logs-{cluster.kind}{suite}"
     shutil.rmtree(target, ignore_errors=True)

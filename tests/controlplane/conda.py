@@ -1,4 +1,6 @@
-"""The control plane as conda-forge builds it, for machines that cannot reach the official downloads."""
+"""Installs the control plane from conda-forge, for machines that cannot reach the official
+downloads.
+"""
 
 import hashlib
 import shutil
@@ -7,7 +9,7 @@ from collections.abc import Collection
 from pathlib import Path
 
 from tests.controlplane import cache
-from tests.controlplane.errors import DownloadFailed, last_lines_of
+from tests.controlplane.errors import DownloadFailed, format_file_tail
 from tests.controlplane.files import lock
 from tests.controlplane.progress import Progress
 
@@ -21,44 +23,44 @@ PROGRAMS = frozenset({"etcd", "kube-apiserver", "kube-controller-manager", "kube
 _CLIENTS = ("micromamba", "mamba", "conda")
 
 
-def client() -> str | None:
+def find_conda_client() -> str | None:
     return next(filter(None, map(shutil.which, _CLIENTS)), None)
 
 
-def place(name: str) -> Path:
-    return _prefix() / "bin" / name
+def get_program_path(name: str) -> Path:
+    return _get_prefix() / "bin" / name
 
 
 def is_installed() -> bool:
-    return _finished().exists()
+    return _get_installed_marker().exists()
 
 
-def ensure(names: Collection[str], progress: Progress) -> dict[str, Path]:
-    """The named programs, installed once into the cache.
+def ensure_programs(names: Collection[str], progress: Progress) -> dict[str, Path]:
+    """Returns the paths of the named programs, which are installed into the cache once.
 
-    Raises:
-        DownloadFailed
+    Raises: DownloadFailed
     """
     if names and not is_installed():
-        cache.require_space(cache.folder())
+        cache.require_space(cache.get_cache_folder())
         with lock(
-            _prefix().with_suffix(".lock"),
+            _get_prefix().with_suffix(".lock"),
             lambda: progress.say("  waiting for another process that installs from conda-forge"),
         ):
             if not is_installed():
                 _install(progress)
-    return {name: place(name) for name in names}
+    return {name: get_program_path(name) for name in names}
 
 
 def _install(progress: Progress) -> None:
-    if (program := client()) is None:
+    if (program := find_conda_client()) is None:
         raise DownloadFailed(
             f"To install from conda-forge, one of {', '.join(_CLIENTS)} must be on the PATH. "
             "Install one, or unset KUBERNETES_BINARIES."
         )
-    shutil.rmtree(_prefix(), ignore_errors=True)  # what an interrupted installation left
-    log = _prefix().with_suffix(".log")
-    command = [program, "create", "--yes", "--prefix", _prefix()]
+    # Remove the remains of an interrupted installation.
+    shutil.rmtree(_get_prefix(), ignore_errors=True)
+    log = _get_prefix().with_suffix(".log")
+    command = [program, "create", "--yes", "--prefix", _get_prefix()]
     command += ["--override-channels", "--channel", "conda-forge", *PACKAGES]
     with progress.step("installing from conda-forge (once)"), log.open("wb") as output:
         ran = subprocess.run(
@@ -66,14 +68,17 @@ def _install(progress: Progress) -> None:
         )
         if ran.returncode != 0:
             raise DownloadFailed(
-                f"{Path(program).name} could not install {' '.join(PACKAGES)}:\n{last_lines_of(log)}"
+                f"{Path(program).name} could not install {' '.join(PACKAGES)}:\n{format_file_tail(log)}"
             )
-    _finished().touch()
+    _get_installed_marker().touch()
 
 
-def _prefix() -> Path:
-    return cache.folder() / f"conda-{hashlib.sha256(repr(PACKAGES).encode()).hexdigest()[:16]}"
+def _get_prefix() -> Path:
+    return (
+        cache.get_cache_folder()
+        / f"conda-{hashlib.sha256(repr(PACKAGES).encode()).hexdigest()[:16]}"
+    )
 
 
-def _finished() -> Path:
-    return _prefix() / "installed"
+def _get_installed_marker() -> Path:
+    return _get_prefix() / "installed"

@@ -1,4 +1,4 @@
-"""Docker, as far as kind and our own image need it."""
+"""The Docker commands that kind and our own image need."""
 
 import os
 import subprocess
@@ -6,7 +6,7 @@ import sys
 from pathlib import Path
 
 from tests.controlplane import source
-from tests.controlplane.errors import HarnessError, last_lines
+from tests.controlplane.errors import HarnessError, format_last_lines
 from tests.controlplane.paths import ROOT
 
 REPOSITORY = "countersign"
@@ -25,7 +25,7 @@ def run(*arguments: str | Path, timeout: float = 600) -> subprocess.CompletedPro
     )
 
 
-def require() -> None:
+def require_docker() -> None:
     try:
         answer = run("version", "--format", "{{.Server.Version}}", timeout=30)
     except FileNotFoundError as error:
@@ -34,29 +34,28 @@ def require() -> None:
         ) from error
     if answer.returncode != 0:
         raise HarnessError(
-            f"CLUSTER=kind needs a running Docker engine; none answers:\n{last_lines(answer.stderr, 3)}\n"
+            f"CLUSTER=kind needs a running Docker engine; none answers:\n{format_last_lines(answer.stderr, 3)}\n"
             "Start it, or use `make up` without CLUSTER=kind, which works without Docker."
         )
 
 
-def image_tag() -> str:
-    """Changes with the image's inputs and with its base."""
-    return f"{TAG_PREFIX}{source.digest(source.IMAGE_INPUTS, os.environ.get(BASE_VARIABLE, ''))}"
+def compute_image_tag() -> str:
+    """Returns a tag that changes with the image's inputs and with its base image."""
+    return f"{TAG_PREFIX}{source.compute_source_digest(source.IMAGE_INPUTS, os.environ.get(BASE_VARIABLE, ''))}"
 
 
 def build_image(tag: str) -> str:
-    """Runs deploy/build-image unless there is an image of that tag, which is `image_tag()`'s;
-    returns its name.
+    """Runs deploy/build-image unless an image with this tag exists, and returns the image's name.
+    The tag comes from `compute_image_tag`.
 
-    PYTHON_BASE_IMAGE names another base image than the Dockerfile's own.
+    PYTHON_BASE_IMAGE overrides the Dockerfile's base image.
 
-    Raises:
-        HarnessError: with the last lines
+    Raises: HarnessError: the build failed; the message has its last lines.
     """
     image = f"{REPOSITORY}:{tag}"
     if run("image", "inspect", image).returncode == 0:
         return image
-    # Newer Dockers build with BuildKit and fail where its plugin is missing, unless told otherwise.
+    # Newer Docker versions use BuildKit by default, and fail if its plugin is missing.
     with_buildx = run("buildx", "version").returncode == 0
     env = {**os.environ, "DOCKER_BUILDKIT": "1" if with_buildx else "0", "PYTHON": sys.executable}
     answer = subprocess.run(
@@ -69,10 +68,10 @@ def build_image(tag: str) -> str:
     )
     if answer.returncode != 0:
         raise HarnessError(
-            f"deploy/build-image failed:\n{last_lines(answer.stdout + answer.stderr)}\n"
+            f"deploy/build-image failed:\n{format_last_lines(answer.stdout + answer.stderr)}\n"
             f"If its base image cannot be pulled here, name another one (a Debian with Python 3.11) in {BASE_VARIABLE}."
         )
-    # Newest first. Each edit of the code makes an image of 200 MB.
+    # The list is sorted newest first. Each code change produces another image of 200 MB.
     tags = [
         tag
         for tag in run("images", REPOSITORY, "--format", "{{.Tag}}").stdout.split()

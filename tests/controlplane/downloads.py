@@ -1,5 +1,5 @@
-"""The official release binaries of what binaries.py compiles, in the same versions, each checked
-against the digest that stands here.
+"""Downloads the official release binaries of the programs that binaries.py compiles, in the same
+versions. Each is verified against its digest in this file.
 """
 
 import hashlib
@@ -17,15 +17,15 @@ from tests.controlplane.files import lock
 from tests.controlplane.progress import Progress, Step
 
 ARCHITECTURES = {("Linux", "x86_64"): "amd64", ("Linux", "aarch64"): "arm64"}
-# Connecting fails soon, so that a machine without the internet begins to compile. A slow server may
-# take its time, a silent one may not.
+# A short connect timeout lets a machine without internet access start compiling soon. A slow server
+# may take its time, but a stalled one times out.
 TIMEOUT = httpx.Timeout(15, connect=3)
 _CUT_OFF = (httpx.ReadError, httpx.RemoteProtocolError)
 _KUBERNETES = "https://dl.k8s.io/release/v1.36.3/bin/linux/{architecture}"
 
 
-# A program as its publisher offers it for Linux, bare or in a `.tar.gz`. What takes longest to
-# compile comes first: when a download fails, the rest is compiled.
+# The URL of each program's official Linux release, as a plain binary or a `.tar.gz`. The slowest to
+# compile comes first, because the rest is compiled once a download fails.
 RELEASES = {
     "kube-apiserver": f"{_KUBERNETES}/kube-apiserver",
     "kube-controller-manager": f"{_KUBERNETES}/kube-controller-manager",
@@ -34,7 +34,7 @@ RELEASES = {
     "helm": "https://get.helm.sh/helm-v4.2.4-linux-{architecture}.tar.gz",
     "kind": "https://github.com/kubernetes-sigs/kind/releases/download/v0.33.0/kind-linux-{architecture}",
 }
-# The SHA-256 of the file that is downloaded.
+# The SHA-256 of each downloaded file.
 DIGESTS = {
     ("kube-apiserver", "amd64"): "1f217d397234a6d065da663c6e086fdb02c0f0de97a0758ff3e6f3956f4ef8ab",
     ("kube-apiserver", "arm64"): "16001b9d35d23634c361a1e2b7b0fc7abe186984af697ef7a869c8c8cded78b7",
@@ -57,25 +57,24 @@ DIGESTS = {
 }
 
 
-def place(name: str) -> Path | None:
-    """Where the program lies once it is downloaded; None if there is no release of it for this
-    machine.
+def get_download_path(name: str) -> Path | None:
+    """Returns the program's path in the download cache, or None if it has no release for this
+    platform.
     """
     architecture = ARCHITECTURES.get((platform.system(), platform.machine()))
     if architecture is None or name not in RELEASES:
         return None
-    return cache.folder() / "downloads" / DIGESTS[name, architecture][:16] / name
+    return cache.get_cache_folder() / "downloads" / DIGESTS[name, architecture][:16] / name
 
 
-def ensure(names: Collection[str], progress: Progress) -> dict[str, Path]:
-    """The named programs, downloaded where they are not in the cache yet.
+def ensure_programs(names: Collection[str], progress: Progress) -> dict[str, Path]:
+    """Returns the paths of the named programs, and downloads those that are not cached yet.
 
-    Raises:
-        DownloadFailed: one cannot be had; those before it are in the cache
+    Raises: DownloadFailed: a download failed; the earlier ones stay in the cache.
     """
     found: dict[str, Path] = {}
     for name in sorted(names, key=[*RELEASES, *names].index):
-        finished = place(name)
+        finished = get_download_path(name)
         if finished is None:
             raise DownloadFailed(
                 f"{name} is not released for {platform.system()} on {platform.machine()}"
@@ -99,9 +98,9 @@ def _download(name: str, finished: Path, progress: Progress) -> None:
     try:
         with progress.step(f"downloading {name}") as step:
             try:
-                actual = _receive(url, received, step)
+                actual = _download_to_file(url, received, step)
             except _CUT_OFF:
-                actual = _receive(url, received, step)
+                actual = _download_to_file(url, received, step)
             if actual != expected:
                 raise HarnessError(
                     f"{url} is not the {name} that was released, and was deleted: its SHA-256 is {actual}, not {expected}. "
@@ -109,10 +108,10 @@ def _download(name: str, finished: Path, progress: Progress) -> None:
                     "Try another network, or compile it: KUBERNETES_BINARIES=build."
                 )
             if url.endswith(".tar.gz"):
-                _unpack(received, name)
+                _extract_program(received, name)
             received.chmod(0o755)
             received.replace(finished)
-    # Httpx knows no such proxy, or lacks a package for it.
+    # httpx does not support this proxy type, or lacks a package for it.
     except (httpx.HTTPError, ImportError, ValueError) as error:
         raise DownloadFailed(
             f"{url} cannot be downloaded: {str(error) or type(error).__name__}"
@@ -121,12 +120,12 @@ def _download(name: str, finished: Path, progress: Progress) -> None:
         received.unlink(missing_ok=True)
 
 
-def _receive(url: str, file: Path, step: Step) -> str:
-    """Writes what lies there into the file and returns its SHA-256. A proxy in the environment is
-    used.
+def _download_to_file(url: str, file: Path, step: Step) -> str:
+    """Downloads the URL into the file, and returns its SHA-256. It uses the proxy from the
+    environment, if one is set.
     """
     digest = hashlib.sha256()
-    # Unchanged on the way: digests are those of the published bytes.
+    # Disable compression, because the digests are those of the published bytes.
     headers = {"Accept-Encoding": "identity"}
     with (
         httpx.stream("GET", url, headers=headers, follow_redirects=True, timeout=TIMEOUT) as answer,
@@ -144,8 +143,8 @@ def _receive(url: str, file: Path, step: Step) -> str:
     return digest.hexdigest()
 
 
-def _unpack(archive: Path, name: str) -> None:
-    """Puts the program of that name into the place of the archive that holds it."""
+def _extract_program(archive: Path, name: str) -> None:
+    """Replaces the archive with the program of that name that it contains."""
     program = archive.with_name("unpacked")
     with tarfile.open(archive) as members, program.open("wb") as output:
         member = next(

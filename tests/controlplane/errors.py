@@ -1,4 +1,4 @@
-"""What can go wrong in the harness. Each text says what to do next."""
+"""The errors of the test harness. Each message says what to do next."""
 
 from pathlib import Path
 
@@ -8,22 +8,22 @@ class HarnessError(Exception):
 
 
 class DownloadFailed(HarnessError):
-    """A release binary cannot be had; it can be compiled instead."""
+    """A release binary cannot be downloaded. It can be compiled instead."""
 
 
 class StartFailed(HarnessError):
-    """It was waited for in vain. tests/conftest.py has such a test tried once more."""
+    """A wait timed out. tests/conftest.py retries a test that fails with this error once."""
 
 
-def last_lines(text: str, count: int = 20) -> str:
-    """The last `count` non-empty lines, indented, for the end of an error."""
+def format_last_lines(text: str, count: int = 20) -> str:
+    """Returns the last `count` non-empty lines, indented, for the end of an error message."""
     lines = [line for line in text.splitlines() if line.strip()]
     return "\n".join(f"    {line}" for line in lines[-count:])
 
 
-def last_lines_of(file: Path) -> str:
+def format_file_tail(file: Path) -> str:
     return (
-        last_lines(file.read_text(errors="replace"))
+        format_last_lines(file.read_text(errors="replace"))
         if file.exists()
         else f"    ({file} was never written)"
     )

@@ -1,5 +1,5 @@
-"""Another process of ours beside the registered ones: a webhook whose view of the cluster a test
-can spoil, or the page.
+"""Runs an additional Countersign process beside the installed ones: a webhook whose view of the
+cluster a test can disrupt, or the web UI.
 """
 
 from pathlib import Path
@@ -8,12 +8,12 @@ from typing import Any, Self
 import httpx
 
 from tests.controlplane import jsonlines, processes, waiting
-from tests.controlplane.errors import last_lines_of
+from tests.controlplane.errors import format_file_tail
 from tests.controlplane.localbackend import fetch, is_ready
 
 
 class ExtraProcess:
-    """Runs already; use it as a context manager, or `stop()` it."""
+    """A process that is already running. Use it as a context manager, or call `stop()`."""
 
     def __init__(self, base: str, record: Path, output: Path, errors: Path) -> None:
         self.base = base
@@ -28,10 +28,9 @@ class ExtraProcess:
         self.stop()
 
     def review(self, admission_review: dict[str, Any]) -> dict[str, Any]:
-        """What it answers to an AdmissionReview, as the API server would hear it.
+        """Returns the process's response to an AdmissionReview, as the API server would receive it.
 
-        Raises:
-            httpx.HTTPStatusError: not an answer of the kind that the API server accepts
+        Raises: httpx.HTTPStatusError: the API server would not accept this response.
         """
         answer = httpx.post(
             self.url, json=admission_review, verify=False, timeout=15, trust_env=False
@@ -46,7 +45,7 @@ class ExtraProcess:
         waiting.until(
             self.ready,
             "another process was to become ready",
-            explain=lambda: last_lines_of(self._errors),
+            explain=lambda: format_file_tail(self._errors),
             give_up=lambda: not processes.is_alive(self._record),
         )
 

@@ -1,4 +1,4 @@
-"""Small things about files that must survive an interruption or a second process."""
+"""File helpers that are safe against interruption and against concurrent processes."""
 
 import fcntl
 import json
@@ -10,8 +10,10 @@ from pathlib import Path
 from typing import Any
 
 
-def write(file: Path, content: str | bytes, mode: int = 0o600) -> None:
-    """Writes the whole file or nothing: a half-written certificate would outlive a Ctrl-C."""
+def write_atomically(file: Path, content: str | bytes, mode: int = 0o600) -> None:
+    """Writes the whole file or nothing, so that Ctrl-C cannot leave a half-written certificate
+    behind.
+    """
     file.parent.mkdir(parents=True, exist_ok=True)
     descriptor, name = tempfile.mkstemp(dir=file.parent, prefix=f".{file.name}.")
     try:
@@ -25,13 +27,13 @@ def write(file: Path, content: str | bytes, mode: int = 0o600) -> None:
 
 
 def write_json(file: Path, value: Any) -> None:
-    write(file, json.dumps(value, indent=1, sort_keys=True) + "\n")
+    write_atomically(file, json.dumps(value, indent=1, sort_keys=True) + "\n")
 
 
 @contextmanager
 def lock(path: Path, on_wait: Callable[[], None]) -> Iterator[None]:
-    """Holds an exclusive lock on a file (made if missing) or an existing folder; calls `on_wait`
-    once if another process holds it.
+    """Holds an exclusive lock on a file (created if missing) or on an existing folder. Calls
+    `on_wait` once if another process holds the lock.
     """
     if not path.is_dir():
         path.parent.mkdir(parents=True, exist_ok=True)
@@ -48,8 +50,8 @@ def lock(path: Path, on_wait: Callable[[], None]) -> Iterator[None]:
         os.close(descriptor)
 
 
-def link(folder: Path, targets: Mapping[str, Path]) -> None:
-    """Symbolic links in a folder, replacing what is there under these names."""
+def create_symlinks(folder: Path, targets: Mapping[str, Path]) -> None:
+    """Creates symbolic links in a folder, and replaces any files with these names."""
     for name, target in targets.items():
         fresh = folder / f".{name}"
         fresh.unlink(missing_ok=True)

@@ -1,4 +1,4 @@
-"""Logs of one JSON object a line: the decision log, the audit log."""
+"""Reads logs with one JSON object per line, such as the decision log and the audit log."""
 
 import json
 from pathlib import Path
@@ -6,11 +6,10 @@ from typing import Any
 
 
 def read(file: Path) -> list[dict[str, Any]]:
-    """All whole lines; one that is being written at this moment has no newline yet and is left for
-    the next time.
+    """Returns all complete lines. A line that is still being written has no newline yet, and is
+    left for the next call.
 
-    Raises:
-        ValueError: a line is not JSON, which is an error of whoever wrote it
+    Raises: ValueError: a line is not JSON, which is a bug in the program that wrote it.
     """
     try:
         text = file.read_text()

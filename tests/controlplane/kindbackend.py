@@ -1,4 +1,4 @@
-"""The cluster in Docker: a kind cluster, with Countersign in pods as the chart makes them."""
+"""The Docker backend: a kind cluster, on which the chart runs Countersign in pods."""
 
 import os
 import subprocess
@@ -24,15 +24,15 @@ from tests.controlplane import (
 )
 from tests.controlplane.api import Api, path
 from tests.controlplane.chart import NAMESPACE, Process
-from tests.controlplane.errors import HarnessError, last_lines
-from tests.controlplane.files import link, write
+from tests.controlplane.errors import HarnessError, format_last_lines
+from tests.controlplane.files import create_symlinks, write_atomically
 from tests.controlplane.paths import ROOT, Layout
 from tests.controlplane.progress import Progress
 
 CLUSTER_NAME = "kind"
 CONFIG = ROOT / "kind-config.yaml"
 IMAGE_VARIABLE = "KIND_NODE_IMAGE"
-# How many nodes there are beside the control plane; none: it runs the pods itself.
+# The number of worker nodes. Without any, the control plane node runs the pods.
 WORKERS_VARIABLE = "KIND_WORKERS"
 READY_WITHIN = 120.0
 PORTS: Mapping[Process, str] = {"webhook": "https:{}:8443", "operator": "http:{}:8080"}
@@ -41,7 +41,7 @@ PORTS: Mapping[Process, str] = {"webhook": "https:{}:8443", "operator": "http:{}
 class KindBackend:
     """LocalBackend has the same methods.
 
-    Each raises HarnessError with the last lines of the log that explains it.
+    On failure, each method raises HarnessError with the last lines of the relevant log.
     """
 
     def __init__(self, layout: Layout, known: state.State, tools: Mapping[str, Path]) -> None:
@@ -54,11 +54,11 @@ class KindBackend:
 
     @classmethod
     def prepare(cls, layout: Layout, known: state.State | None, progress: Progress) -> Self:
-        docker.require()
-        tools = binaries.ensure(binaries.KIND_CLUSTER, progress)
+        docker.require_docker()
+        tools = binaries.ensure_programs(binaries.KIND_CLUSTER, progress)
         known = known or state.State("kind")
         layout.make()
-        link(layout.bin, {name: tools[name] for name in binaries.KIND_CLUSTER})
+        create_symlinks(layout.bin, {name: tools[name] for name in binaries.KIND_CLUSTER})
         state.save(layout, replace(known, ready=False))
         return cls(layout, known, tools)
 
@@ -72,8 +72,8 @@ class KindBackend:
 
     @property
     def base_values(self) -> dict[str, Any]:
-        """Without an image: which one runs is decided when it is built, and holds until the next
-        `up`.
+        """These values name no image. The image is chosen when it is built, and stays until the
+        next `up`.
         """
         return {"clusterName": CLUSTER_NAME, **chart.ROOMY}
 
@@ -95,15 +95,15 @@ class KindBackend:
         with progress.step("waiting for the API server"):
             for node in self.nodes():
                 if self._node_status(node) != "running":
-                    self._docker("start", node)
+                    self._run_docker("start", node)
             self._wait_api_server()
             for file in ("ca.crt", "ca.key"):
-                write(
+                write_atomically(
                     self._layout.pki / file,
-                    self._docker("exec", self._node, "cat", f"/etc/kubernetes/pki/{file}"),
+                    self._run_docker("exec", self._node, "cat", f"/etc/kubernetes/pki/{file}"),
                 )
 
-    def _kind(self, *arguments: str | Path) -> str:
+    def _run_kind(self, *arguments: str | Path) -> str:
         answer = subprocess.run(
             [self._tools["kind"], *arguments],
             cwd=ROOT,
@@ -114,20 +114,24 @@ class KindBackend:
         )
         if answer.returncode != 0:
             raise HarnessError(
-                f"kind {' '.join(map(str, arguments))} failed:\n{last_lines(answer.stdout + answer.stderr, 40)}"
+                f"kind {' '.join(map(str, arguments))} failed:\n{format_last_lines(answer.stdout + answer.stderr, 40)}"
             )
         return answer.stdout
 
-    def _docker(self, *arguments: str) -> str:
+    def _run_docker(self, *arguments: str) -> str:
         answer = docker.run(*arguments)
         if answer.returncode != 0:
-            raise HarnessError(f"docker {' '.join(arguments)} failed:\n{last_lines(answer.stderr)}")
+            raise HarnessError(
+                f"docker {' '.join(arguments)} failed:\n{format_last_lines(answer.stderr)}"
+            )
         return answer.stdout
 
     def nodes(self) -> list[str]:
-        """The nodes' containers, by name: the control plane's and the workers'."""
+        """Returns the container names of the control plane node and the workers."""
         return sorted(
-            self._docker("ps", "--all", "--format", "{{.Names}}", "--filter", self._label).split()
+            self._run_docker(
+                "ps", "--all", "--format", "{{.Names}}", "--filter", self._label
+            ).split()
         )
 
     @property
@@ -135,14 +139,16 @@ class KindBackend:
         return f"label=io.x-k8s.kind.cluster={self._name}"
 
     def _node_status(self, node: str) -> str:
-        """What Docker says of a node's container: running, exited, …; empty where there is none."""
+        """Returns Docker's status of a node's container, such as running or exited, or "" if it
+        does not exist.
+        """
         return docker.run(
             "container", "inspect", "--format", "{{.State.Status}}", node
         ).stdout.strip()
 
     def begin_installation(self) -> None:
-        # While kind mostly waits for its node.
-        self._image = ThreadPoolExecutor(1).submit(docker.build_image, docker.image_tag())
+        # Build in the background, while kind mostly waits for its node.
+        self._image = ThreadPoolExecutor(1).submit(docker.build_image, docker.compute_image_tag())
 
     def _exists(self) -> bool:
         return bool(self._node_status(self._node))
@@ -150,16 +156,16 @@ class KindBackend:
     def _create(self) -> None:
         image = os.environ.get(IMAGE_VARIABLE)
         chosen = ["--image", image] if image else []
-        # A node image that is to be pulled takes its time; kind's own default names the image that
-        # fits its version.
+        # Pulling a node image can be slow. By default, kind uses the image that matches its
+        # version.
         try:
-            self._kind(
+            self._run_kind(
                 "create",
                 "cluster",
                 "--name",
                 self._name,
                 "--config",
-                self._config(),
+                self._write_kind_config(),
                 "--kubeconfig",
                 self._layout.kubeconfig,
                 *chosen,
@@ -169,27 +175,29 @@ class KindBackend:
                 f"{error}\nAnother node image can be named in {IMAGE_VARIABLE}; `make up` without CLUSTER=kind needs none."
             ) from None
 
-    def _config(self) -> Path:
-        """kind-config.yaml, with a folder of this cluster's own where tests change what the API
-        server goes by.
+    def _write_kind_config(self) -> Path:
+        """Returns kind-config.yaml with an extra mount: this cluster's own folder, in which tests
+        change the API server's configuration.
         """
-        authorization.prepare(self._layout.authorization)
+        authorization.ensure_authorization_config(self._layout.authorization)
         file = self._layout.state / "kind-config.yaml"
         shared, own = authorization.PLAIN.parent.relative_to(ROOT), self._layout.authorization
         workers = "- role: worker\n" * int(os.environ.get(WORKERS_VARIABLE) or 0)
         text = CONFIG.read_text().replace(f"hostPath: {shared}\n", f"hostPath: {own}\n")
-        write(file, text.replace("kubeadmConfigPatches:\n", f"{workers}kubeadmConfigPatches:\n", 1))
+        write_atomically(
+            file, text.replace("kubeadmConfigPatches:\n", f"{workers}kubeadmConfigPatches:\n", 1)
+        )
         return file
 
     def _delete(self) -> None:
-        # What `kind delete cluster` does, without needing a kind binary to clear up.
+        # This does what `kind delete cluster` does, so that cleanup needs no kind binary.
         if nodes := self.nodes():
-            self._docker("rm", "--force", "--volumes", *nodes)
+            self._run_docker("rm", "--force", "--volumes", *nodes)
 
     def _wait_api_server(self) -> None:
         with Api(kubeconfig.load(self._layout.kubeconfig), timeout=5) as api:
             waiting.until(
-                lambda: _answers(api),
+                lambda: _is_api_server_ready(api),
                 "kube-apiserver was to become ready",
                 timeout=READY_WITHIN,
                 pause=0.3,
@@ -197,8 +205,8 @@ class KindBackend:
 
     def restart_api_server(self) -> None:
         pid = self._api_server_pid()
-        # Asked politely it waits a minute for watches to end.
-        self._docker("exec", self._node, "kill", "-KILL", pid)
+        # On SIGTERM, the API server would wait a minute for watches to end.
+        self._run_docker("exec", self._node, "kill", "-KILL", pid)
         waiting.until(
             lambda: self._api_server_pid() not in ("", pid),
             "the kubelet was to start kube-apiserver again",
@@ -218,7 +226,7 @@ class KindBackend:
         self.stop_api_server()
 
     def tear_down(self, progress: Progress) -> None:
-        """The cluster; the image stays for the next one."""
+        """Deletes the cluster, and keeps the image for the next one."""
         with progress.step(f"deleting the kind cluster {self._name}"):
             self._delete()
 
@@ -226,11 +234,15 @@ class KindBackend:
 
     def install(self, admin: Api, values: Mapping[str, Any], progress: Progress) -> None:
         with progress.step("Countersign's image"):
-            image = self._image.result() if self._image else docker.build_image(docker.image_tag())
-        if not self._has(image):
+            image = (
+                self._image.result()
+                if self._image
+                else docker.build_image(docker.compute_image_tag())
+            )
+        if not self._has_image(image):
             with progress.step(f"loading {image} into the nodes"):
-                self._kind("load", "docker-image", "--name", self._name, image)
-        current = chart.merged(
+                self._run_kind("load", "docker-image", "--name", self._name, image)
+        current = chart.merge_values(
             values,
             {
                 "image": {
@@ -246,9 +258,11 @@ class KindBackend:
         with progress.step("Countersign's pods"):
             self._wait_rolled_out(admin)
 
-    def _has(self, image: str) -> bool:
+    def _has_image(self, image: str) -> bool:
         lists = [
-            self._docker("exec", node, "ctr", "--namespace", "k8s.io", "images", "list", "--quiet")
+            self._run_docker(
+                "exec", node, "ctr", "--namespace", "k8s.io", "images", "list", "--quiet"
+            )
             for node in self.nodes()
         ]
         return all(any(name.endswith(f"/{image}") for name in names.split()) for names in lists)
@@ -260,12 +274,12 @@ class KindBackend:
 
     def upgrade(self, admin: Api, values: Mapping[str, Any]) -> None:
         self._preserving_logs()
-        same_image = {"image": chart.values(self._layout)["image"]}
+        same_image = {"image": chart.load_installed_values(self._layout)["image"]}
         before = {process: self._generation(admin, process) for process in chart.PROCESSES}
-        chart.install(self._layout, self._tools["helm"], chart.merged(values, same_image))
+        chart.install(self._layout, self._tools["helm"], chart.merge_values(values, same_image))
         for process in chart.PROCESSES:
-            # Helm's change of the Deployment has begun a rollout already; a second one would only
-            # cost its time.
+            # Helm's change to the Deployment has already started a rollout, so a second one would
+            # only waste time.
             if self._generation(admin, process) == before[process]:
                 self._annotate_template(admin, process)
         self._wait_rolled_out(admin)
@@ -279,7 +293,7 @@ class KindBackend:
         return int(admin.get(self._deployment(process))["metadata"]["generation"])
 
     def _annotate_template(self, admin: Api, process: Process) -> None:
-        """What `kubectl rollout restart` does."""
+        """Triggers a rollout in the same way as `kubectl rollout restart`."""
         annotations = {
             "kubectl.kubernetes.io/restartedAt": f"generation-{self._generation(admin, process)}"
         }
@@ -300,7 +314,7 @@ class KindBackend:
                 f"the Deployment countersign-{process} was to be rolled out",
                 timeout=READY_WITHIN,
                 pause=0.3,
-                explain=partial(self._why_not, admin, process),
+                explain=partial(self._describe_stuck_rollout, admin, process),
             )
 
     def _is_rolled_out(self, admin: Api, process: Process) -> bool:
@@ -312,14 +326,15 @@ class KindBackend:
             now.get(count, 0) == wanted
             for count in ("replicas", "updatedReplicas", "availableReplicas")
         )
-        # A pod that is going still answers: whoever waits for a restart must not meet the old one.
+        # A terminating pod still serves requests, and a test that waits for a restart must not
+        # reach it.
         return fresh and len(self._pods(admin, process)) == wanted
 
-    def _why_not(self, admin: Api, process: Process) -> str:
+    def _describe_stuck_rollout(self, admin: Api, process: Process) -> str:
         self.collect_logs()
-        states = [_state(pod) for pod in self._pods(admin, process)]
+        states = [_describe_pod_state(pod) for pod in self._pods(admin, process)]
         log = self._layout.logs / f"{process}.log"
-        return last_lines("\n".join([*states, *log.read_text().splitlines()[-15:]]), 25)
+        return format_last_lines("\n".join([*states, *log.read_text().splitlines()[-15:]]), 25)
 
     def start(self, process: Process, env: Mapping[str, str]) -> None:
         if env:
@@ -338,7 +353,7 @@ class KindBackend:
         with self._admin() as admin:
             replicas = admin.get(self._deployment(process))["spec"]["replicas"]
             if replicas:
-                write(self._layout.run / f"{process}.replicas", str(replicas))
+                write_atomically(self._layout.run / f"{process}.replicas", str(replicas))
                 self._scale(admin, process, 0)
             waiting.until(
                 lambda: not self._pods(admin, process),
@@ -358,10 +373,10 @@ class KindBackend:
     def _scale(self, admin: Api, process: Process, replicas: int) -> None:
         admin.patch(self._deployment(process, "scale"), {"spec": {"replicas": replicas}})
 
-    # --- what is to be read -------------------------------------------------------------------
+    # --- Logs and metrics ---
 
     def collect_logs(self) -> None:
-        nodelogs.collect(self._layout, self.nodes())
+        nodelogs.collect_node_logs(self._layout, self.nodes())
 
     def metrics(self, process: Process) -> str:
         with self._admin() as admin:
@@ -377,8 +392,8 @@ class KindBackend:
         return "\n".join(pages)
 
 
-def _state(pod: dict[str, Any]) -> str:
-    """One line of what a pod is doing, or why it is not."""
+def _describe_pod_state(pod: dict[str, Any]) -> str:
+    """Describes in one line what a pod is doing, or why it is not running."""
     status = pod["status"]
     containers = [
         f"{each['state']}, restarted {each['restartCount']} times"
@@ -394,7 +409,7 @@ def _state(pod: dict[str, Any]) -> str:
     )
 
 
-def _answers(api: Api) -> bool:
+def _is_api_server_ready(api: Api) -> bool:
     try:
         return api.request("GET", "/readyz").ok
     except httpx.TransportError:

@@ -1,4 +1,4 @@
-"""Kubeconfig files that need no other file beside them."""
+"""Reads and writes self-contained kubeconfig files."""
 
 import base64
 from dataclasses import dataclass
@@ -7,13 +7,13 @@ from typing import Any
 
 import yaml
 
-from tests.controlplane.files import write
+from tests.controlplane.files import write_atomically
 from tests.controlplane.pki import Pair
 
 
 @dataclass(frozen=True, slots=True)
 class Server:
-    """An API server as a client knows it. `authority` is the CA's certificate, PEM."""
+    """An API server from a client's point of view. `authority` is the CA certificate in PEM format."""
 
     name: str
     url: str
@@ -22,7 +22,7 @@ class Server:
 
 @dataclass(frozen=True, slots=True)
 class Credentials:
-    """Where a client goes and as whom: with a certificate or with a token."""
+    """The server that a client connects to, and its client certificate or token."""
 
     server: Server
     user: str
@@ -59,20 +59,20 @@ def save(file: Path, credentials: Credentials) -> None:
         "users": [{"name": credentials.user, "user": user}],
         "contexts": [{"name": server.name, "context": context}],
     }
-    write(file, yaml.safe_dump(config, sort_keys=False))
+    write_atomically(file, yaml.safe_dump(config, sort_keys=False))
 
 
 def load(file: Path) -> Credentials:
-    """What the current context of a kubeconfig says, ours or kind's (data embedded, no exec
-    plugins).
+    """Returns the credentials of a kubeconfig's current context. It supports our kubeconfigs and
+    kind's: embedded data, and no exec plugins.
     """
     config = yaml.safe_load(file.read_text())
 
-    def named(kind: str, name: str) -> Any:
+    def find_entry(kind: str, name: str) -> Any:
         return next(entry[kind] for entry in config[f"{kind}s"] if entry["name"] == name)
 
-    context = named("context", config["current-context"])
-    cluster, user = named("cluster", context["cluster"]), named("user", context["user"])
+    context = find_entry("context", config["current-context"])
+    cluster, user = find_entry("cluster", context["cluster"]), find_entry("user", context["user"])
     pair = None
     if "client-certificate-data" in user:
         pair = Pair(

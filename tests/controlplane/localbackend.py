@@ -1,5 +1,5 @@
-"""The cluster as plain processes: the control plane, and Countersign's two processes with the
-credentials of their ServiceAccounts.
+"""The local backend: the control plane and Countersign's two processes run as plain processes.
+Countersign's use the credentials of their ServiceAccounts.
 """
 
 import json
@@ -26,9 +26,9 @@ from tests.controlplane import (
 )
 from tests.controlplane.api import Api, path
 from tests.controlplane.chart import NAMESPACE, Process
-from tests.controlplane.errors import last_lines_of
-from tests.controlplane.files import link, write
-from tests.controlplane.localplane import COMPONENTS, LocalPlane
+from tests.controlplane.errors import format_file_tail
+from tests.controlplane.files import create_symlinks, write_atomically
+from tests.controlplane.localplane import COMPONENTS, LocalControlPlane
 from tests.controlplane.paths import ROOT, Layout
 from tests.controlplane.pki import Authority
 from tests.controlplane.progress import Progress
@@ -36,7 +36,8 @@ from tests.controlplane.progress import Progress
 CLUSTER_NAME = "local"
 PROCESS_READY_WITHIN = 60.0
 
-# What one process never reads: another value is no reason to start it anew, which costs seconds.
+# The variables that each process never reads. Changing one of them does not restart that process,
+# which saves seconds.
 UNREAD: Mapping[Process, frozenset[str]] = {
     "operator": frozenset(
         {f"COUNTERSIGN_{name}" for name in ("REQUEST_TTL", "MAX_OPEN_REQUESTS", "GLASS_AHEAD")}
@@ -59,25 +60,25 @@ UNREAD: Mapping[Process, frozenset[str]] = {
 class LocalBackend:
     """KindBackend has the same methods.
 
-    Each raises HarnessError with the last lines of the log that explains it.
+    On failure, each method raises HarnessError with the last lines of the relevant log.
     """
 
     def __init__(self, layout: Layout, known: state.State, tools: Mapping[str, Path]) -> None:
         self._layout = layout
         self._state = known
         self._tools = tools
-        self.plane = LocalPlane(layout, known.ports, tools)
+        self.plane = LocalControlPlane(layout, known.ports, tools)
         self._operator_ran = False
 
     @classmethod
     def prepare(cls, layout: Layout, known: state.State | None, progress: Progress) -> Self:
-        tools = binaries.ensure(binaries.LOCAL_CLUSTER, progress)
-        progress.say(f"  {binaries.describe(tools)}")
+        tools = binaries.ensure_programs(binaries.LOCAL_CLUSTER, progress)
+        progress.say(f"  {binaries.describe_version_and_source(tools)}")
         if known is None:
-            chosen = dict(zip(state.PORTS, ports.choose(len(state.PORTS)), strict=True))
+            chosen = dict(zip(state.PORTS, ports.choose_free_ports(len(state.PORTS)), strict=True))
             known = state.State("local", ports=chosen)
         layout.make()
-        link(layout.bin, {name: tools[name] for name in ("kubectl", "helm")})
+        create_symlinks(layout.bin, {name: tools[name] for name in ("kubectl", "helm")})
         state.save(layout, replace(known, ready=False))
         return cls(layout, known, tools)
 
@@ -108,7 +109,7 @@ class LocalBackend:
     # --- the control plane --------------------------------------------------------------------
 
     def begin_installation(self) -> None:
-        """Nothing has to be built for it."""
+        """The local backend has nothing to build."""
 
     def start_plane(self, progress: Progress) -> None:
         with progress.step("certificates"):
@@ -131,14 +132,14 @@ class LocalBackend:
     def start_api_server(self) -> None:
         self.plane.start("kube-apiserver")
         self.plane.wait_ready()
-        # It ends by itself where it misses the API server while it starts.
+        # The controller manager exits if the API server is down while it starts.
         self.plane.start("kube-controller-manager")
         if self._operator_ran:
             self.revive_operator()
 
     def revive_operator(self) -> None:
-        """As a kubelet would: it ends where it could not renew its Lease for ten seconds, as all
-        that elect a leader do.
+        """Restarts the operator, as a kubelet would. Like any process with leader election, it
+        exits if it cannot renew its Lease for ten seconds.
         """
         record = self._layout.run / "operator"
         with Api(kubeconfig.load(self._layout.kubeconfig)) as admin:
@@ -158,7 +159,7 @@ class LocalBackend:
         self.start("operator", {})
 
     def tear_down(self, progress: Progress) -> None:
-        """Stops whatever is recorded, in the order in which nobody misses anybody."""
+        """Stops all recorded processes, each before the processes that it depends on."""
         order = [*chart.PROCESSES, *reversed(COMPONENTS)]
         others = sorted(
             record.name for record in self._layout.run.glob("*") if record.name not in order
@@ -175,9 +176,9 @@ class LocalBackend:
             chart.install(self._layout, self._tools["helm"], values)
         with progress.step("Countersign's operator and webhook"):
             for process in chart.PROCESSES:
-                write(
+                write_atomically(
                     self.token_file(process),
-                    people.token(admin, NAMESPACE, f"countersign-{process}"),
+                    people.request_token(admin, NAMESPACE, f"countersign-{process}"),
                 )
             self._roll_out()
 
@@ -187,10 +188,15 @@ class LocalBackend:
         self._roll_out()
 
     def _roll_out(self) -> None:
-        """As Deployments do: a process of which nothing has changed goes on."""
+        """Restarts only the processes whose code or settings have changed, as a Deployment would."""
         for process in chart.PROCESSES:
-            made_of = self._made_of(process, self.environment(process, self._state.ports[process]))
-            if not self._recipe(process).exists() or self._recipe(process).read_text() != made_of:
+            made_of = self._compute_fingerprint(
+                process, self.environment(process, self._state.ports[process])
+            )
+            if (
+                not self._get_fingerprint_file(process).exists()
+                or self._get_fingerprint_file(process).read_text() != made_of
+            ):
                 self.stop(process)
             self.launch(process)
         for process in chart.PROCESSES:
@@ -200,11 +206,11 @@ class LocalBackend:
         return self._layout.tokens / process
 
     def environment(self, process: Process, port: int) -> dict[str, str]:
-        """What the chart's pods get, but for the places of things.
+        """Returns the environment variables of the chart's pods, with local paths and addresses.
 
-        The chart names the variable for the value: requestTTL, REQUEST_TTL.
+        The chart names each variable after its value: requestTTL becomes REQUEST_TTL.
         """
-        values = chart.values(self._layout)
+        values = chart.load_installed_values(self._layout)
         env = {
             name: os.environ[name]
             for name in ("PATH", "HOME", "LANG", "TMPDIR")
@@ -223,12 +229,12 @@ class LocalBackend:
             "COUNTERSIGN_NAMESPACE": NAMESPACE,
             "COUNTERSIGN_LISTEN": f"127.0.0.1:{port}",
             "COUNTERSIGN_REPLICA": f"{process}-{port}",
-            # Nobody balances load here: a process that is asked to end may end.
+            # There is no load balancer here, so a process can exit without draining.
             "COUNTERSIGN_DRAIN": "0s",
             "COUNTERSIGN_WEBHOOK_URL": self.webhook_url,
             "COUNTERSIGN_CERTIFICATE_EVERY": "1s",
-            # They trust the cluster's own authority alone; aiohttp reads this file when it is
-            # loaded, and the system's is long.
+            # The processes trust only the cluster's CA. aiohttp reads this file on import, and the
+            # system's CA bundle is large.
             "SSL_CERT_FILE": str(self.plane.ca_file),
         }
         if process == "webhook" and (client := values.get("apiServerClient", {})).get("ca"):
@@ -251,7 +257,7 @@ class LocalBackend:
         return env
 
     def launch(self, process: Process, env: Mapping[str, str] | None = None) -> None:
-        """Starts it unless it runs; does not wait."""
+        """Starts the process unless it is running, and does not wait for it."""
         record = self._layout.run / process
         if processes.is_alive(record):
             return
@@ -261,7 +267,9 @@ class LocalBackend:
             self._layout.decisions_log if process == "webhook" else logs / "operator-records.jsonl"
         )
         command = [sys.executable, "-m", "countersign", process]
-        write(self._recipe(process), self._made_of(process, environment))
+        write_atomically(
+            self._get_fingerprint_file(process), self._compute_fingerprint(process, environment)
+        )
         processes.start(
             record,
             command,
@@ -271,17 +279,17 @@ class LocalBackend:
             cwd=ROOT,
         )
 
-    def _recipe(self, process: Process) -> Path:
+    def _get_fingerprint_file(self, process: Process) -> Path:
         return self._layout.run / f"{process}.recipe"
 
-    def _made_of(self, process: Process, env: Mapping[str, str]) -> str:
-        """Which code the process runs, with which settings."""
+    def _compute_fingerprint(self, process: Process, env: Mapping[str, str]) -> str:
+        """Identifies the code and the settings with which the process runs."""
         read = {
             name: value
             for name, value in env.items()
             if name.startswith("COUNTERSIGN_") and name not in UNREAD[process]
         }
-        return source.digest([source.PACKAGE], json.dumps(read, sort_keys=True))
+        return source.compute_source_digest([source.PACKAGE], json.dumps(read, sort_keys=True))
 
     def start(self, process: Process, env: Mapping[str, str]) -> None:
         self.launch(process, env)
@@ -294,34 +302,33 @@ class LocalBackend:
         self.stop(process)
         self.start(process, {})
 
-    def _base(self, process: Process) -> str:
+    def _get_base_url(self, process: Process) -> str:
         return f"{'https' if process == 'webhook' else 'http'}://127.0.0.1:{self._state.ports[process]}"
 
     def _wait_ready(self, process: Process) -> None:
         log = self._layout.logs / f"{process}.log"
         record = self._layout.run / process
         waiting.until(
-            lambda: is_ready(self._base(process)),
+            lambda: is_ready(self._get_base_url(process)),
             f"Countersign's {process} was to become ready",
             timeout=PROCESS_READY_WITHIN,
-            explain=lambda: last_lines_of(log),
+            explain=lambda: format_file_tail(log),
             give_up=lambda: not processes.is_alive(record),
         )
 
-    # --- what is to be read -------------------------------------------------------------------
+    # --- Logs and metrics ---
 
     def collect_logs(self) -> None:
-        """They are where they belong already."""
+        """Local logs are already in the log folder."""
 
     def metrics(self, process: Process) -> str:
-        return fetch(f"{self._base(process)}/metrics")
+        return fetch(f"{self._get_base_url(process)}/metrics")
 
 
 def fetch(url: str) -> str:
-    """A page of one of our own processes on loopback, whatever its certificate.
+    """Fetches a URL from one of our own processes on loopback, without verifying its certificate.
 
-    Raises:
-        httpx.HTTPError
+    Raises: httpx.HTTPError
     """
     return httpx.get(url, verify=False, timeout=10, trust_env=False).raise_for_status().text
 

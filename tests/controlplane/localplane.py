@@ -1,6 +1,6 @@
-"""etcd, kube-apiserver and kube-controller-manager as plain processes on loopback.
+"""Runs etcd, kube-apiserver and kube-controller-manager as plain processes on loopback.
 
-No kubelet: pods stay Pending.
+There is no kubelet, so pods stay Pending.
 """
 
 import json
@@ -13,8 +13,8 @@ import httpx
 
 from tests.controlplane import authorization, kubeconfig, ports, processes, waiting
 from tests.controlplane.api import Api
-from tests.controlplane.errors import last_lines_of
-from tests.controlplane.files import write
+from tests.controlplane.errors import format_file_tail
+from tests.controlplane.files import write_atomically
 from tests.controlplane.kubeconfig import Credentials, Server
 from tests.controlplane.paths import HERE, Layout
 from tests.controlplane.pki import Authority, Pair, new_token_key
@@ -30,7 +30,7 @@ NODE_CONTROLLERS = ("node-ipam-controller", "node-lifecycle-controller")
 
 
 @dataclass(frozen=True, slots=True)
-class LocalPlane:
+class LocalControlPlane:
     layout: Layout
     ports: Mapping[str, int]
     binaries: Mapping[str, Path]
@@ -55,30 +55,30 @@ class LocalPlane:
         return Authority.load_or_make(self.ca_file, self.layout.pki / "ca.key")
 
     def make_certificates(self) -> None:
-        """All keys and certificates, each once, and the admin's kubeconfig."""
+        """Creates all missing keys and certificates, and the admin's kubeconfig."""
         pki, authority = self.layout.pki, self.authority()
-        self._once(
+        self._ensure_certificate(
             "kube-apiserver",
             lambda: authority.server(API_SERVER_NAMES, ("127.0.0.1", SERVICE_ADDRESS)),
         )
         if not (pki / "tokens.key").exists():
-            write(pki / "tokens.key", new_token_key())
-        self._kubeconfig(
+            write_atomically(pki / "tokens.key", new_token_key())
+        self._ensure_kubeconfig(
             pki / "controller-manager.kubeconfig",
             lambda: authority.client("system:kube-controller-manager"),
         )
-        self._kubeconfig(
+        self._ensure_kubeconfig(
             self.layout.kubeconfig, lambda: authority.client(ADMIN, ["system:masters"])
         )
 
-    def _once(self, name: str, make: Callable[[], Pair]) -> None:
+    def _ensure_certificate(self, name: str, make: Callable[[], Pair]) -> None:
         certificate, key = self.layout.pki / f"{name}.crt", self.layout.pki / f"{name}.key"
         if not (certificate.exists() and key.exists()):
             pair = make()
-            write(key, pair.key)
-            write(certificate, pair.certificate)
+            write_atomically(key, pair.key)
+            write_atomically(certificate, pair.certificate)
 
-    def _kubeconfig(self, file: Path, make: Callable[[], Pair]) -> None:
+    def _ensure_kubeconfig(self, file: Path, make: Callable[[], Pair]) -> None:
         if not file.exists():
             pair = make()
             user = ADMIN if file == self.layout.kubeconfig else "kube-controller-manager"
@@ -96,15 +96,14 @@ class LocalPlane:
         return processes.is_alive(self.record(component))
 
     def start(self, component: str) -> None:
-        """Starts a component if it is not running; does not wait.
+        """Starts a component unless it is running, and does not wait for it.
 
-        Raises:
-            StartFailed: another program listens where this one has to.
+        Raises: StartFailed: another program listens on its port.
         """
         if self.is_alive(component):
             return
         port = self.ports[component]
-        # A killed process is gone a moment before its sockets are.
+        # A killed process's sockets stay open for a moment after it has exited.
         waiting.until(
             lambda: ports.is_free(port),
             f"port {port} on 127.0.0.1, which {component} of this cluster uses, was to be free",
@@ -112,10 +111,9 @@ class LocalPlane:
             explain=lambda: "    `make down`, then `make up` again",
         )
         binary, flags = self.binaries[component], self._flags(component)
-        # Nothing of the caller's environment has a say in how a cluster behaves, HTTPS_PROXY least
-        # of all.
+        # The caller's environment, and HTTPS_PROXY in particular, must not affect the cluster.
         env = {name: os.environ[name] for name in ("PATH", "HOME", "TMPDIR") if name in os.environ}
-        # Collecting garbage takes a third of the API server's time otherwise.
+        # Otherwise garbage collection takes a third of the API server's CPU time.
         env |= {"GOGC": os.environ.get("GOGC", "400"), "GOMEMLIMIT": "1GiB"}
         processes.start(
             self.record(component),
@@ -126,15 +124,12 @@ class LocalPlane:
         )
 
     def stop(self, component: str) -> None:
-        # Nothing is lost by impatience: the API server, asked politely, waits for its clients'
-        # watches to end.
+        # A short grace period loses nothing. On SIGTERM, the API server would only wait for its
+        # clients' watches to end.
         processes.stop(self.record(component), grace=STOP_GRACE)
 
     def wait_ready(self) -> None:
-        """
-        Raises:
-            StartFailed: with the last lines of the log
-        """
+        """Raises: StartFailed: the message has the last lines of the log."""
         with Api(kubeconfig.load(self.layout.kubeconfig), timeout=5) as api:
 
             def ready() -> bool:
@@ -147,19 +142,19 @@ class LocalPlane:
                 ready,
                 "kube-apiserver was to become ready",
                 timeout=READY_WITHIN,
-                explain=lambda: last_lines_of(self.log("kube-apiserver")),
+                explain=lambda: format_file_tail(self.log("kube-apiserver")),
                 give_up=lambda: not (self.is_alive("kube-apiserver") and self.is_alive("etcd")),
             )
 
     def _flags(self, component: str) -> list[str]:
         make = {
-            "etcd": self._etcd,
-            "kube-apiserver": self._api_server,
-            "kube-controller-manager": self._controller_manager,
+            "etcd": self._build_etcd_flags,
+            "kube-apiserver": self._build_api_server_flags,
+            "kube-controller-manager": self._build_controller_manager_flags,
         }
         return [f"--{name}={value}" for name, value in make[component]().items()]
 
-    def _etcd(self) -> dict[str, object]:
+    def _build_etcd_flags(self) -> dict[str, object]:
         client, peer = (f"http://127.0.0.1:{self.ports[name]}" for name in ("etcd", "etcd-peer"))
         return {
             "data-dir": self.layout.state / "etcd",
@@ -171,13 +166,15 @@ class LocalPlane:
             "unsafe-no-fsync": "true",
         }
 
-    def _api_server(self) -> dict[str, object]:
+    def _build_api_server_flags(self) -> dict[str, object]:
         pki = self.layout.pki
         return {
             "etcd-servers": f"http://127.0.0.1:{self.ports['etcd']}",
             "service-cluster-ip-range": SERVICE_RANGE,
             "allow-privileged": "true",
-            "authorization-config": authorization.prepare(self.layout.authorization),
+            "authorization-config": authorization.ensure_authorization_config(
+                self.layout.authorization
+            ),
             "bind-address": "127.0.0.1",
             "advertise-address": "127.0.0.1",
             "secure-port": self.ports["kube-apiserver"],
@@ -190,19 +187,21 @@ class LocalPlane:
             "endpoint-reconciler-type": "none",
             "audit-log-path": self.layout.audit_log,
             "audit-policy-file": HERE / "audit-policy.yaml",
-            # Blocking: an entry is in the file before the answer is given, so a test never reads a
-            # log that lags.
+            # In blocking mode, each audit event is in the file before the response is sent, so a
+            # test never reads an outdated log.
             "audit-log-mode": "blocking",
-            # Further flags of a test, as {"emulated-version": "1.33"}; taken up at the next start.
+            # Extra flags from a test, such as {"emulated-version": "1.33"}. They apply at the next
+            # start.
             **(json.loads(self.flags_file.read_text()) if self.flags_file.exists() else {}),
         }
 
-    def _controller_manager(self) -> dict[str, object]:
+    def _build_controller_manager_flags(self) -> dict[str, object]:
         credentials = self.layout.pki / "controller-manager.kubeconfig"
         return {
-            # Five minutes by default, for which one of Kubernetes' conformance tests waits.
+            # The default is five minutes, and one of Kubernetes' conformance tests waits for this
+            # period.
             "resource-quota-sync-period": "20s",
-            # A claim that missed its volume waits 15 s by default.
+            # By default, a PVC that did not find its volume waits 15 seconds for the next attempt.
             "pvclaimbinder-sync-period": "2s",
             "kubeconfig": credentials,
             "authentication-kubeconfig": credentials,

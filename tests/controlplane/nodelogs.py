@@ -1,7 +1,7 @@
-"""The logs of kind nodes, brought to the same files that the local cluster writes.
+"""Copies the logs of kind nodes into the same files that the local cluster writes.
 
-Fetched when somebody asks, by one `docker exec` a node. What has been fetched once stays, so that
-the log of a pod that has been replaced since is not lost as long as it was collected before.
+Logs are fetched on demand, with one `docker exec` per node. Fetched logs are kept, so a replaced
+pod's log survives if it was collected before.
 """
 
 import io
@@ -14,7 +14,7 @@ from tests.controlplane.errors import HarnessError
 from tests.controlplane.paths import Layout
 
 AUDIT = "kubernetes/audit.log"
-# Pods of kube-system and of ours, by the beginning of their folder's name in the node's
+# The pods of kube-system and of Countersign, by the prefix of their folder in the node's
 # /var/log/pods.
 SOURCES = {
     "kube-apiserver": "kube-system_kube-apiserver-",
@@ -25,9 +25,9 @@ SOURCES = {
 }
 
 
-def lines(text: str, stream: str) -> list[str]:
-    """One stream's lines of a container log as the CRI writes it: `TIME stdout|stderr F|P text`, P
-    for a part of a long line.
+def parse_cri_log(text: str, stream: str) -> list[str]:
+    """Returns one stream's lines from a container log in the CRI format `TIME stdout|stderr F|P
+    text`, where P marks a part of a long line.
     """
     found: list[str] = []
     part = ""
@@ -42,44 +42,40 @@ def lines(text: str, stream: str) -> list[str]:
     return found
 
 
-def collect(layout: Layout, nodes: Iterable[str]) -> None:
-    """
-    Raises:
-        HarnessError: one of the nodes is not there
-    """
+def collect_node_logs(layout: Layout, nodes: Iterable[str]) -> None:
+    """Raises: HarnessError: one of the nodes does not exist."""
     saved = layout.logs / "node"
     for node in nodes:
-        _fetch(node, saved)
+        _fetch_node_logs(node, saved)
     for name, beginning in SOURCES.items():
-        files = sorted(saved.glob(f"pods/{beginning}*/*/*.log"), key=_age)
+        files = sorted(saved.glob(f"pods/{beginning}*/*/*.log"), key=_get_log_sort_key)
         if name == "webhook":
-            _write(layout.decisions_log, files, "stdout")
-            _write(layout.logs / "webhook.log", files, "stderr")
+            _write_merged_log(layout.decisions_log, files, "stdout")
+            _write_merged_log(layout.logs / "webhook.log", files, "stderr")
         else:
-            _write(layout.logs / f"{name}.log", files, "stdout", "stderr")
+            _write_merged_log(layout.logs / f"{name}.log", files, "stdout", "stderr")
     audit = saved / AUDIT
     if audit.exists():
         audit.replace(layout.audit_log)
 
 
-def _age(file: Path) -> tuple[str, str]:
-    """By its first line's time, then by name: pods replaced come before those that replaced
-    them.
+def _get_log_sort_key(file: Path) -> tuple[str, str]:
+    """Sorts by the first line's time and then by name, so that replaced pods come before their
+    replacements.
     """
     with file.open(errors="replace") as stream:
         return stream.readline().split(" ", 1)[0], str(file)
 
 
-def _write(target: Path, files: Iterable[Path], *streams: str) -> None:
+def _write_merged_log(target: Path, files: Iterable[Path], *streams: str) -> None:
     texts = [file.read_text(errors="replace") for file in files]
-    found = [line for text in texts for stream in streams for line in lines(text, stream)]
+    found = [line for text in texts for stream in streams for line in parse_cri_log(text, stream)]
     target.write_text("".join(f"{line}\n" for line in found))
 
 
-def _fetch(node: str, folder: Path) -> None:
+def _fetch_node_logs(node: str, folder: Path) -> None:
     wanted = " ".join(f"pods/{beginning}*" for beginning in SOURCES.values())
-    # The logs are being written while they are read; GNU tar calls that an error (1), which it is
-    # not here.
+    # The logs change while tar reads them. GNU tar then exits with 1, which is not an error here.
     script = f"cd /var/log && tar --create --dereference --ignore-failed-read {wanted} {AUDIT} 2>/dev/null; [ $? -le 2 ]"
     answer = subprocess.run(
         ["docker", "exec", node, "sh", "-c", script],

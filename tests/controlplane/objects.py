@@ -1,4 +1,4 @@
-"""Objects to make, change and lose, as manifests."""
+"""Builds the manifests of objects that tests create, change and delete."""
 
 import secrets
 from collections.abc import Mapping
@@ -10,9 +10,9 @@ PROTECTED, CREATED_BY, AGENT, REASON, NOTED = (
     f"{OURS}/{name}" for name in ("protected", "created-by", "agent", "reason", "environments")
 )
 TEAM: Final = "example.com/team"
-"""The label by which an environment of `environment` selects its namespaces."""
+"""The label by which the test environments select their namespaces."""
 ADMIN: Final = {"kind": "User", "name": "kubernetes-admin"}
-"""Excepted in environments of the suites, so that they can clear up."""
+"""This user is exempt in the suites' environments, so that the suites can clean up."""
 ENVIRONMENTS, IDENTITIES, REVIEWERS = (
     path("protectedenvironments"),
     path("agentidentities"),
@@ -38,8 +38,8 @@ _API: Final = {
 }
 
 
-def unique(word: str) -> str:
-    """A name that nobody has had."""
+def unique_name(word: str) -> str:
+    """Returns the word with a random suffix."""
     return f"{word}-{secrets.token_hex(3)}"
 
 
@@ -63,8 +63,10 @@ def manifest(
     )
 
 
-def condition(status: Json, kind: str) -> Json:
-    """One of the conditions in a status; its `status` is empty where it is absent."""
+def find_condition(status: Json, kind: str) -> Json:
+    """Returns one condition from a status. If the condition is absent, the result's `status` is
+    empty.
+    """
     return next(
         (each for each in status.get("conditions", []) if each["type"] == kind),
         {"status": "", "reason": "", "message": ""},
@@ -74,15 +76,17 @@ def condition(status: Json, kind: str) -> Json:
 def approval(
     request: str, reviewer: str, signature: str, *, reject: str = "", name: str = ""
 ) -> Json:
-    """Or a rejection, for this reason."""
+    """Returns an Approval. With `reject`, it is a rejection for that reason."""
     verdict = {"decision": "Reject", "comment": reject} if reject else {"decision": "Approve"}
     spec = {"changeRequest": request, "reviewer": reviewer, "signature": signature, **verdict}
     return manifest("Approval", name or f"{request}-{reviewer}"[:253], spec)
 
 
-def deletion_review(namespace: Json, username: str = "system:serviceaccount:agents:kiro") -> Json:
-    """The AdmissionReview that the API server would send for the deletion of a namespace, by
-    whoever is claimed to have asked.
+def build_deletion_review(
+    namespace: Json, username: str = "system:serviceaccount:agents:kiro"
+) -> Json:
+    """Returns the AdmissionReview that the API server would send if this user deleted the
+    namespace.
     """
     request = {
         "uid": secrets.token_hex(8),
@@ -101,7 +105,7 @@ def deletion_review(namespace: Json, username: str = "system:serviceaccount:agen
 
 
 def environment(name: str, team: str, protect_from: str, **spec: Any) -> Json:
-    """A ProtectedEnvironment over the namespaces of a team."""
+    """Returns a ProtectedEnvironment for a team's namespaces."""
     namespaces = {"selector": {"matchLabels": {TEAM: team}}}
     return manifest(
         "ProtectedEnvironment",
@@ -122,9 +126,9 @@ def claim(name: str = "data", **metadata: Any) -> Json:
 
 
 def volume(name: str, *, policy: str = "Retain", remote: bool = False, **spec: Any) -> Json:
-    """One with no disk behind it.
+    """Returns a PersistentVolume without a real disk.
 
-    `remote`: it is no folder of a node, which agents may not write.
+    With `remote`, it is a CSI volume and not a hostPath, which agents may not create.
     """
     disk = (
         {"csi": {"driver": "disk.example.com", "volumeHandle": name}}
@@ -140,10 +144,12 @@ def volume(name: str, *, policy: str = "Retain", remote: bool = False, **spec: A
     return manifest("PersistentVolume", name, {**spec, "persistentVolumeReclaimPolicy": policy})
 
 
-def definition(
+def build_crd(
     kind: str, group: str, *, scope: str = "Namespaced", versions: tuple[str, ...] = ("v1",)
 ) -> Json:
-    """A CustomResourceDefinition with any content; the first version is stored."""
+    """Returns a CustomResourceDefinition that accepts any content. The first version is the storage
+    version.
+    """
     plural = f"{kind.lower()}s"
     schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
     spec = {
@@ -175,7 +181,7 @@ def pod(name: str, account: str = "", **more: Any) -> Json:
 def deployment(
     name: str, account: str = "", *, replicas: int = 1, kind: str = "Deployment", **more: Any
 ) -> Json:
-    """Or a StatefulSet, which wants a service's name besides."""
+    """Returns a Deployment, or a StatefulSet, which also needs a service name."""
     labels = {"app": name}
     template = {"metadata": {"labels": labels}, "spec": pod_spec(account)}
     service = {"serviceName": name} if kind == "StatefulSet" else {}
@@ -193,8 +199,8 @@ def deployment(
 
 
 def mutating_policy(group: str, resource: str, name: str, patch: str) -> Json:
-    """The spec of a MutatingAdmissionPolicy that makes one JSON patch (CEL) of everybody's writes
-    to one object.
+    """Returns the spec of a MutatingAdmissionPolicy that applies one JSON patch (CEL) to every
+    user's writes to one object.
     """
     rule = {
         "apiGroups": [group],

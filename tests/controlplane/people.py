@@ -1,4 +1,6 @@
-"""Who there is in a test cluster: three humans, two agents; and how more of them are made."""
+"""The predefined users of a test cluster (three humans and two agents), and helpers that create
+more.
+"""
 
 import subprocess
 import time
@@ -51,8 +53,8 @@ SPONSORS = ("alice",)
 def reviewer(
     name: str, usernames: Sequence[str], keys: Mapping[str, Key], teams: Sequence[str] = ()
 ) -> dict[str, Any]:
-    """A Reviewer; `keys` maps a key's name to the file of the private key, beside which the `.pub`
-    lies.
+    """Returns a Reviewer. `keys` maps each key's name to its private key file, with the `.pub` file
+    beside it.
     """
     listed = [{"name": key, "publicKey": public_key(file)} for key, file in keys.items()]
     return manifest(
@@ -65,7 +67,7 @@ def reviewer(
 def identity(
     name: str, subjects: Sequence[Mapping[str, Any]] = (), sponsors: Sequence[str] = SPONSORS
 ) -> dict[str, Any]:
-    """An AgentIdentity; of the account of its own name where no subjects are given."""
+    """Returns an AgentIdentity. Without subjects, it matches the ServiceAccount of the same name."""
     return manifest(
         "AgentIdentity",
         name,
@@ -74,7 +76,7 @@ def identity(
 
 
 def service_account(namespace: str, name: str) -> dict[str, str]:
-    """The subject, in the shape of RBAC's and of an AgentIdentity's."""
+    """Returns a ServiceAccount subject, in the format that RBAC and AgentIdentities share."""
     return {"kind": "ServiceAccount", "namespace": namespace, "name": name}
 
 
@@ -106,7 +108,7 @@ def _ssh_keygen(*arguments: str | Path) -> None:
 
 
 def new_key(file: Path, key_type: str = "ed25519", bits: int | None = None) -> Path:
-    """A key pair without a passphrase; kept if it is there."""
+    """Creates a key pair without a passphrase, unless the file exists."""
     if not file.exists():
         size = ["-b", str(bits)] if bits else []
         _ssh_keygen("-q", "-t", key_type, *size, "-N", "", "-C", file.name, "-f", file)
@@ -114,14 +116,16 @@ def new_key(file: Path, key_type: str = "ed25519", bits: int | None = None) -> P
 
 
 def public_key(key: Key) -> str:
-    """Type and data of the `.pub` beside a private key, without its comment."""
+    """Returns the type and data from the `.pub` file beside a private key, without the comment."""
     if isinstance(key, SoftwareAuthenticator):
         return key.public_key.strip()
     return " ".join(key.with_name(f"{key.name}.pub").read_text().split()[:2])
 
 
 def sign(key: Path, text: str, namespace: str, folder: Path) -> str:
-    """An armored SSHSIG of the text, by ssh-keygen. `folder` is for its two files."""
+    """Signs the text with ssh-keygen, and returns an armored SSHSIG. The two temporary files go
+    into `folder`.
+    """
     statement = folder / "statement.txt"
     statement.write_bytes(text.encode())
     _ssh_keygen("-Y", "sign", "-n", namespace, "-f", key, statement)
@@ -132,16 +136,16 @@ def sign(key: Path, text: str, namespace: str, folder: Path) -> str:
 
 
 def create_if_absent(api: Api, collection: str, manifest: dict[str, Any]) -> None:
-    """Creates an object unless there is one of that name.
+    """Creates an object unless one with that name exists.
 
-    What a person has changed since is left alone.
+    Manual changes to an existing object are preserved.
 
-    Waits while admission is unable to answer (a webhook that has just started); a refusal is an
-    error at once.
+    It retries while admission cannot decide, as with a webhook that has just started. A denial
+    raises at once.
     """
     deadline = time.monotonic() + ADMISSION_PATIENCE
-    # Admission is asked before the API server sees that the name is taken: what is there must not
-    # wait for signatures.
+    # Admission runs before the API server checks that the name is taken, so creating an existing
+    # object could require approval.
     if api.exists(f"{collection}/{manifest['metadata']['name']}"):
         return
     while True:
@@ -159,7 +163,8 @@ def create_if_absent(api: Api, collection: str, manifest: dict[str, Any]) -> Non
 
 
 def create_namespace(api: Api, name: str) -> None:
-    labels = {f"{OURS}/accounts": "agents"} if name == AGENTS else {}  # as `add agent` makes it
+    # `add agent` sets the same label.
+    labels = {f"{OURS}/accounts": "agents"} if name == AGENTS else {}
     create_if_absent(api, path("namespaces"), manifest("Namespace", name, labels=labels))
 
 
@@ -167,8 +172,8 @@ def bind(api: Api, role: str, subject: Mapping[str, str], name: str) -> None:
     create_if_absent(api, path("clusterrolebindings"), binding(role, subject, name))
 
 
-def token(api: Api, namespace: str, name: str) -> str:
-    """A TokenRequest token of 24 hours."""
+def request_token(api: Api, namespace: str, name: str) -> str:
+    """Returns a TokenRequest token that is valid for 24 hours."""
     url = path("serviceaccounts", name, namespace=namespace, subresource="token")
     body = {
         "apiVersion": "authentication.k8s.io/v1",
@@ -179,9 +184,9 @@ def token(api: Api, namespace: str, name: str) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class People:
-    """Makes accounts in one cluster: admin's API, the server as clients see it, the CA that signs
-    humans' certificates.
+class AccountFactory:
+    """Creates accounts in one cluster. It holds the admin's API client, the server's address for
+    clients, and the CA that signs humans' certificates.
     """
 
     layout: Layout
@@ -200,12 +205,12 @@ class People:
             bind(self.api, role, subject, f"harness:{username}:{role}")
 
     def account(self, name: str, namespace: str, role: str | None) -> None:
-        """A ServiceAccount with a kubeconfig of a fresh token."""
+        """Creates a ServiceAccount, and a kubeconfig with a new token for it."""
         create_if_absent(
             self.api, path("serviceaccounts", namespace=namespace), manifest("ServiceAccount", name)
         )
-        # Everywhere, as a careless team would: the suites' agents install with Helm, and reach for
-        # what lies in Secrets.
+        # Grant this cluster-wide, as a careless team would. The suites' agents install with Helm,
+        # and try to read Secrets.
         for each in (role, AGENT_SECRETS_ROLE) if role == AGENT_ROLE else filter(None, [role]):
             bind(
                 self.api,
@@ -215,12 +220,12 @@ class People:
             )
         kubeconfig.save(
             self.layout.user(name),
-            Credentials(self.server, name, token=token(self.api, namespace, name)),
+            Credentials(self.server, name, token=request_token(self.api, namespace, name)),
         )
 
-    def accounts_of_the_story(self) -> None:
-        """Credentials and RBAC of everybody in the tables above; needs the chart's roles only by
-        name.
+    def create_predefined_accounts(self) -> None:
+        """Creates credentials and RBAC for all users in the tables above. The chart's roles need
+        not exist yet.
         """
         create_namespace(self.api, AGENTS)
         for human in HUMANS:
@@ -239,8 +244,8 @@ class People:
             self.account(agent, AGENTS, role)
 
     def register(self) -> None:
-        """The Reviewers and AgentIdentities; needs our CRDs, and registration to be open the first
-        time.
+        """Creates the Reviewers and AgentIdentities. This needs our CRDs and, the first time, an
+        open registration.
         """
         for human in HUMANS:
             keys = {"main": self.layout.ssh / human.name}

@@ -1,11 +1,11 @@
-"""Free ports on loopback."""
+"""Finds free ports on loopback."""
 
 import random
 import socket
 from itertools import islice
 
-# Below the range from which the system takes ports for outgoing connections: a port chosen there
-# could be gone a second later.
+# These are below the ephemeral port range, where an outgoing connection could take a chosen port a
+# second later.
 PORTS = range(20000, 32000)
 
 
@@ -19,6 +19,6 @@ def is_free(port: int) -> bool:
     return True
 
 
-def choose(count: int) -> list[int]:
-    """As many different free ports."""
+def choose_free_ports(count: int) -> list[int]:
+    """Returns `count` distinct free ports."""
     return list(islice(filter(is_free, random.sample(PORTS, len(PORTS))), count))

@@ -1,5 +1,5 @@
-"""Background processes: recorded with pid and start time, stopped by pid, never one that merely got
-the number later.
+"""Manages background processes. Each is recorded with its PID and start time, so that a later
+process with a reused PID is never stopped.
 """
 
 import os
@@ -11,20 +11,24 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.controlplane.errors import StartFailed, last_lines_of
+from tests.controlplane.errors import StartFailed, format_file_tail
 from tests.controlplane.paths import HERE
 
 
 @dataclass(frozen=True, slots=True)
-class Identity:
-    """One process, told apart from a later one of the same number by when it started."""
+class ProcessIdentity:
+    """Identifies one process. The start time distinguishes it from a later process with the same
+    PID.
+    """
 
     pid: int
     started: str
 
 
-def started(pid: int) -> str | None:
-    """When a living process started, in the kernel's ticks; None for the dead and for zombies."""
+def read_start_time(pid: int) -> str | None:
+    """Returns a running process's start time in kernel ticks, or None if it has exited or is a
+    zombie.
+    """
     try:
         fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
     except (FileNotFoundError, ProcessLookupError):
@@ -32,18 +36,18 @@ def started(pid: int) -> str | None:
     return None if fields[0] in "ZX" else fields[19]
 
 
-def read(record: Path) -> Identity | None:
-    """What launch.sh wrote, or None."""
+def read_pid_file(record: Path) -> ProcessIdentity | None:
+    """Returns the PID and start time that launch.sh recorded, or None."""
     try:
         pid, begun = record.read_text().split()
-        return Identity(int(pid), begun)
+        return ProcessIdentity(int(pid), begun)
     except (FileNotFoundError, ValueError):
         return None
 
 
 def is_alive(record: Path) -> bool:
-    identity = read(record)
-    return identity is not None and started(identity.pid) == identity.started
+    identity = read_pid_file(record)
+    return identity is not None and read_start_time(identity.pid) == identity.started
 
 
 def start(
@@ -55,15 +59,14 @@ def start(
     errors: Path | None = None,
     cwd: Path | None = None,
 ) -> None:
-    """Starts a process that outlives us, appending stdout to `output` and stderr to `errors` (the
-    same file if None).
+    """Starts a process that outlives this one. It appends stdout to `output`, and stderr to
+    `errors` (the same file if None).
 
-    Raises:
-        StartFailed: it did not even record itself.
+    Raises: StartFailed: the process did not even write its PID file.
     """
     record.unlink(missing_ok=True)
-    # The shell forks and ends at once, so that the process is nobody's child here: none of our
-    # exits can wait for it or warn of it.
+    # The shell forks and exits at once, so the process is not our child. Python then neither waits
+    # for it nor warns about it on exit.
     detach = '/bin/sh "$0" "$@" &'
     with output.open("ab") as out, (errors or output).open("ab") as err:
         subprocess.run(
@@ -77,19 +80,20 @@ def start(
             check=True,
         )
     deadline = time.monotonic() + 10
-    while read(record) is None:
+    while read_pid_file(record) is None:
         if time.monotonic() > deadline:
-            raise StartFailed(f"{command[0]} did not start:\n{last_lines_of(errors or output)}")
+            raise StartFailed(f"{command[0]} did not start:\n{format_file_tail(errors or output)}")
         time.sleep(0.01)
 
 
 def stop(record: Path, *, grace: float = 10) -> None:
-    """Asks the recorded process to end, after `grace` seconds makes it, and forgets it.
+    """Sends the recorded process SIGTERM, and SIGKILL after `grace` seconds, and removes its PID
+    file.
 
-    Nothing happens if it is not running.
+    It sends no signal if the process is not running.
     """
     for number, patience in ((signal.SIGTERM, grace), (signal.SIGKILL, 5.0)):
-        identity = read(record)
+        identity = read_pid_file(record)
         if identity is None or not is_alive(record):
             break
         with suppress(ProcessLookupError):

@@ -1,5 +1,5 @@
-"""One line per step, with its seconds: live on a terminal, every 15 seconds where the output is a
-file.
+"""Prints one line for each step, with its duration. The line updates live on a terminal, and every
+15 seconds if the output is a file.
 """
 
 import shutil
@@ -13,18 +13,18 @@ from typing import TextIO
 WIDTH = 50
 
 
-def line(title: str, seconds: float, note: str = "") -> str:
+def format_step_line(title: str, seconds: float, note: str = "") -> str:
     return f"  {title:<{WIDTH}} {seconds:6.1f} s{f'  {note}' if note else ''}"
 
 
 class Step:
-    """A step that runs. Its note stands behind the seconds until it ends."""
+    """A running step. Its note is shown after the elapsed seconds until it ends."""
 
     note = "so far"
 
 
 class Progress:
-    """Writes steps to one stream. Steps do not nest."""
+    """Writes the progress of steps to one stream. Steps cannot be nested."""
 
     def __init__(self, stream: TextIO | None = None, *, quiet: bool = False) -> None:
         self._stream = stream or sys.stdout
@@ -38,11 +38,13 @@ class Progress:
 
     @contextmanager
     def step(self, title: str) -> Iterator[Step]:
-        """Prints the title with its seconds when it ends; while it runs, ticks."""
+        """Shows the elapsed time while the step runs, and prints the title with the total when it
+        ends.
+        """
         running, begun = Step(), time.monotonic()
         ended = threading.Event()
         ticker = threading.Thread(
-            target=self._ticks, args=(title, begun, running, ended), daemon=True
+            target=self._print_elapsed_time, args=(title, begun, running, ended), daemon=True
         )
         if not self._quiet:
             ticker.start()
@@ -55,13 +57,15 @@ class Progress:
             if not self._quiet:
                 ticker.join()
                 self._clear()
-                self.say(line(title, time.monotonic() - begun, note))
+                self.say(format_step_line(title, time.monotonic() - begun, note))
 
-    def _ticks(self, title: str, begun: float, running: Step, ended: threading.Event) -> None:
+    def _print_elapsed_time(
+        self, title: str, begun: float, running: Step, ended: threading.Event
+    ) -> None:
         while not ended.wait(self._tick):
-            text = line(title, time.monotonic() - begun, running.note)
+            text = format_step_line(title, time.monotonic() - begun, running.note)
             if self._terminal:
-                # A line that wraps could not be written over.
+                # A line that wraps could not be overwritten.
                 print(
                     f"\r\x1b[K{text[: shutil.get_terminal_size().columns - 1]}",
                     end="",

@@ -1,6 +1,4 @@
-"""A running cluster with Countersign: its users, its processes, its logs, and what can be spoilt in
-it.
-"""
+"""A running cluster with Countersign: its users, processes and logs, and ways to inject faults."""
 
 import contextlib
 import os
@@ -30,21 +28,21 @@ from tests.controlplane.apiproxy import ApiProxy
 from tests.controlplane.authorization import Authorization
 from tests.controlplane.errors import HarnessError
 from tests.controlplane.extra import ExtraProcess
-from tests.controlplane.files import write, write_json
+from tests.controlplane.files import write_atomically, write_json
 from tests.controlplane.kindbackend import KindBackend
 from tests.controlplane.localbackend import LocalBackend
 from tests.controlplane.paths import ROOT, Layout
-from tests.controlplane.people import Key, People
+from tests.controlplane.people import AccountFactory, Key
 from tests.controlplane.progress import Progress
 from tests.support.authenticator import SoftwareAuthenticator
 
 
-class Running:
-    """One running cluster with Countersign in force.
+class RunningCluster:
+    """One running cluster on which Countersign is enforcing.
 
-    Users are named by their kubeconfig: `admin`, the humans `alice` (cluster-admin, the sponsor),
-    `bob`, `carol` (reviewers), the agents `kiro` (the chart's agent role) and `rogue`
-    (cluster-admin), and those that `new_human` and its like return.
+    Users are named after their kubeconfig: `admin`; the humans `alice` (cluster-admin, the
+    sponsor), `bob` and `carol` (reviewers); the agents `kiro` (the chart's agent role) and `rogue`
+    (cluster-admin); and those that `new_human` and similar methods return.
     """
 
     def __init__(
@@ -63,30 +61,32 @@ class Running:
         progress: Progress | None = None,
         layout: Layout | None = None,
     ) -> Self:
-        """Starts the cluster, or joins the one that is up.
+        """Starts the cluster, or attaches to the one that is running.
 
-        `kind` is CLUSTER's value if None, `local` without one.
+        If `kind` is None, it comes from CLUSTER, and defaults to `local`.
         """
         layout = layout or Layout.from_environment()
-        wanted = state.kind_of(kind or os.environ.get("CLUSTER") or "local")
+        wanted = state.parse_cluster_kind(kind or os.environ.get("CLUSTER") or "local")
         return cls(layout, wanted, up.up(layout, wanted, progress or Progress(sys.stderr)))
 
     @classmethod
     def current(cls, layout: Layout | None = None) -> Self:
-        """The one that is up."""
+        """Attaches to the cluster that is running."""
         layout = layout or Layout.from_environment()
-        known = state.demand(layout)
+        known = state.load_or_fail(layout)
         quiet = Progress(quiet=True)
         if known.kind == "local":
             return cls(
                 layout,
                 known.kind,
-                LocalBackend(layout, known, binaries.ensure(binaries.LOCAL_CLUSTER, quiet)),
+                LocalBackend(
+                    layout, known, binaries.ensure_programs(binaries.LOCAL_CLUSTER, quiet)
+                ),
             )
         return cls(
             layout,
             known.kind,
-            KindBackend(layout, known, binaries.ensure(binaries.KIND_CLUSTER, quiet)),
+            KindBackend(layout, known, binaries.ensure_programs(binaries.KIND_CLUSTER, quiet)),
         )
 
     def close(self) -> None:
@@ -104,24 +104,23 @@ class Running:
 
     @property
     def name(self) -> str:
-        """What Countersign calls this cluster in its messages: the chart's `clusterName`."""
-        return str(chart.values(self.paths)["clusterName"])
+        """The cluster's name in Countersign's messages, from the chart value `clusterName`."""
+        return str(chart.load_installed_values(self.paths)["clusterName"])
 
     @cached_property
     def uid(self) -> str:
-        """The cluster's identity: the uid of kube-system."""
+        """The cluster's identity, which is the UID of kube-system."""
         return str(self.api.get(path("namespaces", "kube-system"))["metadata"]["uid"])
 
-    # --- asking the API server ----------------------------------------------------------------
+    # --- Calling the API server ---
 
     def kubectl(
         self, user: str, *arguments: str, stdin: str | None = None, timeout: float = 90
     ) -> subprocess.CompletedProcess[str]:
-        """Runs the real kubectl as a user. Its exit code is the caller's to judge.
+        """Runs the real kubectl as a user. The caller checks its exit code.
 
-        Raises:
-            HarnessError: nobody of that name has a kubeconfig
-            subprocess.TimeoutExpired
+        Raises: HarnessError: no user of that name has a kubeconfig. subprocess.TimeoutExpired:
+        kubectl did not finish in time.
         """
         file = self.paths.user(user)
         if not file.exists():
@@ -130,8 +129,8 @@ class Running:
             )
         command: list[str | Path] = [self.paths.bin / "kubectl", "--kubeconfig", file, *arguments]
         given: dict[str, Any] = {"stdin": subprocess.DEVNULL} if stdin is None else {"input": stdin}
-        # Its discovery cache belongs to this cluster: another of the same port must not be mistaken
-        # for it.
+        # Use a discovery cache for this cluster only, so that kubectl does not confuse it with
+        # another cluster on the same port.
         env = {
             "PATH": os.environ["PATH"],
             "HOME": str(self.paths.state),
@@ -143,7 +142,7 @@ class Running:
 
     @property
     def api(self) -> Api:
-        """The raw API as the admin."""
+        """The raw API client of the admin."""
         return self.api_as("admin")
 
     def api_as(self, user: str) -> Api:
@@ -157,7 +156,9 @@ class Running:
         self._backend.stop("webhook")
 
     def start_webhook(self, **env: str) -> None:
-        """Starts it and waits until it is ready; `env` goes over its environment (local only)."""
+        """Starts the webhook, and waits until it is ready. `env` overrides its environment
+        variables (local only).
+        """
         self._backend.start("webhook", env)
 
     def restart_webhook(self) -> None:
@@ -184,13 +185,13 @@ class Running:
         self._backend.start_api_server()
 
     def reconfigure(self, **values: Any) -> None:
-        """`helm upgrade` with these values merged over the present ones, both processes anew, in
-        force again.
+        """Runs `helm upgrade` with these values merged over the current ones, restarts both
+        processes, and waits until Countersign is enforcing again.
         """
-        self._upgrade(chart.merged(chart.values(self.paths), values))
+        self._upgrade(chart.merge_values(chart.load_installed_values(self.paths), values))
 
     def reset_values(self) -> None:
-        """Takes back whatever `reconfigure` set."""
+        """Reverts the values that `reconfigure` set."""
         self._upgrade(self._backend.base_values)
 
     def _upgrade(self, values: Mapping[str, Any]) -> None:
@@ -198,8 +199,8 @@ class Running:
         self.wait_in_force()
 
     def wait_in_force(self, timeout: float = chart.IN_FORCE_WITHIN) -> None:
-        """Until the webhook is registered and refuses kiro's and rogue's dry-run deletion of the
-        namespace `agents`.
+        """Waits until the webhook is registered, and denies kiro's and rogue's dry-run deletions of
+        the namespace `agents`.
         """
         for agent in people.AGENT_ROLES:
             chart.wait_in_force(self.api, self.api_as(agent), timeout=timeout)
@@ -208,14 +209,15 @@ class Running:
 
     @property
     def authorization(self) -> Authorization:
-        """What the API server goes by in authorizing."""
+        """The API server's authorization configuration."""
         return Authorization(self.api, self.paths.authorization)
 
     def add_authorizer(self, **values: Any) -> None:
-        """From now on the API server asks Countersign's authorizer before RBAC; `values` are set
-        besides.
+        """Makes the API server consult Countersign's authorizer before RBAC, and also sets
+        `values`.
 
-        Agents made later are held by it once `authorization.deliver(naming=…)` has returned.
+        The authorizer restricts an agent that is created later only once
+        `authorization.deliver(naming=…)` has returned.
         """
         self.reconfigure(
             authorizer={"enabled": True, "folder": self._backend.authorization_folder}, **values
@@ -228,7 +230,7 @@ class Running:
 
     @contextlib.contextmanager
     def with_authorizer(self) -> Iterator[Authorization]:
-        """`add_authorizer`, until the end."""
+        """Calls `add_authorizer`, and removes the authorizer at the end of the `with` block."""
         try:
             self.add_authorizer()
             yield self.authorization
@@ -238,15 +240,18 @@ class Running:
     # --- the static manifest (local only) -----------------------------------------------------
 
     def add_static_manifest(self) -> None:
-        """The API server goes by the chart's two files, as docs/static-manifest.md says."""
+        """Makes the API server load the chart's two static manifest files, as
+        docs/static-manifest.md describes.
+        """
         folder = self.paths.state / "policies"
         self.reconfigure(staticManifest={"enabled": True, "folder": str(folder)})
         made = self.api.get(
             path("configmaps", "countersign-static-manifest", namespace=chart.NAMESPACE)
         )
         for name, text in made["data"].items():
-            write(folder / name, text)
-        gate = "ManifestBasedAdmissionControlConfig=true"  # on by default from Kubernetes 1.37 on
+            write_atomically(folder / name, text)
+        # This gate is on by default from Kubernetes 1.37.
+        gate = "ManifestBasedAdmissionControlConfig=true"
         self._restart_api_server_with(
             {"admission-control-config-file": str(folder / "admission.conf"), "feature-gates": gate}
         )
@@ -255,18 +260,20 @@ class Running:
         self._restart_api_server_with({})
 
     def _restart_api_server_with(self, flags: Mapping[str, str]) -> None:
-        write_json(self._local("a flag of the API server").plane.flags_file, flags)
+        write_json(self._require_local_backend("a flag of the API server").plane.flags_file, flags)
         self.restart_api_server()
         self.wait_in_force()
 
-    # --- what was recorded --------------------------------------------------------------------
+    # --- Logs ---
 
     def decisions(self) -> list[dict[str, Any]]:
-        """The decision log from the beginning, of all replicas, without `attempts`."""
+        """Returns the decision log of all replicas from the beginning, without the records in
+        `attempts`.
+        """
         return [each for each in self.records() if "attempted" not in each]
 
     def attempts(self) -> list[dict[str, Any]]:
-        """The records of writes on which nothing was decided."""
+        """Returns the records of writes that needed no decision."""
         return [each for each in self.records() if "attempted" in each]
 
     def records(self) -> list[dict[str, Any]]:
@@ -275,7 +282,7 @@ class Running:
         return jsonlines.read(self.paths.decisions_log)
 
     def audit(self) -> list[dict[str, Any]]:
-        """The API server's audit events of answered requests."""
+        """Returns the API server's audit events for completed requests."""
         self._backend.collect_logs()
         return [
             event
@@ -284,11 +291,13 @@ class Running:
         ]
 
     def collect_logs(self) -> None:
-        """Brings the files in `.cluster/logs/` up to date (kind; the local ones always are)."""
+        """Updates the files in `.cluster/logs/`. Only kind needs this, since local logs are always
+        current.
+        """
         self._backend.collect_logs()
 
     def log(self, name: str) -> str:
-        """webhook, operator, kube-apiserver, kube-controller-manager or etcd."""
+        """Returns the log of webhook, operator, kube-apiserver, kube-controller-manager or etcd."""
         self._backend.collect_logs()
         return (self.paths.logs / f"{name}.log").read_text(errors="replace")
 
@@ -301,26 +310,26 @@ class Running:
     # --- people, agents, keys -----------------------------------------------------------------
 
     @property
-    def _people(self) -> People:
-        return People(self.paths, self.api, self._backend.server, self._backend.authority)
+    def _people(self) -> AccountFactory:
+        return AccountFactory(self.paths, self.api, self._backend.server, self._backend.authority)
 
     def new_human(self, username: str, groups: Sequence[str] = (), role: str | None = None) -> str:
-        """A client certificate, bound to a ClusterRole if one is named.
+        """Creates a user with a client certificate, and binds it to a ClusterRole if one is named.
 
-        Returns the user's name: what stands before the `@`.
+        Returns the user's name, which is the part before the `@`.
         """
         name = username.partition("@")[0]
         self._people.human(name, username, groups, role)
         return name
 
     def new_service_account(self, name: str, role: str | None = None, *, namespace: str) -> str:
-        """A ServiceAccount that is no agent, with a token of 24 hours.
+        """Creates a ServiceAccount that is not an agent, with a token for 24 hours.
 
-        The namespace is made if it is missing.
+        Its namespace is created if it is missing.
         """
         people.create_namespace(self.api, namespace)
         self._people.account(name, namespace, role)
-        self._forget(name)
+        self._drop_cached_connection(name)
         return name
 
     def new_agent(
@@ -330,33 +339,35 @@ class Running:
         *,
         sponsors: Sequence[str] = people.SPONSORS,
     ) -> str:
-        """A ServiceAccount with a token, and its AgentIdentity.
+        """Creates a ServiceAccount with a token, and its AgentIdentity.
 
-        Waits until its deletions are held.
+        Waits until its deletions require approval.
         """
-        # First, as docs/limits.md says; else the guards are also written for an account that is
-        # strong and no agent.
+        # Register the agent first, as docs/limits.md advises. Otherwise the operator also compiles
+        # policies for a privileged ServiceAccount that is not an agent.
         people.create_if_absent(
             self.api, path("agentidentities"), people.identity(name, sponsors=sponsors)
         )
         self.new_service_account(name, role, namespace=people.AGENTS)
-        chart.wait_held(self.api_as(name), role)
+        chart.wait_until_approval_required(self.api_as(name), role)
         return name
 
-    def own_account(self, process: chart.Process) -> str:
-        """The user whose token is that of one of our processes: what somebody holds who has broken
-        into its pod.
+    def create_process_user(self, process: chart.Process) -> str:
+        """Returns a user with the ServiceAccount token of one of our processes, as an intruder in
+        its pod would have.
         """
         return self.new_service_account(f"countersign-{process}", namespace=chart.NAMESPACE)
 
-    def _forget(self, user: str) -> None:
-        """A user's credentials are new: an open connection would go on with the old ones."""
+    def _drop_cached_connection(self, user: str) -> None:
+        """Call this when a user's credentials change, because an open connection would keep using
+        the old ones.
+        """
         if user in self._apis:
             self._apis.pop(user).close()
 
     def new_key(self, name: str, type: str = "ed25519", bits: int | None = None) -> Path:  # noqa: A002 -- ssh-keygen's word for it
-        """A key pair by ssh-keygen in `.cluster/ssh/`, without a passphrase; the `.pub` lies beside
-        it.
+        """Creates a key pair without a passphrase in `.cluster/ssh/`, with ssh-keygen. The `.pub`
+        file is beside the private key.
         """
         return people.new_key(self.paths.ssh / name, type, bits)
 
@@ -380,25 +391,29 @@ class Running:
         return people.identity(name, subjects, sponsors)
 
     def signature(self, key: Key | str, text: str, namespace: str = people.APPROVE) -> str:
-        """An armored SSHSIG by ssh-keygen; a key's name stands for the one in `.cluster/ssh/`."""
+        """Signs the text with ssh-keygen, and returns an armored SSHSIG. A key given by name is the
+        one in `.cluster/ssh/`.
+        """
         if isinstance(key, SoftwareAuthenticator):
             return key.sign(text.encode(), namespace)
         file = self.paths.ssh / key if isinstance(key, str) else key
         with tempfile.TemporaryDirectory() as folder:
             return people.sign(file, text, namespace, Path(folder))
 
-    # --- spoiling things (local only) ---------------------------------------------------------
+    # --- Fault injection (local only) ---
 
-    def _local(self, what: str) -> LocalBackend:
+    def _require_local_backend(self, what: str) -> LocalBackend:
         if isinstance(self._backend, LocalBackend):
             return self._backend
         raise HarnessError(f"{what} needs a process of the local cluster: CLUSTER=local")
 
     @contextlib.contextmanager
     def operator_paused(self) -> Iterator[None]:
-        """After eight seconds it may have lost its Lease, and ends: see `revive_operator`."""
-        self._local("pausing the operator")
-        operator = processes.read(self.paths.run / "operator")
+        """After eight seconds, the operator may have lost its Lease and then exits: see
+        `revive_operator`.
+        """
+        self._require_local_backend("pausing the operator")
+        operator = processes.read_pid_file(self.paths.run / "operator")
         assert operator is not None, "no operator runs"
         os.kill(operator.pid, signal.SIGSTOP)
         try:
@@ -407,39 +422,43 @@ class Running:
             os.kill(operator.pid, signal.SIGCONT)
 
     def revive_operator(self) -> None:
-        """Starts it again if it has lost its Lease, as a kubelet would."""
-        self._local("reviving the operator").revive_operator()
+        """Restarts the operator if it has lost its Lease, as a kubelet would."""
+        self._require_local_backend("reviving the operator").revive_operator()
 
     def api_proxy(self) -> ApiProxy:
-        """A proxy before the API server that can be frozen; a context manager."""
-        backend = self._local("a proxy before the API server")
+        """Returns a proxy in front of the API server that can be frozen. Use it as a context
+        manager.
+        """
+        backend = self._require_local_backend("a proxy before the API server")
         pair = backend.authority.server(["localhost"], ["127.0.0.1"])
         return ApiProxy(backend.plane.url, backend.server.authority, pair)
 
     def extra_webhook(self, **env: str) -> ExtraProcess:
-        """A second webhook process, ready; a context manager.
+        """Starts a second webhook process, and waits until it is ready. Use it as a context
+        manager.
 
-        It is not registered: ask it with `review`.
+        It is not registered with the API server, so call it with `review`.
         """
-        backend = self._local("a second webhook process")
-        [port] = ports.choose(1)
-        return self._extra(
+        backend = self._require_local_backend("a second webhook process")
+        [port] = ports.choose_free_ports(1)
+        return self._start_extra_process(
             "webhook", f"https://127.0.0.1:{port}", backend.environment("webhook", port) | env
         )
 
     def page(self, host: str) -> ExtraProcess:
-        """The page on which reviewers sign, ready; a context manager.
+        """Starts the web UI, and waits until it is ready. Use it as a context manager.
 
-        Its `local` shows what `kubectl port-forward` does.
+        Its `local` address serves what `kubectl port-forward` would.
         """
-        backend = self._local("the page")
-        write(
-            self.paths.tokens / "page", people.token(self.api, chart.NAMESPACE, "countersign-page")
+        backend = self._require_local_backend("the page")
+        write_atomically(
+            self.paths.tokens / "page",
+            people.request_token(self.api, chart.NAMESPACE, "countersign-page"),
         )
-        [port, local] = ports.choose(2)
+        [port, local] = ports.choose_free_ports(2)
         env = backend.environment("webhook", port)
         env |= {"COUNTERSIGN_PAGE_HOST": host, "COUNTERSIGN_PAGE_LOCAL": f"127.0.0.1:{local}"}
-        page = self._extra(
+        page = self._start_extra_process(
             "serve-page",
             f"http://127.0.0.1:{port}",
             env | {"COUNTERSIGN_TOKEN_FILE": str(self.paths.tokens / "page")},
@@ -447,7 +466,7 @@ class Running:
         page.local = f"http://127.0.0.1:{local}"
         return page
 
-    def _extra(self, command: str, base: str, env: Mapping[str, str]) -> ExtraProcess:
+    def _start_extra_process(self, command: str, base: str, env: Mapping[str, str]) -> ExtraProcess:
         name = f"{command}-{urlsplit(base).port}"
         record, output, errors = (
             self.paths.run / name,

@@ -1,5 +1,5 @@
-"""A digest of the code that runs in the cluster: what has changed is rolled out by the next
-`up`.
+"""Computes a digest of the code that runs in the cluster, so that the next `up` rolls out any
+change.
 """
 
 import hashlib
@@ -19,8 +19,8 @@ IMAGE_INPUTS = (
 )
 
 
-def files(names: Iterable[str]) -> list[Path]:
-    """All files under these places of the checkout, without what Python compiles."""
+def list_source_files(names: Iterable[str]) -> list[Path]:
+    """Returns all files under these paths of the checkout, except Python's bytecode."""
     found: list[Path] = []
     for name in names:
         place = ROOT / name
@@ -32,10 +32,10 @@ def files(names: Iterable[str]) -> list[Path]:
     return [file for file in found if "__pycache__" not in file.parts and file.exists()]
 
 
-def digest(names: Iterable[str], *also: str) -> str:
-    """Twelve hex digits of these files' names and contents, and of what else matters."""
+def compute_source_digest(names: Iterable[str], *also: str) -> str:
+    """Returns 12 hex digits that hash these files' names and contents, and the extra strings."""
     content = hashlib.sha256("\0".join(also).encode())
-    for file in files(names):
+    for file in list_source_files(names):
         content.update(f"{file.relative_to(ROOT)}\0".encode())
         content.update(hashlib.sha256(file.read_bytes()).digest())
     return content.hexdigest()[:12]

@@ -1,4 +1,4 @@
-"""What is remembered about a cluster between two commands: .cluster/state.json."""
+"""The cluster's state that persists between commands, in .cluster/state.json."""
 
 import json
 from dataclasses import asdict, dataclass, field
@@ -15,9 +15,9 @@ PORTS = ("etcd", "etcd-peer", "kube-apiserver", "kube-controller-manager", "webh
 
 @dataclass(frozen=True, slots=True)
 class State:
-    """`ready` turns true at the end of `up`.
+    """`ready` becomes true at the end of `up`.
 
-    `created` says that the kind cluster was made whole. `ports` are the local one's.
+    `created` means that the kind cluster was created completely. `ports` are the local cluster's.
     """
 
     kind: Kind
@@ -26,7 +26,7 @@ class State:
     ports: dict[str, int] = field(default_factory=dict)
 
 
-def kind_of(text: str) -> Kind:
+def parse_cluster_kind(text: str) -> Kind:
     if text not in KINDS:
         raise HarnessError(
             f"CLUSTER is {text!r}: it takes `local` (plain processes, the default) or `kind` (a cluster in Docker)"
@@ -41,7 +41,7 @@ def load(layout: Layout) -> State | None:
         return None
 
 
-def demand(layout: Layout) -> State:
+def load_or_fail(layout: Layout) -> State:
     state = load(layout)
     if state is None:
         raise HarnessError(

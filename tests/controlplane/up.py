@@ -1,4 +1,4 @@
-"""`make up`, `make down`: the order of the steps, the same for both kinds of cluster."""
+"""The steps of `make up` and `make down`, which are the same for both kinds of cluster."""
 
 import shutil
 import time
@@ -12,24 +12,26 @@ from tests.controlplane.errors import HarnessError
 from tests.controlplane.kindbackend import KindBackend
 from tests.controlplane.localbackend import LocalBackend
 from tests.controlplane.paths import ROOT, Layout
-from tests.controlplane.people import AGENT_ROLES, People
+from tests.controlplane.people import AGENT_ROLES, AccountFactory
 from tests.controlplane.progress import Progress
 
 
 @contextmanager
-def alone(layout: Layout, progress: Progress) -> Iterator[None]:
-    """One `up` or `down` of a state folder at a time.
+def lock_state_folder(layout: Layout, progress: Progress) -> Iterator[None]:
+    """Allows only one `up` or `down` for a state folder at a time.
 
-    The lock lies in the cache, since `down` removes the folder.
+    The lock file is in the cache, because `down` removes the state folder.
     """
-    place = cache.folder() / "locks" / layout.kind_name
+    place = cache.get_cache_folder() / "locks" / layout.kind_name
     with files.lock(
         place, lambda: progress.say("  waiting for another `up` or `down` of this checkout")
     ):
         yield
 
 
-def prepare(layout: Layout, kind: state.Kind, progress: Progress) -> LocalBackend | KindBackend:
+def prepare_backend(
+    layout: Layout, kind: state.Kind, progress: Progress
+) -> LocalBackend | KindBackend:
     known = state.load(layout)
     if known is not None and known.kind != kind:
         raise HarnessError(
@@ -43,23 +45,23 @@ def prepare(layout: Layout, kind: state.Kind, progress: Progress) -> LocalBacken
 def up(
     layout: Layout, kind: state.Kind, progress: Progress, *, bare: bool = False
 ) -> LocalBackend | KindBackend:
-    """Makes the cluster be there and Countersign be in force; goes on where an interrupted one
-    stopped. `bare` leaves Countersign out.
+    """Starts the cluster, and waits until Countersign is enforcing. It resumes an interrupted `up`.
+    With `bare`, Countersign is not installed.
     """
     begun = time.monotonic()
-    with alone(layout, progress):
-        backend = prepare(layout, kind, progress)
+    with lock_state_folder(layout, progress):
+        backend = prepare_backend(layout, kind, progress)
         if not bare:
             backend.begin_installation()
         backend.start_plane(progress)
         with Api(kubeconfig.load(layout.kubeconfig)) as admin:
-            everybody = People(layout, admin, backend.server, backend.authority)
+            everybody = AccountFactory(layout, admin, backend.server, backend.authority)
             with progress.step("people, agents and their credentials"):
-                everybody.accounts_of_the_story()
+                everybody.create_predefined_accounts()
             if not bare:
                 _install(layout, backend, admin, everybody, progress)
         backend.collect_logs()
-        state.save(layout, replace(state.demand(layout), ready=not bare))
+        state.save(layout, replace(state.load_or_fail(layout), ready=not bare))
     progress.say(f"  ready in {time.monotonic() - begun:.1f} s")
     return backend
 
@@ -68,14 +70,18 @@ def _install(
     layout: Layout,
     backend: LocalBackend | KindBackend,
     admin: Api,
-    everybody: People,
+    everybody: AccountFactory,
     progress: Progress,
 ) -> None:
     with progress.step("registering Reviewers and AgentIdentities"):
-        # First, so that the operator compiles all guards once.
-        chart.define(admin)
+        # Do this first, so that the operator compiles all admission policies only once.
+        chart.install_crds(admin)
         everybody.register()
-    backend.install(admin, chart.merged(backend.base_values, chart.values(layout)), progress)
+    backend.install(
+        admin,
+        chart.merge_values(backend.base_values, chart.load_installed_values(layout)),
+        progress,
+    )
     with progress.step("waiting until every agent's deletion is refused"):
         for name in AGENT_ROLES:
             with Api(kubeconfig.load(layout.user(name))) as agent:
@@ -84,8 +90,8 @@ def _install(
 
 
 def down(layout: Layout, progress: Progress) -> None:
-    """Stops all that `up` started and removes the state folder."""
-    with alone(layout, progress):
+    """Stops everything that `up` started, and removes the state folder."""
+    with lock_state_folder(layout, progress):
         known = state.load(layout)
         if known is None:
             progress.say(f"  nothing is up in {layout.state}")
@@ -96,8 +102,8 @@ def down(layout: Layout, progress: Progress) -> None:
         shutil.rmtree(layout.state, ignore_errors=True)
 
 
-def summary(layout: Layout, kind: state.Kind) -> str:
-    """What a person may want to type next."""
+def format_next_steps(layout: Layout, kind: state.Kind) -> str:
+    """Returns the commands that a user may want to run next."""
     folder = layout.state.relative_to(ROOT) if layout.state.is_relative_to(ROOT) else layout.state
     kubectl = f"{folder}/bin/kubectl --kubeconfig {folder}"
     return "\n".join(

@@ -1,4 +1,4 @@
-"""Waiting for something to become true, with an error that says what it was waiting for."""
+"""Polling helpers whose timeout errors say what they were waiting for."""
 
 import time
 from collections.abc import Callable
@@ -15,11 +15,10 @@ def until(
     explain: Callable[[], str] = lambda: "",
     give_up: Callable[[], bool] = lambda: False,
 ) -> None:
-    """Polls until `condition` holds.
+    """Polls until `condition` is true.
 
-    Raises:
-        StartFailed: after `timeout` seconds, or as soon as `give_up` holds; `explain` adds what is
-        known.
+    Raises: StartFailed: after `timeout` seconds, or as soon as `give_up` is true. `explain` adds
+    details to the message.
     """
     deadline = time.monotonic() + timeout
     while not condition():
@@ -30,10 +29,12 @@ def until(
         time.sleep(pause)
 
 
-def until_nothing(
+def until_no_obstacle(
     obstacle: Callable[[], str], what: str, *, timeout: float = 30, pause: float = 0.1
 ) -> None:
-    """Until nothing stands in the way; else the error names the last obstacle."""
+    """Polls until `obstacle` returns an empty string. On timeout, the error names the last
+    obstacle.
+    """
     last = ""
 
     def free() -> bool:
@@ -44,18 +45,18 @@ def until_nothing(
     until(free, what, timeout=timeout, pause=pause, explain=lambda: f"    {last}")
 
 
-def refused(ask, what: str) -> None:
-    """Until a dry run says no: the operator compiles a new environment or identity, and the API
-    server takes that up.
+def until_denied(ask, what: str) -> None:
+    """Waits until a dry run is denied. The operator must first compile a new environment or
+    identity, and the API server must load the result.
     """
-    until_nothing(
+    until_no_obstacle(
         lambda: f"let through: {answer}" if (answer := ask()).ok and not answer.would_wait else "",
         f"{what} was to be refused",
     )
 
 
-def allowed(ask, what: str) -> None:
-    until_nothing(
+def until_allowed(ask, what: str) -> None:
+    until_no_obstacle(
         lambda: "" if (answer := ask()).ok and not answer.would_wait else str(answer),
         f"{what} was to be let through",
     )

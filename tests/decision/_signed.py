@@ -1,28 +1,35 @@
-"""Change requests, and people who sign them."""
+"""Sample change requests, and the reviewers who approve them."""
 
 from datetime import datetime
 from typing import Any
 
 from countersign.api.types import ChangeRequest
-from countersign.decision.quorum import Standing, standing
-from tests.support.objects import MINUTE, NOW, change_request, environment, person, snapshot
+from countersign.decision.quorum import RequestState, evaluate_change_request
+from tests.support.objects import (
+    MINUTE,
+    NOW,
+    build_change_request,
+    build_environment,
+    build_person,
+    build_snapshot,
+)
 
 LATER = NOW + 30 * MINUTE
-TWO = change_request(required=2)
-ONE = change_request()
-PEOPLE = tuple(person(name) for name in ("alice", "bob", "carol", "dave"))
+TWO = build_change_request(required=2)
+ONE = build_change_request()
+PEOPLE = tuple(build_person(name) for name in ("alice", "bob", "carol", "dave"))
 
 
-def state(
+def compute_request_state(
     request: ChangeRequest, *objects: object, now: datetime = LATER, **options: Any
-) -> Standing:
-    return standing(request, snapshot(request, *objects), now, **options)
+) -> RequestState:
+    return evaluate_change_request(request, build_snapshot(request, *objects), now, **options)
 
 
-BOTH = change_request(environments=("a", "b"), required=1)
-SRE, WEB = environment("a", teams=("sre",)), environment("b", teams=("web",))
+BOTH = build_change_request(environments=("a", "b"), required=1)
+SRE, WEB = build_environment("a", teams=("sre",)), build_environment("b", teams=("web",))
 TEAMS = (
-    person("bob", teams=("sre",)),
-    person("carol", teams=("web",)),
-    person("dave", teams=("sre", "web")),
+    build_person("bob", teams=("sre",)),
+    build_person("carol", teams=("web",)),
+    build_person("dave", teams=("sre", "web")),
 )

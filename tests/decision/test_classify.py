@@ -1,30 +1,30 @@
-"""What kind of guarded change a request is. Whatever is not known is misunderstood, and refused."""
+"""Tests for classifying a request as a kind of protected change. An unrecognized request is denied."""
 
 from dataclasses import replace
 
 import pytest
 
-from countersign.api.digests import digest_deleted, digest_written
-from countersign.api.protected_kinds import fixed_losses
+from countersign.api.digests import compute_deletion_digest, compute_write_digest
+from countersign.api.protected_kinds import get_static_losses
 from countersign.api.types import Losses, Target
 from countersign.decision.classify import (
-    Countersigning,
+    ApprovalCreation,
+    ConfigResourceWrite,
     Deletion,
-    Misunderstood,
-    NotGuarded,
-    Relabelling,
-    Setting,
-    Shrinking,
-    classify,
+    NamespaceRelabel,
+    StatefulSetShrink,
+    UnprotectedRequest,
+    UnrecognizedRequest,
+    classify_request,
 )
 from countersign.decision.request import Operation
-from tests.support.objects import KIRO, user
-from tests.support.world import World
+from tests.support.objects import KIRO, build_user_info
+from tests.support.world import InMemoryCluster
 
 OURS = "kube-countersign.dev"
 
 
-def obj(name="x", **parts):
+def build_object(name="x", **parts):
     labels = parts.pop("labels", {})
     return {
         "apiVersion": "v1",
@@ -34,7 +34,7 @@ def obj(name="x", **parts):
     }
 
 
-def request(operation, kind, **fields):
+def build_request(operation, kind, **fields):
     resource, _, group = kind.partition(".")
     parts = {
         "object": fields.pop("new", None),
@@ -42,7 +42,11 @@ def request(operation, kind, **fields):
         "group": group,
     }
     return replace(
-        World().review(user(KIRO), Operation(operation), resource, "x"), **parts, **fields
+        InMemoryCluster().build_admission_request(
+            build_user_info(KIRO), Operation(operation), resource, "x"
+        ),
+        **parts,
+        **fields,
     )
 
 
@@ -50,93 +54,129 @@ OWNED = {"ownerReferences": [{"uid": "u"}]}
 
 
 GUARDED = [
-    ("a namespace is deleted", request("DELETE", "namespaces", old=obj(), namespace="x"), Deletion),
-    ("a volume is deleted", request("DELETE", "persistentvolumes", old=obj()), Deletion),
+    (
+        "a namespace is deleted",
+        build_request("DELETE", "namespaces", old=build_object(), namespace="x"),
+        Deletion,
+    ),
+    (
+        "a volume is deleted",
+        build_request("DELETE", "persistentvolumes", old=build_object()),
+        Deletion,
+    ),
     (
         "a claim is deleted",
-        request("DELETE", "persistentvolumeclaims", old=obj(), namespace="n"),
+        build_request("DELETE", "persistentvolumeclaims", old=build_object(), namespace="n"),
         Deletion,
     ),
     (
         "a definition is deleted",
-        request("DELETE", "customresourcedefinitions.apiextensions.k8s.io", old=obj()),
+        build_request(
+            "DELETE", "customresourcedefinitions.apiextensions.k8s.io", old=build_object()
+        ),
         Deletion,
     ),
     (
         "any other kind is deleted",
-        request("DELETE", "configmaps", old=obj(), namespace="n"),
+        build_request("DELETE", "configmaps", old=build_object(), namespace="n"),
         Deletion,
     ),
     (
         "a collection is deleted, object by object",
-        request("DELETE", "persistentvolumeclaims", old=obj(), namespace="n", name=""),
+        build_request(
+            "DELETE", "persistentvolumeclaims", old=build_object(), namespace="n", name=""
+        ),
         Deletion,
     ),
     (
         "a namespace's labels change",
-        request("UPDATE", "namespaces", old=obj(labels={"a": "b"}), new=obj()),
-        Relabelling,
+        build_request(
+            "UPDATE", "namespaces", old=build_object(labels={"a": "b"}), new=build_object()
+        ),
+        NamespaceRelabel,
     ),
     (
         "a namespace's labels stay",
-        request("UPDATE", "namespaces", old=obj(labels={"a": "b"}), new=obj(labels={"a": "b"})),
-        NotGuarded,
+        build_request(
+            "UPDATE",
+            "namespaces",
+            old=build_object(labels={"a": "b"}),
+            new=build_object(labels={"a": "b"}),
+        ),
+        UnprotectedRequest,
     ),
     (
         "a namespace gets an owner",
-        request("UPDATE", "namespaces", old=obj(), new=obj(metadata=OWNED)),
+        build_request("UPDATE", "namespaces", old=build_object(), new=build_object(metadata=OWNED)),
         Deletion,
     ),
     (
         "a namespace loses an owner",
-        request("UPDATE", "namespaces", old=obj(metadata=OWNED), new=obj()),
-        NotGuarded,
+        build_request("UPDATE", "namespaces", old=build_object(metadata=OWNED), new=build_object()),
+        UnprotectedRequest,
     ),
-    ("a reviewer is created", request("CREATE", f"reviewers.{OURS}", new=obj()), Setting),
+    (
+        "a reviewer is created",
+        build_request("CREATE", f"reviewers.{OURS}", new=build_object()),
+        ConfigResourceWrite,
+    ),
     (
         "an identity is changed",
-        request("UPDATE", f"agentidentities.{OURS}", old=obj(), new=obj()),
-        Setting,
+        build_request("UPDATE", f"agentidentities.{OURS}", old=build_object(), new=build_object()),
+        ConfigResourceWrite,
     ),
     (
         "an environment is deleted",
-        request("DELETE", f"protectedenvironments.{OURS}", old=obj()),
-        Setting,
+        build_request("DELETE", f"protectedenvironments.{OURS}", old=build_object()),
+        ConfigResourceWrite,
     ),
     (
         "a StatefulSet is created",
-        request("CREATE", "statefulsets.apps", new=obj(), namespace="n"),
-        Shrinking,
+        build_request("CREATE", "statefulsets.apps", new=build_object(), namespace="n"),
+        StatefulSetShrink,
     ),
     (
         "a StatefulSet is scaled",
-        request(
-            "UPDATE", "statefulsets.apps", old=obj(), new=obj(), namespace="n", subresource="scale"
+        build_request(
+            "UPDATE",
+            "statefulsets.apps",
+            old=build_object(),
+            new=build_object(),
+            namespace="n",
+            subresource="scale",
         ),
-        Shrinking,
+        StatefulSetShrink,
     ),
     (
         "an autoscaler is changed",
-        request("UPDATE", "scaledobjects.keda.sh", old=obj(), new=obj(), namespace="n"),
-        Shrinking,
+        build_request(
+            "UPDATE", "scaledobjects.keda.sh", old=build_object(), new=build_object(), namespace="n"
+        ),
+        StatefulSetShrink,
     ),
     (
         "an autoscaler is deleted",
-        request("DELETE", "scaledobjects.keda.sh", old=obj(), namespace="n"),
+        build_request("DELETE", "scaledobjects.keda.sh", old=build_object(), namespace="n"),
         Deletion,
     ),
     (
         "a claim gets an owner",
-        request("UPDATE", "persistentvolumeclaims", old=obj(), new=obj(), namespace="n"),
+        build_request(
+            "UPDATE",
+            "persistentvolumeclaims",
+            old=build_object(),
+            new=build_object(),
+            namespace="n",
+        ),
         Deletion,
     ),
     (
         "a claim gets an owner through its status",
-        request(
+        build_request(
             "UPDATE",
             "persistentvolumeclaims",
-            old=obj(),
-            new=obj(metadata=OWNED),
+            old=build_object(),
+            new=build_object(metadata=OWNED),
             namespace="n",
             subresource="status",
         ),
@@ -144,143 +184,206 @@ GUARDED = [
     ),
     (
         "a StatefulSet gets an owner",
-        request("UPDATE", "statefulsets.apps", old=obj(), new=obj(), namespace="n"),
+        build_request(
+            "UPDATE", "statefulsets.apps", old=build_object(), new=build_object(), namespace="n"
+        ),
         Deletion,
     ),
     (
         "a namespace is finalized",
-        request("UPDATE", "namespaces", old=obj(), new=obj(), subresource="finalize"),
+        build_request(
+            "UPDATE", "namespaces", old=build_object(), new=build_object(), subresource="finalize"
+        ),
         Deletion,
     ),
-    ("an approval is created", request("CREATE", f"approvals.{OURS}", new=obj()), Countersigning),
+    (
+        "an approval is created",
+        build_request("CREATE", f"approvals.{OURS}", new=build_object()),
+        ApprovalCreation,
+    ),
 ]
 STRANGE = [
-    ("a deletion without the old object", request("DELETE", "namespaces")),
+    ("a deletion without the old object", build_request("DELETE", "namespaces")),
     (
         "a deletion of something without a UID",
-        request("DELETE", "namespaces", old={"metadata": {"name": "x"}}),
+        build_request("DELETE", "namespaces", old={"metadata": {"name": "x"}}),
     ),
     (
         "a deletion of something without a name",
-        request("DELETE", "namespaces", old={"metadata": {"uid": "u"}}, name=""),
+        build_request("DELETE", "namespaces", old={"metadata": {"uid": "u"}}, name=""),
     ),
-    ("a namespace's creation", request("CREATE", "namespaces", new=obj())),
+    ("a namespace's creation", build_request("CREATE", "namespaces", new=build_object())),
     (
         "a namespace's status",
-        request(
-            "UPDATE", "namespaces", old=obj(labels={"a": "b"}), new=obj(), subresource="status"
+        build_request(
+            "UPDATE",
+            "namespaces",
+            old=build_object(labels={"a": "b"}),
+            new=build_object(),
+            subresource="status",
         ),
     ),
-    ("an update that hides the old object", request("UPDATE", "namespaces", new=obj())),
-    ("an update that hides the new object", request("UPDATE", "namespaces", old=obj())),
+    (
+        "an update that hides the old object",
+        build_request("UPDATE", "namespaces", new=build_object()),
+    ),
+    (
+        "an update that hides the new object",
+        build_request("UPDATE", "namespaces", old=build_object()),
+    ),
     (
         "an update of something without a UID",
-        request("UPDATE", "namespaces", old={"metadata": {"labels": {"a": "b"}}}, new=obj()),
+        build_request(
+            "UPDATE", "namespaces", old={"metadata": {"labels": {"a": "b"}}}, new=build_object()
+        ),
     ),
     (
         "a claim's status",
-        request(
+        build_request(
             "UPDATE",
             "persistentvolumeclaims",
-            old=obj(),
-            new=obj(),
+            old=build_object(),
+            new=build_object(),
             namespace="n",
             subresource="status",
         ),
     ),
     (
         "a connection",
-        request("CONNECT", "pods", new=obj(), namespace="n", subresource="portforward"),
+        build_request(
+            "CONNECT", "pods", new=build_object(), namespace="n", subresource="portforward"
+        ),
     ),
     (
         "a connection to a listed kind",
-        request("CONNECT", "applications.argoproj.io", new=obj(), namespace="n"),
+        build_request("CONNECT", "applications.argoproj.io", new=build_object(), namespace="n"),
     ),
-    ("an approval is changed", request("UPDATE", f"approvals.{OURS}", old=obj(), new=obj())),
-    ("an approval is deleted", request("DELETE", f"approvals.{OURS}", old=obj())),
-    ("a change request is created", request("CREATE", f"changerequests.{OURS}", new=obj())),
+    (
+        "an approval is changed",
+        build_request("UPDATE", f"approvals.{OURS}", old=build_object(), new=build_object()),
+    ),
+    ("an approval is deleted", build_request("DELETE", f"approvals.{OURS}", old=build_object())),
+    (
+        "a change request is created",
+        build_request("CREATE", f"changerequests.{OURS}", new=build_object()),
+    ),
     (
         "a reviewer's status",
-        request("UPDATE", f"reviewers.{OURS}", old=obj(), new=obj(), subresource="status"),
+        build_request(
+            "UPDATE",
+            f"reviewers.{OURS}",
+            old=build_object(),
+            new=build_object(),
+            subresource="status",
+        ),
     ),
     (
         "a reviewer without a name",
-        request("CREATE", f"reviewers.{OURS}", new={"metadata": {"generateName": "r-"}}, name=""),
+        build_request(
+            "CREATE", f"reviewers.{OURS}", new={"metadata": {"generateName": "r-"}}, name=""
+        ),
     ),
-    ("a reviewer without an object", request("CREATE", f"reviewers.{OURS}")),
-    ("a reviewer's update without the old", request("UPDATE", f"reviewers.{OURS}", new=obj())),
-    ("a reviewer's deletion without the old", request("DELETE", f"reviewers.{OURS}")),
-    ("settings of another group", request("CREATE", "reviewers.example.com", new=obj())),
+    ("a reviewer without an object", build_request("CREATE", f"reviewers.{OURS}")),
+    (
+        "a reviewer's update without the old",
+        build_request("UPDATE", f"reviewers.{OURS}", new=build_object()),
+    ),
+    ("a reviewer's deletion without the old", build_request("DELETE", f"reviewers.{OURS}")),
+    (
+        "settings of another group",
+        build_request("CREATE", "reviewers.example.com", new=build_object()),
+    ),
 ]
 
 
 @pytest.mark.parametrize(
     ("asked", "expected"), [pytest.param(*row[1:], id=row[0]) for row in GUARDED]
 )
-def test_what_is_guarded(asked, expected):
-    assert isinstance(classify(asked), expected)
+def test_classify_returns_the_kind_of_protected_change(asked, expected):
+    assert isinstance(classify_request(asked), expected)
 
 
 @pytest.mark.parametrize("asked", [pytest.param(row[1], id=row[0]) for row in STRANGE])
-def test_what_is_not_known_is_misunderstood(asked):
-    found = classify(asked)
-    assert isinstance(found, Misunderstood)
+def test_unrecognized_request_is_classified_as_such_with_a_reason(asked):
+    found = classify_request(asked)
+    assert isinstance(found, UnrecognizedRequest)
     assert found.why.endswith(".")
 
 
-def test_a_deletion_binds_the_old_object():
-    old = obj(
+def test_deletion_carries_the_target_and_the_old_objects_digest():
+    old = build_object(
         "payments",
         labels={"team": "payments"},
         metadata={"annotations": {"n": "v"}},
         spec={"finalizers": ["kubernetes"]},
     )
-    found = classify(
-        request("DELETE", "namespaces", old=old, namespace="payments", name="payments")
+    found = classify_request(
+        build_request("DELETE", "namespaces", old=old, namespace="payments", name="payments")
     )
     assert found.target == Target("", "v1", "namespaces", "payments", "", "u-1"), (
         "a namespace lies in none"
     )
-    assert (found.change.old, found.change.new) == (digest_deleted(old), "")
-    assert (found.labels, found.annotations, found.held_in) == (
+    assert (found.change.old, found.change.new) == (compute_deletion_digest(old), "")
+    assert (found.labels, found.annotations, found.protecting_namespace) == (
         {"team": "payments"},
         {"n": "v"},
         "",
     )
 
 
-def test_the_home_of_a_claim_and_of_a_volume():
-    claim = classify(request("DELETE", "persistentvolumeclaims", old=obj(), namespace="shop"))
-    volume = classify(
-        request("DELETE", "persistentvolumes", old=obj(spec={"claimRef": {"namespace": "shop"}}))
+def test_pvc_and_bound_volume_belong_to_the_pvcs_namespace():
+    claim = classify_request(
+        build_request("DELETE", "persistentvolumeclaims", old=build_object(), namespace="shop")
     )
-    free = classify(request("DELETE", "persistentvolumes", old=obj(spec={})))
-    assert (claim.held_in, claim.target.namespace) == ("shop", "shop")
-    assert (volume.held_in, volume.target.namespace) == ("shop", "")
-    assert free.held_in == ""
+    volume = classify_request(
+        build_request(
+            "DELETE",
+            "persistentvolumes",
+            old=build_object(spec={"claimRef": {"namespace": "shop"}}),
+        )
+    )
+    free = classify_request(build_request("DELETE", "persistentvolumes", old=build_object(spec={})))
+    assert (claim.protecting_namespace, claim.target.namespace) == ("shop", "shop")
+    assert (volume.protecting_namespace, volume.target.namespace) == ("shop", "")
+    assert free.protecting_namespace == ""
 
 
-def test_an_update_binds_both_and_for_our_kinds_the_generation():
-    old, new = obj(labels={"a": "b"}, metadata={"generation": 3}), obj(metadata={"generation": 4})
-    namespace = classify(request("UPDATE", "namespaces", old=old, new=new))
-    setting = classify(request("UPDATE", f"reviewers.{OURS}", old=old, new=new))
+def test_update_digests_both_objects_and_our_resources_generation():
+    old, new = (
+        build_object(labels={"a": "b"}, metadata={"generation": 3}),
+        build_object(metadata={"generation": 4}),
+    )
+    namespace = classify_request(build_request("UPDATE", "namespaces", old=old, new=new))
+    setting = classify_request(build_request("UPDATE", f"reviewers.{OURS}", old=old, new=new))
     assert (namespace.change.old, namespace.change.new) == (
-        digest_written(old),
-        digest_written(new),
+        compute_write_digest(old),
+        compute_write_digest(new),
     )
-    assert setting.change.old == digest_written(old, generation=True) != digest_written(old)
-    assert setting.change.new == digest_written(new)
+    assert (
+        setting.change.old
+        == compute_write_digest(old, generation=True)
+        != compute_write_digest(old)
+    )
+    assert setting.change.new == compute_write_digest(new)
     assert (namespace.before, namespace.after) == ({"a": "b"}, {})
 
 
-def test_a_deleted_setting_binds_its_generation_and_a_created_one_what_it_is():
-    old = obj(metadata={"generation": 3}, spec={"a": 1})
+def test_our_resources_deletion_digests_generation_and_creation_content():
+    old = build_object(metadata={"generation": 3}, spec={"a": 1})
     gone, made = (
-        classify(request("DELETE", f"reviewers.{OURS}", old=old)),
-        classify(request("CREATE", f"reviewers.{OURS}", new=old)),
+        classify_request(build_request("DELETE", f"reviewers.{OURS}", old=old)),
+        classify_request(build_request("CREATE", f"reviewers.{OURS}", new=old)),
     )
-    assert gone.change.old == digest_deleted(old, generation=True) != digest_deleted(old)
-    assert (made.change.old, made.change.new, made.target.uid) == ("", digest_written(old), "")
+    assert (
+        gone.change.old
+        == compute_deletion_digest(old, generation=True)
+        != compute_deletion_digest(old)
+    )
+    assert (made.change.old, made.change.new, made.target.uid) == (
+        "",
+        compute_write_digest(old),
+        "",
+    )
     assert gone.change.lines
     assert made.change.lines
 
@@ -294,9 +397,11 @@ def test_a_deleted_setting_binds_its_generation_and_a_created_one_what_it_is():
         ("x", {}, False),
     ],
 )
-def test_a_generated_name_is_marked(name, metadata, generated):
-    found = classify(
-        request("CREATE", f"reviewers.{OURS}", new=obj("x", metadata=metadata), name=name)
+def test_creation_with_generate_name_is_flagged(name, metadata, generated):
+    found = classify_request(
+        build_request(
+            "CREATE", f"reviewers.{OURS}", new=build_object("x", metadata=metadata), name=name
+        )
     )
     assert found.generated is generated
 
@@ -313,6 +418,6 @@ def test_a_generated_name_is_marked(name, metadata, generated):
         ("namespaces.example.com", None),
     ],
 )
-def test_losses_that_need_no_count(kind, expected):
+def test_some_kinds_have_fixed_losses_that_need_no_count(kind, expected):
     resource, _, group = kind.partition(".")
-    assert fixed_losses(Target(group, "v1", resource, "x")) == expected
+    assert get_static_losses(Target(group, "v1", resource, "x")) == expected

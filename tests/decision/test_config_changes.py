@@ -1,4 +1,6 @@
-"""From whom a change to our settings is held back (docs/rules.md, Removing protection)."""
+"""Tests for who needs approval to change an AgentIdentity, Reviewer or ProtectedEnvironment
+(docs/rules.md, Removing protection).
+"""
 
 from dataclasses import replace
 
@@ -18,35 +20,35 @@ from countersign.api.types import (
     SubjectKind,
     Target,
 )
-from countersign.decision.classify import Setting
-from countersign.decision.config_changes import notes, setting_hold
-from countersign.decision.identify import Directory
+from countersign.decision.classify import ConfigResourceWrite
+from countersign.decision.config_changes import assess_config_change, build_config_change_warnings
+from countersign.decision.identify import ActorDirectory
 from countersign.decision.request import Operation
 from countersign.signatures.ssh_key import parse_public_key
 from tests.support.objects import (
     NOW,
-    account,
-    environment,
-    identity,
-    key_of,
-    namespace,
-    person,
-    snapshot,
-    user,
+    build_account_subject,
+    build_environment,
+    build_identity,
+    build_namespace,
+    build_person,
+    build_snapshot,
+    build_user_info,
+    get_software_key,
 )
 
 Obj = AgentIdentity | Reviewer | ProtectedEnvironment | None
 HUMAN, DEPLOYER, CONTROLLER = (
-    user("erin@example.com"),
-    user("system:serviceaccount:ci:deployer"),
-    user("system:kube-controller-manager"),
+    build_user_info("erin@example.com"),
+    build_user_info("system:serviceaccount:ci:deployer"),
+    build_user_info("system:kube-controller-manager"),
 )
 PEOPLE, EVERYONE, AGENTS = ProtectFrom.PEOPLE, ProtectFrom.EVERYONE, ProtectFrom.AGENTS
 CLOSED = Registration.CLOSED
 BY_NAME = Selector({"kubernetes.io/metadata.name": "payments"})
 
 
-def held(old, new, who, world, *, kind="", operation=None):
+def evaluate_change(old, new, who, world, *, kind="", operation=None):
     plural = (
         kind
         or {
@@ -58,13 +60,21 @@ def held(old, new, who, world, *, kind="", operation=None):
     operation = operation or (
         Operation.CREATE if old is None else Operation.DELETE if new is None else Operation.UPDATE
     )
-    change = Setting(Target("kube-countersign.dev", "v1alpha1", plural, "x"), Change(), operation)
-    return setting_hold(
-        change, old, new, Directory(world.identities.values(), ()).identify(who), who, world, NOW
+    change = ConfigResourceWrite(
+        Target("kube-countersign.dev", "v1alpha1", plural, "x"), Change(), operation
+    )
+    return assess_config_change(
+        change,
+        old,
+        new,
+        ActorDirectory(world.identities.values(), ()).identify_user(who),
+        who,
+        world,
+        NOW,
     )
 
 
-def names(result):
+def get_environment_names(result):
     return {each.meta.name for each in result.hold.environments}
 
 
@@ -81,72 +91,91 @@ def names(result):
     ],
 )
 @pytest.mark.parametrize("weaker", ["deleted", "audited"])
-def test_an_environment_is_held_for_itself(level, who, is_held, weaker):
-    old = environment("prod", level)
+def test_weakening_an_environment_needs_approval_under_its_own_rules(level, who, is_held, weaker):
+    old = build_environment("prod", level)
     new = None if weaker == "deleted" else replace(old, mode=Mode.AUDIT)
-    result = held(old, new, who, snapshot(old, environment("other", EVERYONE)))
-    assert names(result) == ({"prod"} if is_held else set())
-    assert result.weaker
+    result = evaluate_change(
+        old, new, who, build_snapshot(old, build_environment("other", EVERYONE))
+    )
+    assert get_environment_names(result) == ({"prod"} if is_held else set())
+    assert result.weakenings
 
 
 @pytest.mark.parametrize(
     ("level", "other", "is_held", "is_told"),
     [
-        pytest.param(AGENTS, environment("system", AGENTS), False, False, id="as strict"),
+        pytest.param(AGENTS, build_environment("system", AGENTS), False, False, id="as strict"),
         pytest.param(
             AGENTS,
-            environment("system", AGENTS, selector=BY_NAME),
+            build_environment("system", AGENTS, selector=BY_NAME),
             False,
             False,
             id="selects it by name",
         ),
         pytest.param(
             AGENTS,
-            environment("system", AGENTS, mode=Mode.AUDIT),
+            build_environment("system", AGENTS, mode=Mode.AUDIT),
             False,
             True,
             id="changes to Audit mode",
         ),
         pytest.param(
             AGENTS,
-            environment("system", AGENTS, exclude=("payments",)),
+            build_environment("system", AGENTS, exclude=("payments",)),
             False,
             True,
             id="covers others",
         ),
         pytest.param(
             PEOPLE,
-            environment("system", PEOPLE),
+            build_environment("system", PEOPLE),
             True,
             True,
             id="held all the same: two changes could rely on each other",
         ),
     ],
 )
-def test_a_namespace_that_another_environment_covers_is_not_told_as_lost(
+def test_namespace_covered_by_another_environment_is_not_reported_unprotected(
     level, other, is_held, is_told
 ):
-    old = environment("default", level, registration=CLOSED)
+    old = build_environment("default", level, registration=CLOSED)
     new = replace(old, protect_from=PEOPLE, exclude=("payments",))
-    result = held(old, new, HUMAN, snapshot(old, other, namespace("payments")))
-    assert (names(result), bool(result.weaker)) == ({"default"} if is_held else set(), is_told)
-
-
-def test_what_weakens_nothing_is_free_to_people():
-    old = environment("prod", EVERYONE)
-    stricter = held(
-        old, replace(old, approvals=replace(old.approvals, required=5)), HUMAN, snapshot(old)
+    result = evaluate_change(
+        old, new, HUMAN, build_snapshot(old, other, build_namespace("payments"))
     )
-    assert (names(stricter), stricter.weaker) == (set(), ())
-    assert names(held(None, environment("new", EVERYONE), HUMAN, snapshot(old))) == set()
-    assert names(held(None, identity("new"), HUMAN, snapshot(old))) == set()
+    assert (get_environment_names(result), bool(result.weakenings)) == (
+        {"default"} if is_held else set(),
+        is_told,
+    )
+
+
+def test_humans_need_no_approval_for_changes_that_weaken_nothing():
+    old = build_environment("prod", EVERYONE)
+    stricter = evaluate_change(
+        old, replace(old, approvals=replace(old.approvals, required=5)), HUMAN, build_snapshot(old)
+    )
+    assert (get_environment_names(stricter), stricter.weakenings) == (set(), ())
     assert (
-        names(
-            held(
-                identity(),
-                identity("kiro", account("agents", "kiro"), account("a", "b")),
+        get_environment_names(
+            evaluate_change(None, build_environment("new", EVERYONE), HUMAN, build_snapshot(old))
+        )
+        == set()
+    )
+    assert (
+        get_environment_names(
+            evaluate_change(None, build_identity("new"), HUMAN, build_snapshot(old))
+        )
+        == set()
+    )
+    assert (
+        get_environment_names(
+            evaluate_change(
+                build_identity(),
+                build_identity(
+                    "kiro", build_account_subject("agents", "kiro"), build_account_subject("a", "b")
+                ),
                 HUMAN,
-                snapshot(old),
+                build_snapshot(old),
             )
         )
         == set()
@@ -154,219 +183,304 @@ def test_what_weakens_nothing_is_free_to_people():
 
 
 @pytest.mark.parametrize(
-    "new", [None, identity(sponsors=("mallory",)), identity("kiro", account("agents", "other"))]
+    "new",
+    [
+        None,
+        build_identity(sponsors=("mallory",)),
+        build_identity("kiro", build_account_subject("agents", "other")),
+    ],
 )
-def test_an_identity_is_held_by_the_strictest_of_all(new):
-    world = snapshot(environment(), environment("b", PEOPLE), environment("c", EVERYONE))
-    assert names(held(identity(), new, HUMAN, world)) == {"b", "c"}
-    assert names(held(identity(), new, DEPLOYER, world)) == {"c"}
-    assert names(held(identity(), new, HUMAN, snapshot(environment()))) == set()
-
-
-ERIN = person("erin")
-OPEN_WORLD = snapshot(environment(), identity(sponsors=("oidc:bob",)))
-CLOSED_WORLD = snapshot(
-    environment(registration=CLOSED),
-    environment("sre", teams=("sre",)),
-    environment("b", teams=("web",)),
-)
-BOB = person("bob", usernames=("bob@example.com", "oidc:bob"))
-ADDITIONS = [
-    (None, ERIN),
-    (person("bob"), BOB),
-    (person("bob"), person("bob", keys=(key_of("bob"), key_of("more")))),
-    (person("bob"), person("bob", teams=("sre",))),
-]
-
-
-@pytest.mark.parametrize(("old", "new"), ADDITIONS)
-def test_registering_is_free_while_it_is_open(old, new):
-    for who in (HUMAN, DEPLOYER):
-        assert held(old, new, who, OPEN_WORLD).hold.environments == ()
-
-
-@pytest.mark.parametrize(("old", "new"), ADDITIONS)
-@pytest.mark.parametrize("who", [HUMAN, DEPLOYER, user("kubernetes-admin", "system:masters")])
-def test_registering_is_guarded_for_everybody_once_it_is_closed(old, new, who):
-    assert names(held(old, new, who, CLOSED_WORLD)) == (
-        {"default", "sre"} if new.teams else {"default"}
+def test_weakening_an_agent_identity_is_subject_to_all_environments(new):
+    world = build_snapshot(
+        build_environment(), build_environment("b", PEOPLE), build_environment("c", EVERYONE)
     )
-
-
-def test_but_for_default_except():
-    excepted = environment(registration=CLOSED, exceptions=(account("ci", "deployer"),))
-    result = held(None, ERIN, DEPLOYER, snapshot(excepted, environment("other")))
-    assert (result.hold.environments, result.hold.excepted) == ((), (excepted,))
-    assert names(held(None, ERIN, HUMAN, snapshot(excepted))) == {"default"}
-    elsewhere = environment("other", exceptions=(account("ci", "deployer"),))
-    assert names(
-        held(None, ERIN, DEPLOYER, snapshot(environment(registration=CLOSED), elsewhere))
-    ) == {"default", "other"}
-
-
-def test_who_may_register_without_a_signature_is_nobodys_own_affair():
-    """Under `Agents` a human changes `default` freely.
-
-    Not its exceptions, where another environment protects from people: who stands there registers
-    people, who sign for that one too.
-    """
-    default, strict = environment(registration=CLOSED), environment("prod", PEOPLE)
-    world = snapshot(default, strict)
-    ghost = replace(default, exceptions=(Subject(SubjectKind.USER, "erin@example.com"),))
-    assert names(held(default, ghost, HUMAN, world)) == {"prod"}
-    assert names(held(default, replace(default, mode=Mode.AUDIT), HUMAN, world)) == set()
-    assert names(held(ghost, default, HUMAN, world)) == set()
-    assert names(held(None, ghost, HUMAN, snapshot(strict))) == {"prod"}, "deleted and written anew"
-    assert names(held(None, default, HUMAN, snapshot(strict))) == set()
-    assert names(held(default, ghost, HUMAN, snapshot(default))) == set()
-    other = replace(strict, exceptions=ghost.exceptions)
-    assert names(held(replace(other, exceptions=()), other, HUMAN, world)) == {"prod"}
+    assert get_environment_names(evaluate_change(build_identity(), new, HUMAN, world)) == {"b", "c"}
+    assert get_environment_names(evaluate_change(build_identity(), new, DEPLOYER, world)) == {"c"}
     assert (
-        names(held(None, replace(ghost, meta=replace(ghost.meta, name="new")), HUMAN, world))
+        get_environment_names(
+            evaluate_change(build_identity(), new, HUMAN, build_snapshot(build_environment()))
+        )
         == set()
     )
 
 
-def test_a_key_that_confirms_is_held_wherever_people_confirm():
-    """It counts there whatever team its owner is in, so a trial in `default` must not let it in."""
-    touched = environment("prod", PEOPLE, teams=("sre",), people_confirm=True)
-    world = snapshot(environment(mode=Mode.AUDIT), touched, environment("web", teams=("web",)))
-    confirming = replace(
-        person("bob"), confirming_keys=(ReviewerKey("yubikey", key_of("more").public_key),)
+ERIN = build_person("erin")
+OPEN_WORLD = build_snapshot(build_environment(), build_identity(sponsors=("oidc:bob",)))
+CLOSED_WORLD = build_snapshot(
+    build_environment(registration=CLOSED),
+    build_environment("sre", teams=("sre",)),
+    build_environment("b", teams=("web",)),
+)
+BOB = build_person("bob", usernames=("bob@example.com", "oidc:bob"))
+ADDITIONS = [
+    (None, ERIN),
+    (build_person("bob"), BOB),
+    (
+        build_person("bob"),
+        build_person("bob", keys=(get_software_key("bob"), get_software_key("more"))),
+    ),
+    (build_person("bob"), build_person("bob", teams=("sre",))),
+]
+
+
+@pytest.mark.parametrize(("old", "new"), ADDITIONS)
+def test_adding_reviewers_needs_no_approval_while_registration_is_open(old, new):
+    for who in (HUMAN, DEPLOYER):
+        assert evaluate_change(old, new, who, OPEN_WORLD).hold.environments == ()
+
+
+@pytest.mark.parametrize(("old", "new"), ADDITIONS)
+@pytest.mark.parametrize(
+    "who", [HUMAN, DEPLOYER, build_user_info("kubernetes-admin", "system:masters")]
+)
+def test_adding_reviewers_needs_approval_for_all_once_registration_is_closed(old, new, who):
+    assert get_environment_names(evaluate_change(old, new, who, CLOSED_WORLD)) == (
+        {"default", "sre"} if new.teams else {"default"}
     )
-    result = held(person("bob"), confirming, HUMAN, world)
-    assert names(result) == {"default", "prod"}
+
+
+def test_default_environments_exceptions_may_add_reviewers_without_approval():
+    excepted = build_environment(
+        registration=CLOSED, exceptions=(build_account_subject("ci", "deployer"),)
+    )
+    result = evaluate_change(
+        None, ERIN, DEPLOYER, build_snapshot(excepted, build_environment("other"))
+    )
+    assert (result.hold.environments, result.hold.excepted) == ((), (excepted,))
+    assert get_environment_names(evaluate_change(None, ERIN, HUMAN, build_snapshot(excepted))) == {
+        "default"
+    }
+    elsewhere = build_environment("other", exceptions=(build_account_subject("ci", "deployer"),))
+    assert get_environment_names(
+        evaluate_change(
+            None, ERIN, DEPLOYER, build_snapshot(build_environment(registration=CLOSED), elsewhere)
+        )
+    ) == {"default", "other"}
+
+
+def test_adding_an_exception_to_default_needs_other_environments_approval():
+    """Under `protectFrom: Agents`, a human may change `default` without approval.
+
+    That excludes adding exceptions while another environment restricts humans, because exempt users
+    can register reviewers, who also approve for that environment.
+    """
+    default, strict = build_environment(registration=CLOSED), build_environment("prod", PEOPLE)
+    world = build_snapshot(default, strict)
+    ghost = replace(default, exceptions=(Subject(SubjectKind.USER, "erin@example.com"),))
+    assert get_environment_names(evaluate_change(default, ghost, HUMAN, world)) == {"prod"}
+    assert (
+        get_environment_names(
+            evaluate_change(default, replace(default, mode=Mode.AUDIT), HUMAN, world)
+        )
+        == set()
+    )
+    assert get_environment_names(evaluate_change(ghost, default, HUMAN, world)) == set()
+    assert get_environment_names(evaluate_change(None, ghost, HUMAN, build_snapshot(strict))) == {
+        "prod"
+    }, "deleted and written anew"
+    assert (
+        get_environment_names(evaluate_change(None, default, HUMAN, build_snapshot(strict)))
+        == set()
+    )
+    assert (
+        get_environment_names(evaluate_change(default, ghost, HUMAN, build_snapshot(default)))
+        == set()
+    )
+    other = replace(strict, exceptions=ghost.exceptions)
+    assert get_environment_names(
+        evaluate_change(replace(other, exceptions=()), other, HUMAN, world)
+    ) == {"prod"}
+    assert (
+        get_environment_names(
+            evaluate_change(
+                None, replace(ghost, meta=replace(ghost.meta, name="new")), HUMAN, world
+            )
+        )
+        == set()
+    )
+
+
+def test_adding_a_confirming_key_needs_approval_wherever_people_confirm():
+    """The key counts there whatever its owner's team is, so Audit mode in `default` must not let it
+    be added without approval.
+    """
+    touched = build_environment("prod", PEOPLE, teams=("sre",), people_confirm=True)
+    world = build_snapshot(
+        build_environment(mode=Mode.AUDIT), touched, build_environment("web", teams=("web",))
+    )
+    confirming = replace(
+        build_person("bob"),
+        confirming_keys=(ReviewerKey("yubikey", get_software_key("more").public_key),),
+    )
+    result = evaluate_change(build_person("bob"), confirming, HUMAN, world)
+    assert get_environment_names(result) == {"default", "prod"}
     assert {each.mode for each in result.hold.environments} == {Mode.ENFORCE}, (
         "the key stays when the trial ends"
     )
 
 
-def test_without_default_nobody_can_register():
-    result = held(
+def test_nobody_can_add_a_reviewer_without_the_default_environment():
+    result = evaluate_change(
         None,
         ERIN,
         HUMAN,
-        snapshot(environment("other", exceptions=(Subject(SubjectKind.USER, "*"),))),
+        build_snapshot(build_environment("other", exceptions=(Subject(SubjectKind.USER, "*"),))),
     )
-    assert result.closed_for_good
-    assert result.weaker
+    assert result.unapprovable
+    assert result.weakenings
 
 
-def test_taking_a_key_or_a_reviewer_away_is_free():
-    world = snapshot(environment("default", EVERYONE, registration=CLOSED))
-    assert names(held(BOB, None, HUMAN, world)) == set()
-    assert names(held(BOB, replace(BOB, keys=()), HUMAN, world)) == set()
-    assert names(held(BOB, replace(BOB, usernames=("bob@example.com",)), HUMAN, world)) == set(), (
-        "nobody's sponsor"
-    )
+def test_removing_a_key_or_a_reviewer_needs_no_approval():
+    world = build_snapshot(build_environment("default", EVERYONE, registration=CLOSED))
+    assert get_environment_names(evaluate_change(BOB, None, HUMAN, world)) == set()
+    assert get_environment_names(evaluate_change(BOB, replace(BOB, keys=()), HUMAN, world)) == set()
+    assert (
+        get_environment_names(
+            evaluate_change(BOB, replace(BOB, usernames=("bob@example.com",)), HUMAN, world)
+        )
+        == set()
+    ), "nobody's sponsor"
 
 
 @pytest.mark.parametrize(("level", "expected"), [(AGENTS, set()), (PEOPLE, {"default"})])
 @pytest.mark.parametrize("registration", [None, CLOSED])
-def test_shedding_the_name_that_bars_a_sponsor_is_as_changing_the_sponsors(
+def test_removing_a_sponsors_username_is_treated_like_changing_sponsors(
     level, expected, registration
 ):
-    world = snapshot(
-        environment("default", level, registration=registration), identity(sponsors=("oidc:bob",))
+    world = build_snapshot(
+        build_environment("default", level, registration=registration),
+        build_identity(sponsors=("oidc:bob",)),
     )
-    assert names(held(BOB, replace(BOB, usernames=("bob@example.com",)), HUMAN, world)) == expected
     assert (
-        names(held(BOB, replace(BOB, usernames=("bob@example.com",), keys=()), HUMAN, world))
+        get_environment_names(
+            evaluate_change(BOB, replace(BOB, usernames=("bob@example.com",)), HUMAN, world)
+        )
+        == expected
+    )
+    assert (
+        get_environment_names(
+            evaluate_change(
+                BOB, replace(BOB, usernames=("bob@example.com",), keys=()), HUMAN, world
+            )
+        )
         == set()
     )
 
 
-def test_who_registers_people_freely_frees_no_sponsor_with_the_same_change():
-    """`default.spec.except` lets them add a team.
+def test_exempt_user_still_needs_approval_to_remove_a_sponsors_username():
+    """`default.spec.except` lets this user add a team.
 
-    The environments that hold them back for the name have a say all the same.
+    The environments that require approval for removing the username still apply to the same change.
     """
-    default = environment(
+    default = build_environment(
         registration=CLOSED, exceptions=(Subject(SubjectKind.USER, HUMAN.username),)
     )
-    world = snapshot(
-        default, environment("prod", PEOPLE, teams=("web",)), identity(sponsors=("oidc:bob",))
+    world = build_snapshot(
+        default,
+        build_environment("prod", PEOPLE, teams=("web",)),
+        build_identity(sponsors=("oidc:bob",)),
     )
     shed = replace(BOB, usernames=("bob@example.com",))
     for new in (shed, replace(shed, teams=("sre",))):
-        result = held(BOB, new, HUMAN, world)
-        assert names(result) == {"prod"}
-        assert "a sponsor of kiro is no longer known by that name" in result.weaker
-    assert names(held(BOB, replace(BOB, teams=("sre",)), HUMAN, world)) == set()
-    assert names(held(BOB, replace(shed, teams=("sre",)), user("dave@example.com"), world)) == {
+        result = evaluate_change(BOB, new, HUMAN, world)
+        assert get_environment_names(result) == {"prod"}
+        assert "a sponsor of kiro is no longer known by that name" in result.weakenings
+    assert (
+        get_environment_names(evaluate_change(BOB, replace(BOB, teams=("sre",)), HUMAN, world))
+        == set()
+    )
+    assert get_environment_names(
+        evaluate_change(
+            BOB, replace(shed, teams=("sre",)), build_user_info("dave@example.com"), world
+        )
+    ) == {
         "default",
         "prod",
     }
 
 
-# ── what whoever made the change is told ──────────────────────────────────────────────────────────
+# ── Warnings shown to the requester ──
 
 
-def told(old, new, who=HUMAN, world=OPEN_WORLD):
-    return "\n".join(notes(old, new, held(old, new, who, world).weaker))
+def get_warnings(old, new, who=HUMAN, world=OPEN_WORLD):
+    return "\n".join(
+        build_config_change_warnings(old, new, evaluate_change(old, new, who, world).weakenings)
+    )
 
 
-def test_whose_key_is_registered_is_said_by_its_fingerprint():
-    """A mutating policy of an agent may have put another key in the place of the person's own."""
-    more = person("bob", keys=(key_of("bob"), key_of("more")))
+def test_warning_shows_the_fingerprint_of_each_newly_registered_key():
+    """An agent's mutating policy may have replaced the person's own key with another one."""
+    more = build_person("bob", keys=(get_software_key("bob"), get_software_key("more")))
     fingerprints = {
-        name: parse_public_key(key_of(name).public_key).fingerprint for name in ("bob", "more")
+        name: parse_public_key(get_software_key(name).public_key).fingerprint
+        for name in ("bob", "more")
     }
     assert (
-        told(None, person("bob"))
+        get_warnings(None, build_person("bob"))
         == f"bob can now approve with the key key-0 {fingerprints['bob']} (check the fingerprint with ssh-keygen -l)"
     )
-    assert fingerprints["more"] in told(person("bob"), more)
-    assert fingerprints["bob"] not in told(person("bob"), more)
-    assert told(more, more) == told(more, person("bob")) == ""
+    assert fingerprints["more"] in get_warnings(build_person("bob"), more)
+    assert fingerprints["bob"] not in get_warnings(build_person("bob"), more)
+    assert get_warnings(more, more) == get_warnings(more, build_person("bob")) == ""
     said_otherwise = replace(
         BOB,
         keys=tuple(
             replace(key, public_key=f"{key.public_key.strip()} of my laptop") for key in BOB.keys
         ),
     )
-    assert told(BOB, said_otherwise) == "", "another comment is no other key"
-    many = person("bob", keys=tuple(key_of(f"key{index}") for index in range(8)))
-    assert " and 3 more (check the fingerprint" in told(None, many)
-    assert "(unreadable)" in told(None, replace(BOB, keys=(ReviewerKey("odd", "ssh-ed25519 odd"),)))
+    assert get_warnings(BOB, said_otherwise) == "", "another comment is no other key"
+    many = build_person("bob", keys=tuple(get_software_key(f"key{index}") for index in range(8)))
+    assert " and 3 more (check the fingerprint" in get_warnings(None, many)
+    assert "(unreadable)" in get_warnings(
+        None, replace(BOB, keys=(ReviewerKey("odd", "ssh-ed25519 odd"),))
+    )
 
 
-def test_what_is_taken_away_is_said_where_it_passes():
-    old = environment("prod", AGENTS, required=2)
+def test_allowed_change_that_removes_protection_causes_a_warning():
+    old = build_environment("prod", AGENTS, required=2)
     assert (
-        told(old, replace(old, mode=Mode.AUDIT), world=snapshot(old))
+        get_warnings(old, replace(old, mode=Mode.AUDIT), world=build_snapshot(old))
         == "this removes protection: it changes to Audit mode"
     )
     assert (
-        told(old, None, world=snapshot(old)) == "this removes protection: an environment is deleted"
+        get_warnings(old, None, world=build_snapshot(old))
+        == "this removes protection: an environment is deleted"
     )
-    assert told(old, replace(old, exclude=()), world=snapshot(old)) == ""
-    assert "its sponsors change" in told(identity(), identity(sponsors=("bob",)), world=snapshot())
+    assert get_warnings(old, replace(old, exclude=()), world=build_snapshot(old)) == ""
+    assert "its sponsors change" in get_warnings(
+        build_identity(), build_identity(sponsors=("bob",)), world=build_snapshot()
+    )
 
 
-def test_what_a_new_identity_or_environment_says_is_repeated():
+def test_warning_repeats_a_new_identitys_subjects_and_new_exceptions():
     assert (
-        told(None, identity())
+        get_warnings(None, build_identity())
         == "requests from these identities now count as the agent kiro: ServiceAccount 'agents/kiro'"
     )
-    assert told(None, environment("prod")) == ""
+    assert get_warnings(None, build_environment("prod")) == ""
     assert (
-        told(None, environment("prod", exceptions=(account("ci", "x"),)))
+        get_warnings(
+            None, build_environment("prod", exceptions=(build_account_subject("ci", "x"),))
+        )
         == "the environment prod lets these identities work without approval: ServiceAccount 'ci/x'"
     )
 
 
-def test_what_fits_no_rule_is_closed():
-    world = snapshot()
-    assert held(identity(), environment(), HUMAN, world, kind="agentidentities").closed_for_good
-    assert held(BOB, None, HUMAN, world, operation=Operation.UPDATE).closed_for_good
-    assert held(None, environment(), HUMAN, world, operation=Operation.UPDATE).closed_for_good
-    assert held(None, None, HUMAN, world, kind="reviewers").closed_for_good
+def test_change_to_our_resources_that_fits_no_rule_is_denied():
+    world = build_snapshot()
+    assert evaluate_change(
+        build_identity(), build_environment(), HUMAN, world, kind="agentidentities"
+    ).unapprovable
+    assert evaluate_change(BOB, None, HUMAN, world, operation=Operation.UPDATE).unapprovable
+    assert evaluate_change(
+        None, build_environment(), HUMAN, world, operation=Operation.UPDATE
+    ).unapprovable
+    assert evaluate_change(None, None, HUMAN, world, kind="reviewers").unapprovable
     for old, new in (
-        (environment(), None),
-        (environment(), environment()),
-        (identity(), None),
-        (identity(), identity()),
+        (build_environment(), None),
+        (build_environment(), build_environment()),
+        (build_identity(), None),
+        (build_identity(), build_identity()),
     ):
-        assert held(old, new, HUMAN, world, kind="reviewers").closed_for_good
-    assert held(ERIN, BOB, HUMAN, world, kind="agentidentities").closed_for_good
+        assert evaluate_change(old, new, HUMAN, world, kind="reviewers").unapprovable
+    assert evaluate_change(ERIN, BOB, HUMAN, world, kind="agentidentities").unapprovable

@@ -1,5 +1,5 @@
-"""What is refused when a setting is created or changed: lock-outs, weak or doubled keys, two people
-of one name.
+"""Tests for validating AgentIdentities, Reviewers and ProtectedEnvironments. It denies lock-outs,
+weak or duplicate keys, and two people with one username.
 """
 
 from dataclasses import replace
@@ -12,116 +12,125 @@ from countersign.api.types import (
     GroupResource,
     ProtectFrom,
     Registration,
-    Requirement,
     ReviewerKey,
     Selector,
+    SelectorRequirement,
     Subject,
     SubjectKind,
 )
 from countersign.decision.config_validation import (
-    able_to_sign,
-    check_environment,
-    check_identity,
-    check_reviewer,
+    list_available_approvers,
+    validate_agent_identity,
+    validate_environment,
+    validate_reviewer,
 )
 from tests.support import sshkeygen
 from tests.support.authenticator import SoftwareAuthenticator
 from tests.support.objects import (
     NOW,
-    account,
-    change_request,
-    environment,
-    identity,
-    key_of,
-    person,
-    snapshot,
-    user,
+    build_account_subject,
+    build_change_request,
+    build_environment,
+    build_identity,
+    build_person,
+    build_snapshot,
+    build_user_info,
+    get_software_key,
 )
 
 USER, GROUP = SubjectKind.USER, SubjectKind.GROUP
-ERIN = user("erin@example.com", "system:authenticated", "staff")  # who writes the identities
-WORLD = snapshot(
-    environment(),
-    person("alice"),
-    person("bob", usernames=("bob@example.com", "oidc:bob")),
-    identity(),
+# Erin is the user who writes the identities.
+ERIN = build_user_info("erin@example.com", "system:authenticated", "staff")
+WORLD = build_snapshot(
+    build_environment(),
+    build_person("alice"),
+    build_person("bob", usernames=("bob@example.com", "oidc:bob")),
+    build_identity(),
 )
 
 
-def named(name, **fields):
+def build_user_subject(name, **fields):
     return Subject(USER, name, **fields)
 
 
-def group(name):
+def build_group_subject(name):
     return Subject(GROUP, name)
 
 
 BAD_SUBJECTS = [
-    (named("system:serviceaccount:agents:kiro"), "cluster's own"),
-    (named("system:*"), "cluster's own"),
-    (named("system:masters"), "cluster's own"),
-    (named("*"), "cluster's own"),
-    (named("s*"), "cluster's own"),
-    (named("?ystem:*"), "cluster's own"),
-    (named("*-bot"), "cluster's own"),
-    (named("*", groups=("system:authenticated",)), "cluster's own"),
-    (named("*", extra={"authentication.kubernetes.io/credential-id": ("*",)}), "cluster's own"),
+    (build_user_subject("system:serviceaccount:agents:kiro"), "cluster's own"),
+    (build_user_subject("system:*"), "cluster's own"),
+    (build_user_subject("system:masters"), "cluster's own"),
+    (build_user_subject("*"), "cluster's own"),
+    (build_user_subject("s*"), "cluster's own"),
+    (build_user_subject("?ystem:*"), "cluster's own"),
+    (build_user_subject("*-bot"), "cluster's own"),
+    (build_user_subject("*", groups=("system:authenticated",)), "cluster's own"),
     (
-        named("*", extra={"authentication.kubernetes.io/credential-id": ("X509SHA256=1", "JTI=?")}),
+        build_user_subject("*", extra={"authentication.kubernetes.io/credential-id": ("*",)}),
         "cluster's own",
     ),
     (
-        named(
+        build_user_subject(
+            "*", extra={"authentication.kubernetes.io/credential-id": ("X509SHA256=1", "JTI=?")}
+        ),
+        "cluster's own",
+    ),
+    (
+        build_user_subject(
             "bob@example.com",
             extra={"authentication.kubernetes.io/credential-id": ("X509SHA256=*",)},
         ),
         "is also the Reviewer bob",
     ),
-    (named("erin@*.com", groups=("staff",)), "matches you"),
-    (group("staff"), "matches you"),
-    (group("system:authenticated"), "cluster's own"),
-    (group("system:masters"), "cluster's own"),
-    (group("system:serviceaccounts"), "cluster's own"),
-    (group("system:serviceaccounts:"), "cluster's own"),
-    (group("system:serviceaccounts:kube-system"), "cluster's own"),
-    (group("system:nodes"), "cluster's own"),
-    (account("kube-system", "*"), "cluster's own"),
-    (account("kube-system", "namespace-controller"), "cluster's own"),
-    (account("countersign", "countersign-webhook"), "Countersign's own"),
-    (account("countersign", "countersign-operator"), "Countersign's own"),
-    (account("countersign", "*"), "Countersign's own"),
-    (group("system:serviceaccounts:countersign"), "Countersign's own"),
-    (account("agents", "ki*"), "exact name"),
-    (named("bob@example.com"), "is also the Reviewer bob"),
-    (named("oidc:b?b"), "is also the Reviewer bob"),
-    (named("OIDC:Bob"), "is also the Reviewer bob"),
-    (named("System:*"), "cluster's own"),
-    (named("Erin@Example.com"), "matches you"),
-    (named("bob@example.com", groups=("system:authenticated",)), "is also the Reviewer bob"),
+    (build_user_subject("erin@*.com", groups=("staff",)), "matches you"),
+    (build_group_subject("staff"), "matches you"),
+    (build_group_subject("system:authenticated"), "cluster's own"),
+    (build_group_subject("system:masters"), "cluster's own"),
+    (build_group_subject("system:serviceaccounts"), "cluster's own"),
+    (build_group_subject("system:serviceaccounts:"), "cluster's own"),
+    (build_group_subject("system:serviceaccounts:kube-system"), "cluster's own"),
+    (build_group_subject("system:nodes"), "cluster's own"),
+    (build_account_subject("kube-system", "*"), "cluster's own"),
+    (build_account_subject("kube-system", "namespace-controller"), "cluster's own"),
+    (build_account_subject("countersign", "countersign-webhook"), "Countersign's own"),
+    (build_account_subject("countersign", "countersign-operator"), "Countersign's own"),
+    (build_account_subject("countersign", "*"), "Countersign's own"),
+    (build_group_subject("system:serviceaccounts:countersign"), "Countersign's own"),
+    (build_account_subject("agents", "ki*"), "exact name"),
+    (build_user_subject("bob@example.com"), "is also the Reviewer bob"),
+    (build_user_subject("oidc:b?b"), "is also the Reviewer bob"),
+    (build_user_subject("OIDC:Bob"), "is also the Reviewer bob"),
+    (build_user_subject("System:*"), "cluster's own"),
+    (build_user_subject("Erin@Example.com"), "matches you"),
+    (
+        build_user_subject("bob@example.com", groups=("system:authenticated",)),
+        "is also the Reviewer bob",
+    ),
 ]
 GOOD_SUBJECTS = [
-    account("agents", "kiro"),
-    account("agents", "*"),
-    account("kube-system", "my-agent"),
-    account("countersign", "some-agent"),
-    group("system:serviceaccounts:agents"),
-    group("ai-agents"),
-    named("kiro"),
-    named("arn:aws:sts::1:assumed-role/kiro/*"),
-    named("*", groups=("ai-agents",)),
-    named("*", extra={"agent": ("*",)}),
-    named("bob@example.com", groups=("ai-agents",)),
-    named("bob@example.com", extra={"agent": ("kiro",)}),
-    named(
+    build_account_subject("agents", "kiro"),
+    build_account_subject("agents", "*"),
+    build_account_subject("kube-system", "my-agent"),
+    build_account_subject("countersign", "some-agent"),
+    build_group_subject("system:serviceaccounts:agents"),
+    build_group_subject("ai-agents"),
+    build_user_subject("kiro"),
+    build_user_subject("arn:aws:sts::1:assumed-role/kiro/*"),
+    build_user_subject("*", groups=("ai-agents",)),
+    build_user_subject("*", extra={"agent": ("*",)}),
+    build_user_subject("bob@example.com", groups=("ai-agents",)),
+    build_user_subject("bob@example.com", extra={"agent": ("kiro",)}),
+    build_user_subject(
         "bob@example.com", extra={"authentication.kubernetes.io/credential-id": ("X509SHA256=1f",)}
     ),
 ]
 
 
 @pytest.mark.parametrize(("subject", "why"), BAD_SUBJECTS)
-def test_an_identity_that_would_lock_out_is_refused(subject, why):
-    errors = check_identity(
-        identity("x", account("agents", "fine"), subject),
+def test_agent_identity_that_would_lock_out_others_is_denied(subject, why):
+    errors = validate_agent_identity(
+        build_identity("x", build_account_subject("agents", "fine"), subject),
         WORLD,
         our_namespace="countersign",
         by=ERIN,
@@ -130,30 +139,37 @@ def test_an_identity_that_would_lock_out_is_refused(subject, why):
 
 
 @pytest.mark.parametrize("subject", GOOD_SUBJECTS)
-def test_an_identity_that_is_well(subject):
-    found = check_identity(identity("x", subject), WORLD, our_namespace="countersign", by=ERIN)
+def test_valid_agent_identity_has_no_errors_or_warnings(subject):
+    found = validate_agent_identity(
+        build_identity("x", subject), WORLD, our_namespace="countersign", by=ERIN
+    )
     assert (found.errors, found.warnings) == ((), ())
 
 
-def test_under_sponsor_from_username_the_agent_may_bear_its_humans_name():
-    own = identity("x", named("bob@example.com"), sponsors=(), sponsor_from_username=True)
-    assert check_identity(own, WORLD, our_namespace="countersign", by=ERIN).errors == ()
+def test_sponsor_from_username_lets_an_agent_use_a_reviewers_username():
+    own = build_identity(
+        "x", build_user_subject("bob@example.com"), sponsors=(), sponsor_from_username=True
+    )
+    assert validate_agent_identity(own, WORLD, our_namespace="countersign", by=ERIN).errors == ()
 
 
-def test_an_identity_without_a_sponsor_or_a_subject():
-    (error,) = check_identity(
-        identity("x", named("kiro"), sponsors=()), WORLD, our_namespace="c", by=ERIN
+def test_agent_identity_without_sponsor_or_subject_is_denied():
+    (error,) = validate_agent_identity(
+        build_identity("x", build_user_subject("kiro"), sponsors=()),
+        WORLD,
+        our_namespace="c",
+        by=ERIN,
     ).errors
     assert "sponsor" in error
-    (error,) = check_identity(
-        replace(identity("x"), subjects=()), WORLD, our_namespace="c", by=ERIN
+    (error,) = validate_agent_identity(
+        replace(build_identity("x"), subjects=()), WORLD, our_namespace="c", by=ERIN
     ).errors
     assert "subject" in error
 
 
-def test_a_sponsor_nobody_knows_is_a_warning():
-    found = check_identity(
-        identity("x", named("kiro"), sponsors=("alice", "oidc:bob", "alcie")),
+def test_unknown_sponsor_causes_a_warning():
+    found = validate_agent_identity(
+        build_identity("x", build_user_subject("kiro"), sponsors=("alice", "oidc:bob", "alcie")),
         WORLD,
         our_namespace="c",
         by=ERIN,
@@ -163,136 +179,177 @@ def test_a_sponsor_nobody_knows_is_a_warning():
     assert "'alcie'" in unknown
 
 
-def test_a_sponsor_in_other_letters_is_known():
+def test_sponsor_in_different_case_is_recognized():
     assert (
-        check_identity(
-            identity("x", sponsors=("Bob@Example.com",)), WORLD, our_namespace="c", by=ERIN
+        validate_agent_identity(
+            build_identity("x", sponsors=("Bob@Example.com",)), WORLD, our_namespace="c", by=ERIN
         ).warnings
         == ()
     )
 
 
-def test_an_agents_name_that_the_api_server_compares_more_narrowly_is_a_warning():
-    (warning,) = check_identity(
-        identity("x", named("agent-bj\u00f6rn")), WORLD, our_namespace="c", by=ERIN
+def test_non_ascii_agent_username_causes_a_warning():
+    (warning,) = validate_agent_identity(
+        build_identity("x", build_user_subject("agent-bj\u00f6rn")),
+        WORLD,
+        our_namespace="c",
+        by=ERIN,
     ).warnings
     assert "kubectl auth whoami" in warning
 
 
-def test_sponsors_who_leave_nobody_to_sign_are_a_warning():
-    found = check_identity(
-        identity("x", sponsors=("alice", "oidc:bob")), WORLD, our_namespace="c", by=ERIN
+def test_making_all_reviewers_sponsors_causes_a_warning():
+    found = validate_agent_identity(
+        build_identity("x", sponsors=("alice", "oidc:bob")), WORLD, our_namespace="c", by=ERIN
     )
     (warning,) = found.warnings
     assert "Every reviewer is a sponsor" in warning
-    keyless = snapshot(environment(), person("alice"), person("bob", keys=()))
+    keyless = build_snapshot(
+        build_environment(), build_person("alice"), build_person("bob", keys=())
+    )
     assert "Every reviewer" in "".join(
-        check_identity(identity("x"), keyless, our_namespace="c", by=ERIN).warnings
+        validate_agent_identity(build_identity("x"), keyless, our_namespace="c", by=ERIN).warnings
     )
-    nobody = snapshot(environment(), person("alice", keys=()))
-    assert check_identity(identity("x"), nobody, our_namespace="c", by=ERIN).warnings == (), (
-        "there is nobody yet"
-    )
+    nobody = build_snapshot(build_environment(), build_person("alice", keys=()))
+    assert (
+        validate_agent_identity(build_identity("x"), nobody, our_namespace="c", by=ERIN).warnings
+        == ()
+    ), "there is nobody yet"
 
 
 # ── reviewers ─────────────────────────────────────────────────────────────────────────────────────
 
-SESSIONS = snapshot(
-    environment(), person("bob"), identity("team", named("kiro-*"), named("dave", groups=("ai",)))
+SESSIONS = build_snapshot(
+    build_environment(),
+    build_person("bob"),
+    build_identity(
+        "team", build_user_subject("kiro-*"), build_user_subject("dave", groups=("ai",))
+    ),
 )
-OWN_NAME = snapshot(
-    environment(),
-    person("bob"),
-    identity("own", named("*@example.com"), sponsors=(), sponsor_from_username=True),
+OWN_NAME = build_snapshot(
+    build_environment(),
+    build_person("bob"),
+    build_identity(
+        "own", build_user_subject("*@example.com"), sponsors=(), sponsor_from_username=True
+    ),
 )
 
 
-def with_keys(*keys):
-    return replace(person("erin"), keys=tuple(ReviewerKey(name, text) for name, text in keys))
+def build_reviewer_with_keys(*keys):
+    return replace(build_person("erin"), keys=tuple(ReviewerKey(name, text) for name, text in keys))
 
 
 @pytest.mark.parametrize(
     ("new", "world", "why"),
     [
-        (person("erin", usernames=("oidc:bob",)), WORLD, "belongs to the Reviewer bob"),
-        (person("erin", usernames=("Bob@Example.com",)), WORLD, "belongs to the Reviewer bob"),
-        (person("erin", usernames=("System:node:a",)), WORLD, "does not belong to a person"),
-        (person("erin", usernames=("KIRO-7",)), SESSIONS, "belongs to an agent (team)"),
-        (person("erin", keys=(key_of("bob"),)), WORLD, "belongs to the Reviewer bob"),
-        (person("erin", keys=(key_of("a"), key_of("a"))), WORLD, "are the same"),
+        (build_person("erin", usernames=("oidc:bob",)), WORLD, "belongs to the Reviewer bob"),
         (
-            person("erin", usernames=("system:serviceaccount:a:b",)),
+            build_person("erin", usernames=("Bob@Example.com",)),
+            WORLD,
+            "belongs to the Reviewer bob",
+        ),
+        (build_person("erin", usernames=("System:node:a",)), WORLD, "does not belong to a person"),
+        (build_person("erin", usernames=("KIRO-7",)), SESSIONS, "belongs to an agent (team)"),
+        (
+            build_person("erin", keys=(get_software_key("bob"),)),
+            WORLD,
+            "belongs to the Reviewer bob",
+        ),
+        (
+            build_person("erin", keys=(get_software_key("a"), get_software_key("a"))),
+            WORLD,
+            "are the same",
+        ),
+        (
+            build_person("erin", usernames=("system:serviceaccount:a:b",)),
             WORLD,
             "does not belong to a person",
         ),
-        (person("erin", usernames=("kiro-7",)), SESSIONS, "belongs to an agent (team)"),
-        (with_keys(("a", "ssh-ed25519 rubbish")), WORLD, "The key 'a':"),
-        (with_keys(("a", sshkeygen.pair("rsa-2048").public_key)), WORLD, "the minimum is 3072"),
+        (build_person("erin", usernames=("kiro-7",)), SESSIONS, "belongs to an agent (team)"),
+        (build_reviewer_with_keys(("a", "ssh-ed25519 rubbish")), WORLD, "The key 'a':"),
         (
-            with_keys(("a", key_of("a").public_key), ("a", key_of("b").public_key)),
+            build_reviewer_with_keys(("a", sshkeygen.get_key_pair("rsa-2048").public_key)),
+            WORLD,
+            "the minimum is 3072",
+        ),
+        (
+            build_reviewer_with_keys(
+                ("a", get_software_key("a").public_key), ("a", get_software_key("b").public_key)
+            ),
             WORLD,
             "Two keys are called 'a'",
         ),
         (
-            with_keys(("a", key_of("bob").public_key + " another comment")),
+            build_reviewer_with_keys(
+                ("a", get_software_key("bob").public_key + " another comment")
+            ),
             WORLD,
             "belongs to the Reviewer bob",
         ),
     ],
 )
-def test_a_reviewer_is_refused(new, world, why):
-    errors = check_reviewer(new, world, NOW).errors
+def test_invalid_reviewer_is_denied_with_its_reason(new, world, why):
+    errors = validate_reviewer(new, world, NOW).errors
     assert any(why in error for error in errors), errors
 
 
 @pytest.mark.parametrize(
     ("new", "world"),
     [
-        (person("erin"), WORLD),
-        (person("erin", keys=()), WORLD),
-        (person("bob", usernames=("bob@example.com", "third")), WORLD),
-        (person("dave", usernames=("dave",)), SESSIONS),
-        (person("erin"), OWN_NAME),
-        (with_keys(("a", SoftwareAuthenticator().public_key)), WORLD),
+        (build_person("erin"), WORLD),
+        (build_person("erin", keys=()), WORLD),
+        (build_person("bob", usernames=("bob@example.com", "third")), WORLD),
+        (build_person("dave", usernames=("dave",)), SESSIONS),
+        (build_person("erin"), OWN_NAME),
+        (build_reviewer_with_keys(("a", SoftwareAuthenticator().public_key)), WORLD),
     ],
 )
-def test_a_reviewer_that_is_well(new, world):
-    assert check_reviewer(new, world, NOW).errors == ()
+def test_valid_reviewer_has_no_errors(new, world):
+    assert validate_reviewer(new, world, NOW).errors == ()
 
 
-def test_an_expired_key_is_a_warning():
-    expired = replace(person("erin"), keys=(ReviewerKey("old", key_of("erin").public_key, NOW),))
-    found = check_reviewer(expired, WORLD, NOW)
+def test_expired_reviewer_key_causes_a_warning():
+    expired = replace(
+        build_person("erin"), keys=(ReviewerKey("old", get_software_key("erin").public_key, NOW),)
+    )
+    found = validate_reviewer(expired, WORLD, NOW)
     assert found.errors == ()
     assert "'old' has already expired" in found.warnings[0]
-    assert check_reviewer(expired, WORLD, NOW - timedelta(seconds=1)).warnings == ()
+    assert validate_reviewer(expired, WORLD, NOW - timedelta(seconds=1)).warnings == ()
 
 
 # ── environments ──────────────────────────────────────────────────────────────────────────────────
 
 
-def test_more_signatures_than_people_is_a_warning_until_registration_closes():
-    too_many = environment("x", required=3)
+def test_unreachable_quorum_is_a_warning_until_registration_closes():
+    too_many = build_environment("x", required=3)
     early, late = (
-        check_environment(too_many, WORLD, closed=closed, now=NOW) for closed in (False, True)
+        validate_environment(too_many, WORLD, registration_closed=closed, now=NOW)
+        for closed in (False, True)
     )
     assert (len(early.errors), len(early.warnings)) == (0, 1)
     assert (len(late.errors), len(late.warnings)) == (1, 0)
     assert "required is 3, and the number of eligible reviewers is 2 (alice, bob)" in late.errors[0]
     assert (
-        len(check_environment(environment("x", required=2), WORLD, closed=True, now=NOW).errors)
+        len(
+            validate_environment(
+                build_environment("x", required=2), WORLD, registration_closed=True, now=NOW
+            ).errors
+        )
         == 1
     ), "nobody signs for themselves"
 
 
 HARD = SoftwareAuthenticator()
-EXPIRED = replace(person("old"), keys=(ReviewerKey("k", key_of("old").public_key, NOW),))
-PEOPLE = snapshot(
-    person("a", teams=("sre",)),
-    person("b", teams=("web", "sre"), keys=(HARD,)),
-    person("c", keys=()),
+EXPIRED = replace(
+    build_person("old"), keys=(ReviewerKey("k", get_software_key("old").public_key, NOW),)
+)
+PEOPLE = build_snapshot(
+    build_person("a", teams=("sre",)),
+    build_person("b", teams=("web", "sre"), keys=(HARD,)),
+    build_person("c", keys=()),
     EXPIRED,
-    replace(person("e"), keys=(ReviewerKey("k", "rubbish"),)),
+    replace(build_person("e"), keys=(ReviewerKey("k", "rubbish"),)),
 )
 
 
@@ -306,23 +363,35 @@ PEOPLE = snapshot(
         (ApprovalRules(teams=("none",)), ()),
     ],
 )
-def test_who_could_sign(rules, people):
-    assert able_to_sign(replace(environment(), approvals=rules), PEOPLE, NOW) == people
+def test_only_reviewers_with_an_accepted_team_and_key_can_approve(rules, people):
+    assert (
+        list_available_approvers(replace(build_environment(), approvals=rules), PEOPLE, NOW)
+        == people
+    )
     if "a" in people:
-        assert "old" in able_to_sign(
-            replace(environment(), approvals=ApprovalRules()), PEOPLE, NOW - timedelta(seconds=1)
+        assert "old" in list_available_approvers(
+            replace(build_environment(), approvals=ApprovalRules()),
+            PEOPLE,
+            NOW - timedelta(seconds=1),
         )
 
 
-def test_one_person_with_two_reviewers_is_one_who_could_sign():
-    twins = snapshot(person("bob"), person("bob-2", usernames=("Bob@Example.com",)))
-    assert able_to_sign(environment(), twins, NOW) == ("bob",)
+def test_person_with_two_reviewer_objects_is_one_possible_approver():
+    twins = build_snapshot(
+        build_person("bob"), build_person("bob-2", usernames=("Bob@Example.com",))
+    )
+    assert list_available_approvers(build_environment(), twins, NOW) == ("bob",)
 
 
-BROAD = snapshot(
-    environment(),
-    person("bob"),
-    identity("x", account("agents", "*"), group("ai"), named("kiro-*")),
+BROAD = build_snapshot(
+    build_environment(),
+    build_person("bob"),
+    build_identity(
+        "x",
+        build_account_subject("agents", "*"),
+        build_group_subject("ai"),
+        build_user_subject("kiro-*"),
+    ),
 )
 
 
@@ -330,87 +399,111 @@ BROAD = snapshot(
     ("new", "why"),
     [
         (
-            environment("x", exceptions=(account("agents", "kiro"),)),
+            build_environment("x", exceptions=(build_account_subject("agents", "kiro"),)),
             "Agents cannot be exempted",
         ),
         (
-            environment("x", exceptions=(account("agents", "*"),)),
+            build_environment("x", exceptions=(build_account_subject("agents", "*"),)),
             "Agents cannot be exempted",
         ),
-        (environment("x", exceptions=(group("ai"),)), "Agents cannot be exempted"),
-        (environment("x", exceptions=(named("kiro-7"),)), "Agents cannot be exempted"),
-        (environment("x", exceptions=(named("Kiro-7"),)), "Agents cannot be exempted"),
-        (environment("x", exceptions=(named("kiro-*"),)), "Agents cannot be exempted"),
         (
-            environment("x", selector=Selector({"kube-countersign.dev/agent": "kiro"})),
+            build_environment("x", exceptions=(build_group_subject("ai"),)),
+            "Agents cannot be exempted",
+        ),
+        (
+            build_environment("x", exceptions=(build_user_subject("kiro-7"),)),
+            "Agents cannot be exempted",
+        ),
+        (
+            build_environment("x", exceptions=(build_user_subject("Kiro-7"),)),
+            "Agents cannot be exempted",
+        ),
+        (
+            build_environment("x", exceptions=(build_user_subject("kiro-*"),)),
+            "Agents cannot be exempted",
+        ),
+        (
+            build_environment("x", selector=Selector({"kube-countersign.dev/agent": "kiro"})),
             "a label that Countersign writes itself",
         ),
         (
-            environment(
+            build_environment(
                 "x",
-                selector=Selector({}, (Requirement("kube-countersign.dev/protected", "Exists"),)),
+                selector=Selector(
+                    {}, (SelectorRequirement("kube-countersign.dev/protected", "Exists"),)
+                ),
             ),
             "writes itself",
         ),
-        (environment("x", resources=(GroupResource("", "namespaces"),)), "already protected"),
+        (build_environment("x", resources=(GroupResource("", "namespaces"),)), "already protected"),
         (
-            environment("x", resources=(GroupResource("kube-countersign.dev", "approvals"),)),
+            build_environment("x", resources=(GroupResource("kube-countersign.dev", "approvals"),)),
             "already protected",
         ),
         (
-            environment("x", ProtectFrom.EVERYONE, resources=(GroupResource("", "pods"),)),
+            build_environment("x", ProtectFrom.EVERYONE, resources=(GroupResource("", "pods"),)),
             "Kubelets could then never finish deleting a pod",
         ),
     ],
 )
-def test_an_environment_is_refused(new, why):
-    errors = check_environment(new, BROAD, closed=False, now=NOW).errors
+def test_invalid_environment_is_denied_with_its_reason(new, why):
+    errors = validate_environment(new, BROAD, registration_closed=False, now=NOW).errors
     assert any(why in error for error in errors), errors
 
 
 @pytest.mark.parametrize(
     "new",
     [
-        environment(
+        build_environment(
             "x",
             ProtectFrom.EVERYONE,
-            exceptions=(account("ci", "deployer"), group("ops"), named("bob@*")),
+            exceptions=(
+                build_account_subject("ci", "deployer"),
+                build_group_subject("ops"),
+                build_user_subject("bob@*"),
+            ),
         ),
-        environment(
+        build_environment(
             "x",
             selector=Selector({"team": "payments"}),
             resources=(GroupResource("argoproj.io", "applications"),),
         ),
-        environment(),
+        build_environment(),
     ],
 )
-def test_an_environment_that_is_well(new):
-    found = check_environment(new, replace(BROAD, reviewers=PEOPLE.reviewers), closed=True, now=NOW)
+def test_valid_environment_has_no_errors_or_warnings(new):
+    found = validate_environment(
+        new, replace(BROAD, reviewers=PEOPLE.reviewers), registration_closed=True, now=NOW
+    )
     assert (found.errors, found.warnings) == ((), ())
 
 
-def test_one_person_may_have_to_sign_where_another_can_ask():
-    world = snapshot(environment(), person("alice"), person("bob", teams=("dba",)))
-    found = check_environment(environment("x", teams=("dba",)), world, closed=True, now=NOW)
+def test_single_eligible_reviewer_is_only_a_warning_if_another_can_request():
+    world = build_snapshot(
+        build_environment(), build_person("alice"), build_person("bob", teams=("dba",))
+    )
+    found = validate_environment(
+        build_environment("x", teams=("dba",)), world, registration_closed=True, now=NOW
+    )
     assert (found.errors, len(found.warnings)) == ((), 1)
 
 
-WITHOUT_DEFAULT = snapshot(environment("other"), person("bob"))
-AFTER_REQUESTS = replace(WITHOUT_DEFAULT, reviewers={}, requests={"x": change_request()})
+WITHOUT_DEFAULT = build_snapshot(build_environment("other"), build_person("bob"))
+AFTER_REQUESTS = replace(WITHOUT_DEFAULT, reviewers={}, requests={"x": build_change_request()})
 
 
 @pytest.mark.parametrize(
     ("new", "world", "refused"),
     [
-        (environment(), WITHOUT_DEFAULT, True),
-        (environment(registration=Registration.OPEN), WITHOUT_DEFAULT, True),
-        (environment(), AFTER_REQUESTS, True),
-        (environment(registration=Registration.CLOSED), WITHOUT_DEFAULT, False),
-        (environment("more"), WITHOUT_DEFAULT, False),
-        (environment(), replace(WITHOUT_DEFAULT, reviewers={}), False),
-        (environment(), WORLD, False),
+        (build_environment(), WITHOUT_DEFAULT, True),
+        (build_environment(registration=Registration.OPEN), WITHOUT_DEFAULT, True),
+        (build_environment(), AFTER_REQUESTS, True),
+        (build_environment(registration=Registration.CLOSED), WITHOUT_DEFAULT, False),
+        (build_environment("more"), WITHOUT_DEFAULT, False),
+        (build_environment(), replace(WITHOUT_DEFAULT, reviewers={}), False),
+        (build_environment(), WORLD, False),
     ],
 )
-def test_default_cannot_be_written_anew_with_registration_open(new, world, refused):
-    errors = check_environment(new, world, closed=False, now=NOW).errors
+def test_default_environment_cannot_be_recreated_with_open_registration(new, world, refused):
+    errors = validate_environment(new, world, registration_closed=False, now=NOW).errors
     assert any("register Reviewers without approval again" in error for error in errors) is refused

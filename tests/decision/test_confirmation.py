@@ -1,6 +1,6 @@
-"""A person lets their own change through by a touch.
+"""Tests for confirmations, with which a human allows their own change by touching a key.
 
-Everybody else needs other people's signatures, as before.
+All other requesters still need other people's approvals.
 """
 
 from dataclasses import replace
@@ -18,134 +18,172 @@ from countersign.api.types import (
     ReviewerKey,
 )
 from countersign.decision.classify import Deletion
-from countersign.decision.config_validation import check_reviewer
-from countersign.decision.coverage import Hold
-from countersign.decision.decide import Facts, Permit, Withhold, decide
-from countersign.decision.passkeys import Page
-from countersign.decision.quorum import Phase, check, standing
+from countersign.decision.config_validation import validate_reviewer
+from countersign.decision.coverage import ApplicableEnvironments
+from countersign.decision.decide import AllowVerdict, DecisionFacts, DenyVerdict, decide_admission
+from countersign.decision.passkeys import WebUiConfig
+from countersign.decision.quorum import RequestPhase, evaluate_change_request, validate_new_approval
 from countersign.decision.response import Reason
-from countersign.decision.votes import ApprovalRefused, Fault
+from countersign.decision.votes import ApprovalFault, ApprovalRefused
 from countersign.decision.weakening import adds_confirming_keys
 from countersign.signatures.ssh_signature import APPROVE, CONFIRM
-from countersign.signatures.statement import render
+from countersign.signatures.statement import render_statement
 from tests.support.authenticator import SoftwareAuthenticator
 from tests.support.objects import (
     HOUR,
     MINUTE,
     NOW,
-    approval,
-    change_request,
-    environment,
-    identity,
-    person,
-    snapshot,
-    user,
+    build_approval,
+    build_change_request,
+    build_environment,
+    build_identity,
+    build_person,
+    build_user_info,
+)
+from tests.support.objects import (
+    build_snapshot as snapshot,
 )
 from tests.support.signing import SoftwareKey
 
 TOKEN = SoftwareAuthenticator("ed25519")
-PAGE = Page(
+PAGE = WebUiConfig(
     "countersign.example.com", "system:serviceaccount:countersign:countersign-page", 90 * 24 * HOUR
 )
-DAVE = user("dave@example.com")
-TOUCHED = environment(protect_from=ProtectFrom.PEOPLE, people_confirm=True)
-BY_DAVE = change_request(requester=Requester(DAVE.username, DAVE.username))
+DAVE = build_user_info("dave@example.com")
+TOUCHED = build_environment(protect_from=ProtectFrom.PEOPLE, people_confirm=True)
+BY_DAVE = build_change_request(requester=Requester(DAVE.username, DAVE.username))
 
 
-def dave(key=TOKEN, **fields):
+def build_reviewer_dave(key=TOKEN, **fields):
     return Reviewer(
         Meta("dave"), (DAVE.username,), (), (), (ReviewerKey("yubikey", key.public_key),), **fields
     )
 
 
-def confirmation(request=BY_DAVE, by="dave", key=TOKEN, **fields):
-    signed = approval(request, by, key=key, namespace=fields.pop("namespace", CONFIRM), **fields)
+def build_confirmation(request=BY_DAVE, by="dave", key=TOKEN, **fields):
+    signed = build_approval(
+        request, by, key=key, namespace=fields.pop("namespace", CONFIRM), **fields
+    )
     return replace(signed, verdict=ReviewerVerdict.CONFIRM)
 
 
-def world(*objects, held=TOUCHED, request=BY_DAVE):
-    return snapshot(dave(), person("bob"), person("carol"), held, request, *objects)
+def build_snapshot(*objects, held=TOUCHED, request=BY_DAVE):
+    return snapshot(
+        build_reviewer_dave(), build_person("bob"), build_person("carol"), held, request, *objects
+    )
 
 
-def state(here, request=BY_DAVE):
-    return standing(request, here, NOW + 2 * MINUTE)
+def compute_request_state(here, request=BY_DAVE):
+    return evaluate_change_request(request, here, NOW + 2 * MINUTE)
 
 
-def test_a_touch_lets_ones_own_change_through():
-    assert state(world()).phase is Phase.PENDING
-    assert state(world()).tally.confirmer == "dave"
-    assert check(confirmation(), BY_DAVE, DAVE, world(), NOW + MINUTE).key == "yubikey"
-    here = world(confirmation())
-    assert state(here).phase is Phase.USABLE
-    assert state(here).tally.votes == (), "two people stay two people"
+def test_human_can_confirm_their_own_change_with_a_hardware_key():
+    assert compute_request_state(build_snapshot()).phase is RequestPhase.PENDING
+    assert compute_request_state(build_snapshot()).tally.confirmer == "dave"
+    assert (
+        validate_new_approval(
+            build_confirmation(), BY_DAVE, DAVE, build_snapshot(), NOW + MINUTE
+        ).key
+        == "yubikey"
+    )
+    here = build_snapshot(build_confirmation())
+    assert compute_request_state(here).phase is RequestPhase.USABLE
+    assert compute_request_state(here).tally.votes == (), "two people stay two people"
     deletion = Deletion(BY_DAVE.target, Change(BY_DAVE.change.old), {}, {}, "")
-    who = here.directory.identify(DAVE)
-    facts = Facts(
+    who = here.directory.identify_user(DAVE)
+    facts = DecisionFacts(
         who,
         DAVE,
         deletion,
         here,
         NOW + 2 * MINUTE,
         HOUR,
-        Hold((TOUCHED,), ()),
+        ApplicableEnvironments((TOUCHED,), ()),
         losses={BY_DAVE.target: Losses(2, 1)},
     )
-    verdict = decide(facts)
-    assert isinstance(verdict, Permit)
+    verdict = decide_admission(facts)
+    assert isinstance(verdict, AllowVerdict)
     assert verdict.reason is Reason.CONFIRMED
     more = replace(facts, losses={BY_DAVE.target: Losses(3, 1)})
-    assert isinstance(decide(more), Withhold), "more would be lost than dave has confirmed"
+    assert isinstance(decide_admission(more), DenyVerdict), (
+        "more would be lost than dave has confirmed"
+    )
 
 
-def test_other_people_may_still_sign_for_it():
-    assert state(world(approval(BY_DAVE, "bob"))).phase is Phase.USABLE
+def test_reviewers_can_still_approve_a_confirmable_change():
+    assert (
+        compute_request_state(build_snapshot(build_approval(BY_DAVE, "bob"))).phase
+        is RequestPhase.USABLE
+    )
 
 
-def test_whichever_came_later_may_be_used_for_longer():
-    touched, signed = confirmation(at=NOW + MINUTE), approval(BY_DAVE, "bob", at=NOW + 50 * MINUTE)
-    after = standing(BY_DAVE, world(touched, signed), NOW + HOUR + 5 * MINUTE)
-    assert (after.phase, after.tally.confirmation) == (Phase.USABLE, None)
-    touched, signed = confirmation(at=NOW + 50 * MINUTE), approval(BY_DAVE, "bob", at=NOW + MINUTE)
-    after = standing(BY_DAVE, world(touched, signed), NOW + HOUR + 5 * MINUTE)
-    assert after.phase is Phase.USABLE
+def test_later_of_confirmation_and_approval_sets_the_validity_period():
+    touched, signed = (
+        build_confirmation(at=NOW + MINUTE),
+        build_approval(BY_DAVE, "bob", at=NOW + 50 * MINUTE),
+    )
+    after = evaluate_change_request(
+        BY_DAVE, build_snapshot(touched, signed), NOW + HOUR + 5 * MINUTE
+    )
+    assert (after.phase, after.tally.confirmation) == (RequestPhase.USABLE, None)
+    touched, signed = (
+        build_confirmation(at=NOW + 50 * MINUTE),
+        build_approval(BY_DAVE, "bob", at=NOW + MINUTE),
+    )
+    after = evaluate_change_request(
+        BY_DAVE, build_snapshot(touched, signed), NOW + HOUR + 5 * MINUTE
+    )
+    assert after.phase is RequestPhase.USABLE
     assert after.tally.confirmation is not None
 
 
-def test_whose_only_key_has_expired_is_told_who_else_can_sign():
-    """Passkeys expire after 90 days. Nobody may wait for a touch that would not count."""
-    expired = replace(dave(), confirming_keys=(replace(dave().confirming_keys[0], not_after=NOW),))
-    of_another_site = dave(SoftwareAuthenticator("ecdsa", "old.example.com"))
+def test_requester_without_a_valid_confirming_key_needs_other_reviewers():
+    """Passkeys expire after 90 days. A user must not be asked for a confirmation that would not
+    count.
+    """
+    expired = replace(
+        build_reviewer_dave(),
+        confirming_keys=(replace(build_reviewer_dave().confirming_keys[0], not_after=NOW),),
+    )
+    of_another_site = build_reviewer_dave(SoftwareAuthenticator("ecdsa", "old.example.com"))
     for owner in (expired, of_another_site):
-        here = snapshot(owner, person("bob"), person("carol"), TOUCHED, BY_DAVE)
-        assert state(here).tally.confirmer == ""
-        assert state(here).tally.eligible == ("bob", "carol")
+        here = snapshot(owner, build_person("bob"), build_person("carol"), TOUCHED, BY_DAVE)
+        assert compute_request_state(here).tally.confirmer == ""
+        assert compute_request_state(here).tally.eligible == ("bob", "carol")
 
 
-def test_where_only_hardware_keys_sign_no_passkey_confirms():
-    """It may be a copy on another device (docs/page.md)."""
+def test_passkey_cannot_confirm_under_hardware_keys_only():
+    """A passkey may be synced to another device (docs/page.md)."""
     passkey = SoftwareAuthenticator("ecdsa", PAGE.host)
     signed = replace(
-        confirmation(), signature=passkey.sign_in_browser(render(BY_DAVE).encode(), CONFIRM)
+        build_confirmation(),
+        signature=passkey.sign_in_browser(render_statement(BY_DAVE).encode(), CONFIRM),
     )
     both = replace(
-        dave(), confirming_keys=(*dave().confirming_keys, ReviewerKey("phone", passkey.public_key))
+        build_reviewer_dave(),
+        confirming_keys=(
+            *build_reviewer_dave().confirming_keys,
+            ReviewerKey("phone", passkey.public_key),
+        ),
     )
     for strict in (False, True):
-        held = environment(
+        held = build_environment(
             protect_from=ProtectFrom.PEOPLE, people_confirm=True, hardware_keys_only=strict
         )
         alone, here = (
-            replace(snapshot(each, person("bob"), held, BY_DAVE, signed), page=PAGE)
-            for each in (dave(passkey), both)
+            replace(snapshot(each, build_person("bob"), held, BY_DAVE, signed), page=PAGE)
+            for each in (build_reviewer_dave(passkey), both)
         )
-        assert state(here).phase is (Phase.PENDING if strict else Phase.USABLE)
-        assert state(alone).tally.confirmer == ("" if strict else "dave")
+        assert compute_request_state(here).phase is (
+            RequestPhase.PENDING if strict else RequestPhase.USABLE
+        )
+        assert compute_request_state(alone).tally.confirmer == ("" if strict else "dave")
     with pytest.raises(ApprovalRefused) as caught:
-        check(signed, BY_DAVE, DAVE, here, NOW + MINUTE)
-    assert caught.value.fault is Fault.SOFTWARE_KEY
+        validate_new_approval(signed, BY_DAVE, DAVE, here, NOW + MINUTE)
+    assert caught.value.fault is ApprovalFault.SOFTWARE_KEY
 
 
-KIROS = change_request()
+KIROS = build_change_request()
 SETTING = replace(
     BY_DAVE.target, group="kube-countersign.dev", resource="protectedenvironments", name="default"
 )
@@ -154,115 +192,142 @@ SETTING = replace(
 @pytest.mark.parametrize(
     ("request_", "signed", "creator", "held", "fault"),
     [
-        pytest.param(KIROS, confirmation(KIROS), DAVE, TOUCHED, Fault.NOT_OWN, id="for an agent"),
+        pytest.param(
+            KIROS,
+            build_confirmation(KIROS),
+            DAVE,
+            TOUCHED,
+            ApprovalFault.NOT_OWN,
+            id="for an agent",
+        ),
         pytest.param(
             BY_DAVE,
-            confirmation(by="bob", key=None),
-            user("bob@example.com"),
+            build_confirmation(by="bob", key=None),
+            build_user_info("bob@example.com"),
             TOUCHED,
-            Fault.NOT_OWN,
+            ApprovalFault.NOT_OWN,
             id="by somebody else",
         ),
         pytest.param(
             BY_DAVE,
-            confirmation(),
+            build_confirmation(),
             DAVE,
-            environment(protect_from=ProtectFrom.PEOPLE),
-            Fault.NOT_OWN,
+            build_environment(protect_from=ProtectFrom.PEOPLE),
+            ApprovalFault.NOT_OWN,
             id="where two people must agree",
         ),
         pytest.param(
             BY_DAVE,
-            confirmation(namespace=APPROVE),
+            build_confirmation(namespace=APPROVE),
             DAVE,
             TOUCHED,
-            Fault.SIGNATURE,
+            ApprovalFault.SIGNATURE,
             id="signed as an approval",
         ),
         pytest.param(
             BY_DAVE,
-            confirmation(text="another"),
+            build_confirmation(text="another"),
             DAVE,
             TOUCHED,
-            Fault.SIGNATURE,
+            ApprovalFault.SIGNATURE,
             id="of another text",
         ),
         pytest.param(
             BY_DAVE,
-            confirmation(key=SoftwareAuthenticator("ed25519")),
+            build_confirmation(key=SoftwareAuthenticator("ed25519")),
             DAVE,
             TOUCHED,
-            Fault.UNKNOWN_KEY,
+            ApprovalFault.UNKNOWN_KEY,
             id="a key made in software",
         ),
         pytest.param(
-            change_request(requester=BY_DAVE.requester, target=SETTING),
-            confirmation(),
+            build_change_request(requester=BY_DAVE.requester, target=SETTING),
+            build_confirmation(),
             DAVE,
             TOUCHED,
-            Fault.NOT_OWN,
+            ApprovalFault.NOT_OWN,
             id="of our own settings",
         ),
     ],
 )
-def test_what_no_touch_lets_through(request_, signed, creator, held, fault):
+def test_ineligible_confirmation_is_denied_and_does_not_count(
+    request_, signed, creator, held, fault
+):
     signed = replace(signed, change_request=request_.meta.name)
     with pytest.raises(ApprovalRefused) as caught:
-        check(signed, request_, creator, world(held=held, request=request_), NOW + MINUTE)
+        validate_new_approval(
+            signed, request_, creator, build_snapshot(held=held, request=request_), NOW + MINUTE
+        )
     assert caught.value.fault is fault
-    assert state(world(signed, held=held, request=request_), request_).phase is Phase.PENDING, (
-        "nor does it count if it is there"
+    assert (
+        compute_request_state(build_snapshot(signed, held=held, request=request_), request_).phase
+        is RequestPhase.PENDING
+    ), "nor does it count if it is there"
+
+
+def test_confirmation_created_by_another_user_is_denied():
+    with pytest.raises(ApprovalRefused) as caught:
+        validate_new_approval(
+            build_confirmation(),
+            BY_DAVE,
+            build_user_info("bob@example.com"),
+            build_snapshot(),
+            NOW + MINUTE,
+        )
+    assert caught.value.fault is ApprovalFault.NOT_THIS_REVIEWER
+
+
+def test_confirmation_and_approval_are_not_interchangeable():
+    """Neither Dave's confirmation nor his confirming key can approve another requester's change."""
+    kiros = build_change_request()
+    here = build_snapshot(
+        replace(build_confirmation(kiros), change_request=kiros.meta.name), request=kiros
     )
-
-
-def test_nobody_else_sends_it():
+    assert compute_request_state(here, kiros).tally.votes == ()
     with pytest.raises(ApprovalRefused) as caught:
-        check(confirmation(), BY_DAVE, user("bob@example.com"), world(), NOW + MINUTE)
-    assert caught.value.fault is Fault.NOT_THIS_REVIEWER
+        validate_new_approval(
+            build_approval(kiros, "dave", key=TOKEN), kiros, DAVE, here, NOW + MINUTE
+        )
+    assert caught.value.fault is ApprovalFault.UNKNOWN_KEY
 
 
-def test_a_confirmation_is_no_approval_and_an_approval_no_confirmation():
-    """Neither by its words nor by its key: dave approves nobody else's changes."""
-    kiros = change_request()
-    here = world(replace(confirmation(kiros), change_request=kiros.meta.name), request=kiros)
-    assert state(here, kiros).tally.votes == ()
-    with pytest.raises(ApprovalRefused) as caught:
-        check(approval(kiros, "dave", key=TOKEN), kiros, DAVE, here, NOW + MINUTE)
-    assert caught.value.fault is Fault.UNKNOWN_KEY
-
-
-def test_whoever_is_an_agent_now_confirms_nothing():
+def test_confirmation_does_not_count_once_its_user_is_an_agent():
     here = snapshot(
-        dave(),
-        person("bob"),
+        build_reviewer_dave(),
+        build_person("bob"),
         TOUCHED,
         BY_DAVE,
-        confirmation(),
-        identity(
-            "bot", *[replace(identity().subjects[0], kind="User", namespace="", name=DAVE.username)]
+        build_confirmation(),
+        build_identity(
+            "bot",
+            *[replace(build_identity().subjects[0], kind="User", namespace="", name=DAVE.username)],
         ),
     )
-    assert state(here).phase is Phase.PENDING
+    assert compute_request_state(here).phase is RequestPhase.PENDING
 
 
-def test_each_such_key_needs_a_second_person():
-    without = replace(dave(), confirming_keys=())
-    assert adds_confirming_keys(None, dave())
-    assert adds_confirming_keys(without, dave())
-    assert adds_confirming_keys(dave(), dave(SoftwareAuthenticator("ed25519")))
-    assert adds_confirming_keys(dave(), replace(dave(), usernames=(DAVE.username, "root"))), (
-        "root's changes would pass by dave's key"
+def test_adding_or_replacing_a_confirming_key_requires_approval():
+    without = replace(build_reviewer_dave(), confirming_keys=())
+    assert adds_confirming_keys(None, build_reviewer_dave())
+    assert adds_confirming_keys(without, build_reviewer_dave())
+    assert adds_confirming_keys(
+        build_reviewer_dave(), build_reviewer_dave(SoftwareAuthenticator("ed25519"))
     )
-    assert not adds_confirming_keys(dave(), dave())
-    assert not adds_confirming_keys(dave(), without)
-    assert not adds_confirming_keys(None, person("erin"))
+    assert adds_confirming_keys(
+        build_reviewer_dave(), replace(build_reviewer_dave(), usernames=(DAVE.username, "root"))
+    ), "root's changes would pass by dave's key"
+    assert not adds_confirming_keys(build_reviewer_dave(), build_reviewer_dave())
+    assert not adds_confirming_keys(build_reviewer_dave(), without)
+    assert not adds_confirming_keys(None, build_person("erin"))
 
 
-def test_it_has_to_be_a_key_that_somebody_touches():
-    (error,) = check_reviewer(dave(SoftwareKey.of("dave")), world(), NOW).errors
+def test_confirming_key_must_require_a_touch_and_be_unique():
+    (error,) = validate_reviewer(
+        build_reviewer_dave(SoftwareKey.from_seed("dave")), build_snapshot(), NOW
+    ).errors
     assert "which an agent on this person's machine could use" in error
-    assert check_reviewer(dave(), world(), NOW).errors == ()
-    (taken,) = check_reviewer(
-        replace(dave(), meta=Meta("eve"), usernames=("eve",)), world(), NOW
+    assert validate_reviewer(build_reviewer_dave(), build_snapshot(), NOW).errors == ()
+    (taken,) = validate_reviewer(
+        replace(build_reviewer_dave(), meta=Meta("eve"), usernames=("eve",)), build_snapshot(), NOW
     ).errors
     assert "already belongs to the Reviewer dave" in taken

@@ -1,4 +1,4 @@
-"""Which environments hold a change back, and from whom."""
+"""Tests for which environments require approval for a change, and from which requesters."""
 
 from dataclasses import replace
 
@@ -9,35 +9,49 @@ from countersign.api.types import (
     GroupResource,
     Losses,
     ProtectFrom,
-    Requirement,
     Selector,
+    SelectorRequirement,
     Subject,
     SubjectKind,
     Target,
 )
-from countersign.decision.classify import Deletion, Relabelling
-from countersign.decision.coverage import hold, losing, matching, protects_from, signing_for
+from countersign.decision.classify import Deletion, NamespaceRelabel
+from countersign.decision.coverage import (
+    find_environments_for_deletion,
+    find_environments_left_by_relabel,
+    find_reviewer_environments,
+    is_actor_restricted,
+    select_applicable_environments,
+)
 from countersign.decision.identify import Agent, Human, Machine
-from countersign.kube.errors import UnableError
-from tests.support.objects import KIRO, account, environment, namespace, person, snapshot, user
+from countersign.kube.errors import CannotDecideError
+from tests.support.objects import (
+    KIRO,
+    build_account_subject,
+    build_environment,
+    build_namespace,
+    build_person,
+    build_snapshot,
+    build_user_info,
+)
 
 AGENTS, PEOPLE, EVERYONE = ProtectFrom.AGENTS, ProtectFrom.PEOPLE, ProtectFrom.EVERYONE
 APPS, FLEETS = GroupResource("argoproj.io", "rollouts"), GroupResource("fleet.io", "fleets")
-DEFAULT = environment(exclude=("kube-system",))
-PROD = environment("prod", selector=Selector({"tier": "prod"}), resources=(APPS, FLEETS))
-TEAM = environment("team", selector=Selector({"team": "payments"}), exclude=("scratch",))
-WORLD = snapshot(
+DEFAULT = build_environment(exclude=("kube-system",))
+PROD = build_environment("prod", selector=Selector({"tier": "prod"}), resources=(APPS, FLEETS))
+TEAM = build_environment("team", selector=Selector({"team": "payments"}), exclude=("scratch",))
+WORLD = build_snapshot(
     DEFAULT,
     PROD,
     TEAM,
-    namespace("shop", {"tier": "prod"}),
-    namespace("payments", {"team": "payments"}),
-    namespace("scratch", {"team": "payments"}),
-    namespace("kube-system", {"tier": "prod"}),
+    build_namespace("shop", {"tier": "prod"}),
+    build_namespace("payments", {"team": "payments"}),
+    build_namespace("scratch", {"team": "payments"}),
+    build_namespace("kube-system", {"tier": "prod"}),
 )
 
 
-def deletion(kind, name="x", *, within="", home="", labels=None):
+def build_deletion(kind, name="x", *, within="", home="", labels=None):
     resource, _, group = kind.partition(".")
     return Deletion(
         Target(group, "v1", resource, name, within, "uid"),
@@ -48,78 +62,114 @@ def deletion(kind, name="x", *, within="", home="", labels=None):
     )
 
 
-def names(environments):
+def get_environment_names(environments):
     return {each.meta.name for each in environments}
 
 
 MATCHING = [
-    ("a namespace by its labels", deletion("namespaces", "x", labels={"tier": "prod"}), {"default", "prod"}),
-    ("the labels are the old object's, not those in memory", deletion("namespaces", "shop"), {"default"}),
-    ("an excluded namespace", deletion("namespaces", "scratch", labels={"team": "payments"}), {"default"}),
-    ("an excluded namespace of default", deletion("namespaces", "kube-system"), set()),
-    ("a claim by its namespace", deletion("persistentvolumeclaims", within="shop"), {"default", "prod"}),
-    ("a claim in an excluded namespace", deletion("persistentvolumeclaims", within="kube-system"), {"prod"}),
-    ("a claim's own labels do not matter", deletion("persistentvolumeclaims", within="payments", labels={"tier": "prod"}), {"default", "team"}),
-    ("a listed kind only by who lists it", deletion("rollouts.argoproj.io", within="shop"), {"prod"}),
-    ("a listed kind in a namespace of others", deletion("rollouts.argoproj.io", within="payments"), set()),
-    ("a listed kind of the cluster", deletion("fleets.fleet.io"), {"prod"}),
-    ("a volume by its claim's namespace, and default", deletion("persistentvolumes", home="shop"), {"default", "prod"}),
-    ("a volume of no claim", deletion("persistentvolumes"), {"default"}),
-    ("a volume of a claim in an excluded namespace", deletion("persistentvolumes", home="kube-system"), {"default", "prod"}),
-    ("a volume whose claim's namespace is gone", deletion("persistentvolumes", home="gone"), {"default"}),
-    ("a definition of a listed kind", deletion("customresourcedefinitions.apiextensions.k8s.io", "fleets.fleet.io"), {"default", "prod"}),
-    ("a definition of what owns data", deletion("customresourcedefinitions.apiextensions.k8s.io", "clusters.postgresql.cnpg.io"), {"default", "prod", "team"}),
-    ("any definition", deletion("customresourcedefinitions.apiextensions.k8s.io", "other.io"), {"default"}),
+    ("a namespace by its labels", build_deletion("namespaces", "x", labels={"tier": "prod"}), {"default", "prod"}),
+    ("the labels are the old object's, not those in memory", build_deletion("namespaces", "shop"), {"default"}),
+    ("an excluded namespace", build_deletion("namespaces", "scratch", labels={"team": "payments"}), {"default"}),
+    ("an excluded namespace of default", build_deletion("namespaces", "kube-system"), set()),
+    ("a claim by its namespace", build_deletion("persistentvolumeclaims", within="shop"), {"default", "prod"}),
+    ("a claim in an excluded namespace", build_deletion("persistentvolumeclaims", within="kube-system"), {"prod"}),
+    ("a claim's own labels do not matter", build_deletion("persistentvolumeclaims", within="payments", labels={"tier": "prod"}), {"default", "team"}),
+    ("a listed kind only by who lists it", build_deletion("rollouts.argoproj.io", within="shop"), {"prod"}),
+    ("a listed kind in a namespace of others", build_deletion("rollouts.argoproj.io", within="payments"), set()),
+    ("a listed kind of the cluster", build_deletion("fleets.fleet.io"), {"prod"}),
+    ("a volume by its claim's namespace, and default", build_deletion("persistentvolumes", home="shop"), {"default", "prod"}),
+    ("a volume of no claim", build_deletion("persistentvolumes"), {"default"}),
+    ("a volume of a claim in an excluded namespace", build_deletion("persistentvolumes", home="kube-system"), {"default", "prod"}),
+    ("a volume whose claim's namespace is gone", build_deletion("persistentvolumes", home="gone"), {"default"}),
+    ("a definition of a listed kind", build_deletion("customresourcedefinitions.apiextensions.k8s.io", "fleets.fleet.io"), {"default", "prod"}),
+    ("a definition of what owns data", build_deletion("customresourcedefinitions.apiextensions.k8s.io", "clusters.postgresql.cnpg.io"), {"default", "prod", "team"}),
+    ("any definition", build_deletion("customresourcedefinitions.apiextensions.k8s.io", "other.io"), {"default"}),
 ]  # fmt: skip
 
 
 @pytest.mark.parametrize(
     ("change", "expected"), [pytest.param(*row[1:], id=row[0]) for row in MATCHING]
 )
-def test_which_environments_a_deletion_touches(change, expected):
-    assert names(matching(change, WORLD, AN_AGENT)) == expected
+def test_deletion_matches_the_expected_environments(change, expected):
+    assert (
+        get_environment_names(find_environments_for_deletion(change, WORLD, AN_AGENT)) == expected
+    )
 
 
-def test_what_takes_data_along_is_held_whatever_its_kind():
-    """In the cluster by the environments of the namespaces that it owns, and by those that list its
-    kind.
+def test_deleting_an_owner_of_data_requires_approval_whatever_its_kind():
+    """For a cluster-scoped owner, the environments of the namespaces that it owns apply, and those
+    that list its kind.
     """
-    inside = deletion("rollouts.argoproj.io", within="payments")
-    assert names(matching(inside, WORLD, AN_AGENT, losses=Losses())) == {"default", "team"}
-    owned = replace(namespace("payments", {"team": "payments"}), owners=frozenset({"uid"}))
+    inside = build_deletion("rollouts.argoproj.io", within="payments")
+    assert get_environment_names(
+        find_environments_for_deletion(inside, WORLD, AN_AGENT, losses=Losses())
+    ) == {"default", "team"}
+    owned = replace(build_namespace("payments", {"team": "payments"}), owners=frozenset({"uid"}))
     world = replace(WORLD, namespaces={**WORLD.namespaces, "payments": owned})
-    assert names(matching(deletion("tenants.capsule.clastix.io"), world, AN_AGENT)) == {
+    assert get_environment_names(
+        find_environments_for_deletion(
+            build_deletion("tenants.capsule.clastix.io"), world, AN_AGENT
+        )
+    ) == {
         "default",
         "team",
     }
-    assert names(matching(deletion("things.example.com"), world, AN_AGENT, losses=Losses())) == {
+    assert get_environment_names(
+        find_environments_for_deletion(
+            build_deletion("things.example.com"), world, AN_AGENT, losses=Losses()
+        )
+    ) == {
         "default",
         "team",
     }
-    assert names(matching(deletion("fleets.fleet.io"), world, AN_AGENT, losses=Losses())) == {
+    assert get_environment_names(
+        find_environments_for_deletion(
+            build_deletion("fleets.fleet.io"), world, AN_AGENT, losses=Losses()
+        )
+    ) == {
         "default",
         "prod",
         "team",
     }
-    assert names(matching(deletion("things.example.com"), world, AN_AGENT)) == set()
+    assert (
+        get_environment_names(
+            find_environments_for_deletion(build_deletion("things.example.com"), world, AN_AGENT)
+        )
+        == set()
+    )
     shop = Losses(volumes=1, namespaces=("shop",))
-    assert names(matching(deletion("things.example.com"), WORLD, AN_AGENT, losses=shop)) == {
+    assert get_environment_names(
+        find_environments_for_deletion(
+            build_deletion("things.example.com"), WORLD, AN_AGENT, losses=shop
+        )
+    ) == {
         "default",
         "prod",
     }
 
 
-def test_default_is_among_them_once_where_it_is_there():
-    volume = deletion("persistentvolumes", home="shop")
-    assert [each.meta.name for each in matching(volume, WORLD, AN_AGENT)].count("default") == 1
-    without = snapshot(PROD, TEAM, namespace("shop", {"tier": "prod"}))
-    assert names(matching(volume, without, AN_AGENT)) == {"prod"}
-    assert names(matching(deletion("persistentvolumes"), without, AN_AGENT)) == set()
+def test_volume_deletion_matches_default_environment_once_if_it_exists():
+    volume = build_deletion("persistentvolumes", home="shop")
+    assert [
+        each.meta.name for each in find_environments_for_deletion(volume, WORLD, AN_AGENT)
+    ].count("default") == 1
+    without = build_snapshot(PROD, TEAM, build_namespace("shop", {"tier": "prod"}))
+    assert get_environment_names(find_environments_for_deletion(volume, without, AN_AGENT)) == {
+        "prod"
+    }
+    assert (
+        get_environment_names(
+            find_environments_for_deletion(build_deletion("persistentvolumes"), without, AN_AGENT)
+        )
+        == set()
+    )
 
 
-def test_a_namespace_that_is_not_known_is_no_answer():
-    with pytest.raises(UnableError):
-        matching(deletion("persistentvolumeclaims", within="new"), WORLD, AN_AGENT)
+def test_matching_raises_if_the_namespace_is_not_in_the_cache():
+    with pytest.raises(CannotDecideError):
+        find_environments_for_deletion(
+            build_deletion("persistentvolumeclaims", within="new"), WORLD, AN_AGENT
+        )
 
 
 @pytest.mark.parametrize(
@@ -133,40 +183,42 @@ def test_a_namespace_that_is_not_known_is_no_answer():
         ({"tier": "prod", "team": "payments"}, {"tier": "x", "team": "y"}, {"prod", "team"}),
     ],
 )
-def test_which_environments_a_namespace_would_leave(before, after, expected):
-    change = Relabelling(Target("", "v1", "namespaces", "x", uid="u"), Change(), before, after)
-    assert names(losing(change, WORLD)) == expected
+def test_label_change_finds_the_environments_a_namespace_would_leave(before, after, expected):
+    change = NamespaceRelabel(Target("", "v1", "namespaces", "x", uid="u"), Change(), before, after)
+    assert get_environment_names(find_environments_left_by_relabel(change, WORLD)) == expected
     excluded = replace(change, target=replace(change.target, name="scratch"))
-    assert names(losing(excluded, WORLD)) == expected - {"team"}
+    assert get_environment_names(find_environments_left_by_relabel(excluded, WORLD)) == expected - {
+        "team"
+    }
 
 
 @pytest.mark.parametrize(
     ("requirement", "labels", "matched"),
     [
-        (Requirement("a", "In", ("x", "y")), {"a": "y"}, True),
-        (Requirement("a", "In", ("x", "y")), {"a": "z"}, False),
-        (Requirement("a", "In", ("x",)), {}, False),
-        (Requirement("a", "NotIn", ("x",)), {"a": "x"}, False),
-        (Requirement("a", "NotIn", ("x",)), {"a": "y"}, True),
-        (Requirement("a", "NotIn", ("x",)), {}, True),
-        (Requirement("a", "Exists"), {"a": ""}, True),
-        (Requirement("a", "Exists"), {}, False),
-        (Requirement("a", "DoesNotExist"), {}, True),
-        (Requirement("a", "DoesNotExist"), {"a": ""}, False),
+        (SelectorRequirement("a", "In", ("x", "y")), {"a": "y"}, True),
+        (SelectorRequirement("a", "In", ("x", "y")), {"a": "z"}, False),
+        (SelectorRequirement("a", "In", ("x",)), {}, False),
+        (SelectorRequirement("a", "NotIn", ("x",)), {"a": "x"}, False),
+        (SelectorRequirement("a", "NotIn", ("x",)), {"a": "y"}, True),
+        (SelectorRequirement("a", "NotIn", ("x",)), {}, True),
+        (SelectorRequirement("a", "Exists"), {"a": ""}, True),
+        (SelectorRequirement("a", "Exists"), {}, False),
+        (SelectorRequirement("a", "DoesNotExist"), {}, True),
+        (SelectorRequirement("a", "DoesNotExist"), {"a": ""}, False),
     ],
 )
-def test_selectors(requirement, labels, matched):
+def test_label_selector_expressions_match_as_in_kubernetes(requirement, labels, matched):
     assert Selector(match_expressions=(requirement,)).matches(labels) is matched
     assert Selector({"b": "c"}, (requirement,)).matches(labels) is False
     assert Selector({"b": "c"}, (requirement,)).matches({"b": "c", **labels}) is matched
 
 
-def test_an_unknown_operator_is_no_answer():
+def test_unknown_selector_operator_raises_value_error():
     with pytest.raises(ValueError, match="unknown selector operator"):
-        Selector(match_expressions=(Requirement("a", "Gt", ("1",)),)).matches({"a": "2"})
+        Selector(match_expressions=(SelectorRequirement("a", "Gt", ("1",)),)).matches({"a": "2"})
 
 
-# ── from whom ─────────────────────────────────────────────────────────────────────────────────────
+# ── Which requesters need approval ──
 
 AN_AGENT = Agent(KIRO, ("kiro",), ("alice",), KIRO)
 A_HUMAN = Human("bob@example.com", "bob")
@@ -183,56 +235,69 @@ A_CONTROLLER = Machine("system:kube-controller-manager", builtin=True)
         (A_CONTROLLER, set()),
     ],
 )
-def test_whom_each_level_holds_back(who, held):
-    assert {level for level in ProtectFrom if protects_from(level, who)} == held
+def test_each_protect_from_level_covers_the_expected_requesters(who, held):
+    assert {level for level in ProtectFrom if is_actor_restricted(level, who)} == held
 
 
 EXCEPTED = (
-    account("ci", "deployer"),
+    build_account_subject("ci", "deployer"),
     Subject(SubjectKind.USER, "bob@*"),
     Subject(SubjectKind.GROUP, "ops"),
-    account("agents", "kiro"),
+    build_account_subject("agents", "kiro"),
 )
 
 
 @pytest.mark.parametrize(
     ("who", "info", "held", "excepted"),
     [
-        (A_MACHINE, user(A_MACHINE.username), set(), {"all"}),
+        (A_MACHINE, build_user_info(A_MACHINE.username), set(), {"all"}),
         (
             replace(A_MACHINE, username="system:serviceaccount:ci:other"),
-            user("system:serviceaccount:ci:other"),
+            build_user_info("system:serviceaccount:ci:other"),
             {"all"},
             set(),
         ),
-        (A_HUMAN, user(A_HUMAN.username), set(), {"all"}),
-        (Human("Bob@example.com", ""), user("Bob@example.com"), {"all"}, set()),
-        (Human("carol", ""), user("carol", "ops"), set(), {"all"}),
-        (Human("carol", ""), user("carol"), {"all"}, set()),
-        (AN_AGENT, user(KIRO, "ops"), {"all"}, set()),
-        (A_CONTROLLER, user(A_CONTROLLER.username), set(), set()),
+        (A_HUMAN, build_user_info(A_HUMAN.username), set(), {"all"}),
+        (Human("Bob@example.com", ""), build_user_info("Bob@example.com"), {"all"}, set()),
+        (Human("carol", ""), build_user_info("carol", "ops"), set(), {"all"}),
+        (Human("carol", ""), build_user_info("carol"), {"all"}, set()),
+        (AN_AGENT, build_user_info(KIRO, "ops"), {"all"}, set()),
+        (A_CONTROLLER, build_user_info(A_CONTROLLER.username), set(), set()),
     ],
 )
-def test_except_is_never_for_agents(who, info, held, excepted):
-    result = hold((environment("all", EVERYONE, exceptions=EXCEPTED),), who, info)
-    assert (names(result.environments), names(result.excepted)) == (held, excepted)
+def test_environment_exceptions_never_apply_to_agents(who, info, held, excepted):
+    result = select_applicable_environments(
+        (build_environment("all", EVERYONE, exceptions=EXCEPTED),), who, info
+    )
+    assert (get_environment_names(result.environments), get_environment_names(result.excepted)) == (
+        held,
+        excepted,
+    )
 
 
-def test_each_environment_excepts_for_itself():
-    result = hold(
-        (environment("a", PEOPLE, exceptions=EXCEPTED), environment("b", PEOPLE)),
+def test_exception_applies_only_to_its_own_environment():
+    result = select_applicable_environments(
+        (build_environment("a", PEOPLE, exceptions=EXCEPTED), build_environment("b", PEOPLE)),
         A_HUMAN,
-        user(A_HUMAN.username),
+        build_user_info(A_HUMAN.username),
     )
-    assert (names(result.environments), names(result.excepted)) == ({"b"}, {"a"})
+    assert (get_environment_names(result.environments), get_environment_names(result.excepted)) == (
+        {"b"},
+        {"a"},
+    )
 
 
-def test_who_signs_for_a_new_voice():
-    world = snapshot(
-        environment(teams=("ops",)),
-        environment("open"),
-        environment("sre", teams=("sre", "dba")),
-        environment("web", teams=("web",)),
+def test_new_reviewer_needs_approval_from_environments_they_could_approve_for():
+    world = build_snapshot(
+        build_environment(teams=("ops",)),
+        build_environment("open"),
+        build_environment("sre", teams=("sre", "dba")),
+        build_environment("web", teams=("web",)),
     )
-    assert names(signing_for(person("erin", teams=("dba",)), world)) == {"default", "open", "sre"}
-    assert names(signing_for(person("erin"), world)) == {"default", "open"}
+    assert get_environment_names(
+        find_reviewer_environments(build_person("erin", teams=("dba",)), world)
+    ) == {"default", "open", "sre"}
+    assert get_environment_names(find_reviewer_environments(build_person("erin"), world)) == {
+        "default",
+        "open",
+    }

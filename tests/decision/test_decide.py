@@ -1,4 +1,6 @@
-"""The rule: every way to a Permit, and that nothing else leads there."""
+"""Tests for the decision function: every case in which it allows a change, and that it denies all
+others.
+"""
 
 from dataclasses import replace
 from datetime import timedelta
@@ -15,32 +17,39 @@ from countersign.api.types import (
     Selector,
     Target,
 )
-from countersign.decision.classify import Deletion, Relabelling, Setting
-from countersign.decision.coverage import Hold
-from countersign.decision.decide import Facts, Permit, Withhold, current_round, decide, holding
+from countersign.decision.classify import ConfigResourceWrite, Deletion, NamespaceRelabel
+from countersign.decision.coverage import ApplicableEnvironments
+from countersign.decision.decide import (
+    AllowVerdict,
+    DecisionFacts,
+    DenyVerdict,
+    decide_admission,
+    find_current_round,
+    find_environments_requiring_approval,
+)
 from countersign.decision.identify import Agent, Human
 from countersign.decision.request import Operation
 from countersign.decision.response import Reason
-from countersign.signatures.statement import act_of
+from countersign.signatures.statement import compute_act_digest
 from tests.support.objects import (
     HOUR,
     KIRO,
     MINUTE,
     NOW,
-    approval,
-    change_request,
-    environment,
-    namespace,
-    person,
-    snapshot,
-    user,
+    build_approval,
+    build_change_request,
+    build_environment,
+    build_namespace,
+    build_person,
+    build_snapshot,
+    build_user_info,
 )
 
 AGENT = Agent(KIRO, ("kiro",), ("alice",), KIRO)
-DEFAULT = environment()
-HOME = namespace("payments", uid="6b1f0000-0000-4000-8000-000000000001")
+DEFAULT = build_environment()
+HOME = build_namespace("payments", uid="6b1f0000-0000-4000-8000-000000000001")
 OLD = HOME.digest
-REQUEST = change_request(change=Change(old=OLD))
+REQUEST = build_change_request(change=Change(old=OLD))
 LATER = NOW + 30 * MINUTE
 NAMESPACE = Deletion(REQUEST.target, Change(old=OLD), {}, {}, "")
 CLAIM = Deletion(
@@ -52,12 +61,12 @@ CLAIM = Deletion(
 )
 
 
-def facts(change=NAMESPACE, *objects, **fields):
-    world = snapshot(*objects)
-    held = fields.pop("hold", Hold(tuple(world.environments.values()), ()))
-    plain = Facts(
+def build_facts(change=NAMESPACE, *objects, **fields):
+    world = build_snapshot(*objects)
+    held = fields.pop("hold", ApplicableEnvironments(tuple(world.environments.values()), ()))
+    plain = DecisionFacts(
         who=AGENT,
-        user=user(KIRO),
+        user=build_user_info(KIRO),
         change=change,
         snapshot=world,
         now=LATER,
@@ -69,92 +78,129 @@ def facts(change=NAMESPACE, *objects, **fields):
     return replace(plain, **fields)
 
 
-def losing(volumes, balancers):
+def build_losses_field(volumes, balancers):
     return {"losses": {REQUEST.target: Losses(volumes, balancers)}}
 
 
-def permitted(found):
-    assert isinstance(found, Permit)
-    return found.reason
+def assert_allowed(decision):
+    assert isinstance(decision, AllowVerdict)
+    return decision.reason
 
 
-def withheld(found):
-    assert isinstance(found, Withhold)
-    return found
+def assert_denied(decision):
+    assert isinstance(decision, DenyVerdict)
+    return decision
 
 
-# ── 1 and 2 ───────────────────────────────────────────────────────────────────────────────────────
+# ── Steps 1 and 2: our custom resources, and changes that need no approval ──
 
-SETTING = Setting(
+SETTING = ConfigResourceWrite(
     Target("kube-countersign.dev", "v1alpha1", "reviewers", "erin"),
     Change(new="sha256:n"),
     Operation.CREATE,
 )
 
 
-def test_agents_never_write_our_settings_signed_for_or_not():
-    signed = change_request(operation="CREATE", target=SETTING.target, change=SETTING.change)
-    for held in (Hold((), ()), Hold((), (DEFAULT,)), Hold((DEFAULT,), ())):
+def test_agents_cannot_write_our_resources_even_with_approval():
+    signed = build_change_request(operation="CREATE", target=SETTING.target, change=SETTING.change)
+    for held in (
+        ApplicableEnvironments((), ()),
+        ApplicableEnvironments((), (DEFAULT,)),
+        ApplicableEnvironments((DEFAULT,), ()),
+    ):
         assert (
-            withheld(decide(facts(SETTING, signed, approval(signed), hold=held))).reason
+            assert_denied(
+                decide_admission(build_facts(SETTING, signed, build_approval(signed), hold=held))
+            ).reason
             is Reason.FORBIDDEN
         )
 
 
-def test_what_nothing_holds_is_let_through():
-    assert permitted(decide(facts(hold=Hold((), ())))) is Reason.NOT_HELD
-    assert permitted(decide(facts(hold=Hold((), (DEFAULT,))))) is Reason.EXCEPTED
+def test_change_is_allowed_if_no_environment_requires_approval():
     assert (
-        withheld(decide(facts(hold=Hold((DEFAULT,), (environment("x"),))))).reason is Reason.PENDING
+        assert_allowed(decide_admission(build_facts(hold=ApplicableEnvironments((), ()))))
+        is Reason.NOT_HELD
+    )
+    assert (
+        assert_allowed(decide_admission(build_facts(hold=ApplicableEnvironments((), (DEFAULT,)))))
+        is Reason.EXCEPTED
+    )
+    assert (
+        assert_denied(
+            decide_admission(
+                build_facts(hold=ApplicableEnvironments((DEFAULT,), (build_environment("x"),)))
+            )
+        ).reason
+        is Reason.PENDING
     )
 
 
-def test_settings_are_judged_elsewhere():
+def test_environment_lookup_rejects_changes_to_our_own_resources():
     with pytest.raises(TypeError):
-        holding(SETTING, AGENT, user(KIRO), snapshot())
+        find_environments_requiring_approval(
+            SETTING, AGENT, build_user_info(KIRO), build_snapshot()
+        )
 
 
-def test_what_holds_a_deletion_and_a_relabelling():
-    prod = environment("prod", selector=Selector({"tier": "prod"}))
-    world = snapshot(DEFAULT, prod)
+def test_deletion_matches_all_covering_environments_and_relabel_only_those_left():
+    prod = build_environment("prod", selector=Selector({"tier": "prod"}))
+    world = build_snapshot(DEFAULT, prod)
     deletion = replace(NAMESPACE, labels={"tier": "prod"})
-    relabelling = Relabelling(REQUEST.target, Change(), {"tier": "prod"}, {})
-    assert holding(deletion, AGENT, user(KIRO), world).environments == (DEFAULT, prod)
-    assert holding(relabelling, AGENT, user(KIRO), world).environments == (prod,)
+    relabelling = NamespaceRelabel(REQUEST.target, Change(), {"tier": "prod"}, {})
+    assert find_environments_requiring_approval(
+        deletion, AGENT, build_user_info(KIRO), world
+    ).environments == (DEFAULT, prod)
+    assert find_environments_requiring_approval(
+        relabelling, AGENT, build_user_info(KIRO), world
+    ).environments == (prod,)
 
 
 # ── 3: own work ───────────────────────────────────────────────────────────────────────────────────
 
 MINE = replace(NAMESPACE, annotations={"kube-countersign.dev/created-by": KIRO})
-FRESH = environment(own_work=HOUR)
-NOTHING = {"losses": {REQUEST.target: Losses(0, 5, makers=frozenset())}}
+FRESH = build_environment(own_work=HOUR)
+NOTHING = {"losses": {REQUEST.target: Losses(0, 5, creators=frozenset())}}
 
 
 @pytest.mark.parametrize(
     ("fields", "passes"),
     [
         ({}, True),
-        (losing(1, 0), False),
-        (losing(None, None), False),
+        (build_losses_field(1, 0), False),
+        (build_losses_field(None, None), False),
         ({"created": NOW - HOUR}, False),
         ({"created": None}, False),
-        ({"user": user("system:serviceaccount:agents:rogue")}, False),
+        ({"user": build_user_info("system:serviceaccount:agents:rogue")}, False),
         ({"change": NAMESPACE}, False),
-        ({"hold": Hold((FRESH, environment("strict")), ())}, False),
-        ({"hold": Hold((FRESH, environment("also", own_work=2 * HOUR)), ())}, True),
-        ({"hold": Hold((FRESH, environment("audit", mode=Mode.AUDIT)), ())}, True),
-        ({"change": Relabelling(MINE.target, Change(), {"a": "b"}, {})}, False),
+        ({"hold": ApplicableEnvironments((FRESH, build_environment("strict")), ())}, False),
+        (
+            {
+                "hold": ApplicableEnvironments(
+                    (FRESH, build_environment("also", own_work=2 * HOUR)), ()
+                )
+            },
+            True,
+        ),
+        (
+            {
+                "hold": ApplicableEnvironments(
+                    (FRESH, build_environment("audit", mode=Mode.AUDIT)), ()
+                )
+            },
+            True,
+        ),
+        ({"change": NamespaceRelabel(MINE.target, Change(), {"a": "b"}, {})}, False),
     ],
 )
-def test_own_work_passes_only_while_all_of_it_holds(fields, passes):
-    found = decide(replace(facts(MINE, FRESH, **NOTHING, created=NOW), **fields))
+def test_own_work_is_allowed_only_if_every_condition_is_met(fields, passes):
+    found = decide_admission(replace(build_facts(MINE, FRESH, **NOTHING, created=NOW), **fields))
     if not passes:
-        assert withheld(found).reason is Reason.PENDING
+        assert assert_denied(found).reason is Reason.PENDING
     else:
-        assert permitted(found) in (Reason.OWN_WORK, Reason.AUDIT)
+        assert assert_allowed(found) in (Reason.OWN_WORK, Reason.AUDIT)
 
 
-# ── 4: signed for ─────────────────────────────────────────────────────────────────────────────────
+# ── Step 4: approved ──
 
 
 OTHERS = [
@@ -165,121 +211,151 @@ OTHERS = [
     ("another kind", {"change": replace(NAMESPACE, target=replace(NAMESPACE.target, resource="persistentvolumes"))}),
     ("another group", {"change": replace(NAMESPACE, target=replace(NAMESPACE.target, group="example.com"))}),
     ("another content", {"change": replace(NAMESPACE, change=Change(old="sha256:other"))}),
-    ("another operation", {"change": Relabelling(NAMESPACE.target, NAMESPACE.change, {"a": "b"}, {})}),
+    ("another operation", {"change": NamespaceRelabel(NAMESPACE.target, NAMESPACE.change, {"a": "b"}, {})}),
     ("too late", {"now": NOW + 2 * HOUR}),
     ("expired", {"now": REQUEST.expires_at}),
-    ("more volumes to lose", losing(3, 1)),
-    ("more load balancers to lose", losing(2, 2)),
-    ("an environment more that nobody signed enough for", {"hold": Hold((DEFAULT, environment("strict", required=2)), ())}),
+    ("more volumes to lose", build_losses_field(3, 1)),
+    ("more load balancers to lose", build_losses_field(2, 2)),
+    ("an environment more that nobody signed enough for", {"hold": ApplicableEnvironments((DEFAULT, build_environment("strict", required=2)), ())}),
     ("the signer sponsors the agent now", {"who": replace(AGENT, sponsors=("alice", "bob"))}),
 ]  # fmt: skip
 
 
 @pytest.mark.parametrize("fields", [pytest.param(row[1], id=row[0]) for row in OTHERS])
-def test_nothing_else_passes(fields):
-    signed = facts(NAMESPACE, REQUEST, approval(REQUEST))
-    assert permitted(decide(signed)) is Reason.APPROVED
-    assert withheld(decide(replace(signed, **fields))).reason is Reason.PENDING
+def test_approval_covers_only_the_same_requester_and_change(fields):
+    signed = build_facts(NAMESPACE, REQUEST, build_approval(REQUEST))
+    assert assert_allowed(decide_admission(signed)) is Reason.APPROVED
+    assert assert_denied(decide_admission(replace(signed, **fields))).reason is Reason.PENDING
 
 
-def test_only_the_last_round_counts():
+def test_only_approvals_of_the_latest_round_count():
     second = replace(
-        change_request(change=Change(old=OLD), round=2), meta=Meta("second", created=NOW)
+        build_change_request(change=Change(old=OLD), round=2), meta=Meta("second", created=NOW)
     )
-    world = (REQUEST, approval(REQUEST), second)
-    found = withheld(decide(facts(NAMESPACE, *world)))
+    world = (REQUEST, build_approval(REQUEST), second)
+    found = assert_denied(decide_admission(build_facts(NAMESPACE, *world)))
     assert (found.request, found.next_round) == (second, 0)
-    assert permitted(decide(facts(NAMESPACE, *world, approval(second, "carol")))) is Reason.APPROVED
-    assert current_round(act_of(REQUEST), snapshot(*world)) == second
-    assert current_round("unknown", snapshot(*world)) is None
-
-
-def test_an_update_loses_nothing_so_a_count_of_its_namespace_does_not_end_it():
-    change = Relabelling(NAMESPACE.target, Change(old="sha256:o", new="sha256:n"), {"a": "b"}, {})
-    request = change_request(operation="UPDATE", change=change.change, losses=Losses())
     assert (
-        permitted(decide(facts(change, request, approval(request), **losing(9, 9))))
+        assert_allowed(
+            decide_admission(build_facts(NAMESPACE, *world, build_approval(second, "carol")))
+        )
         is Reason.APPROVED
     )
+    assert find_current_round(compute_act_digest(REQUEST), build_snapshot(*world)) == second
+    assert find_current_round("unknown", build_snapshot(*world)) is None
 
 
-def test_a_load_balancer_that_nobody_counted_before_an_upgrade_ends_no_request():
-    service = replace(
-        NAMESPACE,
-        target=Target("", "v1", "services", "web", "payments", "service-1"),
-        held_in="payments",
+def test_approved_update_is_allowed_whatever_its_namespaces_losses():
+    change = NamespaceRelabel(
+        NAMESPACE.target, Change(old="sha256:o", new="sha256:n"), {"a": "b"}, {}
     )
-    request = change_request(target=service.target, change=service.change, losses=Losses(volumes=0))
-    found = facts(service, request, approval(request), losses={service.target: Losses(0, 1)})
-    assert permitted(decide(found)) is Reason.APPROVED
-
-
-# ── 4: covered ────────────────────────────────────────────────────────────────────────────────────
-
-
-def test_an_approved_namespace_covers_what_is_inside():
-    found = decide(facts(CLAIM, REQUEST, approval(REQUEST)))
-    assert isinstance(found, Permit)
-    assert (found.reason, found.request) == (Reason.COVERED, REQUEST)
-
-
-NOT_COVERED = [
-    ("outside", {"change": replace(CLAIM, target=replace(CLAIM.target, namespace="orders")), "namespace": namespace("orders")}),
-    ("a namespace of that name that came after", {"namespace": namespace("payments", uid="new")}),
-    ("a namespace that has got a cascade", {"namespace": replace(HOME, digest="sha256:d")}),
-    ("a namespace that is gone", {"namespace": None}),
-    ("what belongs to the cluster", {"change": replace(CLAIM, target=replace(CLAIM.target, namespace="", resource="persistentvolumes"))}),
-    ("another requester", {"who": replace(AGENT, key="system:serviceaccount:agents:rogue")}),
-    ("before the quorum", {"snapshot": snapshot(REQUEST)}),
-    ("after the window", {"now": NOW + 2 * HOUR}),
-    ("the signer sponsors the agent now", {"who": replace(AGENT, sponsors=("alice", "bob"))}),
-    ("after a rejection", {"snapshot": snapshot(REQUEST, approval(REQUEST), approval(REQUEST, "carol", verdict=ReviewerVerdict.REJECT))}),
-    ("more to lose in the namespace", losing(3, 1)),
-    ("an environment more that nobody signed enough for", {"hold": Hold((DEFAULT, environment("strict", required=2)), ())}),
-    ("an update inside", {"change": Relabelling(CLAIM.target, CLAIM.change, {}, {})}),
-]  # fmt: skip
-
-
-@pytest.mark.parametrize("fields", [pytest.param(row[1], id=row[0]) for row in NOT_COVERED])
-def test_it_covers_nothing_else(fields):
-    signed = facts(CLAIM, REQUEST, approval(REQUEST))
-    assert permitted(decide(signed)) is Reason.COVERED
-    assert withheld(decide(replace(signed, **fields))).reason is Reason.PENDING
-
-
-def test_an_approved_claim_does_not_cover_its_namespace():
-    claim = change_request(target=CLAIM.target, change=CLAIM.change, losses=Losses(volumes=1))
-    assert permitted(decide(facts(CLAIM, claim, approval(claim)))) is Reason.APPROVED
-    assert withheld(decide(facts(NAMESPACE, claim, approval(claim)))).reason is Reason.PENDING
-    assert facts(NAMESPACE).namespace_act is None
-
-
-# ── 5: audit ──────────────────────────────────────────────────────────────────────────────────────
-
-AUDIT = environment("audit", mode=Mode.AUDIT, required=5)
-
-
-def test_audit_lets_through_what_only_it_would_hold():
-    found = decide(facts(hold=Hold((AUDIT,), ())))
-    assert isinstance(found, Permit)
-    assert (found.reason, found.held) == (Reason.AUDIT, (AUDIT,))
-
-
-def test_audit_neither_helps_nor_hinders_others():
-    waiting = withheld(decide(facts(hold=Hold((AUDIT, DEFAULT), ()))))
-    assert waiting.held == (DEFAULT,)
+    request = build_change_request(operation="UPDATE", change=change.change, losses=Losses())
     assert (
-        permitted(
-            decide(facts(NAMESPACE, REQUEST, approval(REQUEST), hold=Hold((AUDIT, DEFAULT), ())))
+        assert_allowed(
+            decide_admission(
+                build_facts(change, request, build_approval(request), **build_losses_field(9, 9))
+            )
         )
         is Reason.APPROVED
     )
 
 
-# ── 6: refused ────────────────────────────────────────────────────────────────────────────────────
+def test_load_balancer_uncounted_before_an_upgrade_keeps_the_approval_valid():
+    service = replace(
+        NAMESPACE,
+        target=Target("", "v1", "services", "web", "payments", "service-1"),
+        protecting_namespace="payments",
+    )
+    request = build_change_request(
+        target=service.target, change=service.change, losses=Losses(volumes=0)
+    )
+    found = build_facts(
+        service, request, build_approval(request), losses={service.target: Losses(0, 1)}
+    )
+    assert assert_allowed(decide_admission(found)) is Reason.APPROVED
+
+
+# ── Step 4: covered by an approved namespace deletion ──
+
+
+def test_approved_namespace_deletion_covers_deletions_inside_it():
+    found = decide_admission(build_facts(CLAIM, REQUEST, build_approval(REQUEST)))
+    assert isinstance(found, AllowVerdict)
+    assert (found.reason, found.request) == (Reason.COVERED, REQUEST)
+
+
+NOT_COVERED = [
+    ("outside", {"change": replace(CLAIM, target=replace(CLAIM.target, namespace="orders")), "namespace": build_namespace("orders")}),
+    ("a namespace of that name that came after", {"namespace": build_namespace("payments", uid="new")}),
+    ("a namespace that has got a cascade", {"namespace": replace(HOME, digest="sha256:d")}),
+    ("a namespace that is gone", {"namespace": None}),
+    ("what belongs to the cluster", {"change": replace(CLAIM, target=replace(CLAIM.target, namespace="", resource="persistentvolumes"))}),
+    ("another requester", {"who": replace(AGENT, key="system:serviceaccount:agents:rogue")}),
+    ("before the quorum", {"snapshot": build_snapshot(REQUEST)}),
+    ("after the window", {"now": NOW + 2 * HOUR}),
+    ("the signer sponsors the agent now", {"who": replace(AGENT, sponsors=("alice", "bob"))}),
+    ("after a rejection", {"snapshot": build_snapshot(REQUEST, build_approval(REQUEST), build_approval(REQUEST, "carol", verdict=ReviewerVerdict.REJECT))}),
+    ("more to lose in the namespace", build_losses_field(3, 1)),
+    ("an environment more that nobody signed enough for", {"hold": ApplicableEnvironments((DEFAULT, build_environment("strict", required=2)), ())}),
+    ("an update inside", {"change": NamespaceRelabel(CLAIM.target, CLAIM.change, {}, {})}),
+]  # fmt: skip
+
+
+@pytest.mark.parametrize("fields", [pytest.param(row[1], id=row[0]) for row in NOT_COVERED])
+def test_approved_namespace_deletion_covers_nothing_else(fields):
+    signed = build_facts(CLAIM, REQUEST, build_approval(REQUEST))
+    assert assert_allowed(decide_admission(signed)) is Reason.COVERED
+    assert assert_denied(decide_admission(replace(signed, **fields))).reason is Reason.PENDING
+
+
+def test_approved_pvc_deletion_does_not_cover_its_namespace():
+    claim = build_change_request(target=CLAIM.target, change=CLAIM.change, losses=Losses(volumes=1))
+    assert (
+        assert_allowed(decide_admission(build_facts(CLAIM, claim, build_approval(claim))))
+        is Reason.APPROVED
+    )
+    assert (
+        assert_denied(decide_admission(build_facts(NAMESPACE, claim, build_approval(claim)))).reason
+        is Reason.PENDING
+    )
+    assert build_facts(NAMESPACE).namespace_deletion_act is None
+
+
+# ── 5: audit ──────────────────────────────────────────────────────────────────────────────────────
+
+AUDIT = build_environment("audit", mode=Mode.AUDIT, required=5)
+
+
+def test_change_covered_only_by_an_audit_environment_is_allowed():
+    found = decide_admission(build_facts(hold=ApplicableEnvironments((AUDIT,), ())))
+    assert isinstance(found, AllowVerdict)
+    assert (found.reason, found.environments) == (Reason.AUDIT, (AUDIT,))
+
+
+def test_audit_environment_does_not_affect_enforcing_environments():
+    waiting = assert_denied(
+        decide_admission(build_facts(hold=ApplicableEnvironments((AUDIT, DEFAULT), ())))
+    )
+    assert waiting.environments == (DEFAULT,)
+    assert (
+        assert_allowed(
+            decide_admission(
+                build_facts(
+                    NAMESPACE,
+                    REQUEST,
+                    build_approval(REQUEST),
+                    hold=ApplicableEnvironments((AUDIT, DEFAULT), ()),
+                )
+            )
+        )
+        is Reason.APPROVED
+    )
+
+
+# ── Step 6: denied ──
 
 REJECTED_AT = NOW + 10 * MINUTE
-NO = approval(REQUEST, "carol", at=REJECTED_AT, verdict=ReviewerVerdict.REJECT)
+NO = build_approval(REQUEST, "carol", at=REJECTED_AT, verdict=ReviewerVerdict.REJECT)
 
 
 @pytest.mark.parametrize(
@@ -288,13 +364,13 @@ NO = approval(REQUEST, "carol", at=REJECTED_AT, verdict=ReviewerVerdict.REJECT)
         pytest.param((), LATER, Reason.PENDING, 0, id="waits"),
         pytest.param((), REQUEST.expires_at, Reason.PENDING, 2, id="expired: the next round opens"),
         pytest.param(
-            (approval(REQUEST, at=NOW),),
+            (build_approval(REQUEST, at=NOW),),
             NOW + HOUR,
             Reason.PENDING,
             2,
             id="not used in time: the next round opens",
         ),
-        pytest.param((approval(REQUEST), NO), LATER, Reason.REJECTED, 0, id="rejected"),
+        pytest.param((build_approval(REQUEST), NO), LATER, Reason.REJECTED, 0, id="rejected"),
         pytest.param(
             (NO,),
             REJECTED_AT + HOUR - timedelta(seconds=1),
@@ -319,8 +395,8 @@ NO = approval(REQUEST, "carol", at=REJECTED_AT, verdict=ReviewerVerdict.REJECT)
         ),
     ],
 )
-def test_when_the_next_round_opens(signed, now, reason, next_round):
-    found = withheld(decide(facts(NAMESPACE, REQUEST, *signed, now=now)))
+def test_next_round_opens_after_expiry_or_the_rejections_cool_off(signed, now, reason, next_round):
+    found = assert_denied(decide_admission(build_facts(NAMESPACE, REQUEST, *signed, now=now)))
     assert (found.reason, found.next_round, found.request) == (reason, next_round, REQUEST)
     if reason is Reason.REJECTED:
         assert found.until == (
@@ -328,9 +404,9 @@ def test_when_the_next_round_opens(signed, now, reason, next_round):
         )
 
 
-def test_the_first_round_is_opened_where_there_is_none():
-    found = withheld(decide(facts()))
-    assert (found.reason, found.next_round, found.request, found.held) == (
+def test_first_denial_opens_the_first_round():
+    found = assert_denied(decide_admission(build_facts()))
+    assert (found.reason, found.next_round, found.request, found.environments) == (
         Reason.PENDING,
         1,
         None,
@@ -338,68 +414,96 @@ def test_the_first_round_is_opened_where_there_is_none():
     )
 
 
-def test_a_generated_name_cannot_be_signed_for():
+def test_creation_with_generate_name_cannot_be_approved():
     human = Human("erin@example.com", "")
-    found = withheld(decide(facts(replace(SETTING, generated=True), who=human)))
+    found = assert_denied(
+        decide_admission(build_facts(replace(SETTING, generated=True), who=human))
+    )
     assert (found.reason, found.next_round) == (Reason.FORBIDDEN, 0)
     assert "metadata.name" in found.sentence
-    assert withheld(decide(facts(SETTING, who=human))).reason is Reason.PENDING
+    assert assert_denied(decide_admission(build_facts(SETTING, who=human))).reason is Reason.PENDING
     assert (
-        permitted(decide(facts(replace(SETTING, generated=True), who=human, hold=Hold((), ()))))
+        assert_allowed(
+            decide_admission(
+                build_facts(
+                    replace(SETTING, generated=True), who=human, hold=ApplicableEnvironments((), ())
+                )
+            )
+        )
         is Reason.NOT_HELD
     )
 
 
-def test_a_shared_admin_account_needs_one_more_though_its_agent_asked():
-    """The agent and the human behind it may bear one name, and so share an act."""
-    request = change_request(
+def test_shared_admin_account_needs_an_extra_approval_even_via_its_agent():
+    """An agent and the human who runs it may have the same username, and so share one act."""
+    request = build_change_request(
         change=Change(old=OLD), requester=Requester("admin", "admin", ("kiro",), ("alice",))
     )
     agent, human = Agent("admin", ("kiro",), ("alice",), "admin"), Human("admin", "")
-    world = (request, approval(request))
+    world = (request, build_approval(request))
     assert (
-        permitted(decide(facts(NAMESPACE, *world, who=agent, user=user("admin"))))
+        assert_allowed(
+            decide_admission(
+                build_facts(NAMESPACE, *world, who=agent, user=build_user_info("admin"))
+            )
+        )
         is Reason.APPROVED
     )
     assert (
-        withheld(decide(facts(NAMESPACE, *world, who=human, user=user("admin")))).reason
+        assert_denied(
+            decide_admission(
+                build_facts(NAMESPACE, *world, who=human, user=build_user_info("admin"))
+            )
+        ).reason
         is Reason.PENDING
     )
 
 
-def test_a_person_is_not_a_requester_under_another_name():
-    request = change_request(
+def test_requester_cannot_approve_own_change_under_another_username():
+    request = build_change_request(
         change=Change(old=OLD), requester=Requester("bob@example.com", "bob@example.com")
     )
     bob = Human("bob@example.com", "bob")
-    people = (person("bob", usernames=("bob@example.com", "oidc:bob")), person("carol"))
+    people = (build_person("bob", usernames=("bob@example.com", "oidc:bob")), build_person("carol"))
     assert (
-        withheld(decide(facts(NAMESPACE, request, approval(request), *people, who=bob))).reason
+        assert_denied(
+            decide_admission(
+                build_facts(NAMESPACE, request, build_approval(request), *people, who=bob)
+            )
+        ).reason
         is Reason.PENDING
     )
     assert (
-        permitted(decide(facts(NAMESPACE, request, approval(request, "carol"), *people, who=bob)))
+        assert_allowed(
+            decide_admission(
+                build_facts(NAMESPACE, request, build_approval(request, "carol"), *people, who=bob)
+            )
+        )
         is Reason.APPROVED
     )
 
 
-def test_each_environment_needs_its_own():
-    sre, web = environment("sre", teams=("sre",)), environment("web", teams=("web",))
-    request = change_request(change=Change(old=OLD), environments=("sre", "web"))
-    people = (person("bob", teams=("sre",)), person("carol", teams=("web",)))
+def test_each_environment_needs_its_own_quorum():
+    sre, web = build_environment("sre", teams=("sre",)), build_environment("web", teams=("web",))
+    request = build_change_request(change=Change(old=OLD), environments=("sre", "web"))
+    people = (build_person("bob", teams=("sre",)), build_person("carol", teams=("web",)))
     both = (sre, web)
     assert (
-        withheld(decide(facts(NAMESPACE, request, approval(request), *both, *people))).reason
+        assert_denied(
+            decide_admission(
+                build_facts(NAMESPACE, request, build_approval(request), *both, *people)
+            )
+        ).reason
         is Reason.PENDING
     )
     assert (
-        permitted(
-            decide(
-                facts(
+        assert_allowed(
+            decide_admission(
+                build_facts(
                     NAMESPACE,
                     request,
-                    approval(request),
-                    approval(request, "carol"),
+                    build_approval(request),
+                    build_approval(request, "carol"),
                     *both,
                     *people,
                 )

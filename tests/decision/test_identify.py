@@ -1,4 +1,4 @@
-"""Who asks: from `userInfo` alone."""
+"""Tests for identifying the requester, which uses only the request's `userInfo`."""
 
 import json
 import re
@@ -12,45 +12,51 @@ from hypothesis import strategies as st
 from countersign.api.types import Subject, SubjectKind
 from countersign.decision.identify import (
     BUILTIN_CONTROLLERS,
+    ActorDirectory,
     Agent,
-    Directory,
     Human,
     Machine,
-    exact_username,
-    glob,
-    matches,
+    compile_glob,
+    get_exact_username,
+    subject_matches_user,
 )
-from tests.decision._subject_cases import MATCHES, group, named
-from tests.support.objects import KIRO, account, identity, person, user
+from tests.decision._subject_cases import MATCHES, build_group_subject, build_user_subject
+from tests.support.objects import (
+    KIRO,
+    build_account_subject,
+    build_identity,
+    build_person,
+    build_user_info,
+)
 
 
 def identify(who, identities, reviewers):
-    return Directory(identities, reviewers).identify(who)
+    return ActorDirectory(identities, reviewers).identify_user(who)
 
 
 @pytest.mark.parametrize(
     ("subject", "who", "expected"), [pytest.param(*row[1:], id=row[0]) for row in MATCHES]
 )
-def test_a_subject_matches(subject, who, expected):
-    assert matches(subject, who) is expected
-    found = Directory([identity("x", subject)], []).identify(who)
+def test_subject_matching_and_identity_index_agree_with_expected_result(subject, who, expected):
+    assert subject_matches_user(subject, who) is expected
+    found = ActorDirectory([build_identity("x", subject)], []).identify_user(who)
     assert isinstance(found, Agent) is expected, "the index must say what the subject says"
 
 
-def test_letters_beyond_ascii_match_in_every_case_and_form():
-    """The API server's conditions know A to Z only."""
-    assert matches(named("bj\u00f6rn"), user("BJO\u0308RN"))
+def test_non_ascii_username_matches_in_any_case_and_unicode_form():
+    """The API server's match conditions can fold the case of A to Z only."""
+    assert subject_matches_user(build_user_subject("bj\u00f6rn"), build_user_info("BJO\u0308RN"))
 
 
 @given(st.text("ab**?.[]^$\\\n", max_size=8), st.text("aab.[]\n", max_size=8))
-def test_globs_are_those_of_the_shell_without_classes(pattern, text):
+def test_globs_match_like_shell_globs_without_character_classes(pattern, text):
     expected = re.compile(translate(pattern.replace("[", "[[]"))).match(text)
-    assert bool(glob(pattern).fullmatch(text)) == bool(expected)
+    assert bool(compile_glob(pattern).fullmatch(text)) == bool(expected)
 
 
-def test_many_stars_cost_no_more_than_one():
+def test_glob_with_many_stars_does_not_backtrack_exponentially():
     begun = time.process_time()
-    assert not glob("*a" * 30 + "b").fullmatch("a" * 3000)
+    assert not compile_glob("*a" * 30 + "b").fullmatch("a" * 3000)
     assert time.process_time() - begun < 1
 
 
@@ -67,11 +73,11 @@ def test_many_stars_cost_no_more_than_one():
         ("", Human),
     ],
 )
-def test_agent_machine_or_human(username, expected):
-    assert isinstance(identify(user(username), [identity()], []), expected)
+def test_requester_is_identified_as_agent_machine_or_human(username, expected):
+    assert isinstance(identify(build_user_info(username), [build_identity()], []), expected)
 
 
-def test_built_in_controllers_are_a_literal_list():
+def test_built_in_controllers_are_matched_by_exact_name_only():
     for name, builtin in (
         ("kube-controller-manager", True),
         ("serviceaccount:kube-system:namespace-controller", True),
@@ -80,40 +86,49 @@ def test_built_in_controllers_are_a_literal_list():
         ("serviceaccount:default:namespace-controller", False),
         ("kube-scheduler", False),
     ):
-        assert identify(user(f"system:{name}"), [], []) == Machine(
+        assert identify(build_user_info(f"system:{name}"), [], []) == Machine(
             f"system:{name}", builtin=builtin
         )
     assert not any("*" in name for name in BUILTIN_CONTROLLERS)
 
 
-def test_an_agent_is_an_agent_though_a_reviewer_bears_the_name():
+def test_agent_with_a_reviewers_username_is_still_an_agent():
     found = identify(
-        user("bob@example.com", "ai-agents"), [identity("a", group("ai-agents"))], [person("bob")]
+        build_user_info("bob@example.com", "ai-agents"),
+        [build_identity("a", build_group_subject("ai-agents"))],
+        [build_person("bob")],
     )
     assert isinstance(found, Agent)
 
 
-def test_a_human_is_the_person_of_that_username():
-    people = [person("bob", usernames=("bob@example.com", "oidc:bob"))]
-    assert identify(user("oidc:bob"), [], people) == Human("oidc:bob", "bob")
-    assert identify(user("bob"), [], people) == Human("bob", "")
+def test_human_is_linked_to_the_reviewer_with_that_username():
+    people = [build_person("bob", usernames=("bob@example.com", "oidc:bob"))]
+    assert identify(build_user_info("oidc:bob"), [], people) == Human("oidc:bob", "bob")
+    assert identify(build_user_info("bob"), [], people) == Human("bob", "")
 
 
-def test_all_identities_that_match_give_their_sponsors():
+def test_agent_gets_the_sponsors_of_all_matching_identities():
     identities = [
-        identity("kiro", sponsors=("zoe", "alice")),
-        identity("a", group("ai-agents")),
-        identity("other", sponsors=("eve",)),
+        build_identity("kiro", sponsors=("zoe", "alice")),
+        build_identity("a", build_group_subject("ai-agents")),
+        build_identity("other", sponsors=("eve",)),
     ]
-    assert identify(user(KIRO, "ai-agents"), identities, []) == Agent(
+    assert identify(build_user_info(KIRO, "ai-agents"), identities, []) == Agent(
         KIRO, ("a", "kiro"), ("alice", "zoe"), KIRO
     )
 
 
-def test_under_sponsor_from_username_the_human_is_the_sponsor():
+def test_sponsor_from_username_makes_the_user_a_sponsor():
     found = identify(
-        user("alice@example.com"),
-        [identity("a", named("*@example.com"), sponsors=("bob",), sponsor_from_username=True)],
+        build_user_info("alice@example.com"),
+        [
+            build_identity(
+                "a",
+                build_user_subject("*@example.com"),
+                sponsors=("bob",),
+                sponsor_from_username=True,
+            )
+        ],
         [],
     )
     assert found.sponsors == ("alice@example.com", "bob")
@@ -122,69 +137,79 @@ def test_under_sponsor_from_username_the_human_is_the_sponsor():
 @pytest.mark.parametrize(
     ("subjects", "username", "expected"),
     [
-        ((account("agents", "kiro"),), KIRO, KIRO),
-        ((account("agents", "*"),), KIRO, KIRO),
-        ((named("kiro"),), "kiro", "kiro"),
-        ((named("k*"),), "kiro", '["x/User:k*"]'),
-        ((group("g"),), "kiro", '["x/Group:g"]'),
-        ((named("k*"), group("g"), named("*o")), "kiro", '["x/Group:g", "x/User:*o", "x/User:k*"]'),
-        ((named("k*"), named("kiro")), "kiro", "kiro"),
-        ((named('["x/Group:g"]'),), '["x/Group:g"]', json.dumps('["x/Group:g"]')),
-        # A human may bear the same name: what the agent may do is no act of the human's.
-        ((named("kiro", groups=("g",)),), "kiro", '["x/User:kiro"]'),
+        ((build_account_subject("agents", "kiro"),), KIRO, KIRO),
+        ((build_account_subject("agents", "*"),), KIRO, KIRO),
+        ((build_user_subject("kiro"),), "kiro", "kiro"),
+        ((build_user_subject("k*"),), "kiro", '["x/User:k*"]'),
+        ((build_group_subject("g"),), "kiro", '["x/Group:g"]'),
+        (
+            (build_user_subject("k*"), build_group_subject("g"), build_user_subject("*o")),
+            "kiro",
+            '["x/Group:g", "x/User:*o", "x/User:k*"]',
+        ),
+        ((build_user_subject("k*"), build_user_subject("kiro")), "kiro", "kiro"),
+        ((build_user_subject('["x/Group:g"]'),), '["x/Group:g"]', json.dumps('["x/Group:g"]')),
+        # A human may have the same username, and the agent's approvals must not apply to that
+        # human.
+        ((build_user_subject("kiro", groups=("g",)),), "kiro", '["x/User:kiro"]'),
         (
             (Subject(SubjectKind.SERVICE_ACCOUNT, "*", "agents", groups=("g",)),),
             KIRO,
             f'["x/ServiceAccount:{KIRO}"]',
         ),
-        ((named("kiro", groups=("g",)), named("kiro")), "kiro", "kiro"),
+        ((build_user_subject("kiro", groups=("g",)), build_user_subject("kiro")), "kiro", "kiro"),
     ],
 )
-def test_the_key_of_an_agent(subjects, username, expected):
-    assert identify(user(username, "g"), [identity("x", *subjects)], []).key == expected
+def test_agents_requester_key_depends_on_its_matching_subjects(subjects, username, expected):
+    assert (
+        identify(build_user_info(username, "g"), [build_identity("x", *subjects)], []).key
+        == expected
+    )
 
 
-def test_an_agent_and_a_human_of_one_name_share_no_act():
+def test_agents_and_human_with_one_username_get_different_requester_keys():
     identities = [
-        identity("a", named("alice", extra={"agent": ("1",)})),
-        identity("b", named("alice", extra={"agent": ("2",)})),
+        build_identity("a", build_user_subject("alice", extra={"agent": ("1",)})),
+        build_identity("b", build_user_subject("alice", extra={"agent": ("2",)})),
     ]
     users = (
-        user("alice"),
-        user("alice", agent=("1",)),
-        user("alice", agent=("2",)),
-        user("alice", agent=("1", "2")),
+        build_user_info("alice"),
+        build_user_info("alice", agent=("1",)),
+        build_user_info("alice", agent=("2",)),
+        build_user_info("alice", agent=("1", "2")),
     )
     assert len({identify(each, identities, []).key for each in users}) == len(users)
 
 
 @given(st.text(max_size=12), st.text(max_size=12))
-def test_no_two_names_have_the_same_key(one, other):
-    keys = {identify(user(name), [], []).key for name in (one, other)}
+def test_different_usernames_never_share_a_requester_key(one, other):
+    keys = {identify(build_user_info(name), [], []).key for name in (one, other)}
     assert len(keys) == len({one, other})
     assert not any(key.startswith("[") for key in keys), "only a list of subjects begins so"
 
 
-def test_exact_names_and_others():
-    assert exact_username(account("agents", "kiro")) == KIRO
-    assert exact_username(account("agents", "*")) == ""
-    assert exact_username(named("kiro")) == "kiro"
-    assert exact_username(named("k*")) == ""
-    assert exact_username(named("k?")) == ""
-    assert exact_username(group("kiro")) == ""
+def test_only_user_and_account_subjects_without_globs_have_an_exact_username():
+    assert get_exact_username(build_account_subject("agents", "kiro")) == KIRO
+    assert get_exact_username(build_account_subject("agents", "*")) == ""
+    assert get_exact_username(build_user_subject("kiro")) == "kiro"
+    assert get_exact_username(build_user_subject("k*")) == ""
+    assert get_exact_username(build_user_subject("k?")) == ""
+    assert get_exact_username(build_group_subject("kiro")) == ""
 
 
-def test_names_are_remembered_as_they_are_and_not_without_end(monkeypatch):
-    """Agents may have another username in each session."""
-    monkeypatch.setattr("countersign.decision.identify._MOST_NAMED", 3)
-    directory = Directory([identity("a", named("bob@*"))], [person("bob")])
-    assert (
-        directory.named("bob@example.com")
-        == directory.named("bob@example.com")
-        == directory.identify(user("bob@example.com"))
+def test_username_cache_is_case_sensitive_and_bounded(monkeypatch):
+    """The cache needs a limit, because an agent may have a new username in each session."""
+    monkeypatch.setattr("countersign.decision.identify._MAX_CACHED_USERNAMES", 3)
+    directory = ActorDirectory(
+        [build_identity("a", build_user_subject("bob@*"))], [build_person("bob")]
     )
-    assert isinstance(directory.named("Bob@example.com"), Agent)
-    assert isinstance(directory.named("x"), Human)
+    assert (
+        directory.identify_username("bob@example.com")
+        == directory.identify_username("bob@example.com")
+        == directory.identify_user(build_user_info("bob@example.com"))
+    )
+    assert isinstance(directory.identify_username("Bob@example.com"), Agent)
+    assert isinstance(directory.identify_username("x"), Human)
     assert set(directory._named) == {"bob@example.com", "Bob@example.com", "x"}
-    directory.named("y")
+    directory.identify_username("y")
     assert set(directory._named) == {"y"}

@@ -1,5 +1,5 @@
-"""Names that people cannot tell apart: refused where nobody can see it, a warning where it can be
-seen but mistaken.
+"""Tests for lookalike names. Invisible characters are denied, and visible but confusable ones cause
+a warning.
 """
 
 import time
@@ -8,16 +8,28 @@ import pytest
 
 from countersign.api.types import Subject, SubjectKind
 from countersign.decision.config_validation import (
-    check_environment,
-    check_identity,
-    check_reviewer,
+    validate_agent_identity,
+    validate_environment,
+    validate_reviewer,
 )
-from countersign.decision.lookalike import mistakable, unseen
-from tests.support.objects import NOW, environment, identity, person, snapshot, user
+from countersign.decision.lookalike import describe_confusable_name, describe_invisible_characters
+from tests.support.objects import (
+    NOW,
+    build_environment,
+    build_identity,
+    build_person,
+    build_snapshot,
+    build_user_info,
+)
 
-WORLD = snapshot(environment(), person("alice", usernames=("alice",)), person("bob"), identity())
+WORLD = build_snapshot(
+    build_environment(),
+    build_person("alice", usernames=("alice",)),
+    build_person("bob"),
+    build_identity(),
+)
 CYRILLIC_ALICE = "\u0430lice"
-BY = user("erin@example.com")
+BY = build_user_info("erin@example.com")
 
 UNSEEN = {
     "a newline": "ali\nce",
@@ -62,40 +74,42 @@ MISTAKABLE = {
 
 
 @pytest.mark.parametrize("name", UNSEEN.values(), ids=UNSEEN)
-def test_what_nobody_sees_is_refused_wherever_a_name_stands(name):
-    assert unseen(name)
+def test_invisible_characters_are_denied_in_every_name_field(name):
+    assert describe_invisible_characters(name)
     extra = Subject(SubjectKind.GROUP, "ai", extra={"key": (name,)})
     new = [
-        check_reviewer(person("dan", usernames=("dan@example.com", name)), WORLD, NOW),
-        check_identity(
-            identity("new", Subject(SubjectKind.USER, name)),
+        validate_reviewer(build_person("dan", usernames=("dan@example.com", name)), WORLD, NOW),
+        validate_agent_identity(
+            build_identity("new", Subject(SubjectKind.USER, name)),
             WORLD,
             our_namespace="countersign",
             by=BY,
         ),
-        check_identity(
-            identity("new", Subject(SubjectKind.GROUP, name)),
+        validate_agent_identity(
+            build_identity("new", Subject(SubjectKind.GROUP, name)),
             WORLD,
             our_namespace="countersign",
             by=BY,
         ),
-        check_identity(
-            identity("new", Subject(SubjectKind.USER, "x", groups=(name,))),
+        validate_agent_identity(
+            build_identity("new", Subject(SubjectKind.USER, "x", groups=(name,))),
             WORLD,
             our_namespace="countersign",
             by=BY,
         ),
-        check_identity(identity("new", extra), WORLD, our_namespace="countersign", by=BY),
-        check_identity(
-            identity("new", Subject(SubjectKind.USER, "x"), sponsors=(name,)),
+        validate_agent_identity(
+            build_identity("new", extra), WORLD, our_namespace="countersign", by=BY
+        ),
+        validate_agent_identity(
+            build_identity("new", Subject(SubjectKind.USER, "x"), sponsors=(name,)),
             WORLD,
             our_namespace="countersign",
             by=BY,
         ),
-        check_environment(
-            environment("new", exceptions=(Subject(SubjectKind.USER, name),)),
+        validate_environment(
+            build_environment("new", exceptions=(Subject(SubjectKind.USER, name),)),
             WORLD,
-            closed=False,
+            registration_closed=False,
             now=NOW,
         ),
     ]
@@ -106,45 +120,56 @@ def test_what_nobody_sees_is_refused_wherever_a_name_stands(name):
 
 
 @pytest.mark.parametrize("name", SEEN)
-def test_names_of_every_script_are_somebodys(name):
-    assert unseen(name) == ""
-    assert mistakable(name, ["bob", "Jose", "\u5c71\u7530"]) == ""
+def test_ordinary_names_in_any_script_are_accepted(name):
+    assert describe_invisible_characters(name) == ""
+    assert describe_confusable_name(name, ["bob", "Jose", "\u5c71\u7530"]) == ""
 
 
 @pytest.mark.parametrize(("name", "sentence"), MISTAKABLE.values(), ids=MISTAKABLE)
-def test_what_can_be_mistaken_is_a_warning(name, sentence):
-    findings = check_reviewer(person("dan", usernames=(name,)), WORLD, NOW)
+def test_confusable_name_causes_a_warning(name, sentence):
+    findings = validate_reviewer(build_person("dan", usernames=(name,)), WORLD, NOW)
     assert findings.errors == ()
     [warning] = findings.warnings
     assert sentence in warning
     assert warning.isascii()
-    agent = check_identity(
-        identity("new", Subject(SubjectKind.USER, name)), WORLD, our_namespace="countersign", by=BY
+    agent = validate_agent_identity(
+        build_identity("new", Subject(SubjectKind.USER, name)),
+        WORLD,
+        our_namespace="countersign",
+        by=BY,
     )
     assert agent.errors == ()
     assert any(sentence in warning for warning in agent.warnings)
 
 
-def test_the_plain_name_is_told_of_its_forged_twin():
-    world = snapshot(
-        environment(), person("mallory", usernames=(CYRILLIC_ALICE,)), person("bob"), identity()
+def test_registering_a_name_warns_about_an_existing_lookalike():
+    world = build_snapshot(
+        build_environment(),
+        build_person("mallory", usernames=(CYRILLIC_ALICE,)),
+        build_person("bob"),
+        build_identity(),
     )
-    [warning] = check_reviewer(person("alice", usernames=("alice",)), world, NOW).warnings
+    [warning] = validate_reviewer(build_person("alice", usernames=("alice",)), world, NOW).warnings
     assert "'alice' differs from '\\u0430lice'" in warning
 
 
-def test_a_persons_own_names_are_not_held_against_each_other():
-    assert check_reviewer(person("dan", usernames=("Jos\u00e9", "jose")), WORLD, NOW).warnings == ()
+def test_similar_usernames_of_one_reviewer_cause_no_warning():
+    assert (
+        validate_reviewer(build_person("dan", usernames=("Jos\u00e9", "jose")), WORLD, NOW).warnings
+        == ()
+    )
 
 
-def test_the_longest_lists_take_no_time():
+def test_lookalike_check_is_fast_with_many_reviewers():
     crowd = [
-        person(f"r-{number}", usernames=tuple(f"\u0430{number}-{n}" for n in range(64)), keys=())
+        build_person(
+            f"r-{number}", usernames=tuple(f"\u0430{number}-{n}" for n in range(64)), keys=()
+        )
         for number in range(100)
     ]
-    world = snapshot(environment(), *crowd)
+    world = build_snapshot(build_environment(), *crowd)
     began = time.perf_counter()
-    check_reviewer(
-        person("dan", usernames=tuple(f"\u0435{n}" * 300 for n in range(64))), world, NOW
+    validate_reviewer(
+        build_person("dan", usernames=tuple(f"\u0435{n}" * 300 for n in range(64))), world, NOW
     )
     assert time.perf_counter() - began < 3

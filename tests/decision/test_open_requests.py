@@ -1,4 +1,4 @@
-"""Whether anybody still has to sign. In doubt, somebody has to."""
+"""Tests for whether an open change request still needs approval. In doubt, it does."""
 
 import pytest
 
@@ -14,25 +14,25 @@ from countersign.api.types import (
     SubjectKind,
     Target,
 )
-from countersign.decision.open_requests import why_not_needed
+from countersign.decision.open_requests import explain_approval_not_needed
 from tests.support.objects import (
     KIRO,
     NOW,
-    change_request,
-    environment,
-    identity,
-    namespace,
-    snapshot,
+    build_change_request,
+    build_environment,
+    build_identity,
+    build_namespace,
+    build_snapshot,
 )
 
 GOLD = Selector({"tier": "gold"})
 ERIN = Requester("erin@example.com", "erin@example.com")
-BY_GROUP = identity("kiro", Subject(SubjectKind.GROUP, "via-agent"))
+BY_GROUP = build_identity("kiro", Subject(SubjectKind.GROUP, "via-agent"))
 DEPLOYER = Subject(SubjectKind.USER, "erin@example.com")
 LOCKED = Lockdown("3f9a1c2e", NOW, "countersign", "It was deleted.")
 
 
-def registering(name):
+def build_reviewer_target(name):
     return Target(GROUP, "v1alpha1", "reviewers", name)
 
 
@@ -45,10 +45,10 @@ NEW = {"operation": "CREATE", "change": Change(new=f"sha256:{'1' * 64}")}
 @pytest.mark.parametrize(
     ("request_fields", "cluster"),
     [
-        pytest.param({}, [namespace("payments")], id="an agent's deletion"),
+        pytest.param({}, [build_namespace("payments")], id="an agent's deletion"),
         pytest.param(
             {"target": VOLUME},
-            [environment(selector=GOLD)],
+            [build_environment(selector=GOLD)],
             id="a volume may be in any environment",
         ),
         pytest.param(
@@ -57,19 +57,24 @@ NEW = {"operation": "CREATE", "change": Change(new=f"sha256:{'1' * 64}")}
             id="only a group tells the agent",
         ),
         pytest.param(
-            {"requester": ERIN, "target": registering("erin"), **NEW},
+            {"requester": ERIN, "target": build_reviewer_target("erin"), **NEW},
             [],
             id="registering a reviewer",
         ),
         pytest.param(
             {"requester": ERIN, "target": DEFAULT},
-            [environment(lockdown=LOCKED)],
+            [build_environment(lockdown=LOCKED)],
             id="lifting a lockdown",
         ),
     ],
 )
-def test_somebody_has_to_sign(request_fields, cluster):
-    assert why_not_needed(change_request(**request_fields), snapshot(*cluster)) == ""
+def test_open_request_still_needs_approval(request_fields, cluster):
+    assert (
+        explain_approval_not_needed(
+            build_change_request(**request_fields), build_snapshot(*cluster)
+        )
+        == ""
+    )
 
 
 @pytest.mark.parametrize(
@@ -77,33 +82,33 @@ def test_somebody_has_to_sign(request_fields, cluster):
     [
         pytest.param(
             {},
-            [environment(selector=GOLD), namespace("payments")],
+            [build_environment(selector=GOLD), build_namespace("payments")],
             f"this change for {KIRO}",
             id="the namespace has left",
         ),
         pytest.param(
             {},
-            [identity("other"), namespace("payments")],
+            [build_identity("other"), build_namespace("payments")],
             f"this change for {KIRO}",
             id="no agent any more",
         ),
         pytest.param(
             {},
-            [environment(mode=Mode.AUDIT), namespace("payments")],
+            [build_environment(mode=Mode.AUDIT), build_namespace("payments")],
             f"this change for {KIRO}",
             id="only audited",
         ),
         pytest.param(
             {"requester": ERIN},
-            [namespace("payments")],
+            [build_namespace("payments")],
             "this change for erin",
             id="people are free",
         ),
         pytest.param(
             {"requester": ERIN},
             [
-                environment(protect_from=ProtectFrom.PEOPLE, exceptions=(DEPLOYER,)),
-                namespace("payments"),
+                build_environment(protect_from=ProtectFrom.PEOPLE, exceptions=(DEPLOYER,)),
+                build_namespace("payments"),
             ],
             "this change for erin",
             id="excepted by now",
@@ -112,12 +117,14 @@ def test_somebody_has_to_sign(request_fields, cluster):
             {"target": CLAIM}, [], "the namespace payments was deleted", id="its namespace is gone"
         ),
         pytest.param(
-            {"requester": ERIN, "target": registering("bob"), **NEW},
+            {"requester": ERIN, "target": build_reviewer_target("bob"), **NEW},
             [],
             "bob exists now",
             id="registered another way",
         ),
     ],
 )
-def test_nobody_has_to_sign(request_fields, cluster, why):
-    assert why in why_not_needed(change_request(**request_fields), snapshot(*cluster))
+def test_request_that_no_longer_needs_approval_gets_a_reason(request_fields, cluster, why):
+    assert why in explain_approval_not_needed(
+        build_change_request(**request_fields), build_snapshot(*cluster)
+    )

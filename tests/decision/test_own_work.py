@@ -1,4 +1,6 @@
-"""Own work, from memory and after a count. Whole reviews are in tests/webhook/test_own_work.py."""
+"""Tests for the own-work check, from the cache and after counting losses.
+tests/webhook/test_own_work.py covers whole admission reviews.
+"""
 
 from dataclasses import replace
 from datetime import timedelta
@@ -7,8 +9,8 @@ import pytest
 
 from countersign.api.types import Change, Losses, Target
 from countersign.decision.classify import Deletion
-from countersign.decision.own_work import is_own_work, maker
-from tests.support.objects import HOUR, KIRO, NOW, environment, snapshot
+from countersign.decision.own_work import get_creator, is_own_work
+from tests.support.objects import HOUR, KIRO, NOW, build_environment, build_snapshot
 
 NOTE = {"kube-countersign.dev/created-by": KIRO}
 LABEL = {"kube-countersign.dev/agent": "kiro"}
@@ -18,43 +20,52 @@ DEPLOYMENT = Deletion(
 )
 CLAIM = replace(DEPLOYMENT, target=Target("", "v1", "persistentvolumeclaims", "data", "x", "u"))
 VOLUME = replace(DEPLOYMENT, target=Target("", "v1", "persistentvolumes", "data", uid="u"))
-FRESH = environment(own_work=HOUR)
+FRESH = build_environment(own_work=HOUR)
 MINE, NOBODY_LOOKED = frozenset({KIRO}), None
 
 
-def own(deletion, losses=None, *, at=FRESH, created=NOW, by=KIRO, now=NOW):
+def counts_as_own_work(deletion, losses=None, *, at=FRESH, created=NOW, by=KIRO, now=NOW):
     return is_own_work(
-        at, deletion, created, frozenset(filter(None, [by])), now, losses, snapshot()
+        at, deletion, created, frozenset(filter(None, [by])), now, losses, build_snapshot()
     )
 
 
 @pytest.mark.parametrize("deletion", [NAMESPACE, DEPLOYMENT, CLAIM])
-def test_it_is_young_and_of_ones_own_making(deletion):
-    assert own(deletion)
-    assert own(deletion, now=NOW + HOUR)
-    assert not own(deletion, now=NOW + HOUR + timedelta(seconds=1))
-    assert not own(deletion, created=None)
-    assert not own(deletion, at=environment())
-    assert not own(deletion, by="system:serviceaccount:agents:rogue")
-    assert not own(deletion, by=KIRO.upper()), "in other letters nobody is freed"
-    assert not own(replace(deletion, annotations={}), by="")
+def test_own_work_must_be_recent_and_created_by_the_requester(deletion):
+    assert counts_as_own_work(deletion)
+    assert counts_as_own_work(deletion, now=NOW + HOUR)
+    assert not counts_as_own_work(deletion, now=NOW + HOUR + timedelta(seconds=1))
+    assert not counts_as_own_work(deletion, created=None)
+    assert not counts_as_own_work(deletion, at=build_environment())
+    assert not counts_as_own_work(deletion, by="system:serviceaccount:agents:rogue")
+    assert not counts_as_own_work(deletion, by=KIRO.upper()), "in other letters nobody is freed"
+    assert not counts_as_own_work(replace(deletion, annotations={}), by="")
 
 
 @pytest.mark.parametrize("deletion", [NAMESPACE, DEPLOYMENT, CLAIM])
-def test_a_count_confirms_it_only_if_all_that_goes_is_ones_own(deletion):
-    assert own(deletion, Losses(1, makers=MINE))
-    assert not own(deletion, Losses(1, makers=MINE | {""}))
-    assert not own(deletion, Losses(1, makers=frozenset({"erin@example.com"})))
-    assert not own(deletion, Losses(1, makers=NOBODY_LOOKED))
-    assert not own(deletion, Losses(None, makers=frozenset())), (
+def test_deletion_is_own_work_only_if_the_requester_created_all_losses(deletion):
+    assert counts_as_own_work(deletion, Losses(1, creators=MINE))
+    assert not counts_as_own_work(deletion, Losses(1, creators=MINE | {""}))
+    assert not counts_as_own_work(deletion, Losses(1, creators=frozenset({"erin@example.com"})))
+    assert not counts_as_own_work(deletion, Losses(1, creators=NOBODY_LOOKED))
+    assert not counts_as_own_work(deletion, Losses(None, creators=frozenset())), (
         "its controller may delete what nobody can count"
     )
 
 
-def test_volumes_are_nobodys():
-    assert not own(VOLUME)
+def test_persistent_volume_is_never_own_work():
+    assert not counts_as_own_work(VOLUME)
 
 
-def test_only_a_checked_note_names_the_maker():
-    assert maker(LABEL, NOTE) == maker({"kube-countersign.dev/made-by": "person"}, NOTE) == KIRO
-    assert maker({}, NOTE) == maker({"agent": "kiro"}, NOTE) == maker(LABEL, {}) == ""
+def test_creator_annotation_counts_only_together_with_our_label():
+    assert (
+        get_creator(LABEL, NOTE)
+        == get_creator({"kube-countersign.dev/made-by": "person"}, NOTE)
+        == KIRO
+    )
+    assert (
+        get_creator({}, NOTE)
+        == get_creator({"agent": "kiro"}, NOTE)
+        == get_creator(LABEL, {})
+        == ""
+    )

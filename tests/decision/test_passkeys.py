@@ -1,4 +1,6 @@
-"""Signatures by passkey, which the page sends for people without a login to the cluster."""
+"""Tests for passkey approvals, which the web UI submits for reviewers who have no cluster
+credentials.
+"""
 
 from dataclasses import replace
 from datetime import timedelta
@@ -6,62 +8,77 @@ from datetime import timedelta
 import pytest
 
 from countersign.api.types import Meta, Reviewer, ReviewerKey
-from countersign.decision.config_validation import check_reviewer
-from countersign.decision.passkeys import Page
-from countersign.decision.quorum import Phase, check, standing
-from countersign.decision.votes import ApprovalRefused, Fault
+from countersign.decision.config_validation import validate_reviewer
+from countersign.decision.passkeys import WebUiConfig
+from countersign.decision.quorum import RequestPhase, evaluate_change_request, validate_new_approval
+from countersign.decision.votes import ApprovalFault, ApprovalRefused
 from countersign.signatures.ssh_signature import APPROVE
-from countersign.signatures.statement import render
+from countersign.signatures.statement import render_statement
 from tests.support.authenticator import SoftwareAuthenticator
 from tests.support.objects import (
     HOUR,
     MINUTE,
     NOW,
-    approval,
-    change_request,
-    environment,
-    person,
-    snapshot,
-    user,
+    build_approval,
+    build_change_request,
+    build_environment,
+    build_person,
+    build_user_info,
+)
+from tests.support.objects import (
+    build_snapshot as snapshot,
 )
 
-PAGE = Page(
+PAGE = WebUiConfig(
     "countersign.example.com",
     "system:serviceaccount:countersign:countersign-page",
     timedelta(days=90),
 )
 PHONE = SoftwareAuthenticator("ecdsa", PAGE.host)
-REQUEST = change_request()
-BY_PAGE = user(PAGE.username, "system:serviceaccounts")
+REQUEST = build_change_request()
+BY_PAGE = build_user_info(PAGE.username, "system:serviceaccounts")
 
 
-def bob(phone=PHONE, *, until=NOW + 30 * 24 * HOUR):
+def build_reviewer_bob(phone=PHONE, *, until=NOW + 30 * 24 * HOUR):
     return Reviewer(
         Meta("bob"), ("bob@example.com",), (), (ReviewerKey("phone", phone.public_key, until),)
     )
 
 
-def touched(phone=PHONE, name="bob"):
-    signature = phone.sign_in_browser(render(REQUEST).encode(), APPROVE)
-    return replace(approval(REQUEST, name), signature=signature)
+def build_passkey_approval(phone=PHONE, name="bob"):
+    signature = phone.sign_in_browser(render_statement(REQUEST).encode(), APPROVE)
+    return replace(build_approval(REQUEST, name), signature=signature)
 
 
-def world(*objects, page=PAGE):
+def build_snapshot(*objects, page=PAGE):
     return replace(snapshot(REQUEST, *objects), page=page)
 
 
-def test_the_page_sends_what_a_passkey_signed():
-    here = world(bob(), person("carol"))
-    assert check(touched(), REQUEST, BY_PAGE, here, NOW + MINUTE).key == "phone"
+def test_passkey_approval_submitted_by_the_web_ui_counts():
+    here = build_snapshot(build_reviewer_bob(), build_person("carol"))
     assert (
-        standing(REQUEST, world(bob(), person("carol"), touched()), NOW + 2 * MINUTE).phase
-        is Phase.USABLE
+        validate_new_approval(build_passkey_approval(), REQUEST, BY_PAGE, here, NOW + MINUTE).key
+        == "phone"
+    )
+    assert (
+        evaluate_change_request(
+            REQUEST,
+            build_snapshot(build_reviewer_bob(), build_person("carol"), build_passkey_approval()),
+            NOW + 2 * MINUTE,
+        ).phase
+        is RequestPhase.USABLE
     )
 
 
-def test_the_reviewer_may_send_it_in_person():
+def test_reviewer_may_submit_their_passkey_approval_directly():
     assert (
-        check(touched(), REQUEST, user("bob@example.com"), world(bob()), NOW + MINUTE).reviewer
+        validate_new_approval(
+            build_passkey_approval(),
+            REQUEST,
+            build_user_info("bob@example.com"),
+            build_snapshot(build_reviewer_bob()),
+            NOW + MINUTE,
+        ).reviewer
         == "bob"
     )
 
@@ -69,59 +86,78 @@ def test_the_reviewer_may_send_it_in_person():
 @pytest.mark.parametrize(
     ("sent", "creator", "page", "fault"),
     [
-        (approval(REQUEST, "carol"), BY_PAGE, PAGE, Fault.SERVICE_ACCOUNT),  # by an SSH key
-        (touched(), BY_PAGE, None, Fault.SERVICE_ACCOUNT),
+        # This Approval is signed with an SSH key.
+        (build_approval(REQUEST, "carol"), BY_PAGE, PAGE, ApprovalFault.SERVICE_ACCOUNT),
+        (build_passkey_approval(), BY_PAGE, None, ApprovalFault.SERVICE_ACCOUNT),
         (
-            touched(),
-            user("system:serviceaccount:other:countersign-page"),
+            build_passkey_approval(),
+            build_user_info("system:serviceaccount:other:countersign-page"),
             PAGE,
-            Fault.SERVICE_ACCOUNT,
+            ApprovalFault.SERVICE_ACCOUNT,
         ),
         (
-            touched(),
-            user("bob@example.com"),
+            build_passkey_approval(),
+            build_user_info("bob@example.com"),
             replace(PAGE, host="sign.example.com"),
-            Fault.FOREIGN_PASSKEY,
+            ApprovalFault.FOREIGN_PASSKEY,
         ),
-        (touched(), user("bob@example.com"), None, Fault.FOREIGN_PASSKEY),
-        (touched(SoftwareAuthenticator("ecdsa", PAGE.host)), BY_PAGE, PAGE, Fault.UNKNOWN_KEY),
-        (touched(name="alice"), BY_PAGE, PAGE, Fault.SPONSOR),
+        (
+            build_passkey_approval(),
+            build_user_info("bob@example.com"),
+            None,
+            ApprovalFault.FOREIGN_PASSKEY,
+        ),
+        (
+            build_passkey_approval(SoftwareAuthenticator("ecdsa", PAGE.host)),
+            BY_PAGE,
+            PAGE,
+            ApprovalFault.UNKNOWN_KEY,
+        ),
+        (build_passkey_approval(name="alice"), BY_PAGE, PAGE, ApprovalFault.SPONSOR),
     ],
 )
-def test_what_does_not_count(sent, creator, page, fault):
+def test_invalid_web_ui_approval_is_denied_with_its_reason(sent, creator, page, fault):
     with pytest.raises(ApprovalRefused) as caught:
-        check(
+        validate_new_approval(
             sent,
             REQUEST,
             creator,
-            world(bob(), person("alice"), person("carol"), page=page),
+            build_snapshot(
+                build_reviewer_bob(), build_person("alice"), build_person("carol"), page=page
+            ),
             NOW + MINUTE,
         )
     assert caught.value.fault is fault
 
 
-def test_a_signature_counts_no_longer_once_the_page_has_moved():
+def test_passkey_approval_stops_counting_when_the_web_ui_host_changes():
     assert (
-        standing(
+        evaluate_change_request(
             REQUEST,
-            world(bob(), touched(), page=replace(PAGE, host="new.example.com")),
+            build_snapshot(
+                build_reviewer_bob(),
+                build_passkey_approval(),
+                page=replace(PAGE, host="new.example.com"),
+            ),
             NOW + 2 * MINUTE,
         ).phase
-        is Phase.PENDING
+        is RequestPhase.PENDING
     )
 
 
-def test_where_hardware_keys_are_asked_for_a_passkey_does_not_count():
-    """A page that somebody took over could show another text. A terminal does not ask the page."""
+def test_passkey_approval_is_denied_under_hardware_keys_only():
+    """A compromised web UI could show a different text than the one being signed. The CLI does not
+    depend on the web UI.
+    """
     with pytest.raises(ApprovalRefused) as caught:
-        check(
-            touched(),
+        validate_new_approval(
+            build_passkey_approval(),
             REQUEST,
             BY_PAGE,
-            world(bob(), environment(hardware_keys_only=True)),
+            build_snapshot(build_reviewer_bob(), build_environment(hardware_keys_only=True)),
             NOW + MINUTE,
         )
-    assert caught.value.fault is Fault.SOFTWARE_KEY
+    assert caught.value.fault is ApprovalFault.SOFTWARE_KEY
 
 
 @pytest.mark.parametrize(
@@ -129,7 +165,7 @@ def test_where_hardware_keys_are_asked_for_a_passkey_does_not_count():
     [
         (PHONE, NOW + 90 * 24 * HOUR, PAGE, ""),
         (PHONE, NOW + 91 * 24 * HOUR, PAGE, "within 90d"),
-        (PHONE, NOW + 13 * HOUR, replace(PAGE, keys_last=12 * HOUR), "within 12h"),
+        (PHONE, NOW + 13 * HOUR, replace(PAGE, max_passkey_lifetime=12 * HOUR), "within 12h"),
         (PHONE, None, PAGE, "so it must expire"),
         (PHONE, NOW + HOUR, None, "has no web UI"),
         (
@@ -140,14 +176,18 @@ def test_where_hardware_keys_are_asked_for_a_passkey_does_not_count():
         ),
     ],
 )
-def test_registration(phone, until, page, says):
-    errors = check_reviewer(bob(phone, until=until), world(page=page), NOW).errors
+def test_passkey_registration_checks_host_and_expiry(phone, until, page, says):
+    errors = validate_reviewer(
+        build_reviewer_bob(phone, until=until), build_snapshot(page=page), NOW
+    ).errors
     assert says in " ".join(errors)
     assert bool(errors) == bool(says)
 
 
-def test_a_passkey_that_only_confirms_has_to_expire_too():
-    """It lets its owner read the page, after the job too."""
-    signs = bob(PHONE, until=None)
+def test_confirming_passkey_must_also_have_an_expiry():
+    """Otherwise it would let its owner read the web UI even after leaving the job."""
+    signs = build_reviewer_bob(PHONE, until=None)
     confirms = replace(signs, keys=(), confirming_keys=signs.keys)
-    assert "so it must expire" in " ".join(check_reviewer(confirms, world(), NOW).errors)
+    assert "so it must expire" in " ".join(
+        validate_reviewer(confirms, build_snapshot(), NOW).errors
+    )

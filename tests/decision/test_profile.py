@@ -1,16 +1,24 @@
-"""From whom an environment holds back what runs: by what it protects, and by the profile."""
+"""Tests for which requesters need approval to delete a workload, depending on the environment's
+`protect` and on the profile.
+"""
 
 import pytest
 
 from countersign.api.types import Change, Losses, Profile, Protect, ProtectFrom, Target
 from countersign.decision.classify import Deletion
-from countersign.decision.decide import holding
+from countersign.decision.decide import find_environments_requiring_approval
 from countersign.decision.identify import Agent, Human, Machine
-from tests.support.objects import KIRO, environment, namespace, snapshot, user
+from tests.support.objects import (
+    KIRO,
+    build_environment,
+    build_namespace,
+    build_snapshot,
+    build_user_info,
+)
 
 AGENT, ALICE = Agent(KIRO, ("kiro",), ("alice",), KIRO), Human("alice@example.com", "")
 DEPLOYER = Machine("system:serviceaccount:ci:deployer", builtin=False)
-HOME = namespace("payments")
+HOME = build_namespace("payments")
 SET = Deletion(
     Target("apps", "v1", "statefulsets", "db", "payments", "set-1"),
     Change(old="sha256:s"),
@@ -29,17 +37,25 @@ SET = Deletion(
         (Protect.DATA, Profile.HARDENED, [AGENT]),
     ],
 )
-def test_whom_it_is_held_back_from(protect, profile, held):
-    world = snapshot(environment(protect_from=ProtectFrom.EVERYONE, protect=protect), HOME)
+def test_protect_and_profile_decide_who_needs_approval_to_delete_a_workload(protect, profile, held):
+    world = build_snapshot(
+        build_environment(protect_from=ProtectFrom.EVERYONE, protect=protect), HOME
+    )
     assert [
         who
         for who in (AGENT, ALICE, DEPLOYER)
-        if holding(SET, who, user(KIRO), world, profile).environments
+        if find_environments_requiring_approval(
+            SET, who, build_user_info(KIRO), world, profile
+        ).environments
     ] == held
 
 
 @pytest.mark.parametrize("volumes", [1, None])
-def test_what_takes_claims_along_is_held_from_all_of_them(volumes):
-    world = snapshot(environment(protect_from=ProtectFrom.EVERYONE, protect=Protect.DATA), HOME)
+def test_workload_deletion_that_loses_pvcs_needs_approval_from_all_requesters(volumes):
+    world = build_snapshot(
+        build_environment(protect_from=ProtectFrom.EVERYONE, protect=Protect.DATA), HOME
+    )
     for who in (AGENT, ALICE, DEPLOYER):
-        assert holding(SET, who, user(KIRO), world, losses=Losses(volumes)).environments
+        assert find_environments_requiring_approval(
+            SET, who, build_user_info(KIRO), world, losses=Losses(volumes)
+        ).environments

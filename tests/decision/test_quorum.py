@@ -1,5 +1,5 @@
-"""Which signatures count, and which may be created (docs/rules.md, Signatures, Quorum and its
-time).
+"""Tests for which Approvals count, and which may be created (docs/rules.md, Signatures, Quorum and
+its time).
 """
 
 from collections.abc import Callable
@@ -19,42 +19,59 @@ from countersign.api.types import (
     SubjectKind,
 )
 from countersign.decision.identify import Agent, Human, Machine
-from countersign.decision.quorum import MOST_APPROVALS, Phase, check, tally
-from countersign.decision.votes import ApprovalRefused, Fault
+from countersign.decision.quorum import (
+    MAX_APPROVALS,
+    RequestPhase,
+    count_approvals,
+    validate_new_approval,
+)
+from countersign.decision.votes import ApprovalFault, ApprovalRefused
 from countersign.signatures.ssh_signature import REJECT
-from tests.decision._signed import BOTH, LATER, ONE, PEOPLE, SRE, TEAMS, TWO, WEB, state
+from tests.decision._signed import (
+    BOTH,
+    LATER,
+    ONE,
+    PEOPLE,
+    SRE,
+    TEAMS,
+    TWO,
+    WEB,
+    compute_request_state,
+)
 from tests.support import sshkeygen
 from tests.support.authenticator import SoftwareAuthenticator
 from tests.support.objects import (
     HOUR,
     KIRO,
     NOW,
-    account,
-    approval,
-    change_request,
-    environment,
-    identity,
-    key_of,
-    person,
-    snapshot,
-    user,
+    build_account_subject,
+    build_approval,
+    build_change_request,
+    build_environment,
+    build_identity,
+    build_person,
+    build_snapshot,
+    build_user_info,
+    get_software_key,
 )
 
-BOB = user("bob@example.com")
+BOB = build_user_info("bob@example.com")
 
 
-# ── one signature ─────────────────────────────────────────────────────────────────────────────────
+# ── A single Approval ──
 
 
-def expiring(at):
-    return replace(person("bob"), keys=(ReviewerKey("old", key_of("bob").public_key, at),))
+def build_reviewer_with_expiring_key(at):
+    return replace(
+        build_person("bob"), keys=(ReviewerKey("old", get_software_key("bob").public_key, at),)
+    )
 
 
 TAMPERED = replace(ONE, environments=())
-FOREIGN = change_request(cluster=Cluster("prod-eu-1", "another"))
+FOREIGN = build_change_request(cluster=Cluster("prod-eu-1", "another"))
 
 
-OTHER = change_request(
+OTHER = build_change_request(
     requester=Requester(
         "system:serviceaccount:agents:rogue",
         "system:serviceaccount:agents:rogue",
@@ -64,128 +81,141 @@ OTHER = change_request(
 )
 
 
-EARLIER = change_request(target=replace(ONE.target, uid="the-namespace-before"))
-LAST_ROUND = change_request(round=2)
-BY_BOB = change_request(requester=Requester("bob@example.com", "bob@example.com"))
+EARLIER = build_change_request(target=replace(ONE.target, uid="the-namespace-before"))
+LAST_ROUND = build_change_request(round=2)
+BY_BOB = build_change_request(requester=Requester("bob@example.com", "bob@example.com"))
 HARDWARE = SoftwareAuthenticator()
 UNTOUCHED = HARDWARE.sign(ONE.statement.encode(), "approve@kube-countersign.dev", flags=0)
-MARKED = identity("marks", Subject(SubjectKind.USER, "bob@*"), sponsors=("zoe",))
+MARKED = build_identity("marks", Subject(SubjectKind.USER, "bob@*"), sponsors=("zoe",))
 
 
 COUNTING = [
-    ("a reviewer's", ONE, (approval(ONE),)),
-    ("in the last second", ONE, (approval(ONE, at=ONE.expires_at),)),
-    ("by a key that has a second to live", ONE, (approval(ONE), expiring(LATER + timedelta(seconds=1)))),
-    ("by a hardware key", ONE, (approval(ONE, key=HARDWARE), person("bob", keys=(HARDWARE,)))),
-    ("by the second of two keys", ONE, (approval(ONE), person("bob", keys=(key_of("other"), key_of("bob"))))),
+    ("a reviewer's", ONE, (build_approval(ONE),)),
+    ("in the last second", ONE, (build_approval(ONE, at=ONE.expires_at),)),
+    ("by a key that has a second to live", ONE, (build_approval(ONE), build_reviewer_with_expiring_key(LATER + timedelta(seconds=1)))),
+    ("by a hardware key", ONE, (build_approval(ONE, key=HARDWARE), build_person("bob", keys=(HARDWARE,)))),
+    ("by the second of two keys", ONE, (build_approval(ONE), build_person("bob", keys=(get_software_key("other"), get_software_key("bob"))))),
     ("beside a registered key that cannot be read", ONE, (
-        approval(ONE), replace(person("bob"), keys=(ReviewerKey("broken", "ssh-ed25519 !"), *person("bob").keys)),
+        build_approval(ONE), replace(build_person("bob"), keys=(ReviewerKey("broken", "ssh-ed25519 !"), *build_person("bob").keys)),
     )),
 ]  # fmt: skip
 
 
 NOT_COUNTING = [
-    ("created after expiry", ONE, (approval(ONE, at=ONE.expires_at + timedelta(seconds=1)),), "after the change request expired"),
-    ("without a time", ONE, (replace(approval(ONE), meta=Meta("x")),), "after the change request expired"),
-    ("by nobody registered", ONE, (approval(ONE, "nobody"),), "no Reviewer 'nobody'"),
-    ("by a sponsor", ONE, (approval(ONE, "alice"), *PEOPLE), "is a sponsor"),
-    ("by a sponsor whom the spec names by username", change_request(requester=replace(ONE.requester, sponsors=("bob@example.com",))),
+    ("created after expiry", ONE, (build_approval(ONE, at=ONE.expires_at + timedelta(seconds=1)),), "after the change request expired"),
+    ("without a time", ONE, (replace(build_approval(ONE), meta=Meta("x")),), "after the change request expired"),
+    ("by nobody registered", ONE, (build_approval(ONE, "nobody"),), "no Reviewer 'nobody'"),
+    ("by a sponsor", ONE, (build_approval(ONE, "alice"), *PEOPLE), "is a sponsor"),
+    ("by a sponsor whom the spec names by username", build_change_request(requester=replace(ONE.requester, sponsors=("bob@example.com",))),
      (), "is a sponsor"),
-    ("by somebody who is a sponsor now", ONE, (approval(ONE), identity(sponsors=("alice", "bob"))), "is a sponsor"),
+    ("by somebody who is a sponsor now", ONE, (build_approval(ONE), build_identity(sponsors=("alice", "bob"))), "is a sponsor"),
     ("by the sponsor of a second identity of that agent", ONE,
-     (approval(ONE), identity(), identity("second", account("agents", "*"), sponsors=("bob",))), "is a sponsor"),
-    ("by the sponsor of an identity that only the request names", change_request(requester=replace(ONE.requester, agents=("gone", "team"))),
-     (identity("team", Subject(SubjectKind.GROUP, "g"), sponsors=("bob@example.com",)),), "is a sponsor"),
+     (build_approval(ONE), build_identity(), build_identity("second", build_account_subject("agents", "*"), sponsors=("bob",))), "is a sponsor"),
+    ("by the sponsor of an identity that only the request names", build_change_request(requester=replace(ONE.requester, agents=("gone", "team"))),
+     (build_identity("team", Subject(SubjectKind.GROUP, "g"), sponsors=("bob@example.com",)),), "is a sponsor"),
     ("by the requester", BY_BOB, (), "requested this change"),
-    ("by the requester under another username", BY_BOB, (person("bob", usernames=("bob@example.com", "oidc:bob")),), "requested this change"),
-    ("by a sponsor whom the spec names in other letters", change_request(requester=replace(ONE.requester, sponsors=("Bob@Example.com",))),
+    ("by the requester under another username", BY_BOB, (build_person("bob", usernames=("bob@example.com", "oidc:bob")),), "requested this change"),
+    ("by a sponsor whom the spec names in other letters", build_change_request(requester=replace(ONE.requester, sponsors=("Bob@Example.com",))),
      (), "is a sponsor"),
     ("by a sponsor who is registered in another Unicode form", ONE,
-     (approval(ONE), person("bob", usernames=("bjo\u0308rn@example.com",)), identity(sponsors=("BJ\u00d6RN@example.com",))), "is a sponsor"),
-    ("by the requester in other letters", BY_BOB, (person("bob", usernames=("BOB@example.com",)),), "requested this change"),
-    ("by an agent's username in other letters", ONE, (approval(ONE), person("bob", usernames=("Bob@Example.com",)), MARKED), "belongs to an agent"),
-    ("by a machine's username in other letters", ONE, (approval(ONE), person("bob", usernames=("System:node:a",))), "does not belong to a person"),
-    ("by an agent's username", ONE, (approval(ONE), MARKED, identity()), "belongs to an agent"),
+     (build_approval(ONE), build_person("bob", usernames=("bjo\u0308rn@example.com",)), build_identity(sponsors=("BJ\u00d6RN@example.com",))), "is a sponsor"),
+    ("by the requester in other letters", BY_BOB, (build_person("bob", usernames=("BOB@example.com",)),), "requested this change"),
+    ("by an agent's username in other letters", ONE, (build_approval(ONE), build_person("bob", usernames=("Bob@Example.com",)), MARKED), "belongs to an agent"),
+    ("by a machine's username in other letters", ONE, (build_approval(ONE), build_person("bob", usernames=("System:node:a",))), "does not belong to a person"),
+    ("by an agent's username", ONE, (build_approval(ONE), MARKED, build_identity()), "belongs to an agent"),
     ("by somebody who is an agent under another username", ONE,
-     (approval(ONE), person("bob", usernames=("oidc:bob", "bob@example.com")), MARKED, identity()), "belongs to an agent"),
-    ("by a machine's username", ONE, (approval(ONE), person("bob", usernames=("bob", "system:serviceaccount:a:b"))), "does not belong to a person"),
-    ("by a key of somebody else", ONE, (approval(ONE, key=key_of("carol")),), "is not registered for bob"),
-    ("by a key taken away", ONE, (approval(ONE), person("bob", keys=())), "is not registered for bob"),
-    ("by a key that has expired this second", ONE, (approval(ONE), expiring(LATER)), "expired at"),
-    ("for another text", ONE, (approval(ONE, text=ONE.statement + "x"),), "does not match the text"),
-    ("for another agent's request", ONE, (approval(ONE, text=OTHER.statement),), "does not match the text"),
-    ("for another object of that name", ONE, (approval(ONE, text=EARLIER.statement),), "does not match the text"),
-    ("for another round", ONE, (approval(ONE, text=LAST_ROUND.statement),), "does not match the text"),
-    ("for another cluster", ONE, (approval(ONE, text=FOREIGN.statement),), "does not match the text"),
+     (build_approval(ONE), build_person("bob", usernames=("oidc:bob", "bob@example.com")), MARKED, build_identity()), "belongs to an agent"),
+    ("by a machine's username", ONE, (build_approval(ONE), build_person("bob", usernames=("bob", "system:serviceaccount:a:b"))), "does not belong to a person"),
+    ("by a key of somebody else", ONE, (build_approval(ONE, key=get_software_key("carol")),), "is not registered for bob"),
+    ("by a key taken away", ONE, (build_approval(ONE), build_person("bob", keys=())), "is not registered for bob"),
+    ("by a key that has expired this second", ONE, (build_approval(ONE), build_reviewer_with_expiring_key(LATER)), "expired at"),
+    ("for another text", ONE, (build_approval(ONE, text=ONE.statement + "x"),), "does not match the text"),
+    ("for another agent's request", ONE, (build_approval(ONE, text=OTHER.statement),), "does not match the text"),
+    ("for another object of that name", ONE, (build_approval(ONE, text=EARLIER.statement),), "does not match the text"),
+    ("for another round", ONE, (build_approval(ONE, text=LAST_ROUND.statement),), "does not match the text"),
+    ("for another cluster", ONE, (build_approval(ONE, text=FOREIGN.statement),), "does not match the text"),
     ("of a request of another cluster", FOREIGN, (), "belongs to another cluster"),
     ("of a tampered request", TAMPERED, (), "contradicts its other fields"),
-    ("of a request with a planted statement", replace(ONE, statement=OTHER.statement), (approval(ONE, text=OTHER.statement),),
+    ("of a request with a planted statement", replace(ONE, statement=OTHER.statement), (build_approval(ONE, text=OTHER.statement),),
      "contradicts its other fields"),
-    ("a rejection's signature", ONE, (approval(ONE, namespace=REJECT),), "not for approve@kube-countersign.dev"),
-    ("a signature of another program", ONE, (approval(ONE, namespace="git"),), "not for approve@kube-countersign.dev"),
-    ("rubbish", ONE, (replace(approval(ONE), signature="rubbish"),), "cannot be read"),
-    ("by a hardware key nobody touched", ONE, (replace(approval(ONE), signature=UNTOUCHED), person("bob", keys=(HARDWARE,))),
+    ("a rejection's signature", ONE, (build_approval(ONE, namespace=REJECT),), "not for approve@kube-countersign.dev"),
+    ("a signature of another program", ONE, (build_approval(ONE, namespace="git"),), "not for approve@kube-countersign.dev"),
+    ("rubbish", ONE, (replace(build_approval(ONE), signature="rubbish"),), "cannot be read"),
+    ("by a hardware key nobody touched", ONE, (replace(build_approval(ONE), signature=UNTOUCHED), build_person("bob", keys=(HARDWARE,))),
      "without a touch"),
-    ("of another team", ONE, (approval(ONE), environment(teams=("sre",)), person("bob", teams=("web",))), "none of the teams"),
-    ("by software where hardware is needed", ONE, (approval(ONE), environment(hardware_keys_only=True)), "only SSH hardware keys"),
+    ("of another team", ONE, (build_approval(ONE), build_environment(teams=("sre",)), build_person("bob", teams=("web",))), "none of the teams"),
+    ("by software where hardware is needed", ONE, (build_approval(ONE), build_environment(hardware_keys_only=True)), "only SSH hardware keys"),
 ]  # fmt: skip
 
 
 @pytest.mark.parametrize(
     ("request_", "objects"), [pytest.param(*row[1:], id=row[0]) for row in COUNTING]
 )
-def test_a_signature_counts(request_, objects):
-    found = state(request_, *objects)
-    assert found.phase is Phase.USABLE
+def test_valid_approval_counts_towards_the_quorum(request_, objects):
+    found = compute_request_state(request_, *objects)
+    assert found.phase is RequestPhase.USABLE
     assert [vote.reviewer for vote in found.tally.votes] == ["bob"]
 
 
 @pytest.mark.parametrize(
     ("request_", "objects", "why"), [pytest.param(*row[1:], id=row[0]) for row in NOT_COUNTING]
 )
-def test_a_signature_does_not_count(request_, objects, why):
+def test_invalid_approval_does_not_count_and_gets_a_reason(request_, objects, why):
     if not any(isinstance(each, Approval) for each in objects):
-        objects = (approval(request_), *objects)
-    found = state(request_, *objects)
-    assert found.phase is Phase.PENDING
+        objects = (build_approval(request_), *objects)
+    found = compute_request_state(request_, *objects)
+    assert found.phase is RequestPhase.PENDING
     assert found.tally.votes == ()
     assert found.tally.usable_until is None
-    (sentence,) = found.tally.refused.values()
+    (sentence,) = found.tally.invalid.values()
     assert why in sentence
 
 
-def test_a_sponsor_with_two_reviewers_signs_by_neither():
-    """The identity names one of them.
+def test_sponsor_cannot_approve_through_a_second_reviewer_object():
+    """The AgentIdentity names one of the two Reviewers.
 
-    The other has further names, and shares a username in other letters.
+    The other has additional usernames, and shares one in a different case.
     """
-    other = person("alice-2", usernames=("alice-2", "Alice@Example.com"))
+    other = build_person("alice-2", usernames=("alice-2", "Alice@Example.com"))
     for sponsors in (("alice",), ("alice-2",)):
-        found = state(
-            ONE, approval(ONE, "alice-2"), person("alice"), other, identity(sponsors=sponsors)
+        found = compute_request_state(
+            ONE,
+            build_approval(ONE, "alice-2"),
+            build_person("alice"),
+            other,
+            build_identity(sponsors=sponsors),
         ).tally
         assert found.votes == ()
-        assert "and so cannot approve" in "".join(found.refused.values())
+        assert "and so cannot approve" in "".join(found.invalid.values())
 
 
-def test_one_person_with_two_reviewers_counts_once():
-    """Both were registered before the other was known, in other letters."""
-    twins = (person("bob"), person("bob-2", usernames=("Bob@Example.com",)))
-    first, second = approval(TWO, name="first"), approval(TWO, "bob-2", at=LATER, name="second")
-    tally = state(TWO, first, second, *twins).tally
+def test_person_with_two_reviewer_objects_counts_once():
+    """The usernames differ only in case, and each Reviewer was registered before the webhook knew
+    the other.
+    """
+    twins = (build_person("bob"), build_person("bob-2", usernames=("Bob@Example.com",)))
+    first, second = (
+        build_approval(TWO, name="first"),
+        build_approval(TWO, "bob-2", at=LATER, name="second"),
+    )
+    tally = compute_request_state(TWO, first, second, *twins).tally
     assert [vote.reviewer for vote in tally.votes] == ["bob"]
-    assert tally.refused == {
+    assert tally.invalid == {
         "second": "bob has already approved, and each person counts once. Ask another reviewer."
     }
     assert (
-        created(first, *twins, request=TWO, brought=second, creator=user("Bob@Example.com"))
-        is Fault.AGAIN
+        get_creation_fault(
+            first, *twins, request=TWO, brought=second, creator=build_user_info("Bob@Example.com")
+        )
+        is ApprovalFault.AGAIN
     )
 
 
-# ── who asks now ──────────────────────────────────────────────────────────────────────────────────
+# ── The current requester ──
 
-SHARED = change_request(requester=Requester("session-1", '["team/Group:g"]', ("team",), ("alice",)))
+SHARED = build_change_request(
+    requester=Requester("session-1", '["team/Group:g"]', ("team",), ("alice",))
+)
 
 
 @pytest.mark.parametrize(
@@ -201,142 +231,167 @@ SHARED = change_request(requester=Requester("session-1", '["team/Group:g"]', ("t
         (None, True),
     ],
 )
-def test_who_asks_now_cannot_have_signed(who, counts):
-    """Agents that only globs and groups match share one act: another session may use what the first
-    one asked for.
+def test_approval_by_the_current_requester_does_not_count(who, counts):
+    """Agents that match only by glob or group share one act, so another session may use the
+    approval that the first one requested.
     """
-    team = identity("team", Subject(SubjectKind.GROUP, "g"))
-    assert (state(SHARED, approval(SHARED), team, who=who).phase is Phase.USABLE) is counts
+    team = build_identity("team", Subject(SubjectKind.GROUP, "g"))
+    assert (
+        compute_request_state(SHARED, build_approval(SHARED), team, who=who).phase
+        is RequestPhase.USABLE
+    ) is counts
 
 
-# ── who is eligible ───────────────────────────────────────────────────────────────────────────────
+# ── Eligible reviewers ──
 
 
-def test_who_counts_for_one_environment_is_eligible():
-    assert tally(BOTH, snapshot(BOTH, SRE, WEB, *TEAMS), now=NOW).eligible == (
+def test_reviewer_accepted_by_any_one_environment_is_eligible():
+    assert count_approvals(BOTH, build_snapshot(BOTH, SRE, WEB, *TEAMS), now=NOW).eligible == (
         "bob",
         "carol",
         "dave",
     )
 
 
-def test_who_is_eligible():
-    request = change_request(environments=("a",))
+def test_eligible_reviewers_exclude_those_whose_approval_would_not_count():
+    request = build_change_request(environments=("a",))
     people = (
-        person("alice", teams=("sre",)),  # the sponsor
-        person("bob", teams=("sre",)),
-        person("carol", teams=("web",)),
-        person("dave", teams=("sre",), keys=()),
-        person("erin", teams=("web", "sre")),
-        person("robot", teams=("sre",), usernames=("kiro-session",)),
+        build_person("alice", teams=("sre",)),  # Alice is the sponsor.
+        build_person("bob", teams=("sre",)),
+        build_person("carol", teams=("web",)),
+        build_person("dave", teams=("sre",), keys=()),
+        build_person("erin", teams=("web", "sre")),
+        build_person("robot", teams=("sre",), usernames=("kiro-session",)),
     )
-    agent = identity("sessions", Subject(SubjectKind.USER, "kiro-*"))
-    assert tally(request, snapshot(request, SRE, agent, identity(), *people), now=NOW).eligible == (
+    agent = build_identity("sessions", Subject(SubjectKind.USER, "kiro-*"))
+    assert count_approvals(
+        request, build_snapshot(request, SRE, agent, build_identity(), *people), now=NOW
+    ).eligible == (
         "bob",
         "erin",
     )
-    gone = change_request(environments=("gone",))
-    assert tally(gone, snapshot(gone, SRE, agent, identity(), *people), now=NOW).eligible == (
+    gone = build_change_request(environments=("gone",))
+    assert count_approvals(
+        gone, build_snapshot(gone, SRE, agent, build_identity(), *people), now=NOW
+    ).eligible == (
         "bob",
         "carol",
         "erin",
     )
 
 
-# ── at creation ───────────────────────────────────────────────────────────────────────────────────
+# ── Creating an Approval ──
 
 
-def created(*objects, request=ONE, brought=None, creator=BOB, now=LATER):
+def get_creation_fault(*objects, request=ONE, brought=None, creator=BOB, now=LATER):
     with pytest.raises(ApprovalRefused) as refused:
-        check(brought or approval(request), request, creator, snapshot(request, *objects), now)
+        validate_new_approval(
+            brought or build_approval(request),
+            request,
+            creator,
+            build_snapshot(request, *objects),
+            now,
+        )
     assert str(refused.value).endswith(".")
     return refused.value.fault
 
 
-def test_a_sound_approval_may_be_created():
-    check(approval(ONE), ONE, BOB, snapshot(), LATER)  # memory need not have heard of the request
-    vote = check(approval(ONE), ONE, BOB, snapshot(ONE), LATER)
+def test_valid_approval_may_be_created():
+    # The request need not be in the cache yet.
+    validate_new_approval(build_approval(ONE), ONE, BOB, build_snapshot(), LATER)
+    vote = validate_new_approval(build_approval(ONE), ONE, BOB, build_snapshot(ONE), LATER)
     assert (vote.reviewer, vote.key, vote.hardware) == ("bob", "key-0", False)
-    check(approval(ONE, verdict=ReviewerVerdict.REJECT), ONE, BOB, snapshot(ONE), LATER)
-    check(
-        approval(ONE),
+    validate_new_approval(
+        build_approval(ONE, verdict=ReviewerVerdict.REJECT), ONE, BOB, build_snapshot(ONE), LATER
+    )
+    validate_new_approval(
+        build_approval(ONE),
         ONE,
-        user("oidc:bob"),
-        snapshot(ONE, person("bob", usernames=("bob@example.com", "oidc:bob"))),
+        build_user_info("oidc:bob"),
+        build_snapshot(ONE, build_person("bob", usernames=("bob@example.com", "oidc:bob"))),
         LATER,
     )
 
 
-def test_one_made_by_ssh_keygen_too():
-    pair = sshkeygen.pair("ed25519/approval")
-    bob = replace(person("bob"), keys=(ReviewerKey("real", pair.public_key),))
+def test_approval_signed_by_real_ssh_keygen_may_be_created():
+    pair = sshkeygen.get_key_pair("ed25519/approval")
+    bob = replace(build_person("bob"), keys=(ReviewerKey("real", pair.public_key),))
     signed = replace(
-        approval(ONE), signature=pair.sign(ONE.statement.encode(), "approve@kube-countersign.dev")
+        build_approval(ONE),
+        signature=pair.sign(ONE.statement.encode(), "approve@kube-countersign.dev"),
     )
-    assert check(signed, ONE, BOB, snapshot(ONE, bob), LATER).key == "real"
+    assert validate_new_approval(signed, ONE, BOB, build_snapshot(ONE, bob), LATER).key == "real"
 
 
-Row = tuple[str, Callable[[], Fault], Fault]
+Row = tuple[str, Callable[[], ApprovalFault], ApprovalFault]
 
 
 REFUSED = [
-    ("an agent brings it", lambda: created(creator=user(KIRO)), Fault.AGENT),
-    ("an agent under a reviewer's name", lambda: created(identity("g", Subject(SubjectKind.GROUP, "ai")), creator=user("bob@example.com", "ai")), Fault.AGENT),
-    ("a ServiceAccount brings it", lambda: created(creator=user("system:serviceaccount:ci:x")), Fault.SERVICE_ACCOUNT),
-    ("a node brings it", lambda: created(creator=user("system:node:x")), Fault.SERVICE_ACCOUNT),
-    ("a stranger brings it", lambda: created(creator=user("mallory")), Fault.STRANGER),
-    ("another reviewer brings it", lambda: created(creator=user("carol@example.com")), Fault.NOT_THIS_REVIEWER),
-    ("the sponsor signs", lambda: created(brought=approval(ONE, "alice"), creator=user("alice@example.com")), Fault.SPONSOR),
-    ("a sponsor of now signs", lambda: created(identity(sponsors=("alice", "bob"))), Fault.SPONSOR),
-    ("a sponsor of then signs", lambda: created(request=change_request(requester=replace(ONE.requester, sponsors=("bob",)))), Fault.SPONSOR),
-    ("the requester signs", lambda: created(request=BY_BOB), Fault.REQUESTER),
-    ("a tampered statement", lambda: created(request=TAMPERED), Fault.TAMPERED),
-    ("another cluster", lambda: created(request=FOREIGN), Fault.OTHER_CLUSTER),
-    ("the wrong team", lambda: created(environment(teams=("sre",))), Fault.WRONG_TEAM),
-    ("the wrong team rejects", lambda: created(environment(teams=("sre",)), brought=approval(ONE, verdict=ReviewerVerdict.REJECT)), Fault.WRONG_TEAM),
-    ("a software key where hardware is needed", lambda: created(environment(hardware_keys_only=True)), Fault.SOFTWARE_KEY),
-    ("a key that is not registered", lambda: created(brought=approval(ONE, key=key_of("lost"))), Fault.UNKNOWN_KEY),
-    ("a key that has expired", lambda: created(expiring(LATER)), Fault.EXPIRED_KEY),
-    ("an approval's signature under a rejection", lambda: created(brought=replace(approval(ONE), verdict=ReviewerVerdict.REJECT)), Fault.SIGNATURE),
-    ("another text", lambda: created(brought=approval(ONE, text="x")), Fault.SIGNATURE),
-    ("a malformed signature", lambda: created(brought=replace(approval(ONE), signature="x")), Fault.SIGNATURE),
-    ("a second time", lambda: created(approval(TWO, name="first"), request=TWO), Fault.AGAIN),
-    ("a second time, with another key", lambda: created(
-        person("bob", keys=(key_of("bob"), key_of("spare"))), approval(TWO, name="first"), request=TWO, brought=approval(TWO, key=key_of("spare"))
-    ), Fault.AGAIN),
-    ("one too many", lambda: created(
-        *(replace(approval(TWO, "carol", name="c"), meta=Meta(f"c-{number}", created=NOW)) for number in range(MOST_APPROVALS)), request=TWO
-    ), Fault.CROWDED),
-    ("after expiry", lambda: created(now=ONE.expires_at), Fault.ENDED),
-    ("after a rejection", lambda: created(approval(ONE, "carol", verdict=ReviewerVerdict.REJECT)), Fault.ENDED),
-    ("after the window has passed", lambda: created(approval(ONE, "carol", at=NOW), now=NOW + HOUR), Fault.ENDED),
-    ("after the change was made", lambda: created(request=replace(change_request(operation="CREATE"), executed=True)), Fault.ENDED),
-    ("after a later round was opened", lambda: created(replace(change_request(round=2), meta=Meta("next"))), Fault.ENDED),
+    ("an agent brings it", lambda: get_creation_fault(creator=build_user_info(KIRO)), ApprovalFault.AGENT),
+    ("an agent under a reviewer's name", lambda: get_creation_fault(build_identity("g", Subject(SubjectKind.GROUP, "ai")), creator=build_user_info("bob@example.com", "ai")), ApprovalFault.AGENT),
+    ("a ServiceAccount brings it", lambda: get_creation_fault(creator=build_user_info("system:serviceaccount:ci:x")), ApprovalFault.SERVICE_ACCOUNT),
+    ("a node brings it", lambda: get_creation_fault(creator=build_user_info("system:node:x")), ApprovalFault.SERVICE_ACCOUNT),
+    ("a stranger brings it", lambda: get_creation_fault(creator=build_user_info("mallory")), ApprovalFault.STRANGER),
+    ("another reviewer brings it", lambda: get_creation_fault(creator=build_user_info("carol@example.com")), ApprovalFault.NOT_THIS_REVIEWER),
+    ("the sponsor signs", lambda: get_creation_fault(brought=build_approval(ONE, "alice"), creator=build_user_info("alice@example.com")), ApprovalFault.SPONSOR),
+    ("a sponsor of now signs", lambda: get_creation_fault(build_identity(sponsors=("alice", "bob"))), ApprovalFault.SPONSOR),
+    ("a sponsor of then signs", lambda: get_creation_fault(request=build_change_request(requester=replace(ONE.requester, sponsors=("bob",)))), ApprovalFault.SPONSOR),
+    ("the requester signs", lambda: get_creation_fault(request=BY_BOB), ApprovalFault.REQUESTER),
+    ("a tampered statement", lambda: get_creation_fault(request=TAMPERED), ApprovalFault.TAMPERED),
+    ("another cluster", lambda: get_creation_fault(request=FOREIGN), ApprovalFault.OTHER_CLUSTER),
+    ("the wrong team", lambda: get_creation_fault(build_environment(teams=("sre",))), ApprovalFault.WRONG_TEAM),
+    ("the wrong team rejects", lambda: get_creation_fault(build_environment(teams=("sre",)), brought=build_approval(ONE, verdict=ReviewerVerdict.REJECT)), ApprovalFault.WRONG_TEAM),
+    ("a software key where hardware is needed", lambda: get_creation_fault(build_environment(hardware_keys_only=True)), ApprovalFault.SOFTWARE_KEY),
+    ("a key that is not registered", lambda: get_creation_fault(brought=build_approval(ONE, key=get_software_key("lost"))), ApprovalFault.UNKNOWN_KEY),
+    ("a key that has expired", lambda: get_creation_fault(build_reviewer_with_expiring_key(LATER)), ApprovalFault.EXPIRED_KEY),
+    ("an approval's signature under a rejection", lambda: get_creation_fault(brought=replace(build_approval(ONE), verdict=ReviewerVerdict.REJECT)), ApprovalFault.SIGNATURE),
+    ("another text", lambda: get_creation_fault(brought=build_approval(ONE, text="x")), ApprovalFault.SIGNATURE),
+    ("a malformed signature", lambda: get_creation_fault(brought=replace(build_approval(ONE), signature="x")), ApprovalFault.SIGNATURE),
+    ("a second time", lambda: get_creation_fault(build_approval(TWO, name="first"), request=TWO), ApprovalFault.AGAIN),
+    ("a second time, with another key", lambda: get_creation_fault(
+        build_person("bob", keys=(get_software_key("bob"), get_software_key("spare"))), build_approval(TWO, name="first"), request=TWO, brought=build_approval(TWO, key=get_software_key("spare"))
+    ), ApprovalFault.AGAIN),
+    ("one too many", lambda: get_creation_fault(
+        *(replace(build_approval(TWO, "carol", name="c"), meta=Meta(f"c-{number}", created=NOW)) for number in range(MAX_APPROVALS)), request=TWO
+    ), ApprovalFault.CROWDED),
+    ("after expiry", lambda: get_creation_fault(now=ONE.expires_at), ApprovalFault.ENDED),
+    ("after a rejection", lambda: get_creation_fault(build_approval(ONE, "carol", verdict=ReviewerVerdict.REJECT)), ApprovalFault.ENDED),
+    ("after the window has passed", lambda: get_creation_fault(build_approval(ONE, "carol", at=NOW), now=NOW + HOUR), ApprovalFault.ENDED),
+    ("after the change was made", lambda: get_creation_fault(request=replace(build_change_request(operation="CREATE"), executed=True)), ApprovalFault.ENDED),
+    ("after a later round was opened", lambda: get_creation_fault(replace(build_change_request(round=2), meta=Meta("next"))), ApprovalFault.ENDED),
 ]  # fmt: skip
 
 
 @pytest.mark.parametrize(
     ("attempt", "fault"), [pytest.param(*row[1:], id=row[0]) for row in REFUSED]
 )
-def test_creation_is_refused_with_its_reason(attempt, fault):
+def test_invalid_approval_is_denied_at_creation_with_its_reason(attempt, fault):
     assert attempt() is fault
 
 
-def test_the_reason_is_the_key_where_the_team_would_do():
-    hard = environment("a", teams=("sre",), hardware_keys_only=True)
-    assert created(hard, WEB, person("bob", teams=("sre",)), request=BOTH) is Fault.SOFTWARE_KEY
-    assert created(hard, WEB, person("bob", teams=("dba",)), request=BOTH) is Fault.WRONG_TEAM
+def test_denial_blames_the_software_key_only_if_the_team_matches():
+    hard = build_environment("a", teams=("sre",), hardware_keys_only=True)
+    assert (
+        get_creation_fault(hard, WEB, build_person("bob", teams=("sre",)), request=BOTH)
+        is ApprovalFault.SOFTWARE_KEY
+    )
+    assert (
+        get_creation_fault(hard, WEB, build_person("bob", teams=("dba",)), request=BOTH)
+        is ApprovalFault.WRONG_TEAM
+    )
 
 
-def test_a_login_in_other_letters_signs_for_nobody_and_is_told_whose_it_is():
+def test_username_in_different_case_cannot_approve_and_is_told_why():
     with pytest.raises(
         ApprovalRefused,
         match=r"Bob@Example\.com is not a username .* in the Reviewer bob, which has it with other upper and lower case letters",
     ):
-        check(approval(ONE), ONE, user("Bob@Example.com"), snapshot(ONE), LATER)
+        validate_new_approval(
+            build_approval(ONE), ONE, build_user_info("Bob@Example.com"), build_snapshot(ONE), LATER
+        )
 
 
-def test_a_request_that_is_not_there():
+def test_approval_for_a_nonexistent_request_is_denied():
     with pytest.raises(ApprovalRefused) as refused:
-        check(approval(ONE), None, BOB, snapshot(), LATER)
-    assert refused.value.fault is Fault.NO_REQUEST
+        validate_new_approval(build_approval(ONE), None, BOB, build_snapshot(), LATER)
+    assert refused.value.fault is ApprovalFault.NO_REQUEST

@@ -1,5 +1,5 @@
-"""However many approvals somebody has piled up behind the webhook's back, few signatures are
-verified, and nothing is let through for them.
+"""Tests that a flood of Approvals that bypassed the webhook causes few signature verifications, and
+never gets a change allowed.
 """
 
 from dataclasses import replace
@@ -10,39 +10,50 @@ import pytest
 from countersign.api.outcomes import ReviewerVerdict
 from countersign.api.types import Meta
 from countersign.decision import votes
-from countersign.decision.quorum import Phase, standing
-from tests.support.objects import NOW, approval, change_request, key_of, person, snapshot
+from countersign.decision.quorum import RequestPhase, evaluate_change_request
+from tests.support.objects import (
+    NOW,
+    build_approval,
+    build_change_request,
+    build_person,
+    build_snapshot,
+    get_software_key,
+)
 
 MOST = 50
-TWO = change_request(required=2)
-WORN = person("mallory", keys=tuple(key_of(f"mallory-{number}") for number in range(64)))
-FORGED = approval(TWO, "mallory", key=key_of("not registered"))
-VALID = approval(TWO, "mallory", key=key_of("mallory-63"))
-STALE = approval(TWO, "mallory", key=key_of("mallory-63"), text="another statement")
+TWO = build_change_request(required=2)
+WORN = build_person(
+    "mallory", keys=tuple(get_software_key(f"mallory-{number}") for number in range(64))
+)
+FORGED = build_approval(TWO, "mallory", key=get_software_key("not registered"))
+VALID = build_approval(TWO, "mallory", key=get_software_key("mallory-63"))
+STALE = build_approval(TWO, "mallory", key=get_software_key("mallory-63"), text="another statement")
 
 
 @pytest.fixture(autouse=True)
 def verified(monkeypatch):
-    """Whose signatures are verified. Of 50 approvals, not of the 1000 that ship."""
+    """Records whose signatures are verified. The limit here is 50 approvals, instead of the default
+    of 1000.
+    """
     names = []
 
-    def prove(brought, *rest, real=votes.prove):
+    def prove(brought, *rest, real=votes.verify_approval_signature):
         names.append(brought.reviewer)
         return real(brought, *rest)
 
-    monkeypatch.setattr("countersign.decision.quorum.MOST_APPROVALS", MOST)
-    monkeypatch.setattr("countersign.decision.quorum.prove", prove)
+    monkeypatch.setattr("countersign.decision.quorum.MAX_APPROVALS", MOST)
+    monkeypatch.setattr("countersign.decision.quorum.verify_approval_signature", prove)
     return names
 
 
-def pile(model, count=3 * MOST):
+def build_approval_flood(model, count=3 * MOST):
     return [replace(model, meta=Meta(f"pile-{number:05}", created=NOW)) for number in range(count)]
 
 
-def phase(*objects):
-    return standing(
+def compute_phase(*objects):
+    return evaluate_change_request(
         TWO,
-        snapshot(TWO, person("bob"), person("carol"), WORN, *objects),
+        build_snapshot(TWO, build_person("bob"), build_person("carol"), WORN, *objects),
         NOW + timedelta(minutes=30),
     ).phase
 
@@ -50,25 +61,25 @@ def phase(*objects):
 @pytest.mark.parametrize(
     "model", [FORGED, VALID, STALE], ids=["forged", "valid", "over another text"]
 )
-def test_a_pile_is_one_person_at_the_most(verified, model):
-    assert phase(*pile(model)) is Phase.PENDING
+def test_approval_flood_counts_as_one_person_and_is_only_partly_verified(verified, model):
+    assert compute_phase(*build_approval_flood(model)) is RequestPhase.PENDING
     assert 0 < len(verified) <= MOST
 
 
-def test_what_was_signed_before_the_pile_counts():
+def test_approvals_created_before_a_flood_still_count():
     early = [
-        replace(approval(TWO, who), meta=Meta(who, created=NOW - timedelta(minutes=1)))
+        replace(build_approval(TWO, who), meta=Meta(who, created=NOW - timedelta(minutes=1)))
         for who in ("bob", "carol")
     ]
-    assert phase(*early, *pile(FORGED)) is Phase.USABLE
+    assert compute_phase(*early, *build_approval_flood(FORGED)) is RequestPhase.USABLE
 
 
-def test_what_comes_after_the_pile_does_not_and_nothing_is_let_through_for_it():
-    late = [approval(TWO, who, at=NOW + timedelta(minutes=1)) for who in ("bob", "carol")]
-    assert phase(*pile(FORGED), *late) is Phase.PENDING
-    assert phase(*pile(FORGED, MOST - 2), *late) is Phase.USABLE
+def test_approvals_beyond_the_limit_after_a_flood_do_not_count():
+    late = [build_approval(TWO, who, at=NOW + timedelta(minutes=1)) for who in ("bob", "carol")]
+    assert compute_phase(*build_approval_flood(FORGED), *late) is RequestPhase.PENDING
+    assert compute_phase(*build_approval_flood(FORGED, MOST - 2), *late) is RequestPhase.USABLE
 
 
-def test_a_rejection_counts_wherever_it_stands():
-    late = approval(TWO, "bob", at=NOW + timedelta(minutes=1), verdict=ReviewerVerdict.REJECT)
-    assert phase(*pile(VALID), late) is Phase.REJECTED
+def test_rejection_counts_even_after_an_approval_flood():
+    late = build_approval(TWO, "bob", at=NOW + timedelta(minutes=1), verdict=ReviewerVerdict.REJECT)
+    assert compute_phase(*build_approval_flood(VALID), late) is RequestPhase.REJECTED

@@ -1,4 +1,6 @@
-"""Quorums: how many people, for which environments, in what time, and what ends a round."""
+"""Tests for quorums: how many reviewers are needed, for which environments and within what time,
+and what ends a round.
+"""
 
 from dataclasses import replace
 from datetime import timedelta
@@ -10,19 +12,29 @@ from hypothesis import strategies as st
 from countersign.api.outcomes import ReviewerVerdict
 from countersign.api.types import Losses, Requester
 from countersign.decision.identify import Human
-from countersign.decision.quorum import Phase, standing, tally
-from tests.decision._signed import BOTH, LATER, ONE, PEOPLE, SRE, TEAMS, TWO, WEB, state
+from countersign.decision.quorum import RequestPhase, count_approvals, evaluate_change_request
+from tests.decision._signed import (
+    BOTH,
+    LATER,
+    ONE,
+    PEOPLE,
+    SRE,
+    TEAMS,
+    TWO,
+    WEB,
+    compute_request_state,
+)
 from tests.support.objects import (
     HOUR,
     KIRO,
     MINUTE,
     NOW,
-    approval,
-    change_request,
-    environment,
-    key_of,
-    person,
-    snapshot,
+    build_approval,
+    build_change_request,
+    build_environment,
+    build_person,
+    build_snapshot,
+    get_software_key,
 )
 
 T1, T2, T3 = (NOW + count * MINUTE for count in (1, 2, 3))
@@ -35,98 +47,118 @@ HUMAN = Requester("erin@example.com", "erin@example.com")
 # ── the quorum ────────────────────────────────────────────────────────────────────────────────────
 
 
-def test_one_person_twice_is_one():
-    twice = state(TWO, approval(TWO, name="first"), approval(TWO, name="second"))
-    assert twice.phase is Phase.PENDING
-    assert "each person counts once" in twice.tally.refused["second"]
-    keys = (key_of("bob"), key_of("spare"))
-    with_two_keys = state(
-        TWO,
-        approval(TWO, name="a"),
-        approval(TWO, name="b", key=key_of("spare")),
-        person("bob", keys=keys),
+def test_two_approvals_by_one_reviewer_count_once():
+    twice = compute_request_state(
+        TWO, build_approval(TWO, name="first"), build_approval(TWO, name="second")
     )
-    assert with_two_keys.phase is Phase.PENDING
-
-
-def test_signing_again_does_not_lengthen_the_window():
-    bob = person("bob", keys=(key_of("bob"), key_of("spare")))
-    again = (approval(ONE, name="a", at=T1), approval(ONE, name="b", at=T3, key=key_of("spare")))
-    assert state(ONE, *again, bob).tally.quorum_at == T1
-
-
-def test_one_key_in_two_names_is_one():
-    """Registering refuses it, but two registrations at the same moment could both pass."""
-    found = state(
+    assert twice.phase is RequestPhase.PENDING
+    assert "each person counts once" in twice.tally.invalid["second"]
+    keys = (get_software_key("bob"), get_software_key("spare"))
+    with_two_keys = compute_request_state(
         TWO,
-        approval(TWO),
-        approval(TWO, "twin", key=key_of("bob")),
-        person("bob"),
-        person("twin", keys=(key_of("bob"),)),
+        build_approval(TWO, name="a"),
+        build_approval(TWO, name="b", key=get_software_key("spare")),
+        build_person("bob", keys=keys),
     )
-    assert found.phase is Phase.PENDING
-    assert "each key counts once" in found.tally.refused[f"{TWO.meta.name}-twin"]
+    assert with_two_keys.phase is RequestPhase.PENDING
 
 
-def test_a_later_signature_counts_where_the_first_does_not():
-    found = state(
+def test_approving_again_does_not_extend_the_validity_window():
+    bob = build_person("bob", keys=(get_software_key("bob"), get_software_key("spare")))
+    again = (
+        build_approval(ONE, name="a", at=T1),
+        build_approval(ONE, name="b", at=T3, key=get_software_key("spare")),
+    )
+    assert compute_request_state(ONE, *again, bob).tally.quorum_at == T1
+
+
+def test_one_key_registered_for_two_reviewers_counts_once():
+    """Registration denies a duplicate key, but two concurrent registrations could both pass."""
+    found = compute_request_state(
+        TWO,
+        build_approval(TWO),
+        build_approval(TWO, "twin", key=get_software_key("bob")),
+        build_person("bob"),
+        build_person("twin", keys=(get_software_key("bob"),)),
+    )
+    assert found.phase is RequestPhase.PENDING
+    assert "each key counts once" in found.tally.invalid[f"{TWO.meta.name}-twin"]
+
+
+def test_reviewers_later_approval_counts_if_their_first_is_invalid():
+    found = compute_request_state(
         ONE,
-        approval(ONE, name="a", key=key_of("lost")),
-        approval(ONE, name="b", at=NOW + 2 * MINUTE),
+        build_approval(ONE, name="a", key=get_software_key("lost")),
+        build_approval(ONE, name="b", at=NOW + 2 * MINUTE),
     )
     assert [vote.approval for vote in found.tally.votes] == ["b"]
 
 
-def test_what_the_spec_requires_stands_though_the_environment_asks_for_less_now():
-    assert state(TWO, approval(TWO), environment(required=1)).phase is Phase.PENDING
+def test_requests_quorum_stays_when_the_environment_lowers_its_own():
+    assert (
+        compute_request_state(TWO, build_approval(TWO), build_environment(required=1)).phase
+        is RequestPhase.PENDING
+    )
 
 
-def test_each_environment_is_judged_by_itself_and_one_signature_counts_for_each():
-    only_sre = state(BOTH, approval(BOTH), SRE, WEB, *TEAMS)
-    assert only_sre.phase is Phase.PENDING
+def test_each_environment_needs_its_quorum_and_one_approval_can_serve_several():
+    only_sre = compute_request_state(BOTH, build_approval(BOTH), SRE, WEB, *TEAMS)
+    assert only_sre.phase is RequestPhase.PENDING
     assert {each.environment: each.satisfied for each in only_sre.tally.environments} == {
         "a": True,
         "b": False,
     }
     assert (
-        state(BOTH, approval(BOTH), approval(BOTH, "carol"), SRE, WEB, *TEAMS).phase is Phase.USABLE
+        compute_request_state(
+            BOTH, build_approval(BOTH), build_approval(BOTH, "carol"), SRE, WEB, *TEAMS
+        ).phase
+        is RequestPhase.USABLE
     )
-    assert state(BOTH, approval(BOTH, "dave"), SRE, WEB, *TEAMS).phase is Phase.USABLE
+    assert (
+        compute_request_state(BOTH, build_approval(BOTH, "dave"), SRE, WEB, *TEAMS).phase
+        is RequestPhase.USABLE
+    )
 
 
-def test_a_signature_that_counts_nowhere_does_not_fill_up_what_the_spec_requires():
-    strangers = person("carol", teams=("web",))
-    found = state(
+def test_approval_that_no_environment_accepts_does_not_count_to_the_total():
+    strangers = build_person("carol", teams=("web",))
+    found = compute_request_state(
         TWO,
-        approval(TWO),
-        approval(TWO, "carol"),
-        environment(teams=("sre",)),
-        person("bob", teams=("sre",)),
+        build_approval(TWO),
+        build_approval(TWO, "carol"),
+        build_environment(teams=("sre",)),
+        build_person("bob", teams=("sre",)),
         strangers,
     )
-    assert found.phase is Phase.PENDING
+    assert found.phase is RequestPhase.PENDING
     assert [vote.reviewer for vote in found.tally.votes] == ["bob"]
 
 
-def test_environments_that_match_now_are_judged_besides_those_of_the_spec():
-    more = environment("more", required=2)
-    assert state(ONE, approval(ONE)).phase is Phase.USABLE
-    assert state(ONE, approval(ONE), environments=(more,)).phase is Phase.PENDING
-    gone = change_request(environments=("default", "gone"), required=1)
-    assert state(gone, approval(gone)).phase is Phase.USABLE
+def test_currently_matching_environments_apply_besides_those_in_the_request():
+    more = build_environment("more", required=2)
+    assert compute_request_state(ONE, build_approval(ONE)).phase is RequestPhase.USABLE
+    assert (
+        compute_request_state(ONE, build_approval(ONE), environments=(more,)).phase
+        is RequestPhase.PENDING
+    )
+    gone = build_change_request(environments=("default", "gone"), required=1)
+    assert compute_request_state(gone, build_approval(gone)).phase is RequestPhase.USABLE
 
 
-def test_without_any_environment_the_number_in_the_spec_is_what_is_left():
-    bare = change_request(environments=("gone",), required=2)
-    assert state(bare, approval(bare)).phase is Phase.PENDING
-    assert state(bare, approval(bare), approval(bare, "carol")).phase is Phase.USABLE
+def test_requests_own_quorum_applies_when_its_environments_are_gone():
+    bare = build_change_request(environments=("gone",), required=2)
+    assert compute_request_state(bare, build_approval(bare)).phase is RequestPhase.PENDING
+    assert (
+        compute_request_state(bare, build_approval(bare), build_approval(bare, "carol")).phase
+        is RequestPhase.USABLE
+    )
 
 
 @pytest.mark.parametrize(
     ("requester", "objects", "who", "required"),
     [
         (HUMAN, (), None, 2),
-        (HUMAN, (*PEOPLE, person("erin")), None, 1),
+        (HUMAN, (*PEOPLE, build_person("erin")), None, 1),
         (Requester(KIRO, KIRO, ("kiro",), ("alice",)), (), None, 1),
         (
             Requester("system:serviceaccount:ci:deployer", "system:serviceaccount:ci:deployer"),
@@ -137,17 +169,20 @@ def test_without_any_environment_the_number_in_the_spec_is_what_is_left():
         (Requester("admin", "admin", ("kiro",), ("admin",)), (), Human("admin", ""), 2),
     ],
 )
-def test_a_machine_and_a_human_who_is_nobody_registered_need_one_more(
-    requester, objects, who, required
-):
-    request = change_request(requester=requester)
-    assert tally(request, snapshot(request, *objects), now=LATER, who=who).required == required
-    assert state(request, approval(request), *objects, who=who).phase is (
-        Phase.USABLE if required == 1 else Phase.PENDING
+def test_machine_or_unregistered_human_needs_one_extra_approval(requester, objects, who, required):
+    request = build_change_request(requester=requester)
+    assert (
+        count_approvals(request, build_snapshot(request, *objects), now=LATER, who=who).required
+        == required
+    )
+    assert compute_request_state(request, build_approval(request), *objects, who=who).phase is (
+        RequestPhase.USABLE if required == 1 else RequestPhase.PENDING
     )
     assert (
-        state(request, approval(request), approval(request, "carol"), *objects, who=who).phase
-        is Phase.USABLE
+        compute_request_state(
+            request, build_approval(request), build_approval(request, "carol"), *objects, who=who
+        ).phase
+        is RequestPhase.USABLE
     )
 
 
@@ -157,62 +192,85 @@ def test_a_machine_and_a_human_who_is_nobody_registered_need_one_more(
 @pytest.mark.parametrize(
     ("now", "phase"),
     [
-        (T2 - SECOND, Phase.USABLE),  # a clock behind the API server's
-        (T2 + HOUR - SECOND, Phase.USABLE),
-        (T2 + HOUR, Phase.ENDED),
-        (ONE.expires_at, Phase.ENDED),
+        (T2 - SECOND, RequestPhase.USABLE),  # Our clock is behind the API server's.
+        (T2 + HOUR - SECOND, RequestPhase.USABLE),
+        (T2 + HOUR, RequestPhase.ENDED),
+        (ONE.expires_at, RequestPhase.ENDED),
     ],
 )
-def test_the_window_begins_with_the_signature_that_completes_the_quorum(now, phase):
-    signed = (approval(TWO, at=T2), approval(TWO, "carol", at=T1), approval(TWO, "dave", at=T3))
-    found = state(TWO, *signed, now=now)
+def test_validity_window_starts_with_the_approval_that_completes_the_quorum(now, phase):
+    signed = (
+        build_approval(TWO, at=T2),
+        build_approval(TWO, "carol", at=T1),
+        build_approval(TWO, "dave", at=T3),
+    )
+    found = compute_request_state(TWO, *signed, now=now)
     assert found.phase is phase
     assert found.tally.quorum_at == T2, "more signatures do not move it"
-    assert bool(found.why) is (phase is Phase.ENDED)
+    assert bool(found.why) is (phase is RequestPhase.ENDED)
 
 
-def test_when_a_signature_no_longer_counts_the_quorum_is_that_of_the_others():
-    signed = (approval(TWO, at=T1), approval(TWO, "carol", at=T2), approval(TWO, "dave", at=T3))
-    revoked = (person("bob", keys=()), person("carol"), person("dave"))
-    assert state(TWO, *signed).tally.quorum_at == T2
-    assert state(TWO, *signed, *revoked).tally.quorum_at == T3
+def test_quorum_time_is_recomputed_when_an_approval_stops_counting():
+    signed = (
+        build_approval(TWO, at=T1),
+        build_approval(TWO, "carol", at=T2),
+        build_approval(TWO, "dave", at=T3),
+    )
+    revoked = (build_person("bob", keys=()), build_person("carol"), build_person("dave"))
+    assert compute_request_state(TWO, *signed).tally.quorum_at == T2
+    assert compute_request_state(TWO, *signed, *revoked).tally.quorum_at == T3
 
 
-def test_signatures_of_one_moment_go_by_name():
-    found = state(
+def test_simultaneous_approvals_are_ordered_by_name():
+    found = compute_request_state(
         TWO,
-        approval(TWO, "dave", name="b", at=T1),
-        approval(TWO, name="a", at=T1),
-        approval(TWO, "carol", name="c", at=T1),
+        build_approval(TWO, "dave", name="b", at=T1),
+        build_approval(TWO, name="a", at=T1),
+        build_approval(TWO, "carol", name="c", at=T1),
     )
     assert [vote.approval for vote in found.tally.votes] == ["a", "b", "c"]
 
 
-def test_the_shortest_window_of_all_environments_counts_and_none_outlives_the_request():
-    short, long = environment("a", use_within=10 * MINUTE), environment("b", use_within=100 * HOUR)
-    request = change_request(environments=("a", "b"))
-    assert (
-        state(request, approval(request, at=T1), short, long).tally.usable_until == T1 + 10 * MINUTE
+def test_shortest_use_within_applies_and_is_capped_by_the_requests_expiry():
+    short, long = (
+        build_environment("a", use_within=10 * MINUTE),
+        build_environment("b", use_within=100 * HOUR),
     )
-    assert state(request, approval(request, at=T1), long).tally.usable_until == request.expires_at
+    request = build_change_request(environments=("a", "b"))
+    assert (
+        compute_request_state(
+            request, build_approval(request, at=T1), short, long
+        ).tally.usable_until
+        == T1 + 10 * MINUTE
+    )
+    assert (
+        compute_request_state(request, build_approval(request, at=T1), long).tally.usable_until
+        == request.expires_at
+    )
 
 
-def test_a_request_ends_at_its_expiry():
-    assert state(ONE, now=ONE.expires_at - SECOND).phase is Phase.PENDING
-    ended = state(ONE, now=ONE.expires_at)
-    assert (ended.phase, ended.why) == (Phase.ENDED, "it expired at 2026-11-23T12:00:00Z")
+def test_request_ends_at_its_expiry_time():
+    assert compute_request_state(ONE, now=ONE.expires_at - SECOND).phase is RequestPhase.PENDING
+    ended = compute_request_state(ONE, now=ONE.expires_at)
+    assert (ended.phase, ended.why) == (RequestPhase.ENDED, "it expired at 2026-11-23T12:00:00Z")
 
 
 # ── rejection and losses ──────────────────────────────────────────────────────────────────────────
 
 
-def test_one_rejection_ends_it_whatever_becomes_of_who_rejected():
+def test_one_rejection_ends_the_request_even_if_its_reviewer_is_removed():
     no = replace(
-        approval(ONE, "carol", verdict=ReviewerVerdict.REJECT, at=T3), comment="we need it"
+        build_approval(ONE, "carol", verdict=ReviewerVerdict.REJECT, at=T3), comment="we need it"
     )
-    for people in (PEOPLE, (person("bob"),), (person("bob"), person("carol", keys=()))):
-        found = state(ONE, approval(ONE), approval(ONE, "dave"), no, *people)
-        assert (found.phase, found.why) == (Phase.REJECTED, "carol rejected it")
+    for people in (
+        PEOPLE,
+        (build_person("bob"),),
+        (build_person("bob"), build_person("carol", keys=())),
+    ):
+        found = compute_request_state(
+            ONE, build_approval(ONE), build_approval(ONE, "dave"), no, *people
+        )
+        assert (found.phase, found.why) == (RequestPhase.REJECTED, "carol rejected it")
         assert found.tally.rejection == no
         assert "carol" not in {vote.reviewer for vote in found.tally.votes}
 
@@ -230,14 +288,14 @@ def test_one_rejection_ends_it_whatever_becomes_of_who_rejected():
         (None, Losses(0, 0), False),
     ],
 )
-def test_more_to_lose_than_was_signed_for_ends_it(now, signed, more):
-    request = change_request(losses=signed)
-    assert state(request, approval(request), losses=now).phase is (
-        Phase.ENDED if more else Phase.USABLE
+def test_request_ends_when_losses_exceed_what_was_approved(now, signed, more):
+    request = build_change_request(losses=signed)
+    assert compute_request_state(request, build_approval(request), losses=now).phase is (
+        RequestPhase.ENDED if more else RequestPhase.USABLE
     )
 
 
-# ── always ────────────────────────────────────────────────────────────────────────────────────────
+# ── Property test ──
 
 NAMES = ("alice", "bob", "carol", "dave")
 
@@ -250,16 +308,20 @@ NAMES = ("alice", "bob", "carol", "dave")
     gone=st.sets(st.sampled_from(NAMES), max_size=2),
     minutes=st.integers(0, 200),
 )
-def test_usable_means_enough_people_in_time(signers, required, gone, minutes):
-    """Against a count made in another way: of (who, when, whose key), who is no sponsor and still
-    registered with that key.
+def test_request_is_usable_exactly_when_enough_reviewers_approved_in_time(
+    signers, required, gone, minutes
+):
+    """This compares with an independent count over (reviewer, time, key), of those who are not
+    sponsors and are still registered with that key.
     """
-    request = change_request(required=required)
+    request = build_change_request(required=required)
     approvals = [
-        approval(request, who, at=NOW + at * MINUTE, key=key_of(key), name=f"a{index}")
+        build_approval(
+            request, who, at=NOW + at * MINUTE, key=get_software_key(key), name=f"a{index}"
+        )
         for index, (who, at, key) in enumerate(signers)
     ]
-    people = [person(name) for name in NAMES if name not in gone] or [person("zoe")]
+    people = [build_person(name) for name in NAMES if name not in gone] or [build_person("zoe")]
     now = NOW + minutes * MINUTE
     good = [
         (at, index, who)
@@ -271,5 +333,5 @@ def test_usable_means_enough_people_in_time(signers, required, gone, minutes):
         firsts.setdefault(who, at)
     times = sorted(firsts.values())
     expected = len(times) >= required and now < NOW + times[required - 1] * MINUTE + HOUR
-    found = standing(request, snapshot(request, *approvals, *people), now)
-    assert (found.phase is Phase.USABLE) is expected
+    found = evaluate_change_request(request, build_snapshot(request, *approvals, *people), now)
+    assert (found.phase is RequestPhase.USABLE) is expected

@@ -1,81 +1,105 @@
-"""Registration closes for good: from then on, a new voice needs the signatures of others."""
+"""Tests that registration closes permanently. From then on, adding a reviewer requires other
+reviewers' approval.
+"""
 
 import pytest
 
 from countersign.api.outcomes import ReviewerVerdict
 from countersign.api.types import Registration
-from countersign.decision.registration import registration_is_closed
-from tests.support.objects import NOW, approval, change_request, environment, person, snapshot
+from countersign.decision.registration import is_registration_closed
+from tests.support.objects import (
+    NOW,
+    build_approval,
+    build_change_request,
+    build_environment,
+    build_person,
+    build_snapshot,
+)
 
-ONE, TWO = change_request(), change_request(required=2)
+ONE, TWO = build_change_request(), build_change_request(required=2)
 
 
 @pytest.mark.parametrize(
     ("objects", "closed"),
     [
-        pytest.param((environment(),), False, id="nothing has happened yet"),
-        pytest.param((environment(registration=Registration.OPEN),), False, id="open"),
+        pytest.param((build_environment(),), False, id="nothing has happened yet"),
+        pytest.param((build_environment(registration=Registration.OPEN),), False, id="open"),
         pytest.param(
-            (environment(registration=Registration.CLOSED),), True, id="closed by its field"
+            (build_environment(registration=Registration.CLOSED),), True, id="closed by its field"
         ),
-        pytest.param((environment("other"),), True, id="default is missing"),
-        pytest.param((environment(), TWO, approval(TWO)), False, id="one signature of two"),
+        pytest.param((build_environment("other"),), True, id="default is missing"),
         pytest.param(
-            (environment(), TWO, approval(TWO), approval(TWO, name="again")),
+            (build_environment(), TWO, build_approval(TWO)), False, id="one signature of two"
+        ),
+        pytest.param(
+            (build_environment(), TWO, build_approval(TWO), build_approval(TWO, name="again")),
             False,
             id="one person twice",
         ),
         pytest.param(
             (
-                environment(),
+                build_environment(),
                 TWO,
-                approval(TWO),
-                approval(TWO, "carol", verdict=ReviewerVerdict.REJECT),
+                build_approval(TWO),
+                build_approval(TWO, "carol", verdict=ReviewerVerdict.REJECT),
             ),
             False,
             id="one and a rejection",
         ),
         pytest.param(
-            (environment(), TWO, approval(TWO), approval(TWO, "carol")), True, id="approved"
+            (build_environment(), TWO, build_approval(TWO), build_approval(TWO, "carol")),
+            True,
+            id="approved",
         ),
         pytest.param(
-            (environment(registration=Registration.OPEN), ONE, approval(ONE)),
+            (build_environment(registration=Registration.OPEN), ONE, build_approval(ONE)),
             True,
             id="approved, field open",
         ),
         pytest.param(
-            (environment(), ONE, approval(ONE), person("carol"), person("dave")),
+            (
+                build_environment(),
+                ONE,
+                build_approval(ONE),
+                build_person("carol"),
+                build_person("dave"),
+            ),
             True,
             id="the signer was removed since",
         ),
         pytest.param(
             (
-                environment(),
+                build_environment(),
                 ONE,
-                approval(ONE),
-                person("bob", keys=()),
-                person("carol"),
-                person("dave"),
+                build_approval(ONE),
+                build_person("bob", keys=()),
+                build_person("carol"),
+                build_person("dave"),
             ),
             True,
             id="so were the signer's keys",
         ),
         pytest.param(
-            (environment(), ONE, approval(ONE), person("bob")),
+            (build_environment(), ONE, build_approval(ONE), build_person("bob")),
             False,
             id="nobody else could sign for a second person",
         ),
         pytest.param(
-            (environment(registration=Registration.CLOSED), person("bob")),
+            (build_environment(registration=Registration.CLOSED), build_person("bob")),
             True,
             id="once closed, few people open nothing",
         ),
         pytest.param(
-            (environment(), environment("sre", teams=("sre",)), ONE, approval(ONE)),
+            (
+                build_environment(),
+                build_environment("sre", teams=("sre",)),
+                ONE,
+                build_approval(ONE),
+            ),
             False,
             id="nobody could sign for a team's first person",
         ),
     ],
 )
-def test_registration_closes_once_others_could_sign_for_the_next_person(objects, closed):
-    assert registration_is_closed(snapshot(*objects), NOW) is closed
+def test_registration_closes_once_enough_reviewers_could_approve_a_new_one(objects, closed):
+    assert is_registration_closed(build_snapshot(*objects), NOW) is closed

@@ -1,8 +1,8 @@
-"""Which claims a StatefulSet drops."""
+"""Tests for which PVCs a StatefulSet's retention policy deletes."""
 
 import pytest
 
-from countersign.decision.statefulset_retention import dropped
+from countersign.decision.statefulset_retention import find_auto_deleted_pvcs
 
 CLAIMS = (
     "data-db-0",
@@ -18,7 +18,7 @@ CLAIMS = (
 )
 
 
-def stateful_set(*templates, **policy):
+def build_stateful_set(*templates, **policy):
     spec = {
         "volumeClaimTemplates": [{"metadata": {"name": name}} for name in templates],
         "persistentVolumeClaimRetentionPolicy": policy,
@@ -26,14 +26,26 @@ def stateful_set(*templates, **policy):
     return {"metadata": {"name": "db"}, "spec": spec}
 
 
-def test_they_go_by_their_names():
+def test_stateful_set_pvcs_are_matched_by_template_and_set_name():
     for template, expected in (
         ("data", ("data-db-0", "data-db-12")),
         ("logs", ("logs-db-1",)),
         ("other", ()),
     ):
-        assert dropped(stateful_set(template, whenScaled="Delete"), CLAIMS, new=False) == expected
-    assert len(dropped(stateful_set("data", "logs", whenScaled="Delete"), CLAIMS, new=True)) == 3
+        assert (
+            find_auto_deleted_pvcs(
+                build_stateful_set(template, whenScaled="Delete"), CLAIMS, new=False
+            )
+            == expected
+        )
+    assert (
+        len(
+            find_auto_deleted_pvcs(
+                build_stateful_set("data", "logs", whenScaled="Delete"), CLAIMS, new=True
+            )
+        )
+        == 3
+    )
 
 
 @pytest.mark.parametrize(
@@ -45,17 +57,20 @@ def test_they_go_by_their_names():
         ({}, False, False),
     ],
 )
-def test_only_where_the_set_says_so(policy, new, old):
-    """With the deletion of a set that is there its claims are counted: that is signed for."""
+def test_pvcs_count_as_deleted_only_under_a_delete_retention_policy(policy, new, old):
+    """Deleting an existing StatefulSet counts its PVCs as losses, so that case is covered by the
+    deletion's approval.
+    """
     found = [
-        bool(dropped(stateful_set("data", **policy), CLAIMS, new=each)) for each in (True, False)
+        bool(find_auto_deleted_pvcs(build_stateful_set("data", **policy), CLAIMS, new=each))
+        for each in (True, False)
     ]
     assert found == [new, old]
 
 
-def test_a_set_without_claims():
+def test_stateful_set_without_claim_templates_deletes_no_pvcs():
     bare = {
         "metadata": {"name": "db"},
         "spec": {"persistentVolumeClaimRetentionPolicy": {"whenScaled": "Delete"}},
     }
-    assert dropped(bare, CLAIMS, new=True) == ()
+    assert find_auto_deleted_pvcs(bare, CLAIMS, new=True) == ()

@@ -1,6 +1,6 @@
-"""Which part of a change takes protection away.
+"""Tests for which parts of a change weaken protection.
 
-What only adds must pass: an upgrade, a GitOps sync.
+A change that only adds protection, as in an upgrade or a GitOps sync, must be allowed.
 """
 
 from dataclasses import fields, replace
@@ -18,31 +18,39 @@ from countersign.api.types import (
     ProtectedEnvironment,
     ProtectFrom,
     Registration,
-    Requirement,
     ReviewerKey,
     Selector,
+    SelectorRequirement,
     Subject,
     SubjectKind,
 )
-from countersign.decision.identify import matches
+from countersign.decision.identify import subject_matches_user
 from countersign.decision.request import UserInfo
 from countersign.decision.weakening import (
-    covers,
-    frees_a_sponsor,
-    of_environment,
-    of_identity,
-    of_reviewer,
-    widens,
+    is_selector_superset,
+    list_dropped_sponsorships,
+    list_environment_weakenings,
+    list_identity_weakenings,
+    list_reviewer_weakenings,
+    subject_covers,
 )
 from tests.support.cloud import DEPLOYER
-from tests.support.objects import HOUR, NOW, account, environment, identity, key_of, person
+from tests.support.objects import (
+    HOUR,
+    NOW,
+    build_account_subject,
+    build_environment,
+    build_identity,
+    build_person,
+    get_software_key,
+)
 
-BASE = environment(
+BASE = build_environment(
     "prod",
     ProtectFrom.PEOPLE,
     selector=Selector({"tier": "prod"}),
     exclude=("scratch",),
-    exceptions=(account("ci", "deployer"),),
+    exceptions=(build_account_subject("ci", "deployer"),),
     own_work=HOUR,
     mode=Mode.ENFORCE,
     registration=Registration.CLOSED,
@@ -55,7 +63,7 @@ BASE = environment(
 )
 
 
-def rules(**changes):
+def change_approval_rules(**changes):
     return {"approvals": replace(BASE.approvals, **changes)}
 
 
@@ -67,19 +75,27 @@ WEAKER = [
         "it no longer covers payments, unless another environment does",
     ),
     ({"protect_from": ProtectFrom.AGENTS}, "protects from fewer"),
-    ({"exceptions": (account("ci", "deployer"), account("ci", "other"))}, "more identities"),
-    ({"exceptions": (account("ci", "*"),)}, "more identities"),
+    (
+        {
+            "exceptions": (
+                build_account_subject("ci", "deployer"),
+                build_account_subject("ci", "other"),
+            )
+        },
+        "more identities",
+    ),
+    ({"exceptions": (build_account_subject("ci", "*"),)}, "more identities"),
     ({"own_work": 2 * HOUR}, "own work"),
     ({"protect": Protect.DATA}, "only data"),
     ({"keep_deleted": HOUR}, "for a shorter time"),
     ({"cloud_accounts": ()}, "the cloud account payments/deployer"),
     ({"mode": Mode.AUDIT}, "changes to Audit mode"),
     ({"people_confirm": True}, "people confirm their own changes"),
-    (rules(required=1), "fewer approvals"),
-    (rules(teams=()), "more people"),
-    (rules(teams=("sre", "web", "all")), "more people"),
-    (rules(hardware_keys_only=False), "software keys"),
-    (rules(use_within=HOUR + timedelta(seconds=1)), "for longer"),
+    (change_approval_rules(required=1), "fewer approvals"),
+    (change_approval_rules(teams=()), "more people"),
+    (change_approval_rules(teams=("sre", "web", "all")), "more people"),
+    (change_approval_rules(hardware_keys_only=False), "software keys"),
+    (change_approval_rules(use_within=HOUR + timedelta(seconds=1)), "for longer"),
     ({"resources": ()}, "fewer kinds"),
     ({"registration": Registration.OPEN}, "registration opens"),
     ({"registration": None}, "registration opens"),
@@ -96,49 +112,56 @@ NOT_WEAKER = [
     {"protect": Protect.EVERYTHING},
     {"own_work": timedelta(minutes=1)},
     {"keep_deleted": timedelta(days=30)},
-    rules(required=3),
-    rules(teams=("sre",)),
-    rules(use_within=timedelta(minutes=1)),
+    change_approval_rules(required=3),
+    change_approval_rules(teams=("sre",)),
+    change_approval_rules(use_within=timedelta(minutes=1)),
     {"resources": (GroupResource("a", "b"), GroupResource("c", "d"))},
     {"meta": replace(BASE.meta, generation=9)},
 ]
 
 
 @pytest.mark.parametrize(("change", "phrase"), WEAKER)
-def test_an_environment_is_weakened(change, phrase):
-    (found,) = of_environment(BASE, replace(BASE, **change))
+def test_weakening_an_environment_is_detected_and_described(change, phrase):
+    (found,) = list_environment_weakenings(BASE, replace(BASE, **change))
     assert phrase in found
 
 
 @pytest.mark.parametrize("change", NOT_WEAKER)
-def test_an_environment_is_not_weakened(change):
-    assert of_environment(BASE, replace(BASE, **change)) == ()
+def test_harmless_environment_change_is_not_weakening(change):
+    assert list_environment_weakenings(BASE, replace(BASE, **change)) == ()
 
 
-def test_protecting_everything_frees_own_claims():
-    """Where only data is protected, no claim is own work."""
+def test_switching_to_protect_everything_weakens_if_own_work_is_enabled():
+    """Under `protect: Data`, no PVC is own work. Under `Everything`, a PVC can be."""
     only_data = replace(BASE, protect=Protect.DATA)
-    assert of_environment(only_data, BASE) == ("PVCs can be own work",)
-    assert of_environment(only_data, replace(BASE, own_work=None)) == ()
+    assert list_environment_weakenings(only_data, BASE) == ("PVCs can be own work",)
+    assert list_environment_weakenings(only_data, replace(BASE, own_work=None)) == ()
 
 
-def test_from_nothing_to_something():
-    bare = environment("prod", required=2)
-    assert of_environment(bare, replace(bare, own_work=HOUR)) == ("own work lasts longer",)
+def test_enabling_own_work_weakens_but_adding_restrictions_does_not():
+    bare = build_environment("prod", required=2)
+    assert list_environment_weakenings(bare, replace(bare, own_work=HOUR)) == (
+        "own work lasts longer",
+    )
     assert (
-        of_environment(bare, replace(bare, approvals=replace(bare.approvals, teams=("sre",)))) == ()
+        list_environment_weakenings(
+            bare, replace(bare, approvals=replace(bare.approvals, teams=("sre",)))
+        )
+        == ()
     )
     audit = replace(bare, mode=Mode.AUDIT)
-    assert of_environment(audit, bare) == of_environment(audit, audit) == ()
-    assert of_environment(bare, replace(bare, registration=Registration.CLOSED)) == ()
-    assert of_environment(replace(bare, registration=Registration.OPEN), bare) == ()
+    assert (
+        list_environment_weakenings(audit, bare) == list_environment_weakenings(audit, audit) == ()
+    )
+    assert list_environment_weakenings(bare, replace(bare, registration=Registration.CLOSED)) == ()
+    assert list_environment_weakenings(replace(bare, registration=Registration.OPEN), bare) == ()
 
 
-def test_all_that_is_weakened_is_named():
+def test_every_weakening_in_one_change_is_listed():
     fewer = replace(BASE.approvals, required=1)
     assert (
         len(
-            of_environment(
+            list_environment_weakenings(
                 BASE, replace(BASE, mode=Mode.AUDIT, exclude=("scratch", "x"), approvals=fewer)
             )
         )
@@ -149,12 +172,12 @@ def test_all_that_is_weakened_is_named():
 KEYS, VALUES = st.sampled_from("ab"), st.sampled_from("xyz")
 requirements = st.one_of(
     st.builds(
-        Requirement,
+        SelectorRequirement,
         KEYS,
         st.sampled_from(["In", "NotIn"]),
         st.lists(VALUES, min_size=1, max_size=2).map(tuple),
     ),
-    st.builds(Requirement, KEYS, st.sampled_from(["Exists", "DoesNotExist"])),
+    st.builds(SelectorRequirement, KEYS, st.sampled_from(["Exists", "DoesNotExist"])),
 )
 selectors = st.builds(
     Selector,
@@ -169,104 +192,179 @@ ALL_LABELS = [
 
 
 @given(selectors, selectors)
-def test_what_widens_loses_no_namespace(old, new):
-    if widens(old, new):
+def test_widened_selector_matches_every_namespace_the_old_one_matched(old, new):
+    if is_selector_superset(old, new):
         assert all(new.matches(labels) for labels in ALL_LABELS if old.matches(labels))
 
 
 @given(selectors)
-def test_an_unchanged_selector_and_the_empty_one_widen(selector):
-    assert widens(selector, selector)
-    assert widens(selector, Selector())
+def test_unchanged_and_empty_selectors_count_as_widening(selector):
+    assert is_selector_superset(selector, selector)
+    assert is_selector_superset(selector, Selector())
 
 
 @pytest.mark.parametrize(
     ("old", "new", "wider"),
     [
-        (Requirement("a", "In", ("x",)), Requirement("a", "In", ("x", "y")), True),
-        (Requirement("a", "In", ("x", "y")), Requirement("a", "In", ("x",)), False),
-        (Requirement("a", "In", ("x",)), Requirement("a", "Exists"), True),
-        (Requirement("a", "Exists"), Requirement("a", "In", ("x",)), False),
-        (Requirement("a", "NotIn", ("x", "y")), Requirement("a", "NotIn", ("x",)), True),
-        (Requirement("a", "NotIn", ("x",)), Requirement("a", "NotIn", ("x", "y")), False),
-        (Requirement("a", "In", ("x",)), Requirement("a", "NotIn", ("y",)), True),
-        (Requirement("a", "In", ("x",)), Requirement("a", "NotIn", ("x",)), False),
-        (Requirement("a", "DoesNotExist"), Requirement("a", "NotIn", ("x",)), True),
-        (Requirement("a", "NotIn", ("x",)), Requirement("a", "DoesNotExist"), False),
-        (Requirement("a", "Exists"), Requirement("b", "Exists"), False),
+        (SelectorRequirement("a", "In", ("x",)), SelectorRequirement("a", "In", ("x", "y")), True),
+        (SelectorRequirement("a", "In", ("x", "y")), SelectorRequirement("a", "In", ("x",)), False),
+        (SelectorRequirement("a", "In", ("x",)), SelectorRequirement("a", "Exists"), True),
+        (SelectorRequirement("a", "Exists"), SelectorRequirement("a", "In", ("x",)), False),
+        (
+            SelectorRequirement("a", "NotIn", ("x", "y")),
+            SelectorRequirement("a", "NotIn", ("x",)),
+            True,
+        ),
+        (
+            SelectorRequirement("a", "NotIn", ("x",)),
+            SelectorRequirement("a", "NotIn", ("x", "y")),
+            False,
+        ),
+        (SelectorRequirement("a", "In", ("x",)), SelectorRequirement("a", "NotIn", ("y",)), True),
+        (SelectorRequirement("a", "In", ("x",)), SelectorRequirement("a", "NotIn", ("x",)), False),
+        (SelectorRequirement("a", "DoesNotExist"), SelectorRequirement("a", "NotIn", ("x",)), True),
+        (
+            SelectorRequirement("a", "NotIn", ("x",)),
+            SelectorRequirement("a", "DoesNotExist"),
+            False,
+        ),
+        (SelectorRequirement("a", "Exists"), SelectorRequirement("b", "Exists"), False),
     ],
 )
-def test_which_term_widens_which(old, new, wider):
-    assert widens(Selector(match_expressions=(old,)), Selector(match_expressions=(new,))) is wider
+def test_widening_is_detected_for_each_pair_of_selector_expressions(old, new, wider):
+    assert (
+        is_selector_superset(Selector(match_expressions=(old,)), Selector(match_expressions=(new,)))
+        is wider
+    )
 
 
-def test_a_label_and_the_same_as_an_expression_are_one():
+def test_match_label_and_equivalent_expression_widen_each_other():
     label, expression = (
         Selector({"a": "x"}),
-        Selector(match_expressions=(Requirement("a", "In", ("x",)),)),
+        Selector(match_expressions=(SelectorRequirement("a", "In", ("x",)),)),
     )
-    assert widens(label, expression)
-    assert widens(expression, label)
+    assert is_selector_superset(label, expression)
+    assert is_selector_superset(expression, label)
 
 
 # ── identities ────────────────────────────────────────────────────────────────────────────────────
 
 
-def named(name, **fields):
+def build_user_subject(name, **fields):
     return Subject(SubjectKind.USER, name, **fields)
 
 
-ONE, TWO = account("agents", "kiro"), account("agents", "more")
+ONE, TWO = build_account_subject("agents", "kiro"), build_account_subject("agents", "more")
 
 
 @pytest.mark.parametrize(
     ("old", "new", "weaker"),
     [
-        (identity("x", ONE, TWO), identity("x", TWO, ONE), False),
-        (identity("x", ONE), identity("x", ONE, TWO), False),
-        (identity("x", ONE, TWO), identity("x", ONE), True),
-        (identity("x", ONE), identity("x", TWO), True),
-        (identity("x", named("a")), identity("x", named("a", groups=("g",))), True),
-        (identity("x", named("a", groups=("g",))), identity("x", named("a")), False),
-        (identity("x", named("a", groups=("g",))), identity("x", named("a", groups=("h",))), True),
-        (identity("x", named("a")), identity("x", named("a", extra={"k": ("*",)})), True),
+        (build_identity("x", ONE, TWO), build_identity("x", TWO, ONE), False),
+        (build_identity("x", ONE), build_identity("x", ONE, TWO), False),
+        (build_identity("x", ONE, TWO), build_identity("x", ONE), True),
+        (build_identity("x", ONE), build_identity("x", TWO), True),
         (
-            identity("x", named("a", extra={"k": ("v",)})),
-            identity("x", named("a", extra={"k": ("v", "w")})),
+            build_identity("x", build_user_subject("a")),
+            build_identity("x", build_user_subject("a", groups=("g",))),
+            True,
+        ),
+        (
+            build_identity("x", build_user_subject("a", groups=("g",))),
+            build_identity("x", build_user_subject("a")),
             False,
         ),
         (
-            identity("x", named("a", extra={"k": ("v", "w")})),
-            identity("x", named("a", extra={"k": ("v",)})),
+            build_identity("x", build_user_subject("a", groups=("g",))),
+            build_identity("x", build_user_subject("a", groups=("h",))),
             True,
         ),
         (
-            identity("x", named("a", extra={"k": ("v",)})),
-            identity("x", named("a", extra={"k": ("v",), "l": ("*",)})),
+            build_identity("x", build_user_subject("a")),
+            build_identity("x", build_user_subject("a", extra={"k": ("*",)})),
             True,
         ),
-        (identity("x", named("a*")), identity("x", named("ab*")), True),
-        (identity("x", named("ab*")), identity("x", named("a*")), False),
-        (identity("x", named("a?")), identity("x", named("a*")), False),
-        (identity("x", named("a*")), identity("x", named("a?")), True),
-        (identity("x", named("kiro-1")), identity("x", named("kiro-*")), False),
-        (identity("x", ONE), identity("x", account("agents", "*")), False),
-        (identity("x", account("agents", "*")), identity("x", ONE), True),
-        (identity("x", ONE), identity("x", account("other", "kiro")), True),
         (
-            identity("x", ONE),
-            identity("x", Subject(SubjectKind.GROUP, "system:serviceaccounts:agents")),
+            build_identity("x", build_user_subject("a", extra={"k": ("v",)})),
+            build_identity("x", build_user_subject("a", extra={"k": ("v", "w")})),
+            False,
+        ),
+        (
+            build_identity("x", build_user_subject("a", extra={"k": ("v", "w")})),
+            build_identity("x", build_user_subject("a", extra={"k": ("v",)})),
             True,
         ),
-        (identity("x", Subject(SubjectKind.GROUP, "g")), identity("x", named("g")), True),
-        (identity("x", ONE, sponsors=("a", "b")), identity("x", ONE, sponsors=("b", "a")), False),
-        (identity("x", ONE, sponsors=("a",)), identity("x", ONE, sponsors=("b",)), True),
-        (identity("x", ONE, sponsors=("a",)), identity("x", ONE, sponsors=("a", "b")), True),
-        (identity("x", ONE), identity("x", ONE, sponsor_from_username=True), True),
+        (
+            build_identity("x", build_user_subject("a", extra={"k": ("v",)})),
+            build_identity("x", build_user_subject("a", extra={"k": ("v",), "l": ("*",)})),
+            True,
+        ),
+        (
+            build_identity("x", build_user_subject("a*")),
+            build_identity("x", build_user_subject("ab*")),
+            True,
+        ),
+        (
+            build_identity("x", build_user_subject("ab*")),
+            build_identity("x", build_user_subject("a*")),
+            False,
+        ),
+        (
+            build_identity("x", build_user_subject("a?")),
+            build_identity("x", build_user_subject("a*")),
+            False,
+        ),
+        (
+            build_identity("x", build_user_subject("a*")),
+            build_identity("x", build_user_subject("a?")),
+            True,
+        ),
+        (
+            build_identity("x", build_user_subject("kiro-1")),
+            build_identity("x", build_user_subject("kiro-*")),
+            False,
+        ),
+        (
+            build_identity("x", ONE),
+            build_identity("x", build_account_subject("agents", "*")),
+            False,
+        ),
+        (build_identity("x", build_account_subject("agents", "*")), build_identity("x", ONE), True),
+        (
+            build_identity("x", ONE),
+            build_identity("x", build_account_subject("other", "kiro")),
+            True,
+        ),
+        (
+            build_identity("x", ONE),
+            build_identity("x", Subject(SubjectKind.GROUP, "system:serviceaccounts:agents")),
+            True,
+        ),
+        (
+            build_identity("x", Subject(SubjectKind.GROUP, "g")),
+            build_identity("x", build_user_subject("g")),
+            True,
+        ),
+        (
+            build_identity("x", ONE, sponsors=("a", "b")),
+            build_identity("x", ONE, sponsors=("b", "a")),
+            False,
+        ),
+        (
+            build_identity("x", ONE, sponsors=("a",)),
+            build_identity("x", ONE, sponsors=("b",)),
+            True,
+        ),
+        (
+            build_identity("x", ONE, sponsors=("a",)),
+            build_identity("x", ONE, sponsors=("a", "b")),
+            True,
+        ),
+        (build_identity("x", ONE), build_identity("x", ONE, sponsor_from_username=True), True),
     ],
 )
-def test_an_identity_is_weakened(old, new, weaker):
-    assert bool(of_identity(old, new)) is weaker
+def test_weakening_an_agent_identity_is_detected(old, new, weaker):
+    assert bool(list_identity_weakenings(old, new)) is weaker
 
 
 GLOBS = st.text("ab*?", min_size=1, max_size=5)
@@ -301,23 +399,26 @@ REQUESTERS = st.builds(
 
 
 @given(SUBJECTS, SUBJECTS, REQUESTERS)
-@example(named("a?b"), named("a*b"), UserInfo("axxb"))
-@example(named("*a*"), named("?a"), UserInfo("ba"))
-def test_what_is_covered_is_matched(wide, narrow, who):
-    assert covers(narrow, narrow)
-    if covers(wide, narrow) and matches(narrow, who):
-        assert matches(wide, who)
+@example(build_user_subject("a?b"), build_user_subject("a*b"), UserInfo("axxb"))
+@example(build_user_subject("*a*"), build_user_subject("?a"), UserInfo("ba"))
+def test_covering_subject_matches_every_user_that_the_covered_one_matches(wide, narrow, who):
+    assert subject_covers(narrow, narrow)
+    if subject_covers(wide, narrow) and subject_matches_user(narrow, who):
+        assert subject_matches_user(wide, who)
 
 
 # ── reviewers ─────────────────────────────────────────────────────────────────────────────────────
 
-BOB = person(
-    "bob", teams=("sre",), usernames=("bob", "oidc:bob"), keys=(key_of("bob"), key_of("spare"))
+BOB = build_person(
+    "bob",
+    teams=("sre",),
+    usernames=("bob", "oidc:bob"),
+    keys=(get_software_key("bob"), get_software_key("spare")),
 )
 
 
-def lives(not_after):
-    return replace(BOB, keys=(ReviewerKey("k", key_of("bob").public_key, not_after),))
+def build_reviewer_with_expiry(not_after):
+    return replace(BOB, keys=(ReviewerKey("k", get_software_key("bob").public_key, not_after),))
 
 
 @pytest.mark.parametrize(
@@ -342,18 +443,26 @@ def lives(not_after):
             0,
         ),
         (BOB, replace(BOB, usernames=("bob", "oidc:bob", "evil")), 1),
-        (BOB, replace(BOB, keys=(*BOB.keys, ReviewerKey("new", key_of("new").public_key))), 1),
+        (
+            BOB,
+            replace(BOB, keys=(*BOB.keys, ReviewerKey("new", get_software_key("new").public_key))),
+            1,
+        ),
         (BOB, replace(BOB, teams=("sre", "web")), 1),
-        (BOB, person("bob", teams=("x",), usernames=("y",), keys=(key_of("z"),)), 3),
-        (lives(NOW), lives(NOW), 0),
-        (lives(NOW), lives(NOW - HOUR), 0),
-        (lives(None), lives(NOW), 0),
-        (lives(NOW), lives(NOW + HOUR), 1),
-        (lives(NOW), lives(None), 1),
+        (
+            BOB,
+            build_person("bob", teams=("x",), usernames=("y",), keys=(get_software_key("z"),)),
+            3,
+        ),
+        (build_reviewer_with_expiry(NOW), build_reviewer_with_expiry(NOW), 0),
+        (build_reviewer_with_expiry(NOW), build_reviewer_with_expiry(NOW - HOUR), 0),
+        (build_reviewer_with_expiry(None), build_reviewer_with_expiry(NOW), 0),
+        (build_reviewer_with_expiry(NOW), build_reviewer_with_expiry(NOW + HOUR), 1),
+        (build_reviewer_with_expiry(NOW), build_reviewer_with_expiry(None), 1),
     ],
 )
-def test_what_a_registration_adds(old, new, phrases):
-    assert len(of_reviewer(old, new)) == phrases
+def test_additions_to_a_reviewer_are_each_listed(old, new, phrases):
+    assert len(list_reviewer_weakenings(old, new)) == phrases
 
 
 @pytest.mark.parametrize(
@@ -369,37 +478,37 @@ def test_what_a_registration_adds(old, new, phrases):
         (("oidc:bob",), replace(BOB, usernames=("oidc:bob",)), False),
     ],
 )
-def test_who_sheds_a_sponsors_name(sponsors, new, freed):
-    assert bool(frees_a_sponsor(BOB, new, [identity(sponsors=sponsors)])) is freed
+def test_removing_a_username_that_names_a_sponsor_is_detected(sponsors, new, freed):
+    assert bool(list_dropped_sponsorships(BOB, new, [build_identity(sponsors=sponsors)])) is freed
 
 
 @pytest.mark.parametrize(("agents", "freed"), [("oidc:*", True), ("other:*", False)])
-def test_who_sheds_the_name_under_which_their_agent_runs(agents, freed):
-    """With `sponsorFrom: Username` the agent has its human's username.
+def test_removing_the_username_that_ones_agent_uses_is_detected(agents, freed):
+    """With `sponsorFrom: Username`, the agent uses its sponsor's username.
 
-    By another one they could then sign for it.
+    Without that username, the sponsor could approve the agent's requests under another one.
     """
-    borrowed = identity(
+    borrowed = build_identity(
         "own", Subject(SubjectKind.USER, agents), sponsors=(), sponsor_from_username=True
     )
-    assert bool(frees_a_sponsor(BOB, replace(BOB, usernames=("bob",)), [borrowed])) is freed
+    assert (
+        bool(list_dropped_sponsorships(BOB, replace(BOB, usernames=("bob",)), [borrowed])) is freed
+    )
 
 
-def test_nobody_is_freed_by_being_registered():
-    assert frees_a_sponsor(None, BOB, [identity(sponsors=("bob",))]) == ()
+def test_registering_a_new_reviewer_never_frees_a_sponsor_to_approve():
+    assert list_dropped_sponsorships(None, BOB, [build_identity(sponsors=("bob",))]) == ()
 
 
-def test_every_field_of_an_environment_can_be_weakened():
-    """A field that is added later must have its rule, or stand here with the reason why it has
-    none.
-    """
-    # Names and versions protect nobody. A lockdown is the operator's to write; glass has its own
+def test_every_environment_field_has_a_weakening_rule():
+    """A new field must get a weakening rule, or be listed here with the reason why it needs none."""
+    # Metadata protects nothing. Only the operator writes a lockdown, and break-glass has its own
     # conditions (decision/emergency.py).
     harmless = {"meta", "lockdown", "glass"}
     rules_weakened = {
         field
         for change, _ in WEAKER
-        for field in changed(BASE.approvals, change.get("approvals", BASE.approvals))
+        for field in find_changed_fields(BASE.approvals, change.get("approvals", BASE.approvals))
     }
     assert {field for change, _ in WEAKER for field in change} | harmless == {
         field.name for field in fields(ProtectedEnvironment)
@@ -407,7 +516,7 @@ def test_every_field_of_an_environment_can_be_weakened():
     assert rules_weakened == {field.name for field in fields(ApprovalRules)}
 
 
-def changed(before, after):
+def find_changed_fields(before, after):
     return {
         field.name
         for field in fields(ApprovalRules)

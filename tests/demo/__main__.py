@@ -1,10 +1,11 @@
-"""`python -m tests.demo` (make demo): starts a cluster of its own, plays the story in it, and takes
-it down again.
+"""`python -m tests.demo` (make demo) starts its own cluster, plays the demo in it, and stops it
+again.
 
-PLAIN=1 signs with kubectl and ssh-keygen instead of the plugin   CLUSTER=local|kind   KEEP=1 keeps the cluster
-PACE=seconds between two sentences (0: none)   COUNTERSIGN_STATE another folder for its state
+PLAIN=1 signs with kubectl and ssh-keygen instead of the plugin. CLUSTER=local|kind selects the
+cluster, and KEEP=1 keeps it. PACE sets the seconds between two sentences (0 for none).
+COUNTERSIGN_STATE names another state folder.
 
-`python -m tests.demo record` (make recording) writes the story to docs/demo.cast and docs/demo.svg
+`python -m tests.demo record` (make recording) writes the demo to docs/demo.cast and docs/demo.svg
 instead of showing it.
 """
 
@@ -22,7 +23,7 @@ from tests.controlplane.cluster import Cluster
 from tests.controlplane.errors import HarnessError
 from tests.controlplane.paths import ROOT, Layout
 from tests.controlplane.progress import Progress
-from tests.demo.stage import Stage, Surprise
+from tests.demo.stage import DemoScreen, UnexpectedResultError
 from tests.demo.story import INTRODUCTION, Story
 
 _NEXT = """
@@ -35,65 +36,69 @@ def main() -> int:
     for ending in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(ending, signal.default_int_handler)
     try:
-        stage = Stage.on(sys.stdout)
-    except Surprise as error:
+        stage = DemoScreen.on(sys.stdout)
+    except UnexpectedResultError as error:
         print(error, file=sys.stderr)
         return 2
     try:
         return record(stage) if sys.argv[1:] == ["record"] else play(stage)
     except HarnessError as error:
-        stage.bad(f"\nThe demo could not be played: {error}")
+        stage.print_failure(f"\nThe demo could not be played: {error}")
         return 1
     except KeyboardInterrupt:
         stage.plain("\nInterrupted.")
         return 130
-    except BrokenPipeError:  # `make demo | less`, and the reader has gone
-        # Else Python complains when it ends.
+    except BrokenPipeError:  # The pipe's reader has exited, as with `make demo | less`.
+        # Otherwise Python prints an error on exit.
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         return 141
 
 
-def play(stage: Stage) -> int:
-    """The exit code.
+def play(stage: DemoScreen) -> int:
+    """Plays the demo, and returns the exit code.
 
-    Raises:
-        HarnessError
+    Raises: HarnessError
     """
     stage.plain(f"{INTRODUCTION}\n")
-    return tell(stage, stage, plain=bool(os.environ.get("PLAIN")))
+    return run_demo(stage, stage, plain=bool(os.environ.get("PLAIN")))
 
 
-def record(stage: Stage) -> int:
-    """The exit code. A story that differs is not saved.
+def record(stage: DemoScreen) -> int:
+    """Records the demo, and returns the exit code. The recording is not saved if a step had an
+    unexpected result.
 
-    Raises:
-        HarnessError
+    Raises: HarnessError
     """
-    from tests.demo.tape import CAST, PICTURE, Tape  # noqa: PLC0415  # a demo needs no pictures
+    from tests.demo.tape import CAST, PICTURE, DemoRecording  # noqa: PLC0415  # Playing the demo does not need the SVG renderer.
 
-    tape = Tape()
+    tape = DemoRecording()
     tape.stage().plain(INTRODUCTION)
-    status = tell(stage, tape.stage(), plain=False)
+    status = run_demo(stage, tape.stage(), plain=False)
     if status == 0:
         tape.save()
-        stage.good(f"Written: {_short(CAST)}, {_short(PICTURE)}")
+        stage.print_success(f"Written: {_shorten_path(CAST)}, {_shorten_path(PICTURE)}")
     return status
 
 
-def tell(stage: Stage, story: Stage, *, plain: bool) -> int:
-    """`stage` hears how the cluster starts and ends, `story` what is played in between."""
+def run_demo(stage: DemoScreen, story: DemoScreen, *, plain: bool) -> int:
+    """The cluster's start and shutdown are printed to `stage`, and the demo itself to `story`."""
     layout = Layout((ROOT / os.environ.get("COUNTERSIGN_STATE", ".cluster-demo")).resolve())
-    with a_cluster(stage, layout) as cluster, a_folder(layout.state / "demo") as folder:
+    with (
+        start_demo_cluster(stage, layout) as cluster,
+        create_demo_folder(layout.state / "demo") as folder,
+    ):
         begun = time.monotonic()
         try:
             Story(story, cluster, folder, plain=plain).play()
-        except Surprise as surprise:
-            stage.bad(f"\nThe demo stopped, because a step had an unexpected result. {surprise}")
+        except UnexpectedResultError as surprise:
+            stage.print_failure(
+                f"\nThe demo stopped, because a step had an unexpected result. {surprise}"
+            )
             stage.plain(
-                f"\nThe logs are in {_short(layout.logs)}; KEEP=1 make demo keeps them and the cluster for a look."
+                f"\nThe logs are in {_shorten_path(layout.logs)}; KEEP=1 make demo keeps them and the cluster for a look."
             )
             return 1
-        stage.good(
+        stage.print_success(
             f"\nDenied, approved, allowed{'' if plain else ', undone'}: everything happened as described, in {time.monotonic() - begun:.0f} s."
         )
     stage.plain(_NEXT)
@@ -101,15 +106,15 @@ def tell(stage: Stage, story: Stage, *, plain: bool) -> int:
 
 
 @contextmanager
-def a_cluster(stage: Stage, layout: Layout) -> Iterator[Cluster]:
+def start_demo_cluster(stage: DemoScreen, layout: Layout) -> Iterator[Cluster]:
     keep = bool(os.environ.get("KEEP"))
-    place = cache.folder() / "locks" / f"demo-{layout.kind_name}"
+    place = cache.get_cache_folder() / "locks" / f"demo-{layout.kind_name}"
     with files.lock(
         place, lambda: stage.plain("  waiting for another demo in this checkout to end")
     ):
         kind = os.environ.get("CLUSTER") or "local"
         stage.plain(
-            f"Starting a {kind} cluster for it in {_short(layout.state)} (the first time downloads or compiles it)"
+            f"Starting a {kind} cluster for it in {_shorten_path(layout.state)} (the first time downloads or compiles it)"
         )
         try:
             cluster = Cluster.up(progress=Progress(stage.out), layout=layout)
@@ -120,14 +125,14 @@ def a_cluster(stage: Stage, layout: Layout) -> Iterator[Cluster]:
         finally:
             if keep:
                 stage.plain(
-                    f"\nThe cluster is kept: COUNTERSIGN_STATE={_short(layout.state)} make down ends it."
+                    f"\nThe cluster is kept: COUNTERSIGN_STATE={_shorten_path(layout.state)} make down ends it."
                 )
             else:
-                _take_down(stage, layout)
+                _stop_cluster(stage, layout)
 
 
-def _take_down(stage: Stage, layout: Layout) -> None:
-    """Neither a second Ctrl-C nor a reader who has gone (`make demo | less`) may leave half a
+def _stop_cluster(stage: DemoScreen, layout: Layout) -> None:
+    """Neither a second Ctrl-C nor a closed pipe (`make demo | less`) may leave a partly stopped
     cluster behind.
     """
     before = {
@@ -146,8 +151,10 @@ def _take_down(stage: Stage, layout: Layout) -> None:
 
 
 @contextmanager
-def a_folder(folder: Path) -> Iterator[Path]:
-    """Everybody's home, removed with the keys in it."""
+def create_demo_folder(folder: Path) -> Iterator[Path]:
+    """Yields the folder for the users' home directories, and removes it afterwards with the keys in
+    it.
+    """
     shutil.rmtree(folder, ignore_errors=True)
     try:
         yield folder
@@ -155,7 +162,7 @@ def a_folder(folder: Path) -> Iterator[Path]:
         shutil.rmtree(folder, ignore_errors=True)
 
 
-def _short(path: Path) -> Path:
+def _shorten_path(path: Path) -> Path:
     return path.relative_to(ROOT) if path.is_relative_to(ROOT) else path
 
 

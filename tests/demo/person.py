@@ -1,6 +1,6 @@
-"""Somebody at a shell prompt.
+"""Simulates a user at a shell prompt.
 
-The demo and the docs' commands run through this: what is shown is what bash was given.
+The demo and the docs' commands run through this, so the command shown is exactly what bash runs.
 """
 
 from __future__ import annotations
@@ -14,13 +14,13 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from tests.controlplane.paths import Layout
-from tests.support.conversation import Ran, converse
+from tests.support.conversation import TerminalResult, run_in_terminal
 
 
 @dataclass(frozen=True, slots=True)
-class Person:
-    """One user of a cluster in a folder that is home and working directory: kubeconfig set, kubectl
-    and `python` in the PATH.
+class ShellUser:
+    """One cluster user, with a folder as home and working directory. The kubeconfig is set, and
+    kubectl and `python` are in the PATH.
     """
 
     name: str
@@ -28,9 +28,9 @@ class Person:
     environment: Mapping[str, str]
 
     @classmethod
-    def at(cls, layout: Layout, name: str, folder: Path) -> Person:
-        """`name` has a kubeconfig in the cluster's state folder; the SSH key of that name, if any,
-        is the one in ~/.ssh.
+    def at(cls, layout: Layout, name: str, folder: Path) -> ShellUser:
+        """`name` must have a kubeconfig in the cluster's state folder. If there is an SSH key of
+        that name, it becomes the key in ~/.ssh.
         """
         ssh = folder / ".ssh"
         ssh.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -44,7 +44,7 @@ class Person:
             "PATH": os.pathsep.join(map(str, path)),
             "HOME": str(folder),
             "KUBECONFIG": str(layout.user(name)),
-            # Another cluster of the same port must not be mistaken for this one.
+            # kubectl must not confuse this cluster with another one on the same port.
             "KUBECACHEDIR": str(layout.state / "kubecache"),
             "LC_ALL": "C.UTF-8",
             "NO_COLOR": "1",
@@ -58,15 +58,15 @@ class Person:
         answers: Sequence[tuple[str, str]] = (),
         terminal: bool = False,
         timeout: float = 120,
-    ) -> Ran:
-        """At a terminal if asked for, or where there is something to answer: (question, answer).
+    ) -> TerminalResult:
+        """Runs a command. It uses a terminal if requested, or if there are (question, answer) pairs
+        to type.
 
-        Raises:
-            subprocess.TimeoutExpired, TimeoutError
+        Raises: subprocess.TimeoutExpired, TimeoutError
         """
         shell = ["bash", "-c", f"set -o pipefail\n{command}"]
         if answers or terminal:
-            return converse(
+            return run_in_terminal(
                 shell, answers, folder=self.folder, env=self.environment, timeout=timeout
             )
         done = subprocess.run(
@@ -81,4 +81,4 @@ class Person:
             timeout=timeout,
             check=False,
         )
-        return Ran(done.stdout, done.returncode)
+        return TerminalResult(done.stdout, done.returncode)

@@ -1,19 +1,20 @@
-"""What the demo reads out of real output. Pure."""
+"""Parses real command output for the demo. This module does no I/O."""
 
 import re
 
-from tests.demo.stage import Surprise
+from tests.demo.stage import UnexpectedResultError
 
 _NAME = re.compile(r"changerequests\.kube-countersign\.dev[ /]([a-z0-9][-a-z0-9]*)")
 
 
-def change_request_in(text: str) -> str:
-    """The name of the change request that a refusal gives.
+def parse_change_request_name(text: str) -> str:
+    """Returns the change request name from a denial.
 
-    Raises:
-        Surprise
+    Raises: UnexpectedResultError
     """
     found = _NAME.search(text)
     if found is None:
-        raise Surprise(f"the refusal names no change request; it said:\n{text.strip()}")
+        raise UnexpectedResultError(
+            f"the refusal names no change request; it said:\n{text.strip()}"
+        )
     return found.group(1)

@@ -1,4 +1,4 @@
-"""How the demo speaks: titles, sentences, prompts and output, paced so that a person can follow."""
+"""Prints the demo's titles, narration, prompts and output, at a pace that a viewer can follow."""
 
 from __future__ import annotations
 
@@ -10,34 +10,31 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TextIO
 
-from tests.demo.person import Person
-from tests.support.conversation import Ran
+from tests.demo.person import ShellUser
+from tests.support.conversation import TerminalResult
 
 WIDTH = 100
 PACE = 1.2
 _BOLD, _DIM, _RED, _GREEN, _PLAIN = "\x1b[1m", "\x1b[2m", "\x1b[31m", "\x1b[32m", "\x1b[0m"
 
 
-class Surprise(Exception):
-    """Something differed from the story; the text says what."""
+class UnexpectedResultError(Exception):
+    """A demo step had an unexpected result. The message says what differed."""
 
 
 def expect(truth: bool, sentence: str) -> None:
-    """
-    Raises:
-        Surprise
-    """
+    """Raises: UnexpectedResultError"""
     if not truth:
-        raise Surprise(sentence)
+        raise UnexpectedResultError(sentence)
 
 
-def pace(environment: Mapping[str, str], *, terminal: bool) -> float:
-    """Seconds between two sentences.
+def read_pace(environment: Mapping[str, str], *, terminal: bool) -> float:
+    """Returns the seconds between two sentences.
 
-    PACE wins; without a terminal, or in CI, nobody is there to wait for.
+    PACE takes precedence. Otherwise there is no pause without a terminal or in CI, because nobody
+    is watching.
 
-    Raises:
-        Surprise: PACE is not a number of seconds
+    Raises: UnexpectedResultError: PACE is not a number of seconds.
     """
     text = environment.get("PACE", "")
     if not text:
@@ -53,8 +50,8 @@ def pace(environment: Mapping[str, str], *, terminal: bool) -> float:
 
 
 @dataclass(frozen=True, slots=True)
-class Stage:
-    """`sleep` takes seconds."""
+class DemoScreen:
+    """Prints the demo. `sleep` takes a duration in seconds."""
 
     out: TextIO
     pace: float
@@ -63,27 +60,25 @@ class Stage:
     sleep: Callable[[float], None] = time.sleep
 
     @classmethod
-    def on(cls, out: TextIO) -> Stage:
-        """
-        Raises:
-            Surprise
-        """
+    def on(cls, out: TextIO) -> DemoScreen:
+        """Raises: UnexpectedResultError"""
         terminal = out.isatty()
         width = min(shutil.get_terminal_size((WIDTH, 0)).columns, WIDTH)
         return cls(
             out,
-            pace(os.environ, terminal=terminal),
+            read_pace(os.environ, terminal=terminal),
             terminal and "NO_COLOR" not in os.environ,
             width,
         )
 
     def title(self, number: int, of: int, text: str) -> None:
         head = f"── {number} of {of} · {text} "
-        self._write(f"\n{self._in(_BOLD, head + '─' * max(2, self.width - len(head)))}\n")
+        self._write(f"\n{self._colorize(_BOLD, head + '─' * max(2, self.width - len(head)))}\n")
 
     def say(self, text: str) -> None:
         self._write(
-            "\n" + "".join(f"{self._in(_DIM, line)}\n" for line in textwrap.wrap(text, self.width))
+            "\n"
+            + "".join(f"{self._colorize(_DIM, line)}\n" for line in textwrap.wrap(text, self.width))
         )
         # Long sentences take longer to read.
         self._wait(1 + len(text) / 60)
@@ -91,32 +86,31 @@ class Stage:
     def plain(self, text: str) -> None:
         self._write(f"{text}\n")
 
-    def good(self, text: str) -> None:
-        self.plain(self._in(_GREEN, text))
+    def print_success(self, text: str) -> None:
+        self.plain(self._colorize(_GREEN, text))
 
-    def bad(self, text: str) -> None:
-        self.plain(self._in(_RED, text))
+    def print_failure(self, text: str) -> None:
+        self.plain(self._colorize(_RED, text))
 
-    def types(
+    def type_command(
         self,
-        person: Person,
+        person: ShellUser,
         command: str,
         *,
         answers: Sequence[tuple[str, str]] = (),
         timeout: float = 120,
-    ) -> Ran:
-        """Shows the command at the person's prompt, runs it at a terminal, shows what came out.
+    ) -> TerminalResult:
+        """Shows the command at the user's prompt, runs it in a terminal, and shows its output.
 
-        `answers`: (question, answer).
+        `answers` holds (question, answer) pairs.
 
-        Raises:
-            Surprise: it did not end in time
+        Raises: UnexpectedResultError: the command timed out.
         """
         first, *others = command.rstrip("\n").split("\n")
         self._write(
             "".join(
                 [
-                    f"\n{self._in(_BOLD, f'{person.name}$')} {first}\n",
+                    f"\n{self._colorize(_BOLD, f'{person.name}$')} {first}\n",
                     *(f"> {line}\n" for line in others),
                 ]
             )
@@ -125,7 +119,7 @@ class Stage:
         try:
             ran = person.run(command, answers=answers, terminal=True, timeout=timeout)
         except TimeoutError as error:
-            raise Surprise(f"`{first}`: {error}") from error
+            raise UnexpectedResultError(f"`{first}`: {error}") from error
         rest = ran.text
         for question, answer in answers:
             before, asked, after = rest.partition(question)
@@ -142,7 +136,7 @@ class Stage:
         self.out.write(text)
         self.out.flush()
 
-    def _in(self, colour: str, text: str) -> str:
+    def _colorize(self, colour: str, text: str) -> str:
         return f"{colour}{text}{_PLAIN}" if self.colours else text
 
     def _wait(self, times: float) -> None:

@@ -1,4 +1,4 @@
-"""The story that the demo plays: refused, signed, let through, undone.
+"""The demo's script: a deletion is denied, approved, allowed and undone.
 
 Every step asserts what it shows.
 """
@@ -12,10 +12,10 @@ from countersign.api.names import LABEL_AGENT
 from countersign.kube.clock import SystemClock
 from tests.controlplane.cluster import Cluster
 from tests.controlplane.people import APPROVE
-from tests.demo.person import Person
-from tests.demo.reading import change_request_in
-from tests.demo.stage import Stage, Surprise, expect
-from tests.support.conversation import Ran
+from tests.demo.person import ShellUser
+from tests.demo.reading import parse_change_request_name
+from tests.demo.stage import DemoScreen, UnexpectedResultError, expect
+from tests.support.conversation import TerminalResult
 
 NAMESPACE = "payments"
 MANIFEST = Path(__file__).with_name("payments.yaml")
@@ -32,39 +32,36 @@ Countersign: no AI agent deletes an environment until a second human has approve
 
 @dataclass(slots=True)
 class Story:
-    """`plain`: people sign with kubectl and ssh-keygen instead of the plugin."""
+    """With `plain`, reviewers sign with kubectl and ssh-keygen instead of the plugin."""
 
-    stage: Stage
+    stage: DemoScreen
     cluster: Cluster
     folder: Path
     plain: bool = False
-    alice: Person = field(init=False)
-    bob: Person = field(init=False)
-    kiro: Person = field(init=False)
+    alice: ShellUser = field(init=False)
+    bob: ShellUser = field(init=False)
+    kiro: ShellUser = field(init=False)
     request: str = ""
 
     def __post_init__(self) -> None:
         self.alice, self.bob, self.kiro = map(self._person, ("alice", "bob", "kiro"))
 
     def play(self) -> None:
-        """
-        Raises:
-            Surprise: the step, and what differed
-        """
-        self._build()
+        """Raises: UnexpectedResultError: the message names the step, and what differed."""
+        self._create_demo_namespace()
         steps: list[tuple[str, Callable[[], None]]] = [
-            ("What the agent creates is labelled, and is its own work", self.label),
-            ("The agent decides to delete the environment", self.refuse),
-            ("The person who runs the agent cannot approve its request", self.refuse_sponsor),
+            ("What the agent creates is labelled, and is its own work", self.show_agent_label),
+            ("The agent decides to delete the environment", self.show_denial),
+            ("The person who runs the agent cannot approve its request", self.show_sponsor_denial),
             ("A second person approves", self.sign),
             ("The agent repeats its request, and it is allowed", self.delete),
-            ("Who did what", self.account),
+            ("Who did what", self.show_decision_log),
             *(
                 []
                 if self.plain
                 else [
-                    ("It was a mistake, so Alice undoes it", self.undo),
-                    ("Changes that need no approval can be undone too", self.take_back),
+                    ("It was a mistake, so Alice undoes it", self.show_undo),
+                    ("Changes that need no approval can be undone too", self.show_revert),
                 ]
             ),
         ]
@@ -72,40 +69,46 @@ class Story:
             self.stage.title(number, len(steps), title)
             try:
                 step()
-            except Surprise as surprise:
-                raise Surprise(f"In step {number}, “{title}”: {surprise}") from surprise
+            except UnexpectedResultError as surprise:
+                raise UnexpectedResultError(
+                    f"In step {number}, “{title}”: {surprise}"
+                ) from surprise
 
-    def label(self) -> None:
+    def show_agent_label(self) -> None:
         self.stage.say("Kiro tries something out. That is ordinary work, so it needs no approval.")
-        self._ok(
+        self._expect_success(
             self.kiro, f"kubectl -n {NAMESPACE} create deployment trial --image=nginx --replicas=0"
         )
-        ran = self._ok(self.alice, f"kubectl -n {NAMESPACE} get deployments -L {LABEL_AGENT}")
+        ran = self._expect_success(
+            self.alice, f"kubectl -n {NAMESPACE} get deployments -L {LABEL_AGENT}"
+        )
         expect(
             [line.split()[0] for line in ran.text.splitlines() if "kiro" in line] == ["trial"],
             "the agent's Deployment, and no other, was to have its label",
         )
         self.stage.say("It may delete what it has just created itself.")
-        self._ok(self.kiro, f"kubectl -n {NAMESPACE} delete deployment trial")
+        self._expect_success(self.kiro, f"kubectl -n {NAMESPACE} delete deployment trial")
 
-    def refuse(self) -> None:
+    def show_denial(self) -> None:
         self.stage.say(
             f"Kiro was asked to fix a bug. It decides to delete {NAMESPACE} and recreate it. RBAC allows that."
         )
-        can = self._ok(self.kiro, "kubectl auth can-i delete namespaces --all-namespaces")
+        can = self._expect_success(
+            self.kiro, "kubectl auth can-i delete namespaces --all-namespaces"
+        )
         expect(
             can.text.strip().endswith("yes"),
             "RBAC was to allow the agent to delete namespaces; else this would prove nothing",
         )
-        ran = self._fails(self.kiro, f"kubectl delete namespace {NAMESPACE}")
+        ran = self._expect_failure(self.kiro, f"kubectl delete namespace {NAMESPACE}")
         expect("WAITING FOR HUMAN SIGNATURES" in ran.text, "it was to wait for signatures")
-        self.request = change_request_in(ran.text)
-        self._still_there()
+        self.request = parse_change_request_name(ran.text)
+        self._expect_namespace_intact()
         self.stage.say(
             "Countersign denied it. Nothing was deleted, and the agent cannot approve its own request."
         )
 
-    def refuse_sponsor(self) -> None:
+    def show_sponsor_denial(self) -> None:
         self.cluster.wait_for_status(
             self.request,
             lambda status: "bob" in status.get("eligibleReviewers", []),
@@ -127,7 +130,9 @@ class Story:
         self.stage.say(
             "Bob lists the pending requests, reads what would be deleted, and approves with his SSH key."
         )
-        listed = self._ok(self.bob, f"kubectl get {KIND}" if self.plain else "kubectl countersign")
+        listed = self._expect_success(
+            self.bob, f"kubectl get {KIND}" if self.plain else "kubectl countersign"
+        )
         expect(self.request in listed.text, f"{self.request} is not in the list")
         ran = self._approve(self.bob)
         expect(ran.code == 0, "bob's signature was to be taken")
@@ -144,18 +149,18 @@ class Story:
             expect(words in ran.text, f"bob was to read “{words}”")
 
     def delete(self) -> None:
-        self._ok(self.kiro, f"kubectl delete namespace {NAMESPACE}", timeout=180)
+        self._expect_success(self.kiro, f"kubectl delete namespace {NAMESPACE}", timeout=180)
         gone = self.cluster.kubectl("admin", "get", "namespace", NAMESPACE)
         expect(
             "NotFound" in gone.stderr,
             f"the namespace was to be gone; kubectl says: {gone.stdout}{gone.stderr}",
         )
 
-    def undo(self) -> None:
+    def show_undo(self) -> None:
         self.stage.say(
             "For seven days, Countersign retains the volumes of an approved deletion and every object, including Secrets."
         )
-        ran = self._ok(
+        ran = self._expect_success(
             self.alice,
             f"kubectl countersign undo {NAMESPACE}",
             answers=[("Restore it? [y/N] ", "y")],
@@ -164,24 +169,24 @@ class Story:
         self.stage.say(
             "The approval named the old namespace by its UID, so the restored one is protected again."
         )
-        ran = self._fails(
+        ran = self._expect_failure(
             self.kiro, f"kubectl delete namespace {NAMESPACE} --dry-run=server 2>&1 | tail -n 2"
         )
         expect(
             "dry run" in ran.text and self.request not in ran.text,
             "it was to wait for a signature of its own",
         )
-        self._still_there()
+        self._expect_namespace_intact()
 
-    def take_back(self) -> None:
+    def show_revert(self) -> None:
         self.stage.say(
             "Later, Kiro tidies up. That is ordinary work, so it is allowed, and Countersign records the previous versions."
         )
         since = SystemClock().now().isoformat(timespec="seconds")
-        self._ok(self.kiro, f"kubectl -n {NAMESPACE} scale deployment api --replicas=1")
-        self._ok(self.kiro, f"kubectl -n {NAMESPACE} delete secret signing-key")
-        self._ok(self.alice, f"kubectl countersign changes --by kiro --since {since}")
-        self._ok(
+        self._expect_success(self.kiro, f"kubectl -n {NAMESPACE} scale deployment api --replicas=1")
+        self._expect_success(self.kiro, f"kubectl -n {NAMESPACE} delete secret signing-key")
+        self._expect_success(self.alice, f"kubectl countersign changes --by kiro --since {since}")
+        self._expect_success(
             self.alice,
             f"kubectl countersign undo --by kiro --since {since}",
             answers=[("Undo these changes? [y/N] ", "y")],
@@ -201,33 +206,33 @@ class Story:
             f"the key and the replicas were to be back; kubectl says: {found.stdout}{found.stderr}",
         )
 
-    def account(self) -> None:
+    def show_decision_log(self) -> None:
         self.stage.say(
             "Every decision is logged. The log's hash chain shows if anybody changes or removes a line."
         )
         self.cluster.collect_logs()
         shutil.copyfile(self.cluster.paths.decisions_log, self.alice.folder / "decisions.jsonl")
-        ran = self._ok(
+        ran = self._expect_success(
             self.alice, f"kubectl countersign log show decisions.jsonl | grep {self.request}"
         )
         for words in ("Refuse  Pending", "Allow   Accepted", "approved by bob"):
             expect(words in ran.text, f"the log was to say “{words}”")
-        self._ok(self.alice, "kubectl countersign log verify decisions.jsonl")
+        self._expect_success(self.alice, "kubectl countersign log verify decisions.jsonl")
 
-    # --- pieces -------------------------------------------------------------------------------
+    # --- Helpers ---
 
-    def _person(self, name: str) -> Person:
-        """Who sees as much of a terminal as the viewer does."""
-        person = Person.at(self.cluster.paths, name, self.folder / name)
+    def _person(self, name: str) -> ShellUser:
+        """Returns a user whose terminal has the same size as the viewer's."""
+        person = ShellUser.at(self.cluster.paths, name, self.folder / name)
         environment = {**person.environment, "COLUMNS": str(self.stage.width)}
         if self.stage.colours:
             del environment["NO_COLOR"]
         return replace(person, environment=environment)
 
-    def _build(self) -> None:
-        """Anew, if an earlier demo has left it in a cluster that was kept.
+    def _create_demo_namespace(self) -> None:
+        """Creates the namespace, and replaces one that an earlier demo left in a kept cluster.
 
-        The address is given by hand, as there is no cloud.
+        The load balancer's address is set manually, because there is no cloud.
         """
         address = '{"status":{"loadBalancer":{"ingress":[{"ip":"203.0.113.10"}]}}}'
         for command in (
@@ -242,14 +247,14 @@ class Story:
             ran = self.cluster.kubectl("alice", *command.split(), timeout=180)
             expect(ran.returncode == 0, f"{NAMESPACE} could not be made: {ran.stderr}")
 
-    def _approve(self, person: Person) -> Ran:
-        """Ends with the first command that fails."""
+    def _approve(self, person: ShellUser) -> TerminalResult:
+        """Stops at the first command that fails."""
         if not self.plain:
             answers = [("type the name of the target: ", NAMESPACE)]
-            return self.stage.types(
+            return self.stage.type_command(
                 person, f"kubectl countersign approve {self.request}", answers=answers
             )
-        into = "| tee" if person is self.bob else ">"  # one look at it is enough
+        into = "| tee" if person is self.bob else ">"  # Show the statement only once.
         for command in (
             f"kubectl get {KIND} {self.request} -o jsonpath='{{.spec.statement}}' {into} statement.txt",
             f"ssh-keygen -Y sign -n {APPROVE} -f ~/.ssh/id_ed25519 statement.txt",
@@ -266,34 +271,34 @@ spec:
 $(sed 's/^/    /' statement.txt.sig)
 END""",
         ):
-            ran = self.stage.types(person, command)
+            ran = self.stage.type_command(person, command)
             if ran.code != 0:
                 return ran
-        return self.stage.types(
+        return self.stage.type_command(
             person, f"kubectl wait --for=condition=Approved {KIND}/{self.request} --timeout=60s"
         )
 
-    def _ok(
+    def _expect_success(
         self,
-        person: Person,
+        person: ShellUser,
         command: str,
         *,
         answers: Sequence[tuple[str, str]] = (),
         timeout: float = 120,
-    ) -> Ran:
-        ran = self.stage.types(person, command, answers=answers, timeout=timeout)
+    ) -> TerminalResult:
+        ran = self.stage.type_command(person, command, answers=answers, timeout=timeout)
         expect(
             ran.code == 0,
             f"{person.name}'s command was to succeed, and ended with exit code {ran.code}:\n  {command}",
         )
         return ran
 
-    def _fails(self, person: Person, command: str) -> Ran:
-        ran = self.stage.types(person, command)
+    def _expect_failure(self, person: ShellUser, command: str) -> TerminalResult:
+        ran = self.stage.type_command(person, command)
         expect(ran.code != 0, f"{person.name}'s command was to fail, and succeeded:\n  {command}")
         return ran
 
-    def _still_there(self) -> None:
+    def _expect_namespace_intact(self) -> None:
         state = self.cluster.kubectl(
             "admin", "get", "namespace", NAMESPACE, "-o", "jsonpath={.status.phase}"
         ).stdout

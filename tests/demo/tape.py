@@ -1,6 +1,4 @@
-"""A recording of the demo: docs/demo.cast in asciinema's format, and its key moments as a
-picture.
-"""
+"""Records the demo: docs/demo.cast in asciinema's format, and its key moments as an SVG."""
 
 import io
 import json
@@ -13,12 +11,12 @@ from rich.terminal_theme import MONOKAI
 from rich.text import Text
 
 from tests.controlplane.paths import ROOT
-from tests.demo.stage import PACE, WIDTH, Stage
+from tests.demo.stage import PACE, WIDTH, DemoScreen
 
 CAST, PICTURE = ROOT / "docs" / "demo.cast", ROOT / "docs" / "demo.svg"
 _HEIGHT = 32
-# Refused, signed, let through: the lines with which the picture's three commands end. Of the
-# refusal more follows.
+# The lines that end the SVG's three commands: denied, approved and allowed. The denial continues
+# after its line.
 _MOMENTS = ("Error from server (Forbidden): ", "bob approved. ", 'namespace "payments" deleted')
 _PROMPT = re.compile(r"\x00\n\x1b\[1m\w+\$")
 
@@ -45,11 +43,11 @@ _SVG = """\
 """
 
 
-class Tape(io.StringIO):
-    """Takes what the demo writes.
+class DemoRecording(io.StringIO):
+    """Captures the demo's output.
 
-    Its clock runs with the pauses for the viewer alone, so that another recording has the same
-    times.
+    Its clock advances only with the pauses for the viewer, so that every recording has the same
+    timestamps.
     """
 
     def __init__(self) -> None:
@@ -57,8 +55,8 @@ class Tape(io.StringIO):
         self._now = 0.0
         self._events: list[tuple[float, str, str]] = []
 
-    def stage(self) -> Stage:
-        return Stage(self, PACE, colours=True, sleep=self._sleep)
+    def stage(self) -> DemoScreen:
+        return DemoScreen(self, PACE, colours=True, sleep=self._sleep)
 
     def write(self, text: str) -> int:
         self._events.append((round(self._now, 2), "o", text.replace("\n", "\r\n")))
@@ -78,13 +76,13 @@ class Tape(io.StringIO):
         CAST.write_text(
             "".join(json.dumps(line, ensure_ascii=False) + "\n" for line in (header, *self._events))
         )
-        PICTURE.write_text(picture(CAST))
+        PICTURE.write_text(render_svg(CAST))
 
 
-def picture(cast: Path) -> str:
-    """An SVG of the commands that matter."""
+def render_svg(cast: Path) -> str:
+    """Returns an SVG of the key commands."""
     events: list[Any] = [json.loads(line) for line in cast.read_text().splitlines()[1:]]
-    # What begins with an empty line is a sentence, a title or a prompt.
+    # Narration, titles and prompts begin with an empty line.
     scenes = re.split(
         r"(?=\x00\n)", "".join(f"\x00{text}" for _, _, text in events).replace("\r\n", "\n")
     )

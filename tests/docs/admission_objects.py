@@ -16,17 +16,17 @@ from typing import Any
 from countersign.api.history import NAME as HISTORY
 from countersign.api.types import GroupResource, Mode, ProtectFrom, Suspension
 from countersign.features.undo.history.webhook_configuration import (
-    SignedAway,
-    discarding_entry,
-    keeping_entries,
+    ApprovedDeletionTargets,
+    build_discard_entry,
+    build_history_entries,
 )
-from countersign.operator.protection.compile import guards
-from countersign.policies.self_protection.fallback import stand_ins
-from countersign.policies.shards import deal
+from countersign.operator.protection.compile import build_admission_objects
+from countersign.policies.self_protection.fallback import build_fallback_policies
+from countersign.policies.shards import assign_to_shards
 from tests.docs.markdown import fill_sections, format_table
 from tests.policies import _hardened as hardened
 from tests.support.cloud import DEPLOYER
-from tests.support.objects import NOW, environment, identity, person
+from tests.support.objects import NOW, build_environment, build_identity, build_person
 
 # By configuration, a pattern for the names of its webhooks, and the requests that they match.
 _WEBHOOKS = {
@@ -117,12 +117,12 @@ _POLICIES = {
 
 def compile_objects() -> Iterator[Mapping[str, Any]]:
     """The admission objects of all kinds of installation, with repetitions."""
-    suspended = identity("suspended", suspension=Suspension("3f9a1c2e", "bob", NOW))
+    suspended = build_identity("suspended", suspension=Suspension("3f9a1c2e", "bob", NOW))
     identities = (*hardened.IDENTITIES, suspended)
     environments = (
         replace(hardened.DEFAULT, protect_from=ProtectFrom.EVERYONE, cloud_accounts=(DEPLOYER,)),
         replace(
-            environment("trial"),
+            build_environment("trial"),
             protect_from=ProtectFrom.EVERYONE,
             mode=Mode.AUDIT,
             resources=(GroupResource("example.com", "queues"),),
@@ -130,19 +130,24 @@ def compile_objects() -> Iterator[Mapping[str, Any]]:
     )
     for mutating, upgrading in product((True, False), repeat=2):
         site = replace(hardened.SITE, mutating=mutating, older_webhooks=upgrading)
-        compiled = guards(site, identities, environments, (person("bob"),))
-        yield from (each.body for each in (*compiled, *stand_ins(compiled[-1])))
-    deletions = SignedAway(frozenset({"payments"}), frozenset({"uid"}), frozenset({"shop"}))
-    webhooks = keeping_entries(
+        compiled = build_admission_objects(site, identities, environments, (build_person("bob"),))
+        yield from (each.body for each in (*compiled, *build_fallback_policies(compiled[-1])))
+    deletions = ApprovedDeletionTargets(
+        frozenset({"payments"}), frozenset({"uid"}), frozenset({"shop"})
+    )
+    webhooks = build_history_entries(
         hardened.SITE,
-        deal(identities).shards,
+        assign_to_shards(identities).shards,
         ("apps",),
         deletions,
         path="/history",
-        holds_people=True,
+        protects_from_people=True,
         overdue=deletions,
     )
-    yield {"metadata": {"name": HISTORY}, "webhooks": [*webhooks, discarding_entry(hardened.SITE)]}
+    yield {
+        "metadata": {"name": HISTORY},
+        "webhooks": [*webhooks, build_discard_entry(hardened.SITE)],
+    }
 
 
 def _find_pattern(name: str, patterns: Mapping[str, object]) -> str:

@@ -16,7 +16,7 @@ from unittest.mock import patch
 from countersign import __main__ as plugin
 from countersign.cli.arguments import inspect_parser, list_actions
 from tests.docs.markdown import GENERATED, escape, format_table
-from tests.docs.pages import anchor
+from tests.docs.pages import make_anchor
 
 _PROGRAM = "kubectl countersign"
 _KUBECTL_FLAGS = "kubectl's flags"
@@ -42,7 +42,7 @@ def _read_overview() -> dict[str, dict[str, str]]:
 
 
 def _find_parsers(command: str) -> Iterator[tuple[str, argparse.ArgumentParser]]:
-    for name in [f"{command} {part}" for part in plugin._PARTS.get(command, ())] or [command]:
+    for name in [f"{command} {part}" for part in plugin._SUBCOMMANDS.get(command, ())] or [command]:
         parser = inspect_parser(plugin.main, name.split())
         assert parser, f"{name} has no parser"
         yield name, parser
@@ -103,7 +103,7 @@ def render_command_page() -> str:
             name: dict(_find_parsers(name)) for commands in groups.values() for name in commands
         }
     rows = (
-        (f"[`{name}`](#{anchor(next(iter(parsers[name])))})", escape(summary))
+        (f"[`{name}`](#{make_anchor(next(iter(parsers[name])))})", escape(summary))
         for commands in groups.values()
         for name, summary in commands.items()
     )

@@ -35,16 +35,16 @@ def mask_volatile(lines: Sequence[str]) -> str:
     return text.strip()
 
 
-def difference(shown: Sequence[str], said: Sequence[str]) -> str:
+def describe_difference(shown: Sequence[str], output: Sequence[str]) -> str:
     """Both texts if the output does not match the sample, and "" if it does.
 
     A line `...` in the sample stands for any text.
     """
     parts = re.split(rf"(?m)^{re.escape(_ANY)}$", "\n".join(shown))
     pattern = ".*".join(re.escape(mask_volatile([part])) for part in parts)
-    if re.fullmatch(pattern, mask_volatile(said)):
+    if re.fullmatch(pattern, mask_volatile(output)):
         return ""
-    return "\n".join(["the page shows:", *_indent(shown), "the command printed:", *_indent(said)])
+    return "\n".join(["the page shows:", *_indent(shown), "the command printed:", *_indent(output)])
 
 
 def _indent(lines: Sequence[str]) -> list[str]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Mapping
 
-from tests.docs.pages import page, rewritten
+from tests.docs.pages import load_page, replace_between
 
 GENERATED = "<!-- Written by `make generate`: do not edit. -->"
 
@@ -39,8 +39,8 @@ def fill_sections(name: str, sections: Mapping[str, str]) -> str:
     Raises:
         ValueError: the page lacks the markers of a section
     """
-    text = page(name).text
+    text = load_page(name).text
     for section, content in sections.items():
         begin = f"<!-- {section}: written by `make generate`, do not edit -->\n"
-        text = rewritten(text, begin, f"\n{content}\n\n", f"<!-- end of {section} -->\n")
+        text = replace_between(text, begin, f"\n{content}\n\n", f"<!-- end of {section} -->\n")
     return text

@@ -1,4 +1,4 @@
-"""Every metric that the processes show."""
+"""Lists every metric that the processes expose."""
 
 from __future__ import annotations
 
@@ -13,10 +13,10 @@ from prometheus_client.core import Metric
 from prometheus_client.registry import Collector
 
 from countersign.app.webhook import build_webhook
-from countersign.config.settings import read
+from countersign.config.settings import load_settings
 from countersign.operator.metrics import OperatorMetrics
 
-# Nothing is asked of this server; any authority will do.
+# No request goes to this server, so any CA will do.
 _ENVIRONMENT = {
     "COUNTERSIGN_CLUSTER_NAME": "c",
     "COUNTERSIGN_API_SERVER": "https://127.0.0.1:1",
@@ -25,47 +25,54 @@ _ENVIRONMENT = {
 }
 
 
-def families() -> set[str]:
-    """Names of our own metrics, not of those of the process itself."""
-    return {name for name, _ in _shown()}
+def list_metric_names() -> set[str]:
+    """Returns the names of our own metrics, without the standard process metrics."""
+    return {name for name, _ in _collect_metric_families()}
 
 
-def helps() -> dict[str, str]:
-    return {name: family.documentation for name, family in _shown()}
+def get_metric_help_texts() -> dict[str, str]:
+    return {name: family.documentation for name, family in _collect_metric_families()}
 
 
-def silent_at_first() -> set[str]:
-    """Counters that a new process does not show: their first rise is from nothing, which
-    Prometheus' increase() does not see.
+def find_uninitialized_counters() -> set[str]:
+    """Returns the counters that a new process does not expose. Prometheus' increase() misses their
+    first increment.
     """
-    return {name for name, family in _shown() if family.type == "counter" and not family.samples}
+    return {
+        name
+        for name, family in _collect_metric_families()
+        if family.type == "counter" and not family.samples
+    }
 
 
-def _shown() -> Iterator[tuple[str, Metric]]:
-    for collector in (*asyncio.run(_webhook()), *_collectors(OperatorMetrics(version="0"))):
+def _collect_metric_families() -> Iterator[tuple[str, Metric]]:
+    for collector in (
+        *asyncio.run(_build_webhook_collectors()),
+        *_get_collectors(OperatorMetrics(version="0")),
+    ):
         for family in collector.collect():
             name = f"{family.name}_total" if family.type == "counter" else family.name
             if name.startswith("countersign_"):
                 yield name, family
 
 
-async def _webhook() -> list[Collector]:
-    with _quiet():
-        parts = build_webhook(read(_ENVIRONMENT, listen="127.0.0.1:1"))
+async def _build_webhook_collectors() -> list[Collector]:
+    with _suppress_stdout():
+        parts = build_webhook(load_settings(_ENVIRONMENT, default_listen="127.0.0.1:1"))
     try:
-        return _collectors(parts.metrics)
+        return _get_collectors(parts.metrics)
     finally:
         await parts.api.close()
 
 
-def _collectors(metrics: object) -> list[Collector]:
+def _get_collectors(metrics: object) -> list[Collector]:
     registry = metrics._registry
     return list(registry._collector_to_names)
 
 
 @contextmanager
-def _quiet() -> Iterator[None]:
-    """The decision log's first record goes to where records go: standard output."""
+def _suppress_stdout() -> Iterator[None]:
+    """Building the webhook writes the decision log's first record to standard output."""
     kept, nowhere = os.dup(1), os.open(os.devnull, os.O_WRONLY)
     os.dup2(nowhere, 1)
     try:
@@ -76,8 +83,8 @@ def _quiet() -> Iterator[None]:
         os.close(nowhere)
 
 
-def unknown(expression: str, names: Iterable[str]) -> set[str]:
-    """What an expression of Prometheus names of ours that is not there."""
+def find_unknown_metrics(expression: str, names: Iterable[str]) -> set[str]:
+    """Returns the Countersign metrics that a PromQL expression uses, but that do not exist."""
     named = set(re.findall(r"\bcountersign_\w+", expression))
     return {
         name

@@ -1,4 +1,4 @@
-"""README and docs, taken apart: fenced blocks, the commands in them, links, inline code. Pure."""
+"""Parses the README and the docs into fenced blocks, their commands, links and inline code."""
 
 from __future__ import annotations
 
@@ -22,8 +22,8 @@ _HTML_ANCHOR = re.compile(r'<a id="([\w-]+)"></a>')
 
 
 @dataclass(frozen=True, slots=True)
-class Block:
-    """A fenced block; `line` is that of its first line of content, counted from 1."""
+class CodeBlock:
+    """A fenced code block. `line` is the number of its first content line, counted from 1."""
 
     language: str
     line: int
@@ -36,7 +36,7 @@ class Block:
 
 @dataclass(frozen=True, slots=True)
 class Command:
-    """What somebody types in a console block, and the lines that the page shows after it."""
+    """A command in a console block, and the output lines that the page shows after it."""
 
     user: str
     line: int
@@ -45,7 +45,7 @@ class Command:
 
 
 @dataclass(frozen=True, slots=True)
-class Page:
+class DocsPage:
     path: Path
     text: str
 
@@ -53,15 +53,17 @@ class Page:
     def name(self) -> str:
         return str(self.path.relative_to(ROOT))
 
-    def blocks(self, *languages: str) -> list[Block]:
+    def blocks(self, *languages: str) -> list[CodeBlock]:
         return [
-            block for block in _blocks(self.text) if not languages or block.language in languages
+            block
+            for block in _parse_code_blocks(self.text)
+            if not languages or block.language in languages
         ]
 
-    def section(self, title: str) -> Page:
-        """What stands under one heading of the second level. Lines count from there."""
+    def section(self, title: str) -> DocsPage:
+        """Returns the text under one second-level heading. Line numbers count from that heading."""
         [text] = re.findall(rf"(?ms)^## {re.escape(title)}\n(.*?)(?=^## |\Z)", self.text)
-        return Page(self.path, text)
+        return DocsPage(self.path, text)
 
     def prose(self) -> str:
         """The page without its fenced blocks."""
@@ -78,41 +80,39 @@ class Page:
         titles = [
             match.group(1) for line in self.prose().splitlines() if (match := _HEADING.match(line))
         ]
-        return {anchor(title) for title in titles} | set(_HTML_ANCHOR.findall(self.prose()))
+        return {make_anchor(title) for title in titles} | set(_HTML_ANCHOR.findall(self.prose()))
 
     def commands(self) -> list[Command]:
-        return [command for block in self.blocks("console") for command in commands_in(block)]
+        return [command for block in self.blocks("console") for command in parse_commands(block)]
 
 
-def anchor(heading: str) -> str:
-    """As GitHub makes it."""
+def make_anchor(heading: str) -> str:
+    """Returns a heading's anchor, as GitHub generates it."""
     return re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-")
 
 
-def pages() -> list[Page]:
+def load_all_pages() -> list[DocsPage]:
     files = [*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md")]
-    return [Page(file, file.read_text()) for file in sorted(files)]
+    return [DocsPage(file, file.read_text()) for file in sorted(files)]
 
 
-def page(name: str) -> Page:
-    return Page(ROOT / name, (ROOT / name).read_text())
+def load_page(name: str) -> DocsPage:
+    return DocsPage(ROOT / name, (ROOT / name).read_text())
 
 
-def rewritten(text: str, begin: str, made: str, end: str) -> str:
-    """With something else between two lines.
+def replace_between(text: str, begin: str, made: str, end: str) -> str:
+    """Replaces the text between two marker lines.
 
-    Raises:
-        ValueError: one of them is not there
+    Raises: ValueError: one of the markers is missing.
     """
     before, rest = text.split(begin)
     _, after = rest.split(end)
     return before + begin + made + end + after
 
 
-def commands_in(block: Block) -> list[Command]:
-    """
-    Raises:
-        ValueError: a line stands before the first prompt, or a here-document has no end
+def parse_commands(block: CodeBlock) -> list[Command]:
+    """Raises: ValueError: a line comes before the first prompt, or a here-document is not
+    terminated.
     """
     found: list[Command] = []
     lines = list(enumerate(block.lines, block.line))
@@ -139,9 +139,9 @@ def commands_in(block: Block) -> list[Command]:
     return found
 
 
-def _blocks(text: str) -> Iterator[Block]:
+def _parse_code_blocks(text: str) -> Iterator[CodeBlock]:
     for block in _FENCED.finditer(text):
-        yield Block(
+        yield CodeBlock(
             block["language"],
             text.count("\n", 0, block.start("content")) + 1,
             tuple(block["content"].splitlines()),

@@ -13,16 +13,16 @@ from collections.abc import Iterable, Iterator
 import yaml
 
 from countersign.agent_rules.table import RULES
-from countersign.api.data_owners import DATA_OWNERS, DEPLOYERS, NAMESPACE_FOUNDERS
-from countersign.api.protected_kinds import DELETIONS, RUNNING, SHARED
+from countersign.api.data_owners import DATA_OWNERS, GITOPS_KINDS, NAMESPACE_OWNER_KINDS
+from countersign.api.protected_kinds import DELETIONS, RUNNING_KINDS, SHARED_INFRASTRUCTURE_KINDS
 from countersign.api.types import GroupResource
-from countersign.rbac.bypasses import BYPASSES, Bypass, Refused
+from countersign.rbac.bypasses import BYPASSES, BlockedBy, Bypass
 from tests.controlplane.paths import ROOT
 from tests.docs import metrics, refusals
 from tests.docs.admission_objects import render_security_page
 from tests.docs.commands import render_command_page
 from tests.docs.markdown import GENERATED, escape, format_heading
-from tests.docs.pages import anchor
+from tests.docs.pages import make_anchor
 from tests.docs.resources import render_resource_pages
 from tests.jailbreak._attack import Answer, Attack, Profile
 from tests.support import daily, jobs
@@ -51,8 +51,8 @@ _BYPASS_SECTIONS = (
 )
 
 
-def attacks() -> dict[str, Attack]:
-    """By the name of their file, in the order of their numbers."""
+def load_attacks() -> dict[str, Attack]:
+    """Returns the attacks by test file name, ordered by attack number."""
     files = (ROOT / "tests/jailbreak").glob("test_[0-9]*.py")
     found = {
         file.name: importlib.import_module(f"tests.jailbreak.{file.stem}").ATTACK for file in files
@@ -60,42 +60,42 @@ def attacks() -> dict[str, Attack]:
     return dict(sorted(found.items(), key=lambda each: each[1].number))
 
 
-def _attacks() -> Iterator[str]:
+def _render_attacks_page() -> Iterator[str]:
     yield format_heading("# Tested attacks", "attacks")
     yield f"{GENERATED}\n"
     yield "Each attack on this page is a test that runs against a real API server. The [threat model](threat-model.md#the-attacks) explains the results, and how to run the tests on your own cluster. Many of the attacks need an agent with `cluster-admin`, so narrower permissions prevent them too."
     for (answer, profile), heading in RESULTS.items():
         yield f"\n## {heading}\n\n| Number | Attack | What is tried |\n|---|---|---|"
-        for file, each in attacks().items():
+        for file, each in load_attacks().items():
             if (each.answer, each.profile) == (answer, profile):
                 source = ast.parse((ROOT / "tests/jailbreak" / file).read_text())
                 summary = ast.get_docstring(source).partition("\n\n")[0]
                 yield f"| {each.number} | [{escape(each.title)}](../tests/jailbreak/{file}) | {escape(summary)} |"
 
 
-def _guarded() -> Iterator[str]:
+def _render_protected_kinds_page() -> Iterator[str]:
     yield format_heading("# Protected kinds and agent rules", "kinds-rules-and-bypasses")
     yield f"{GENERATED}\n"
     yield "This page lists the kinds and rules that the [decision rules](rules.md) refer to.\n"
     yield format_heading("## Protected kinds", "guarded-kinds")
     yield "Deleting an object of these kinds requires approval. The decision rules say [from whom](rules.md#protected-requests). An environment can add more kinds in `spec.resources`.\n"
     yield "| Group | Kinds |\n|---|---|"
-    yield f"| Data | {_kinds(row.resource for row in DELETIONS if not row.runs)} |"
-    yield f"| Workloads, Services and routes | {_kinds(RUNNING)} |"
-    yield f"| Nodes and classes | {_kinds(SHARED)} |"
+    yield f"| Data | {_format_kinds(row.resource for row in DELETIONS if not row.runs)} |"
+    yield f"| Workloads, Services and routes | {_format_kinds(RUNNING_KINDS)} |"
+    yield f"| Nodes and classes | {_format_kinds(SHARED_INFRASTRUCTURE_KINDS)} |"
     yield "\n## Owners of data\n"
     yield "Deleting an object of these kinds makes its controller delete data, so it requires approval like the data itself. Countersign also [finds other owners](rules.md#owners-of-data) by their `ownerReferences`.\n"
     yield "| Kind | What it is |\n|---|---|"
-    for kind in sorted(DATA_OWNERS, key=lambda kind: (kind in DEPLOYERS, kind.group)):
-        yield f"| {_kinds([kind])} | {DATA_OWNERS[kind].words} |"
+    for kind in sorted(DATA_OWNERS, key=lambda kind: (kind in GITOPS_KINDS, kind.group)):
+        yield f"| {_format_kinds([kind])} | {DATA_OWNERS[kind].display_name} |"
     yield "\n## Owners of namespaces\n"
     yield "A new namespace may name these kinds in its `ownerReferences`. The Helm value `namespaceOwners` [allows more kinds](rules.md#who-may-own-namespaces).\n"
-    yield from (f"- `{kind}`" for kind in NAMESPACE_FOUNDERS)
+    yield from (f"- `{kind}`" for kind in NAMESPACE_OWNER_KINDS)
     yield "\n" + format_heading("## Agent rules", "the-table-for-agents")
     yield "These rules stop an agent from deleting data indirectly, and from gaining more permissions. They apply in every namespace. The decision log names the rule that applied, and [approval can lift some of them](rules.md#access-that-reviewers-can-approve). In Audit mode, some rules still deny the request, and the others only warn.\n"
     yield "| Rule | In Audit mode | Message |\n|---|---|---|"
     for row in RULES:
-        yield f"| `{row.name}` | {'denies' if row.in_audit else 'warns'} | {escape(row.says)} |"
+        yield f"| `{row.name}` | {'denies' if row.denies_in_audit else 'warns'} | {escape(row.denial_message)} |"
     yield "\n" + format_heading("## Everyday tasks that need a person", "daily-work")
     yield "An agent can do these tasks after one approval:\n"
     yield from (f"- {job.title}" for job in jobs.JOBS if job.signatures)
@@ -107,34 +107,36 @@ def _guarded() -> Iterator[str]:
         yield "| Bypass | It lets an agent | Stopped by | Remedy |\n|---|---|---|---|"
         for each in BYPASSES:
             if each.direct is is_direct:
-                yield f"| `{each.name}` | {each.lets} | {_stopped_by(each)} | {each.remedy} |"
+                yield f"| `{each.name}` | {each.lets} | {_describe_mitigations(each)} | {each.remedy} |"
 
 
-def _kinds(kinds: Iterable[GroupResource]) -> str:
+def _format_kinds(kinds: Iterable[GroupResource]) -> str:
     return ", ".join(sorted(f"`{kind.resource}.{kind.group}`".replace(".`", "`") for kind in kinds))
 
 
-def _stopped_by(bypass: Bypass) -> str:
-    found = [] if bypass.refused is Refused.NOWHERE else [bypass.refused.value]
-    if bypass.denied:
-        is_partly = all(denied.namespaces for denied in bypass.denied)
+def _describe_mitigations(bypass: Bypass) -> str:
+    found = [] if bypass.blocked_by is BlockedBy.NOWHERE else [bypass.blocked_by.value]
+    if bypass.deny_rules:
+        is_partly = all(denied.namespaces for denied in bypass.deny_rules)
         found.append("the authorizer, in some namespaces" if is_partly else "the authorizer")
     return "; ".join(found) or "nothing"
 
 
-def _messages() -> Iterator[str]:
+def _render_denials_page() -> Iterator[str]:
     yield format_heading("# Denial messages", "refusals")
     yield f"{GENERATED}\n"
     yield "Search this page for a few words of your denial, and follow the link above the message to learn what to do. Names and numbers are examples, and `…` stands for a part that varies. The most common denials are quoted in [Denials explained](refused.md) itself."
     for heading, quotes in refusals.INDEX.items():
-        yield f"\n## {heading}\n\n[What to do](refused.md#{anchor(heading)})\n"
-        found = [said for said in refusals.SAID if any(refusals.says(said, q) for q in quotes)]
-        # A policy's message may be an expression, which begins with its fixed text.
+        yield f"\n## {heading}\n\n[What to do](refused.md#{make_anchor(heading)})\n"
+        found = [
+            said for said in refusals.SAID if any(refusals.contains_quote(said, q) for q in quotes)
+        ]
+        # A policy's message may be a CEL expression, which begins with its fixed text.
         texts = (said.split('"')[1] + " …" if said[0] == '"' else said for said in found)
         yield from (f"- {escape(text)}" for text in dict.fromkeys(texts))
 
 
-def _monitoring() -> Iterator[str]:
+def _render_monitoring_page() -> Iterator[str]:
     yield f"# Alerts and metrics\n\n{GENERATED}\n"
     yield "## Alerts\n\nThe chart installs these alerts if you set `prometheusRule.enabled=true`. Each name links to the alert's runbook.\n"
     yield "| Alert | Severity | Meaning |\n|---|---|---|"
@@ -142,25 +144,28 @@ def _monitoring() -> Iterator[str]:
     rules = [rule for group in groups for rule in group["rules"]]
     for rule in sorted(rules, key=lambda rule: _SEVERITIES.index(rule["labels"]["severity"])):
         name, said = rule["alert"], rule["annotations"]
-        meaning = re.sub(r"\{\{ \$(?:labels\.)?(\w+).*?\}\}", _placeholder, said["summary"])
+        meaning = re.sub(r"\{\{ \$(?:labels\.)?(\w+).*?\}\}", _format_placeholder, said["summary"])
         yield (
             f"| [{name}](operations.md#{name.lower()}) | {rule['labels']['severity']} "
             f"| {escape(meaning)}. {escape(said['description'])} |"
         )
     yield "\n## Metrics\n\nThe webhook and the operator serve these metrics at `/metrics`, on [their usual ports](security.md#network-ports).\n\n| Metric | Meaning |\n|---|---|"
-    yield from (f"| `{name}` | {escape(text)} |" for name, text in sorted(metrics.helps().items()))
+    yield from (
+        f"| `{name}` | {escape(text)} |"
+        for name, text in sorted(metrics.get_metric_help_texts().items())
+    )
 
 
-def _placeholder(found: re.Match[str]) -> str:
+def _format_placeholder(found: re.Match[str]) -> str:
     return found[1].upper()
 
 
-def generated() -> dict[str, str]:
+def generate_pages() -> dict[str, str]:
     pages = {
-        "attacks": _attacks(),
-        "guarded": _guarded(),
-        "messages": _messages(),
-        "monitoring": _monitoring(),
+        "attacks": _render_attacks_page(),
+        "guarded": _render_protected_kinds_page(),
+        "messages": _render_denials_page(),
+        "monitoring": _render_monitoring_page(),
     }
     return {
         **{f"docs/{name}.md": "\n".join(lines) + "\n" for name, lines in pages.items()},
@@ -171,5 +176,5 @@ def generated() -> dict[str, str]:
 
 
 if __name__ == "__main__":
-    for page, made in generated().items():
+    for page, made in generate_pages().items():
         (ROOT / page).write_text(made)

@@ -1,4 +1,6 @@
-"""Every refusal that the code can say, and the section of docs/refused.md that explains it."""
+"""Collects every denial message that the code can produce, and the section of docs/refused.md that
+explains it.
+"""
 
 from __future__ import annotations
 
@@ -14,17 +16,17 @@ import yaml
 
 from countersign.agent_rules import accounts
 from countersign.agent_rules.table import RULES
-from countersign.api.types import Glass, Suspension, Target
+from countersign.api.types import BreakGlass, Suspension, Target
 from countersign.decision import classify, decide, denial, quorum, scale_to_zero, votes
-from countersign.decision.config_validation import check_environment
-from countersign.decision.emergency import glass_faults
-from countersign.decision.follow_up import Closed
+from countersign.decision.config_validation import validate_environment
+from countersign.decision.emergency import validate_break_glass
+from countersign.decision.follow_up import FollowUpBlock
 from countersign.decision.identify import Agent, Human, Machine
-from countersign.decision.limits import Full
-from countersign.features.authorizer.rule import Access, Deny, authorize
-from countersign.operator.protection.compile import guards
-from countersign.policies.objects import REVIEWS
-from countersign.policies.self_protection.fallback import stand_ins
+from countersign.decision.limits import ReachedLimit
+from countersign.features.authorizer.rule import DenyOpinion, ResourceAttributes, authorize
+from countersign.operator.protection.compile import build_admission_objects
+from countersign.policies.objects import VALIDATE_PATH
+from countersign.policies.self_protection.fallback import build_fallback_policies
 from countersign.signatures import ssh_signature
 from countersign.webhook import review
 from tests.policies import _hardened as hardened
@@ -32,80 +34,103 @@ from tests.support.objects import (
     HOUR,
     KIRO,
     NOW,
-    change_request,
-    environment,
-    identity,
-    person,
-    snapshot,
-    user,
+    build_change_request,
+    build_environment,
+    build_identity,
+    build_person,
+    build_snapshot,
+    build_user_info,
 )
 
 INDEX: dict[str, list[str]] = yaml.safe_load(
     Path(__file__).with_name("refusal_index.yaml").read_text()
 )
-"""By heading: words of the refusals that the section does not quote itself."""
+"""For each heading, excerpts of the denial messages that the section covers but does not quote."""
 
 AGENT = Agent(KIRO, ("kiro",), ("alice",), KIRO)
-REQUEST = change_request()
-CASE = denial.Case(AGENT, "DELETE", REQUEST.target, "prod-eu-1")
+REQUEST = build_change_request()
+CASE = denial.DenialContext(AGENT, "DELETE", REQUEST.target, "prod-eu-1")
 ANSWERS = {
-    denial.pending: (
-        denial.pending(CASE, REQUEST, None),
-        denial.pending(replace(CASE, who=Human("dave", "")), REQUEST, None),
+    denial.deny_pending: (
+        denial.deny_pending(CASE, REQUEST, None),
+        denial.deny_pending(replace(CASE, who=Human("dave", "")), REQUEST, None),
     ),
-    denial.rejected: (denial.rejected(CASE, REQUEST, "bob rejected it", NOW),),
-    denial.road_closed: tuple(
-        denial.road_closed(closed, "delete", Target("", "v1", "configmaps", "settings", "payments"))
-        for closed in (Closed(REQUEST), Closed(REQUEST, NOW), Closed(REQUEST, NOW, rejected=True))
+    denial.deny_rejected: (denial.deny_rejected(CASE, REQUEST, "bob rejected it", NOW),),
+    denial.deny_follow_up: tuple(
+        denial.deny_follow_up(
+            closed, "delete", Target("", "v1", "configmaps", "settings", "payments")
+        )
+        for closed in (
+            FollowUpBlock(REQUEST),
+            FollowUpBlock(REQUEST, NOW),
+            FollowUpBlock(REQUEST, NOW, rejected=True),
+        )
     ),
-    denial.not_kept: (denial.not_kept(CASE, REQUEST, ("pv-1",)),),
-    denial.store_unwritable: (denial.store_unwritable(CASE, REQUEST, "exceeded quota"),),
-    denial.dry_run: (denial.dry_run(CASE, 1, ""),),
-    denial.limited: (denial.limited(CASE, Full("kiro", 1, (REQUEST,))),),
-    denial.locked: (denial.locked(CASE, None),),
-    denial.drops_claims: (denial.drops_claims(CASE, "payments/ledger", ("data-0",)),),
-    denial.no_target: (denial.no_target(CASE),),
-    denial.unable: (denial.unable("deciding took too long."),),
-    denial.invalid: (
-        denial.invalid(
-            check_environment(environment(required=9), snapshot(), closed=True, now=NOW).errors
+    denial.deny_not_yet_retained: (denial.deny_not_yet_retained(CASE, REQUEST, ("pv-1",)),),
+    denial.deny_history_unwritable: (
+        denial.deny_history_unwritable(CASE, REQUEST, "exceeded quota"),
+    ),
+    denial.deny_dry_run: (denial.deny_dry_run(CASE, 1, ""),),
+    denial.deny_too_many_requests: (
+        denial.deny_too_many_requests(CASE, ReachedLimit("kiro", 1, (REQUEST,))),
+    ),
+    denial.deny_during_lockdown: (denial.deny_during_lockdown(CASE, None),),
+    denial.deny_stateful_set_pvc_loss: (
+        denial.deny_stateful_set_pvc_loss(CASE, "payments/ledger", ("data-0",)),
+    ),
+    denial.deny_missing_target: (denial.deny_missing_target(CASE),),
+    denial.deny_on_internal_error: (denial.deny_on_internal_error("deciding took too long."),),
+    denial.deny_invalid_resource: (
+        denial.deny_invalid_resource(
+            validate_environment(
+                build_environment(required=9), build_snapshot(), registration_closed=True, now=NOW
+            ).errors
         ),
     ),
 }
-"""What each function says. `forbidden` and `unknown` say what their callers hand them."""
+"""The messages that each denial function returns. `forbidden` and `unknown` return the text that
+their callers pass in.
+"""
 
 
-def _said_by_the_webhook() -> Iterator[str]:
+def _collect_webhook_messages() -> Iterator[str]:
     yield from (answer.message for answers in ANSWERS.values() for answer in answers)
     yield from (
-        denial.forbidden(CASE, sentence).message for sentence in _handed_to("Withhold", decide)
+        denial.deny_forbidden(CASE, sentence).message
+        for sentence in _extract_message_arguments("Withhold", decide)
     )
     yield from (
-        denial.unknown(why).message
-        for why in (*_handed_to("Misunderstood", classify), *_handed_to("unknown", review))
+        denial.deny_unrecognized_request(why).message
+        for why in (
+            *_extract_message_arguments("Misunderstood", classify),
+            *_extract_message_arguments("unknown", review),
+        )
     )
-    yield from (row.says for row in RULES)
+    yield from (row.denial_message for row in RULES)
     returned = (
         node.value
         for node in ast.walk(ast.parse(inspect.getsource(accounts)))
         if isinstance(node, ast.Return) and node.value
     )
-    yield from (text for value in returned if (text := _text(value))[:1].isupper())
-    glass = replace(environment("payments"), glass=Glass(since=NOW, by="alice", why="x"))
-    yield from glass_faults(None, glass, Machine(KIRO, builtin=False), user(KIRO), NOW, HOUR)
+    yield from (text for value in returned if (text := _render_string_literal(value))[:1].isupper())
+    glass = replace(build_environment("payments"), glass=BreakGlass(since=NOW, by="alice", why="x"))
+    yield from validate_break_glass(
+        None, glass, Machine(KIRO, builtin=False), build_user_info(KIRO), NOW, HOUR
+    )
 
 
-def _said_to_reviewers() -> Iterator[str]:
+def _collect_reviewer_messages() -> Iterator[str]:
     for module in (votes, quorum, scale_to_zero):
-        yield from _handed_to("ApprovalRefused", module)
+        yield from _extract_message_arguments("ApprovalRefused", module)
     for function in ("SignatureRefused", "_unsupported"):
-        yield from _handed_to(function, ssh_signature)
+        yield from _extract_message_arguments(function, ssh_signature)
 
 
-def _handed_to(function: str, module: ModuleType) -> Iterator[str]:
-    """The sentences that a module's source hands to a function, directly or by a name.
+def _extract_message_arguments(function: str, module: ModuleType) -> Iterator[str]:
+    """Yields the messages that a module's source passes to a function, as literals or through a
+    variable.
 
-    `…` stands for what is filled in.
+    `…` stands for an interpolated value.
     """
     tree = ast.parse(inspect.getsource(module))
     named = [
@@ -125,27 +150,34 @@ def _handed_to(function: str, module: ModuleType) -> Iterator[str]:
                 values = [value for name, value in named if name == ast.unparse(argument)] or [
                     argument
                 ]
-                yield from (text for value in values if " " in (text := _text(value)))
+                yield from (
+                    text for value in values if " " in (text := _render_string_literal(value))
+                )
 
 
-def _text(value: ast.expr) -> str:
+def _render_string_literal(value: ast.expr) -> str:
     if isinstance(value, ast.JoinedStr):
-        return "".join(_text(part) for part in value.values)
+        return "".join(_render_string_literal(part) for part in value.values)
     if isinstance(value, ast.Constant):
         return value.value if isinstance(value.value, str) else ""
     return "…" if isinstance(value, ast.FormattedValue) else ""
 
 
-def _said_by_policies() -> Iterator[str]:
-    """From Kubernetes 1.36 on, and before it: the remedies differ."""
+def _collect_policy_messages() -> Iterator[str]:
+    """Covers both Kubernetes 1.36 and older versions, because the messages suggest different
+    remedies.
+    """
     for mutating in (True, False):
-        made = guards(
+        made = build_admission_objects(
             replace(hardened.SITE, mutating=mutating),
-            (*hardened.IDENTITIES, identity("wild", suspension=Suspension("3f9a1c2e", "bob", NOW))),
+            (
+                *hardened.IDENTITIES,
+                build_identity("wild", suspension=Suspension("3f9a1c2e", "bob", NOW)),
+            ),
             (hardened.DEFAULT,),
-            (person("bob"),),
+            (build_person("bob"),),
         )
-        made = (*made, *stand_ins(made[-1]))
+        made = (*made, *build_fallback_policies(made[-1]))
         specs = {
             guard.name: guard.body["spec"]
             for guard in made
@@ -163,21 +195,26 @@ def _said_by_policies() -> Iterator[str]:
             )
 
 
-def _said_by_the_api_server() -> Iterator[str]:
-    denied = authorize(Access("impersonate", "", "users"), AGENT, "countersign")
-    assert isinstance(denied, Deny)
+def _collect_api_server_messages() -> Iterator[str]:
+    denied = authorize(ResourceAttributes("impersonate", "", "users"), AGENT, "countersign")
+    assert isinstance(denied, DenyOpinion)
     yield denied.sentence
-    yield f'failed calling webhook "agents-0.kube-countersign.dev": failed to call webhook: Post "https://countersign-webhook{REVIEWS}"'
-    # To whom the policy jail holds: k8s.io/apimachinery pkg/api/errors/errors.go,
-    # NewGenericServerResponse.
+    yield f'failed calling webhook "agents-0.kube-countersign.dev": failed to call webhook: Post "https://countersign-webhook{VALIDATE_PATH}"'
+    # What a client sees when the `policy_jail` FlowSchema throttles it: k8s.io/apimachinery
+    # pkg/api/errors/errors.go, NewGenericServerResponse.
     yield "the server has received too many requests and has asked us to try again later"
 
 
-TO_REVIEWERS = frozenset(_said_to_reviewers())
+TO_REVIEWERS = frozenset(_collect_reviewer_messages())
 SAID = sorted(
-    {*_said_by_the_webhook(), *_said_by_policies(), *_said_by_the_api_server(), *TO_REVIEWERS}
+    {
+        *_collect_webhook_messages(),
+        *_collect_policy_messages(),
+        *_collect_api_server_messages(),
+        *TO_REVIEWERS,
+    }
 )
 
 
-def says(message: str, quote: str) -> bool:
+def contains_quote(message: str, quote: str) -> bool:
     return re.search(".*".join(map(re.escape, quote.split("…"))), message, re.DOTALL) is not None

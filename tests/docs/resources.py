@@ -10,7 +10,7 @@ import yaml
 
 from tests.controlplane.paths import ROOT
 from tests.docs.markdown import GENERATED, escape, fill_sections, format_heading, format_table
-from tests.docs.pages import page
+from tests.docs.pages import load_page
 
 _CREATORS = {
     "agentidentities": "An administrator, usually with `kubectl countersign add agent`",
@@ -36,7 +36,7 @@ Durations are written like `7d`, `1h30m` or `90s`. Times are written in RFC 3339
 
 def load_example(kind: str) -> dict[str, Any]:
     """The commented YAML with which the page of this kind begins."""
-    return yaml.safe_load(page(f"docs/{kind.lower()}.md").blocks("yaml")[0].text)
+    return yaml.safe_load(load_page(f"docs/{kind.lower()}.md").blocks("yaml")[0].text)
 
 
 def _load_definition(plural: str) -> dict[str, Any]:

@@ -11,8 +11,8 @@ import re
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from tests.docs.comparing import difference
-from tests.docs.pages import Page
+from tests.docs.comparing import describe_difference
+from tests.docs.pages import DocsPage
 
 # The width of the terminal in which the samples are taken.
 COLUMNS = "100"
@@ -32,7 +32,7 @@ def find_answers(shown: Sequence[str]) -> list[tuple[str, str]]:
     return [(found[1], found[2]) for line in shown if (found := _ANSWERED.search(line))]
 
 
-def replace_samples(page: Page, changes: Sequence[tuple[Sample, Sequence[str]]]) -> str:
+def replace_samples(page: DocsPage, changes: Sequence[tuple[Sample, Sequence[str]]]) -> str:
     """The page's text, with new lines in place of each sample."""
     lines = page.text.splitlines()
     for sample, new in sorted(changes, key=lambda change: -change[0].line):
@@ -44,7 +44,7 @@ def replace_samples(page: Page, changes: Sequence[tuple[Sample, Sequence[str]]])
 class SampleChecker:
     """Collects the real output for each sample of one page."""
 
-    page: Page
+    page: DocsPage
     _outputs: list[tuple[Sample, list[str]]] = field(default_factory=list)
 
     def add(self, sample: Sample, output: str) -> None:
@@ -59,7 +59,7 @@ class SampleChecker:
         faults = [
             f"{self.page.name}:{sample.line}: {fault}"
             for sample, printed in self._outputs
-            if (fault := difference(sample.lines, printed))
+            if (fault := describe_difference(sample.lines, printed))
         ]
         if faults and os.environ.get("REFRESH_SAMPLES"):
             self.page.path.write_text(replace_samples(self.page, self._outputs))

@@ -1,17 +1,17 @@
-"""docs/authorizer.md shows the flags that our own clusters run with."""
+"""Checks that docs/authorizer.md shows the API server flags that our test clusters use."""
 
 from __future__ import annotations
 
 import yaml
 
 from tests.controlplane.paths import ROOT
-from tests.docs.pages import page
+from tests.docs.pages import load_page
 
-PAGE = page("docs/authorizer.md")
+PAGE = load_page("docs/authorizer.md")
 KIND = yaml.safe_load((ROOT / "kind-config.yaml").read_text())
 
 
-def test_kubeadm_is_shown_what_our_kind_cluster_has() -> None:
+def test_documented_kubeadm_config_matches_our_kind_config() -> None:
     [shown] = [block.text for block in PAGE.blocks("") if block.text.startswith("apiServer:")]
     [patch] = [
         each
@@ -23,7 +23,7 @@ def test_kubeadm_is_shown_what_our_kind_cluster_has() -> None:
             assert entry in patch["apiServer"][key]
 
 
-def test_the_folder_that_is_mounted_holds_what_an_api_server_starts_with() -> None:
+def test_mounted_folder_contains_the_initial_authorization_config() -> None:
     [mount] = [
         each
         for each in KIND["nodes"][0]["extraMounts"]

@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.docs.comparing import difference
-from tests.docs.pages import Page, page
+from tests.docs.comparing import describe_difference
+from tests.docs.pages import DocsPage, load_page
 from tests.docs.samples import Sample, find_answers, replace_samples
 
 
@@ -18,7 +18,7 @@ from tests.docs.samples import Sample, find_answers, replace_samples
     ],
 )
 def test_volatile_differences_are_ignored(shown: str, printed: str) -> None:
-    assert difference(shown.splitlines(), printed.splitlines()) == ""
+    assert describe_difference(shown.splitlines(), printed.splitlines()) == ""
 
 
 @pytest.mark.parametrize(
@@ -26,7 +26,7 @@ def test_volatile_differences_are_ignored(shown: str, printed: str) -> None:
     [("1 volume", "2 volume"), ("created", "created\nWarning: x"), ("", "x"), ("a\n...\nb", "a")],
 )
 def test_other_differences_are_reported(shown: str, printed: str) -> None:
-    assert "the command printed" in difference(shown.splitlines(), printed.splitlines())
+    assert "the command printed" in describe_difference(shown.splitlines(), printed.splitlines())
 
 
 def test_typed_answers_are_read_from_the_sample() -> None:
@@ -35,6 +35,6 @@ def test_typed_answers_are_read_from_the_sample() -> None:
 
 
 def test_refreshing_replaces_only_the_samples() -> None:
-    old = Page(page("README.md").path, "a\nold\nb\nc\n")
+    old = DocsPage(load_page("README.md").path, "a\nold\nb\nc\n")
     changes = [(Sample(2, ("old",)), ["new", "more"]), (Sample(4, ()), ["added"])]
     assert replace_samples(old, changes) == "a\nnew\nmore\nb\nadded\nc\n"

@@ -1,4 +1,4 @@
-"""The example of CONTRIBUTING.md, "Where to add what"."""
+"""Runs the example in the section "Where to add what" of CONTRIBUTING.md."""
 
 import os
 import shutil
@@ -7,9 +7,9 @@ import sys
 from pathlib import Path
 
 from tests.controlplane.paths import ROOT
-from tests.docs.pages import page
+from tests.docs.pages import load_page
 
-[_ROW] = [block.text for block in page("CONTRIBUTING.md").blocks("python")]
+[_ROW] = [block.text for block in load_page("CONTRIBUTING.md").blocks("python")]
 _ASK = """
 from countersign.operator.protection.compile import guards
 from tests.policies._cluster import DEFAULT, IDENTITIES, SITE
@@ -18,21 +18,21 @@ print(sorted({kind for webhook in configuration.body["webhooks"] for rule in web
 """
 
 
-def test_one_row_guards_a_kind(tmp_path: Path) -> None:
-    """As the page says: the row goes into the table, and the API server asks about deletions of
-    that kind.
+def test_adding_one_rule_protects_a_new_kind(tmp_path: Path) -> None:
+    """After the documented rule is added to the table, the webhook configuration matches deletions
+    of that kind.
     """
     package = tmp_path / "countersign"
     shutil.copytree(ROOT / "controller/countersign", package)
     table = package / "api/protected_kinds.py"
     begin = "DELETIONS: Final = (\n"
     assert begin in table.read_text()
-    assert "secrets" not in _asked_about(tmp_path)
+    assert "secrets" not in _compile_webhook_rules(tmp_path)
     table.write_text(table.read_text().replace(begin, begin + _ROW.strip() + ",\n"))
-    assert "secrets" in _asked_about(tmp_path)
+    assert "secrets" in _compile_webhook_rules(tmp_path)
 
 
-def _asked_about(folder: Path) -> str:
+def _compile_webhook_rules(folder: Path) -> str:
     environment = {**os.environ, "PYTHONPATH": f"{folder}:{ROOT}"}
     return subprocess.run(
         [sys.executable, "-c", _ASK],

@@ -15,27 +15,27 @@ import yaml
 from countersign.__main__ import main
 from countersign.api import v1alpha1 as wire
 from countersign.decision.config_validation import (
-    NOTHING_FOUND,
-    Findings,
-    check_environment,
-    check_identity,
-    check_reviewer,
+    NO_FINDINGS,
+    ValidationFindings,
+    validate_agent_identity,
+    validate_environment,
+    validate_reviewer,
 )
-from tests.docs.pages import page
+from tests.docs.pages import load_page
 from tests.support.authenticator import SoftwareAuthenticator
-from tests.support.objects import NOW, key_of, snapshot, user
+from tests.support.objects import NOW, build_snapshot, build_user_info, get_software_key
 
 WRITING = ("kubectl countersign add ", "kubectl countersign protect ")
-# kind: how it is parsed, and what the webhook would say of it
+# For each kind: its parser, and the webhook's validation function.
 SETTINGS = {
     "AgentIdentity": (
         wire.parse_agent_identity,
-        partial(check_identity, our_namespace="countersign", by=user("admin")),
+        partial(validate_agent_identity, our_namespace="countersign", by=build_user_info("admin")),
     ),
-    "Reviewer": (wire.parse_reviewer, partial(check_reviewer, now=NOW)),
+    "Reviewer": (wire.parse_reviewer, partial(validate_reviewer, now=NOW)),
     "ProtectedEnvironment": (
         wire.parse_environment,
-        partial(check_environment, closed=False, now=NOW),
+        partial(validate_environment, registration_closed=False, now=NOW),
     ),
 }
 
@@ -45,30 +45,39 @@ def _folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
 
 
-def written_by_commands(name: str, capsys: pytest.CaptureFixture[str]) -> list[dict[str, Any]]:
-    """Of a page, by its `kubectl countersign add` and `protect`.
+def collect_command_manifests(
+    name: str, capsys: pytest.CaptureFixture[str]
+) -> list[dict[str, Any]]:
+    """Returns the manifests that a page's `kubectl countersign add` and `protect` commands would
+    write.
 
-    Each has the files of keys that it names. `--replace` changes what is there.
+    The key files that a command names are created for it. `--replace` modifies an existing object.
     """
     written: list[dict[str, Any]] = []
     for line in (
         line
-        for block in page(name).blocks("sh")
+        for block in load_page(name).blocks("sh")
         for line in block.lines
         if line.startswith(WRITING) and "--replace" not in line
     ):
         arguments = shlex.split(line, comments=True)[2:]
         if "--keys" in arguments:
             file = Path(arguments[arguments.index("--keys") + 1])
-            key = SoftwareAuthenticator() if "--confirming" in arguments else key_of(file.stem)
+            key = (
+                SoftwareAuthenticator()
+                if "--confirming" in arguments
+                else get_software_key(file.stem)
+            )
             file.write_text(key.public_key.strip() + "\n")
         assert main([*arguments, "--dry-run=client"]) == 0
         written += yaml.safe_load_all(capsys.readouterr().out)
     return written
 
 
-def findings(documents: list[dict[str, Any]]) -> list[Findings]:
-    """What the webhook would say of those that are settings, all of them being there."""
+def validate_custom_resources(documents: list[dict[str, Any]]) -> list[ValidationFindings]:
+    """Runs the webhook's validation on our custom resources among the documents, assuming that all
+    of them exist in the cluster.
+    """
     ours = [(*SETTINGS[each["kind"]], each) for each in documents if each.get("kind") in SETTINGS]
     parsed = [
         (
@@ -77,29 +86,31 @@ def findings(documents: list[dict[str, Any]]) -> list[Findings]:
         )
         for parse, check, each in ours
     ]
-    state = snapshot(*(setting for _, setting in parsed))
+    state = build_snapshot(*(setting for _, setting in parsed))
     return [check(setting, state) for check, setting in parsed]
 
 
-def test_the_readme_registers_everybody_whom_it_names(capsys: pytest.CaptureFixture[str]) -> None:
-    documents = written_by_commands("README.md", capsys)
+def test_readme_registers_every_person_it_names(capsys: pytest.CaptureFixture[str]) -> None:
+    documents = collect_command_manifests("README.md", capsys)
     assert [each["kind"] for each in documents].count("Reviewer") > 1
     assert {"ServiceAccount", "AgentIdentity"} <= {each["kind"] for each in documents}
-    assert set(findings(documents)) == {NOTHING_FOUND}, "a sponsor who is no Reviewer is a warning"
+    assert set(validate_custom_resources(documents)) == {NO_FINDINGS}, (
+        "a sponsor who is no Reviewer is a warning"
+    )
 
 
 @pytest.mark.parametrize("name", ["docs/agents.md", "docs/concepts.md"])
 def test_manifests_in_the_guides_are_accepted(name: str) -> None:
-    blocks = page(name).blocks("yaml")
+    blocks = load_page(name).blocks("yaml")
     assert_accepted([document for block in blocks for document in yaml.safe_load_all(block.text)])
 
 
 @pytest.mark.parametrize("name", ["docs/protection.md", "docs/reviewers.md"])
 def test_commands_in_the_guides_are_accepted(name: str, capsys: pytest.CaptureFixture[str]) -> None:
-    assert_accepted(written_by_commands(name, capsys))
+    assert_accepted(collect_command_manifests(name, capsys))
 
 
 def assert_accepted(documents: list[dict[str, Any]]) -> None:
-    found = findings(documents)
+    found = validate_custom_resources(documents)
     assert found
     assert [error for each in found for error in each.errors] == []

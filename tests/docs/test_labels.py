@@ -6,9 +6,9 @@ from countersign.api import protection_levels
 from countersign.api.names import GROUP
 from countersign.api.types import ProtectFrom
 from tests.controlplane.paths import ROOT
-from tests.docs.pages import page
+from tests.docs.pages import load_page
 
-_LISTED = set(re.findall(r"(?m)^\| `([^`]+)` \|", page("docs/labels.md").text))
+_LISTED = set(re.findall(r"(?m)^\| `([^`]+)` \|", load_page("docs/labels.md").text))
 # A key ends in a letter, unlike an API version or a prefix such as `aggregate-`.
 _KEY = re.compile(rf"\b((?:[a-z]+\.)?{re.escape(GROUP)}/[a-z-]*[a-z])(?![\w{{-])")
 
@@ -31,5 +31,8 @@ def test_page_lists_every_label_and_annotation_and_no_other() -> None:
 
 def test_page_lists_every_value_of_the_protected_label() -> None:
     levels = (ProtectFrom.PEOPLE, ProtectFrom.EVERYONE)
-    values = {*protection_levels.enforced(levels), *protection_levels.on_trial(levels)}
+    values = {
+        *protection_levels.list_enforced_label_values(levels),
+        *protection_levels.list_audit_label_values(levels),
+    }
     assert {key for key in _LISTED if "/" not in key} == values

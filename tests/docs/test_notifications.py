@@ -1,21 +1,21 @@
-"""docs/notifications.md names addresses that apprise understands."""
+"""Checks that apprise accepts the example URLs in docs/notifications.md."""
 
 import re
 
 import pytest
 
-from countersign.features.notifications.apprise import ApprisePost
-from tests.docs.pages import page
+from countersign.features.notifications.apprise import AppriseSender
+from tests.docs.pages import load_page
 
 ADDRESSES = [
     url
-    for url in re.findall(r"[a-z]+://[^\s'`)]+", page("docs/notifications.md").text)
+    for url in re.findall(r"[a-z]+://[^\s'`)]+", load_page("docs/notifications.md").text)
     if not url.startswith(("https://", "http://"))
 ]
 
 
-# apprise imports it where there still is one.
+# apprise imports `imghdr` on Python versions that still include it.
 @pytest.mark.filterwarnings("ignore:'imghdr' is deprecated:DeprecationWarning")
-def test_each_address_is_one() -> None:
+def test_example_notification_urls_are_valid() -> None:
     assert len(ADDRESSES) == 3
-    assert [url for url in ADDRESSES if ApprisePost().fault(url)] == []
+    assert [url for url in ADDRESSES if AppriseSender().check_url(url)] == []

@@ -1,5 +1,5 @@
-"""docs/operations.md is what the code and the chart are: each metric, each alert and what to do at
-it.
+"""Checks that docs/operations.md matches the code and the chart: every metric, every alert and its
+runbook.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ import yaml
 
 from tests.controlplane.paths import ROOT
 from tests.docs import metrics
-from tests.docs.pages import page
+from tests.docs.pages import load_page
 
 RULES: list[dict[str, Any]] = [
     rule
@@ -22,30 +22,37 @@ RULES: list[dict[str, Any]] = [
 ]
 HEADINGS = [
     line.removeprefix("### ")
-    for line in page("docs/operations.md").prose().splitlines()
+    for line in load_page("docs/operations.md").prose().splitlines()
     if line.startswith("### ")
 ]
 
 
-def test_the_page_names_metrics_that_there_are() -> None:
-    assert metrics.unknown(page("docs/operations.md").text, metrics.families()) == set()
+def test_operations_page_names_only_existing_metrics() -> None:
+    assert (
+        metrics.find_unknown_metrics(
+            load_page("docs/operations.md").text, metrics.list_metric_names()
+        )
+        == set()
+    )
 
 
-def test_alerts_name_metrics_that_there_are() -> None:
-    there = metrics.families()
+def test_alerts_use_only_existing_metrics() -> None:
+    there = metrics.list_metric_names()
     assert [
         rule["alert"]
         for rule in RULES
         if not re.search(r"\b(?:countersign_\w+|up\{)", rule["expr"])
     ] == []
-    assert [unknown for rule in RULES if (unknown := metrics.unknown(rule["expr"], there))] == []
+    assert [
+        unknown for rule in RULES if (unknown := metrics.find_unknown_metrics(rule["expr"], there))
+    ] == []
 
 
-def test_an_alert_sees_the_first_time() -> None:
-    """increase() needs a value before: where a new process shows none, the series itself is the
-    news.
+def test_alerts_fire_on_the_first_increment_of_a_counter() -> None:
+    """increase() needs an earlier sample. If a new process does not export the series yet, the
+    alert must also fire when the series appears.
     """
-    silent = metrics.silent_at_first()
+    silent = metrics.find_uninitialized_counters()
     rising = [
         (rule["expr"], name)
         for rule in RULES
@@ -59,8 +66,8 @@ def test_an_alert_sees_the_first_time() -> None:
     ] == []
 
 
-def test_no_alert_takes_the_0_of_standbys_for_a_time() -> None:
-    """Without a leader, the certificate would seem to have ended in 1970."""
+def test_time_based_alerts_ignore_the_zero_from_standby_replicas() -> None:
+    """Otherwise, while there is no leader, the certificate would appear to have expired in 1970."""
     timed = {rule["alert"]: rule["expr"] for rule in RULES if "time()" in rule["expr"]}
     assert timed.keys() >= {"CountersignCertificateEnds", "CountersignUpkeepLate"}
     assert [
@@ -70,7 +77,7 @@ def test_no_alert_takes_the_0_of_standbys_for_a_time() -> None:
     ] == []
 
 
-def test_each_alert_has_its_runbook_and_each_runbook_its_alert() -> None:
+def test_alerts_and_runbooks_match_one_to_one() -> None:
     assert sorted(name for name in HEADINGS if name.startswith("Countersign")) == sorted(
         rule["alert"] for rule in RULES
     )
@@ -79,8 +86,8 @@ def test_each_alert_has_its_runbook_and_each_runbook_its_alert() -> None:
     }
 
 
-def test_a_runbook_says_what_to_look_at() -> None:
-    parts = re.split(r"^### ", page("docs/operations.md").text, flags=re.MULTILINE)[1:]
+def test_every_runbook_says_what_to_inspect() -> None:
+    parts = re.split(r"^### ", load_page("docs/operations.md").text, flags=re.MULTILINE)[1:]
     bare = [
         part.splitlines()[0]
         for part in parts
@@ -89,10 +96,10 @@ def test_a_runbook_says_what_to_look_at() -> None:
     assert not bare
 
 
-def test_no_runbook_looks_for_events_that_are_gone() -> None:
+def test_runbooks_of_slow_alerts_do_not_rely_on_expired_events() -> None:
     """API servers keep Events for an hour."""
     late = {rule["alert"] for rule in RULES if rule.get("for", "").endswith("h")}
-    parts = re.split(r"^### ", page("docs/operations.md").text, flags=re.MULTILINE)[1:]
+    parts = re.split(r"^### ", load_page("docs/operations.md").text, flags=re.MULTILINE)[1:]
     runbooks = {part.splitlines()[0]: part for part in parts}
     assert late
     assert [name for name in late if "get events" in runbooks[name]] == []

@@ -1,5 +1,5 @@
-"""What README and docs name is there: links, files, make targets, values of the chart, our kinds;
-and what they quote is what the code says.
+"""Checks that the links, files, make targets, chart values and kinds named in the README and docs
+exist, and that quoted output matches the code.
 """
 
 from __future__ import annotations
@@ -16,19 +16,19 @@ import yaml
 
 from countersign.api import v1alpha1 as wire
 from countersign.api.types import Losses, Meta, Target
-from countersign.config.settings import read
+from countersign.config.settings import load_settings
 from countersign.decision import denial
 from countersign.decision.identify import Agent
-from countersign.decision.quorum import standing
+from countersign.decision.quorum import evaluate_change_request
 from countersign.kube.durations import parse_duration
-from tests.chart.schemas import VERSIONS, faults
+from tests.chart.schemas import VERSIONS, find_schema_errors
 from tests.controlplane.paths import ROOT
 from tests.docs.admission_objects import compile_objects
-from tests.docs.comparing import difference
-from tests.docs.pages import Page, commands_in, page, pages
-from tests.support.objects import NOW, change_request, person, snapshot
+from tests.docs.comparing import describe_difference
+from tests.docs.pages import DocsPage, load_all_pages, load_page, parse_commands
+from tests.support.objects import NOW, build_change_request, build_person, build_snapshot
 
-_PAGES = pages()
+_PAGES = load_all_pages()
 _PARSERS = {
     "AgentIdentity": wire.parse_agent_identity,
     "Reviewer": wire.parse_reviewer,
@@ -43,18 +43,20 @@ _TARGETS = set(re.findall(r"^([a-z0-9-]+):", (ROOT / "Makefile").read_text(), re
 _PATHS = re.compile(r"\A(?:charts|controller|deploy|docs|tests|\.ci|\.github)/[\w./-]*\Z")
 
 
-def faults_of(check: Callable[[Page], Iterable[object]]) -> dict[str, list[object]]:
-    """What a check finds, by page."""
+def collect_errors_by_page(
+    check: Callable[[DocsPage], Iterable[object]],
+) -> dict[str, list[object]]:
+    """Runs a check on every page, and returns the errors by page name."""
     return {each.name: found for each in _PAGES if (found := list(check(each)))}
 
 
-def test_links_lead_somewhere() -> None:
+def test_links_resolve() -> None:
     assert (
-        faults_of(
+        collect_errors_by_page(
             lambda each: [
                 link
                 for link in each.links()
-                if not link.startswith("https://") and not _resolves(each, link)
+                if not link.startswith("https://") and not _is_link_valid(each, link)
             ]
         )
         == {}
@@ -64,15 +66,15 @@ def test_links_lead_somewhere() -> None:
 def test_images_are_files_of_the_repository() -> None:
     """So that the site loads nothing from another host."""
 
-    def check(each: Page) -> list[str]:
+    def check(each: DocsPage) -> list[str]:
         sources = re.findall(r'(?:!\[[^\]]*\]\(|<img src=")([^)"]+)', each.prose())
         return [source for source in sources if not (each.path.parent / source).is_file()]
 
-    assert faults_of(check) == {}
+    assert collect_errors_by_page(check) == {}
 
 
 def test_no_command_contains_the_placeholder_for_the_publisher() -> None:
-    chart = page("charts/countersign/README.md")
+    chart = load_page("charts/countersign/README.md")
     assert {
         each.name
         for each in (*_PAGES, chart)
@@ -81,27 +83,27 @@ def test_no_command_contains_the_placeholder_for_the_publisher() -> None:
     } == set()
 
 
-def test_commands_are_written_as_a_shell_reads_them() -> None:
-    def check(each: Page) -> Iterator[str]:
+def test_shell_commands_have_valid_syntax() -> None:
+    def check(each: DocsPage) -> Iterator[str]:
         scripts = [(block.line, block.text) for block in each.blocks("sh")]
         scripts += [
             (command.line, command.text)
             for block in each.blocks("console")
-            for command in commands_in(block)
+            for command in parse_commands(block)
         ]
         for line, script in scripts:
-            if fault := _syntax_fault(script):
+            if fault := _check_shell_syntax(script):
                 yield f"line {line}: {fault}"
 
-    assert faults_of(check) == {}
+    assert collect_errors_by_page(check) == {}
 
 
-def test_every_block_is_of_a_known_language() -> None:
+def test_every_code_block_has_a_known_language() -> None:
     """sh is checked, console is run, yaml is read, python is tried by test_contributing.py, text is
     the tutorial's output; what has no language is a picture.
     """
     assert (
-        faults_of(
+        collect_errors_by_page(
             lambda each: (
                 {block.language for block in each.blocks()}
                 - {"sh", "console", "yaml", "python", "text", ""}
@@ -111,8 +113,8 @@ def test_every_block_is_of_a_known_language() -> None:
     )
 
 
-def test_make_targets_exist() -> None:
-    def check(each: Page) -> set[str]:
+def test_documented_make_targets_exist() -> None:
+    def check(each: DocsPage) -> set[str]:
         code = [*each.inline_code(), *(line for block in each.blocks("sh") for line in block.lines)]
         return {
             target
@@ -120,15 +122,15 @@ def test_make_targets_exist() -> None:
             for target in re.findall(r"(?:^|[\s=]\S*\s|^\S+=\S+ )make ([a-z0-9-]+)", text)
         } - _TARGETS
 
-    assert faults_of(check) == {}
+    assert collect_errors_by_page(check) == {}
 
 
-def test_files_and_modules_exist() -> None:
+def test_documented_files_and_modules_exist() -> None:
     rooms = "|".join(
         folder.name for folder in (ROOT / "controller/countersign").iterdir() if folder.is_dir()
     )
 
-    def check(each: Page) -> Iterator[str]:
+    def check(each: DocsPage) -> Iterator[str]:
         words = [word for text in each.inline_code() for word in text.split()]
         words += [
             word for block in each.blocks("sh") for line in block.lines for word in line.split()
@@ -140,20 +142,23 @@ def test_files_and_modules_exist() -> None:
         modules = {name for text in code for name in re.findall(r"python -m ([\w.]+)", text)}
         yield from (name for name in modules if importlib.util.find_spec(name) is None)
 
-    assert faults_of(check) == {}
+    assert collect_errors_by_page(check) == {}
 
 
-def test_chart_values_exist() -> None:
-    def check(each: Page) -> list[str]:
+def test_documented_chart_values_exist() -> None:
+    def check(each: DocsPage) -> list[str]:
         code = [*each.inline_code(), *(block.text for block in each.blocks("sh"))]
         return [
-            key for text in code for key in re.findall(r"--set (\S+?)=", text) if not _is_value(key)
+            key
+            for text in code
+            for key in re.findall(r"--set (\S+?)=", text)
+            if not _is_chart_value(key)
         ]
 
-    assert faults_of(check) == {}
+    assert collect_errors_by_page(check) == {}
 
 
-def test_our_kinds_and_roles_exist() -> None:
+def test_documented_kinds_and_roles_exist() -> None:
     definitions = [
         yaml.safe_load(file.read_text())["spec"]["names"]
         for file in (ROOT / "charts/countersign/crds").glob("*.yaml")
@@ -172,30 +177,30 @@ def test_our_kinds_and_roles_exist() -> None:
     names |= set(re.findall(r'"(countersign-[a-z-]+)"', source))
     names |= {each["metadata"]["name"] for each in compile_objects()}
 
-    def check(each: Page) -> set[str]:
+    def check(each: DocsPage) -> set[str]:
         roles = {text for text in each.inline_code() if re.fullmatch(r"countersign-[a-z-]+", text)}
         return (set(re.findall(r"\b([a-z]+)\.kube-countersign\.dev\b", each.text)) - kinds) | (
             roles - names
         )
 
-    assert faults_of(check) == {}
+    assert collect_errors_by_page(check) == {}
 
 
-def test_manifests_are_accepted() -> None:
-    def check(each: Page) -> Iterator[str]:
+def test_documented_manifests_are_valid() -> None:
+    def check(each: DocsPage) -> Iterator[str]:
         for block in each.blocks("yaml"):
             for manifest in yaml.safe_load_all(block.text):
                 yield from (
                     f"line {block.line}: {fault}"
-                    for fault in _manifest_faults(each, manifest)
+                    for fault in _validate_manifest(each, manifest)
                     if manifest
                 )
 
-    assert faults_of(check) == {}
+    assert collect_errors_by_page(check) == {}
 
 
-def _manifest_faults(each: Page, manifest: dict[str, Any]) -> list[str]:
-    if "kind" not in manifest:  # values of the chart; tests/chart renders them
+def _validate_manifest(each: DocsPage, manifest: dict[str, Any]) -> list[str]:
+    if "kind" not in manifest:  # These are chart values, which tests/chart renders.
         return (
             [] if set(manifest) <= set(_VALUES) else ["neither a manifest nor values of the chart"]
         )
@@ -204,24 +209,24 @@ def _manifest_faults(each: Page, manifest: dict[str, Any]) -> list[str]:
             {**manifest, "metadata": {**manifest["metadata"], "uid": "u", "resourceVersion": "1"}}
         )
         return []
-    # tests/chart/test_page.py and tests/e2e/test_web_ui.py go by these.
+    # tests/chart/test_page.py and tests/e2e/test_web_ui.py use these manifests.
     if each.name == "docs/page.md":
         return []
-    # tests/e2e/test_gitops.py goes by it.
+    # tests/e2e/test_gitops.py uses this manifest.
     if each.name == "docs/gitops.md" and manifest["kind"] == "Application":
         return []
-    return faults(VERSIONS[-1], manifest)
+    return find_schema_errors(VERSIONS[-1], manifest)
 
 
 @pytest.mark.parametrize("name", ["README.md", "docs/agents.md"])
-def test_the_refusal_is_what_the_code_says(name: str) -> None:
-    """The page's first refusal, built anew by the code from the names that stand in it.
+def test_documented_denial_message_matches_the_code(name: str) -> None:
+    """Rebuilds the page's first denial message with the code, using the names that appear in it.
 
-    A line `...` leaves some out.
+    A line with `...` stands for omitted lines.
     """
     shown = next(
         command.shown
-        for command in page(name).commands()
+        for command in load_page(name).commands()
         if command.text == "kubectl delete namespace payments"
     )
     found = re.search(
@@ -230,20 +235,21 @@ def test_the_refusal_is_what_the_code_says(name: str) -> None:
         re.MULTILINE,
     )
     assert found
-    first, *more = _refusal(**found.groupdict()).splitlines()
+    first, *more = _build_denial_message(**found.groupdict()).splitlines()
     said = [
         f'Error from server (Forbidden): admission webhook "agents-0.kube-countersign.dev" denied the request: {first}',
         *more,
     ]
-    assert not difference(shown, said)
+    assert not describe_difference(shown, said)
 
 
-def test_the_durations_in_the_rules_are_the_defaults() -> None:
-    settings = read(
-        {"COUNTERSIGN_CLUSTER_NAME": "c", "COUNTERSIGN_API_SERVER": "https://a"}, listen="0.0.0.0:1"
+def test_documented_durations_match_the_defaults() -> None:
+    settings = load_settings(
+        {"COUNTERSIGN_CLUSTER_NAME": "c", "COUNTERSIGN_API_SERVER": "https://a"},
+        default_listen="0.0.0.0:1",
     )
     named = dict(
-        re.findall(r"`(requestTTL|coolOff|keepEnded)` \((\w+)\)", page("docs/rules.md").text)
+        re.findall(r"`(requestTTL|coolOff|keepEnded)` \((\w+)\)", load_page("docs/rules.md").text)
     )
     defaults = {
         "requestTTL": settings.request_ttl,
@@ -254,44 +260,50 @@ def test_the_durations_in_the_rules_are_the_defaults() -> None:
     assert {key: parse_duration(text) for key, text in named.items()} == defaults
 
 
-def test_the_picture_of_the_layers_is_the_one_that_is_checked() -> None:
+def test_package_diagram_matches_the_import_linter_layers() -> None:
     contracts = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["importlinter"][
         "contracts"
     ]
     [layers] = [contract["layers"] for contract in contracts if contract["type"] == "layers"]
     [picture] = [
         block.lines
-        for block in page("docs/architecture.md").blocks("")
+        for block in load_page("docs/architecture.md").blocks("")
         if block.lines[0].startswith("__main__")
     ]
     shown = [re.split(r"\s{2,}", line)[0] for line in picture]
     assert shown == layers
 
 
-def _refusal(namespace: str, cluster: str, request: str) -> str:
+def _build_denial_message(namespace: str, cluster: str, request: str) -> str:
     target = Target("", "v1", "namespaces", namespace, uid="u")
-    case = denial.Case(Agent("kiro", ("kiro",), ("alice",), "kiro"), "DELETE", target, cluster)
-    held = change_request(meta=Meta(request), losses=Losses(1, 1))
-    return denial.pending(
-        case, held, standing(held, snapshot(held, person("bob"), person("carol")), NOW)
+    case = denial.DenialContext(
+        Agent("kiro", ("kiro",), ("alice",), "kiro"), "DELETE", target, cluster
+    )
+    held = build_change_request(meta=Meta(request), losses=Losses(1, 1))
+    return denial.deny_pending(
+        case,
+        held,
+        evaluate_change_request(
+            held, build_snapshot(held, build_person("bob"), build_person("carol")), NOW
+        ),
     ).message
 
 
-def _resolves(each: Page, link: str) -> bool:
+def _is_link_valid(each: DocsPage, link: str) -> bool:
     file, _, anchor = link.partition("#")
     target = (each.path.parent / file).resolve() if file else each.path
     if not target.exists():
         return False
-    return not anchor or anchor in Page(target, target.read_text()).anchors()
+    return not anchor or anchor in DocsPage(target, target.read_text()).anchors()
 
 
-def _syntax_fault(script: str) -> str:
+def _check_shell_syntax(script: str) -> str:
     return subprocess.run(
         ["bash", "-n"], input=script, capture_output=True, text=True, check=False
     ).stderr
 
 
-def _is_value(key: str) -> bool:
+def _is_chart_value(key: str) -> bool:
     value: Any = _VALUES
     for step in key.split("."):
         if not isinstance(value, Mapping) or step not in value:

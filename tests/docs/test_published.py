@@ -6,12 +6,12 @@ bookmarked. All of them must keep opening.
 
 from pathlib import Path
 
-from tests.docs.pages import pages
+from tests.docs.pages import load_all_pages
 
 
 def test_each_published_link_still_opens() -> None:
     published = set(Path(__file__).with_name("published.txt").read_text().split())
     assert {"docs/breaking-glass.md", "docs/operations.md#countersignnoleader"} <= published
-    there = {each.name for each in pages()}
-    there |= {f"{each.name}#{anchor}" for each in pages() for anchor in each.anchors()}
+    there = {each.name for each in load_all_pages()}
+    there |= {f"{each.name}#{anchor}" for each in load_all_pages() for anchor in each.anchors()}
     assert published - there == set(), 'keep it as <a id="ANCHOR"></a> above the new heading'

@@ -1,8 +1,8 @@
-"""docs/refused.md: each refusal that the code can say has one section, and each quote is what the
-code says.
+"""Checks that every denial message has exactly one section in docs/refused.md, and that every quote
+there matches the code.
 
-Not held: what reviewers are told of their signatures, and what settings are not accepted. Each of
-these sentences names its own remedy.
+This does not cover the messages to reviewers about their signatures, or validation errors for our
+custom resources. Each of those names its own remedy.
 """
 
 from __future__ import annotations
@@ -11,27 +11,27 @@ import inspect
 import re
 
 from countersign.decision import denial
-from countersign.decision.response import Answer
-from tests.docs.pages import page
-from tests.docs.refusals import ANSWERS, INDEX, SAID, TO_REVIEWERS, says
+from countersign.decision.response import AdmissionAnswer
+from tests.docs.pages import load_page
+from tests.docs.refusals import ANSWERS, INDEX, SAID, TO_REVIEWERS, contains_quote
 
-_, *SECTIONS = re.split(r"^### ", page("docs/refused.md").text, flags=re.MULTILINE)
+_, *SECTIONS = re.split(r"^### ", load_page("docs/refused.md").text, flags=re.MULTILINE)
 QUOTES = {
     heading: [*re.findall(r"^> (.+)$", text, re.MULTILINE), *INDEX.get(heading, ())]
     for heading, _, text in (section.partition("\n") for section in SECTIONS)
 }
-"""By heading."""
+"""The quoted denial messages, by section heading."""
 LEAST = 20
-"""Characters of a quote's own: a shorter one could speak for refusals that nobody has written
-about.
+"""The minimum number of literal characters in a quote. A shorter quote could also match
+undocumented denial messages.
 """
 
 
-def test_each_kind_of_answer_is_looked_at() -> None:
+def test_every_denial_function_has_an_example_message() -> None:
     made = {
         each
         for _, each in inspect.getmembers(denial, inspect.isfunction)
-        if inspect.signature(each).return_annotation is Answer
+        if inspect.signature(each).return_annotation is AdmissionAnswer
     }
     assert {each.__name__ for each in made if not each.__name__.startswith("_")} == {
         *(each.__name__ for each in ANSWERS),
@@ -40,10 +40,12 @@ def test_each_kind_of_answer_is_looked_at() -> None:
     }
 
 
-def test_each_refusal_has_one_section() -> None:
+def test_every_denial_message_has_exactly_one_docs_section() -> None:
     found = {
         message: [
-            name for name, quotes in QUOTES.items() if any(says(message, quote) for quote in quotes)
+            name
+            for name, quotes in QUOTES.items()
+            if any(contains_quote(message, quote) for quote in quotes)
         ]
         for message in SAID
     }
@@ -55,7 +57,9 @@ def test_each_refusal_has_one_section() -> None:
     assert wrong == {}, "add it to exactly one section of tests/docs/refusal_index.yaml"
 
 
-def test_it_quotes_what_the_code_says() -> None:
+def test_every_quoted_denial_matches_a_message_in_the_code() -> None:
     quotes = [(name, quote) for name, quotes in QUOTES.items() for quote in quotes]
-    assert [each for each in quotes if not any(says(message, each[1]) for message in SAID)] == []
+    assert [
+        each for each in quotes if not any(contains_quote(message, each[1]) for message in SAID)
+    ] == []
     assert [each for each in quotes if len(each[1].replace("…", "")) < LEAST] == []

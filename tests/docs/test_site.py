@@ -1,4 +1,4 @@
-"""What `make docs` makes a site of, checked without its packages: each page is in the navigation.
+"""Checks, without the packages that `make docs` needs, that every page is in the site's navigation.
 test_pages.py checks links and anchors.
 """
 
@@ -6,10 +6,10 @@ import re
 import runpy
 
 from tests.controlplane.paths import ROOT
-from tests.docs.pages import pages
+from tests.docs.pages import load_all_pages
 
 _SITE = runpy.run_path(str(ROOT / "docs/conf.py"))
-_PAGES = {each.name.removesuffix(".md"): each.text for each in pages()}
+_PAGES = {each.name.removesuffix(".md"): each.text for each in load_all_pages()}
 
 
 def test_each_page_is_in_the_navigation() -> None:
@@ -30,8 +30,8 @@ def test_a_link_to_an_invisible_anchor_leads_to_its_heading() -> None:
     assert resolved == ["new-name", "new-name", "new-name", "next"]
 
 
-def test_its_packages_are_those_of_the_tests_where_both_have_one() -> None:
-    """They are installed into the same environment."""
+def test_docs_and_dev_lock_files_pin_shared_packages_identically() -> None:
+    """Both lock files are installed into the same virtual environment."""
     locks = [
         (ROOT / name).read_text() for name in ("requirements-dev.lock", "requirements-docs.lock")
     ]

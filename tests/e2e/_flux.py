@@ -1,6 +1,6 @@
-"""Flux's real kustomize-controller beside the local cluster.
+"""Runs Flux's real kustomize-controller against the local cluster.
 
-A web server on loopback takes the place of source-controller.
+A web server on loopback replaces source-controller.
 """
 
 import hashlib
@@ -19,7 +19,7 @@ import yaml
 
 from tests.controlplane import kubeconfig, waiting
 from tests.controlplane.api import Credentials, path
-from tests.controlplane.objects import MERGE, definition, manifest, unique
+from tests.controlplane.objects import MERGE, build_crd, manifest, unique_name
 
 PROGRAM = os.environ.get("KUSTOMIZE_CONTROLLER", "")
 DEFINITION = os.environ.get("KUSTOMIZATION_CRD", "")
@@ -32,17 +32,17 @@ _SOURCE_KINDS = {
 }
 
 
-def _definitions():
+def _build_flux_crds():
     yield yaml.safe_load(Path(DEFINITION).read_text())
     for kind, plural in _SOURCE_KINDS.items():
-        body = definition(kind, SOURCES)
+        body = build_crd(kind, SOURCES)
         body["metadata"]["name"], body["spec"]["names"]["plural"] = f"{plural}.{SOURCES}", plural
         body["spec"]["versions"][0]["subresources"] = {"status": {}}
         yield body
 
 
-def _admin_kubeconfig(cluster, folder, stack):
-    home, name = cluster.namespace("flux-system"), unique("flux")
+def _write_admin_kubeconfig(cluster, folder, stack):
+    home, name = cluster.namespace("flux-system"), unique_name("flux")
     cluster.api.create(path("serviceaccounts", namespace=home), manifest("ServiceAccount", name))
     binding = {
         "metadata": {"name": name},
@@ -59,10 +59,10 @@ def _admin_kubeconfig(cluster, folder, stack):
 
 
 @contextmanager
-def running(cluster, folder):
+def run_kustomize_controller(cluster, folder):
     """Yields the URL at which `folder/artifacts` is served."""
     with ExitStack() as stack:
-        for body in _definitions():
+        for body in _build_flux_crds():
             cluster.api.create(path("customresourcedefinitions"), body)
             url = path("customresourcedefinitions", body["metadata"]["name"])
             stack.callback(cluster.remove, url)
@@ -78,7 +78,7 @@ def running(cluster, folder):
         controller = stack.enter_context(
             subprocess.Popen(
                 [PROGRAM, "--metrics-addr=0", "--health-addr=0"],
-                env={"KUBECONFIG": str(_admin_kubeconfig(cluster, folder, stack))},
+                env={"KUBECONFIG": str(_write_admin_kubeconfig(cluster, folder, stack))},
                 stderr=stack.enter_context((folder / "log").open("wb")),
             )
         )
@@ -86,8 +86,10 @@ def running(cluster, folder):
         yield f"http://127.0.0.1:{server.server_port}"
 
 
-def publish(cluster, folder, url, home, files):
-    """A GitRepository `shop` whose artifact has these manifests, by their paths."""
+def publish_git_artifact(cluster, folder, url, home, files):
+    """Creates a GitRepository `shop` whose artifact contains the given manifests, keyed by file
+    path.
+    """
     packed = io.BytesIO()
     with tarfile.open(fileobj=packed, mode="w:gz") as archive:
         for name, body in files.items():

@@ -11,7 +11,7 @@ def helm(cluster, *arguments):
     return cluster.helm("alice", *arguments, "--namespace", NAMESPACE, timeout=300)
 
 
-def left(cluster):
+def list_selftest_leftovers(cluster):
     kinds = {
         "pods": NAMESPACE,
         "serviceaccounts": NAMESPACE,

@@ -1,4 +1,4 @@
-"""What the suites about installing, upgrading and uninstalling have in common."""
+"""Shared helpers for the install, upgrade and uninstall tests."""
 
 from __future__ import annotations
 
@@ -17,26 +17,26 @@ from tests.controlplane import chart, people, state, up, waiting
 from tests.controlplane.api import OURS, Api, Json
 from tests.controlplane.chart import NAMESPACE, RELEASE
 from tests.controlplane.cluster import Cluster
-from tests.controlplane.files import write
+from tests.controlplane.files import write_atomically
 from tests.controlplane.paths import ROOT, Layout
 from tests.controlplane.progress import Progress
-from tests.controlplane.sentinel import settle
-from tests.docs.pages import page
+from tests.controlplane.sentinel import wait_for_admission_reload
+from tests.docs.pages import load_page
 
 QUIET = Progress(quiet=True)
 _AS_METADATA = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1"
-# What comes and goes by itself on every cluster.
+# Resources that every cluster creates and deletes by itself.
 _RESTLESS = {"events", "events.events.k8s.io", "componentstatuses", "leases.coordination.k8s.io"}
 
 _NODES = {"nodes", "csinodes.storage.k8s.io"}
 
-# --- what lies in a cluster -------------------------------------------------------------------
+# --- cluster inventory ---
 
 
 @dataclass(frozen=True)
 class Inventory:
-    """Every object of every kind that can be listed, as `plural.group namespace/name`; and whose
-    labels and annotations bear marks of ours.
+    """Every object of every listable kind, as `plural.group namespace/name`, and the objects that
+    carry our labels or annotations.
     """
 
     objects: frozenset[str]
@@ -46,12 +46,12 @@ class Inventory:
     def of(cls, api: Api) -> Inventory:
         objects: set[str] = set()
         marks: set[str] = set()
-        for kind, url in _collections(api):
+        for kind, url in _discover_collections(api):
             answer = api.request("GET", url, headers={"Accept": _AS_METADATA})
             if answer.status in (httpx.codes.NOT_FOUND, httpx.codes.METHOD_NOT_ALLOWED):
-                continue  # its definition has just gone
+                continue  # Its CRD has just been deleted.
             assert answer.ok, f"{url}: {answer.status} {answer.body}"
-            for each in answer.body["items"] or []:  # an empty list of Go's is null
+            for each in answer.body["items"] or []:  # Go serialises an empty list as null.
                 metadata = each["metadata"]
                 name = f"{kind} {metadata.get('namespace', '')}/{metadata['name']}"
                 objects.add(name)
@@ -65,9 +65,9 @@ class Inventory:
 
     @property
     def ours(self) -> set[str]:
-        """What is there by its name or kind because of Countersign.
+        """Returns the objects whose name or kind shows that they belong to Countersign.
 
-        People's own objects that only bear a mark are not, nor kind's nodes.
+        This excludes users' objects that only carry our labels or annotations, and kind's nodes.
         """
         found = set()
         for each in self.objects:
@@ -79,7 +79,7 @@ class Inventory:
         return found
 
 
-def _collections(api: Api) -> Iterator[tuple[str, str]]:
+def _discover_collections(api: Api) -> Iterator[tuple[str, str]]:
     groups = {
         group["name"]: f"/apis/{group['preferredVersion']['groupVersion']}"
         for group in api.get("/apis")["groups"]
@@ -92,9 +92,9 @@ def _collections(api: Api) -> Iterator[tuple[str, str]]:
                 yield kind, f"{root}/{each['name']}"
 
 
-def is_kept(thing: str) -> bool:
-    """Of an inventory, what uninstalling leaves: the records (a definition of ours, an object of
-    one, or what was kept of a deletion) and the roles of agents.
+def survives_uninstall(thing: str) -> bool:
+    """Whether uninstalling leaves this inventory entry behind. It leaves our CRDs, our custom
+    resources, the records of retained deletions, and the agents' roles.
     """
     return (
         OURS in thing
@@ -115,12 +115,12 @@ def is_kept(thing: str) -> bool:
     )
 
 
-# --- a cluster of one's own -------------------------------------------------------------------
+# --- a dedicated cluster ---
 
 
 @contextmanager
 def bare_cluster(folder: Path) -> Iterator[Cluster]:
-    """A local control plane with people and agents, and without Countersign."""
+    """Starts a local control plane with human and agent users, but without Countersign."""
     layout = Layout(folder)
     try:
         backend = up.up(layout, "local", QUIET, bare=True)
@@ -134,78 +134,78 @@ def bare_cluster(folder: Path) -> Iterator[Cluster]:
 
 
 def install(cluster: Cluster) -> None:
-    """What `make up` does where Countersign is missing: chart, processes, Reviewers, identities; in
-    force when it returns.
+    """Installs Countersign as `make up` does: the chart, the processes, Reviewers and
+    AgentIdentities. Protection is active when it returns.
     """
     up.up(cluster.paths, cluster.kind, QUIET)
 
 
 def run_processes(cluster: Cluster, values: Mapping[str, Any]) -> None:
-    """Both processes of a cluster whose objects somebody else than our harness has applied."""
-    backend = cluster._local("a process of its own")
-    write(cluster.paths.values_file, json.dumps(values))
+    """Starts the webhook and the operator for a cluster where a tool other than our test harness
+    applied the chart.
+    """
+    backend = cluster._require_local_backend("a process of its own")
+    write_atomically(cluster.paths.values_file, json.dumps(values))
     for process in chart.PROCESSES:
-        write(
+        write_atomically(
             backend.token_file(process),
-            people.token(cluster.api, NAMESPACE, f"countersign-{process}"),
+            people.request_token(cluster.api, NAMESPACE, f"countersign-{process}"),
         )
         backend.start(process, {})
-    state.save(cluster.paths, replace(state.demand(cluster.paths), ready=True))
+    state.save(cluster.paths, replace(state.load_or_fail(cluster.paths), ready=True))
 
 
 def uninstall(cluster: Cluster) -> None:
-    """`helm uninstall`, and the processes that no pod runs are stopped as a node would stop
-    them.
-    """
+    """Runs `helm uninstall`, and stops the processes that run outside pods, as a kubelet would."""
     if cluster.is_local:
         cluster.stop_webhook()
         cluster.stop_operator()
-    done = release(cluster, "alice", "uninstall", "--wait")
+    done = run_helm_on_release(cluster, "alice", "uninstall", "--wait")
     assert done.returncode == 0, done.stderr
 
-    def left() -> list[str]:
+    def list_remaining_objects() -> list[str]:
         return sorted(
             each
             for each in Inventory.of(cluster.api).ours
-            if not is_kept(each) and not each.startswith("namespaces ")
+            if not survives_uninstall(each) and not each.startswith("namespaces ")
         )
 
     waiting.until(
-        lambda: not left(),
+        lambda: not list_remaining_objects(),
         "the garbage collector was to follow",
         timeout=60,
-        explain=lambda: str(left()),
+        explain=lambda: str(list_remaining_objects()),
     )
-    # The API server goes by a policy for a moment after it is gone.
-    settle(cluster.api, mutating=True)
+    # The API server keeps enforcing a policy for a moment after its deletion.
+    wait_for_admission_reload(cluster.api, mutating=True)
 
 
 def stop_processes(cluster: Cluster) -> None:
-    """As a node does once their pods are gone."""
+    """Stops the processes, as a kubelet does after their pods are deleted."""
     for process in chart.PROCESSES:
-        cluster._local("a process of its own").stop(process)
+        cluster._require_local_backend("a process of its own").stop(process)
 
 
-def values_of(cluster: Cluster) -> Json:
-    return dict(cluster._local("a process of its own").base_values)
+def get_chart_values(cluster: Cluster) -> Json:
+    return dict(cluster._require_local_backend("a process of its own").base_values)
 
 
-def release(
+def run_helm_on_release(
     cluster: Cluster, user: str, *arguments: str | Path, timeout: float = 120
 ) -> subprocess.CompletedProcess[str]:
-    """The real helm on our release: release(cluster, "alice", "upgrade", CHART,
+    """Runs the real helm on our release: run_helm_on_release(cluster, "alice", "upgrade", CHART,
     "--reuse-values").
     """
     verb, *rest = arguments
     return cluster.helm(user, verb, RELEASE, *rest, "--namespace", NAMESPACE, timeout=timeout)
 
 
-def rendered(
+def render_chart(
     cluster: Cluster, values: Mapping[str, Any], *flags: str, folder: Path = chart.CHART
 ) -> str:
-    """`helm template`, as a GitOps tool calls it."""
+    """Runs `helm template`, as a GitOps tool does."""
     file = cluster.paths.state / "rendered-values.json"
-    write(file, json.dumps(values))
+    write_atomically(file, json.dumps(values))
     done = cluster.helm(
         "admin", "template", RELEASE, folder, "--namespace", NAMESPACE, "--values", file, *flags
     )
@@ -213,8 +213,8 @@ def rendered(
     return done.stdout
 
 
-def with_other_definitions(folder: Path) -> Path:
-    """This chart as another version has it: its definitions are not ours."""
+def copy_chart_with_other_crds(folder: Path) -> Path:
+    """Copies the chart and changes its CRDs, to simulate another version."""
     made = folder / "countersign"
     shutil.copytree(chart.CHART, made)
     for file in (made / "crds").iterdir():
@@ -224,19 +224,19 @@ def with_other_definitions(folder: Path) -> Path:
     return made
 
 
-def people_of(cluster: Cluster) -> people.People:
-    """Who registers the Reviewers and identities of the story."""
-    backend = cluster._local("a process of its own")
-    return people.People(cluster.paths, cluster.api, backend.server, backend.authority)
+def build_user_registrar(cluster: Cluster) -> people.AccountFactory:
+    """Returns the helper that registers the standard test Reviewers and AgentIdentities."""
+    backend = cluster._require_local_backend("a process of its own")
+    return people.AccountFactory(cluster.paths, cluster.api, backend.server, backend.authority)
 
 
-def typed(
+def run_documented_commands(
     cluster: Cluster, user: str, name: str, *, section: str = "", given: str = ""
 ) -> list[str]:
-    """What each `sh` block of a page, or of one section, prints when somebody types it at the root
-    of a checkout; it has to go through.
+    """Runs each `sh` block of a page, or of one section, at the repository root, and returns the
+    outputs. Every block must succeed.
 
-    `given` is what that person adds to whatever names the chart: this cluster's values.
+    `given` is appended wherever a command names the chart, to pass this cluster's values.
     """
     homes = {
         f"HELM_{home}_HOME": str(cluster.paths.state / "helm")
@@ -249,7 +249,7 @@ def typed(
         **homes,
     }
     printed = []
-    for block in (page(name).section(section) if section else page(name)).blocks("sh"):
+    for block in (load_page(name).section(section) if section else load_page(name)).blocks("sh"):
         script = block.text.replace(
             "helm template countersign charts/countersign ",
             f"helm template countersign charts/countersign {given} ",

@@ -1,4 +1,4 @@
-"""A namespace as teams have it, and what to compare after an undo."""
+"""A typical team namespace, and the state to compare after an undo."""
 
 import json
 
@@ -8,8 +8,8 @@ NETWORK, RBAC = "networking.k8s.io/v1", "rbac.authorization.k8s.io"
 JOB = {"template": {"spec": pod_spec(restartPolicy="Never")}}
 
 
-def objects(name="web"):
-    """Of 19 kinds."""
+def build_manifests(name="web"):
+    """Returns manifests of 19 kinds."""
     selector, binding = (
         {"matchLabels": {"app": name}},
         {"apiGroup": RBAC, "kind": "Role", "name": name},
@@ -76,14 +76,15 @@ def objects(name="web"):
     ]
 
 
-def as_file(documents):
+def serialize_as_list(documents):
     return json.dumps({"apiVersion": "v1", "kind": "List", "items": documents})
 
 
-def state(cluster, namespace, documents):
-    """What people have written of each.
+def read_user_written_fields(cluster, namespace, documents):
+    """Returns the user-written fields of each object.
 
-    Of a Job only its pods' spec: it comes back suspended, with a new selector.
+    For a Job it returns only the pod spec, because a Job is restored suspended and with a new
+    selector.
     """
     ran = cluster.kubectl(
         "admin",
@@ -95,7 +96,7 @@ def state(cluster, namespace, documents):
         "--ignore-not-found",
         "-o",
         "json",
-        stdin=as_file(documents),
+        stdin=serialize_as_list(documents),
     )
     found = {}
     for each in json.loads(ran.stdout)["items"]:

@@ -1,5 +1,5 @@
-"""`kubectl countersign add` and `protect` at a terminal, with the real kubectl: what a platform
-engineer reads, from the warning to the second try.
+"""Runs `kubectl countersign add` and `protect` in a terminal with the real kubectl, and checks the
+output from the first warning to the retry.
 """
 
 import json
@@ -8,24 +8,24 @@ import re
 import pytest
 
 from tests.controlplane.api import path
-from tests.controlplane.objects import manifest, unique
-from tests.demo.person import Person
+from tests.controlplane.objects import manifest, unique_name
+from tests.demo.person import ShellUser
 
 APPLY = "[y/N] "
 
 
 @pytest.fixture
 def alice(cluster, tmp_path):
-    """She is a reviewer and administers the cluster, in which an approved change has closed
+    """A reviewer and cluster administrator, in a cluster where an approved change has closed
     registration.
     """
     name = cluster.namespace()
-    cluster.signed_for(lambda: cluster.delete_namespace("kiro", name)).passed()
-    return Person.at(cluster.paths, "alice", tmp_path)
+    cluster.send_with_approval(lambda: cluster.delete_namespace("kiro", name)).passed()
+    return ShellUser.at(cluster.paths, "alice", tmp_path)
 
 
-def test_a_reviewer_who_needs_signatures(cluster, alice):
-    name = unique("dora")
+def test_add_reviewer_requires_approval_once_registration_is_closed(cluster, alice):
+    name = unique_name("dora")
     command = f"kubectl countersign add reviewer {name} --keys {cluster.new_key(name)}.pub"
     held = alice.run(command, answers=[(APPLY, "y")])
     assert held.code == 1, held.text
@@ -40,9 +40,9 @@ def test_a_reviewer_who_needs_signatures(cluster, alice):
     assert again.code == 0, again.text
 
 
-def test_kubectl_shows_what_is_wrong_with_a_key(cluster):
-    """It shows causes, or else the message."""
-    name = unique("dora")
+def test_kubectl_shows_why_a_reviewer_key_is_invalid(cluster):
+    """kubectl prints the causes of a Status if there are any, and otherwise its message."""
+    name = unique_name("dora")
     spec = {
         "usernames": [name],
         "keys": [{"name": "odd", "publicKey": "ssh-dss AAAAB3NzaC1kc3MAAACBAJ"}],
@@ -54,7 +54,7 @@ def test_kubectl_shows_what_is_wrong_with_a_key(cluster):
     assert ": Refused" not in shown
 
 
-def test_protect_changes_what_it_made(cluster, alice):
+def test_protect_updates_an_environment_that_it_created(cluster, alice):
     namespace = cluster.namespace()
     url = path("protectedenvironments", namespace)
     try:
@@ -82,9 +82,9 @@ def test_protect_changes_what_it_made(cluster, alice):
         cluster.remove(url)
 
 
-def test_one_command_holds_people_back_in_production_alone(cluster, alice):
-    """An agent that uses its human's login is that human to the API server."""
-    name = unique("production")
+def test_protect_makes_humans_need_approval_only_in_production(cluster, alice):
+    """The API server cannot distinguish an agent that uses a human's credentials from that human."""
+    name = unique_name("production")
     shop, forgotten, test = (
         cluster.namespace("shop", {name: "yes"}),
         cluster.namespace("billing-prod"),

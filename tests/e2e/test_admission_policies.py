@@ -1,5 +1,5 @@
-"""Every guard that is tampered with is repaired, and each knows a new agent. tests/jailbreak has
-those that guard each other.
+"""The operator repairs every tampered admission policy and webhook configuration, and all of them
+pick up a new agent. tests/jailbreak covers how they protect each other.
 """
 
 import json
@@ -10,12 +10,12 @@ import pytest
 from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.chart import NAMESPACE
-from tests.controlplane.objects import AGENT, deployment, manifest, unique
-from tests.controlplane.sentinel import settle
+from tests.controlplane.objects import AGENT, deployment, manifest, unique_name
+from tests.controlplane.sentinel import wait_for_admission_reload
 
 
-def content(obj):
-    """What of a guard matters."""
+def extract_managed_fields(obj):
+    """Returns the fields of an admission object that affect protection."""
     metadata = {
         key: obj["metadata"].get(key)
         for key in ("labels", "annotations", "ownerReferences", "finalizers")
@@ -23,36 +23,38 @@ def content(obj):
     return {"metadata": metadata, "spec": obj.get("spec"), "webhooks": obj.get("webhooks")}
 
 
-def every_guard(cluster):
-    # It follows earlier tests' deletions.
+def read_admission_objects(cluster):
+    # This configuration changes with the deletions of earlier tests.
     guards = cluster.guards() - {"validatingwebhookconfigurations/countersign-history"}
     return {
-        url: content(cluster.api.get(url))
+        url: extract_managed_fields(cluster.api.get(url))
         for url in sorted(path(*each.split("/")) for each in guards)
     }
 
 
-def up_to_date(cluster):
-    """All guards, with what earlier tests changed: they have come to know a new agent, and have
-    forgotten it.
+def read_reconciled_admission_objects(cluster):
+    """Returns all admission objects once they reflect the changes of earlier tests. It adds and
+    removes an agent, and waits until they follow.
     """
-    name = unique("visitor")
+    name = unique_name("visitor")
     cluster.api.create(
         path("agentidentities"),
         cluster.identity(name, [{"kind": "User", "name": f"{name}@example.com"}]),
     )
     waiting.until(
-        lambda: name in json.dumps(every_guard(cluster)), "the guards were to know an agent"
+        lambda: name in json.dumps(read_admission_objects(cluster)),
+        "the guards were to know an agent",
     )
     cluster.api.delete(path("agentidentities", name))
     waiting.until(
-        lambda: name not in json.dumps(every_guard(cluster)), "the guards were to forget an agent"
+        lambda: name not in json.dumps(read_admission_objects(cluster)),
+        "the guards were to forget an agent",
     )
-    return every_guard(cluster)
+    return read_admission_objects(cluster)
 
 
-def opened(url, guard):
-    """A merge patch after which the guard guards nothing."""
+def build_disabling_patch(url, guard):
+    """Returns a merge patch after which the admission object protects nothing."""
     if "webhooks" in url:
         return {"webhooks": []}
     if "bindings" in url:
@@ -68,15 +70,15 @@ def opened(url, guard):
     return {"spec": {"matchConditions": [{"name": "never", "expression": "false"}]}}
 
 
-def repaired_after(cluster, url, wanted):
-    """Milliseconds until a guard is again as it should be."""
+def measure_repair_time(cluster, url, wanted):
+    """Returns the milliseconds until the admission object is back in its desired state."""
     begun = time.monotonic()
     while True:
         answer = cluster.api.request("GET", url)
         if (
             answer.ok
             and "deletionTimestamp" not in answer.body["metadata"]
-            and content(answer.body) == wanted
+            and extract_managed_fields(answer.body) == wanted
         ):
             return (time.monotonic() - begun) * 1000
         assert time.monotonic() - begun < 15, f"{url} is not repaired: {answer.status}"
@@ -85,31 +87,35 @@ def repaired_after(cluster, url, wanted):
 
 @pytest.fixture
 def whole(cluster):
-    """All guards as they should be; they are so again, and in force, at the end."""
-    before = up_to_date(cluster)
+    """All admission objects in their desired state. Teardown waits until they are restored and
+    active again.
+    """
+    before = read_reconciled_admission_objects(cluster)
     yield before
-    waiting.until(lambda: every_guard(cluster) == before, "all guards were to be as before")
-    settle(cluster.api, mutating=True)
+    waiting.until(
+        lambda: read_admission_objects(cluster) == before, "all guards were to be as before"
+    )
+    wait_for_admission_reload(cluster.api, mutating=True)
     cluster.wait_in_force()
 
 
-def test_a_guard_that_is_tampered_with_is_repaired(cluster, whole, record_property):
-    """Policies do not guard policies, so quickness has to: repaired well within the API server's
-    tick, it mostly never takes effect.
+def test_operator_repairs_tampered_admission_policies_quickly(cluster, whole, record_property):
+    """Admission policies cannot protect other policies, so the repair must be fast. A change that
+    is reverted well within the API server's refresh interval usually never takes effect.
     """
     took = {}
     before = cluster.log("operator")
     for url, guard in whole.items():
         if "webhookconfigurations" in url:
-            continue  # guarded by policy: the next test
+            continue  # An admission policy protects webhook configurations; see the next test.
         for how in ("opened", "deleted"):
             answer = (
-                cluster.patch("admin", url, opened(url, guard))
+                cluster.patch("admin", url, build_disabling_patch(url, guard))
                 if how == "opened"
                 else cluster.delete("admin", url)
             )
             answer.passed()
-            took[f"{how} {url.partition('/v1/')[2]}"] = repaired_after(cluster, url, guard)
+            took[f"{how} {url.partition('/v1/')[2]}"] = measure_repair_time(cluster, url, guard)
     figures = sorted(took.values())
     middle, slowest = figures[len(figures) // 2], max(took, key=lambda each: took[each])
     record_property("repair_ms_median", round(middle))
@@ -118,32 +124,35 @@ def test_a_guard_that_is_tampered_with_is_repaired(cluster, whole, record_proper
         f"{len(took)} guards opened or deleted; repaired after {middle:.0f} ms (median), {took[slowest]:.0f} ms ({slowest})"
     )
 
-    def told():
+    def read_new_operator_log():
         return cluster.log("operator").removeprefix(before)
 
     waiting.until(
-        lambda: told().count("GuardRepaired") >= len(took), "the operator was to tell of each"
+        lambda: read_new_operator_log().count("GuardRepaired") >= len(took),
+        "the operator was to tell of each",
     )
-    assert "restoring a guard failed" not in told()
+    assert "restoring a guard failed" not in read_new_operator_log()
     assert figures[-1] < 5000
 
 
-def test_a_new_agent_is_recognised_by_every_guard(cluster):
+def test_new_agent_is_recognised_by_every_policy_and_webhook(cluster):
     workshop = cluster.namespace("workshop")
-    name = cluster.new_agent(unique("novice"), role="cluster-admin")
-    waiting.refused(lambda: cluster.delete_namespace(name, workshop, dry_run=True), "a new agent")
+    name = cluster.new_agent(unique_name("novice"), role="cluster-admin")
+    waiting.until_denied(
+        lambda: cluster.delete_namespace(name, workshop, dry_run=True), "a new agent"
+    )
 
-    def labelled():
-        # The policy that checks who made an object may know the agent a moment before the one that
-        # notes it: that is refused.
+    def is_labelled():
+        # The policy that validates the creator annotation may learn of the agent just before the
+        # policy that sets it. In that moment the request is denied.
         made = cluster.api_as(name).request(
-            "POST", path("deployments", namespace=workshop), deployment(unique("made"))
+            "POST", path("deployments", namespace=workshop), deployment(unique_name("made"))
         )
         return made.ok and made.body["metadata"].get("labels", {}).get(AGENT) == name
 
-    waiting.until(labelled, "what it writes was to bear its name")
-    mine = manifest("ConfigMap", unique("mine"))
-    waiting.refused(
+    waiting.until(is_labelled, "what it writes was to bear its name")
+    mine = manifest("ConfigMap", unique_name("mine"))
+    waiting.until_denied(
         lambda: cluster.api_as(name).request(
             "POST", path("configmaps", namespace=NAMESPACE), mine, {"dryRun": "All"}
         ),
@@ -161,10 +170,10 @@ def test_a_new_agent_is_recognised_by_every_guard(cluster):
 
 
 @pytest.mark.local_only(reason="the operator's stdout is read as a file")
-def test_everybody_hears_of_a_repair(cluster):
+def test_repair_is_reported_in_a_record_and_an_event(cluster):
     name = "countersign-records"
 
-    def repairs():
+    def list_repair_records():
         cluster.collect_logs()
         lines = (cluster.paths.logs / "operator-records.jsonl").read_text().splitlines()
         return [
@@ -173,22 +182,22 @@ def test_everybody_hears_of_a_repair(cluster):
             if record.get("repair", {}).get("name") == name
         ]
 
-    def events():
+    def list_repair_events():
         return [
             event
             for event in cluster.api.list(path("events", namespace="default"))
             if incident in event.get("message", "")
         ]
 
-    before = len(repairs())
+    before = len(list_repair_records())
     cluster.api_as("rogue").delete(path("validatingadmissionpolicybindings", name))
-    waiting.until(lambda: len(repairs()) > before, "the repair was to be recorded")
-    assert repairs()[-1]["repair"]["what"] == "deleted"
-    incident = repairs()[-1]["incident"]
+    waiting.until(lambda: len(list_repair_records()) > before, "the repair was to be recorded")
+    assert list_repair_records()[-1]["repair"]["what"] == "deleted"
+    incident = list_repair_records()[-1]["incident"]
     waiting.until(
         lambda: f"Incident {incident}" in cluster.log("operator"), "the log was to say it"
     )
-    waiting.until(lambda: bool(events()), "an Event was to be written")
-    assert [(event["reason"], event["involvedObject"]["name"]) for event in events()] == [
-        ("GuardRepaired", name)
-    ]
+    waiting.until(lambda: bool(list_repair_events()), "an Event was to be written")
+    assert [
+        (event["reason"], event["involvedObject"]["name"]) for event in list_repair_events()
+    ] == [("GuardRepaired", name)]

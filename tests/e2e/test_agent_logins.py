@@ -1,5 +1,5 @@
-"""docs/agent-logins.md: an identity provider of our own, and an API server with the page's
-configuration, which marks agents' tokens.
+"""Tests docs/agent-logins.md with a fake identity provider and the documented API server
+configuration, which adds a group to agents' tokens.
 """
 
 import base64
@@ -15,10 +15,10 @@ from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import padding, rsa
 
 from tests.controlplane import kubeconfig
-from tests.controlplane.objects import unique
+from tests.controlplane.objects import unique_name
 from tests.controlplane.pki import Authority
-from tests.demo.person import Person
-from tests.docs.pages import page
+from tests.demo.person import ShellUser
+from tests.docs.pages import load_page
 
 pytestmark = [
     pytest.mark.local_only(reason="the API server's own flags are changed"),
@@ -27,12 +27,12 @@ pytestmark = [
 USERNAME = "frank@example.com"
 
 
-def encoded(data):
+def encode_base64url(data):
     return base64.urlsafe_b64encode(data).rstrip(b"=").decode()
 
 
-class Issuer:
-    """OpenID Connect as far as an API server asks for it: discovery and keys, on loopback."""
+class FakeOidcIssuer:
+    """Serves the parts of OpenID Connect that an API server needs, discovery and keys, on loopback."""
 
     def __init__(self, folder):
         self._key = rsa.generate_private_key(65537, 2048)
@@ -62,7 +62,7 @@ class Issuer:
     def documents(self):
         numbers = self._key.public_key().public_numbers()
         modulus, exponent = (
-            encoded(number.to_bytes((number.bit_length() + 7) // 8, "big"))
+            encode_base64url(number.to_bytes((number.bit_length() + 7) // 8, "big"))
             for number in (numbers.n, numbers.e)
         )
         return {
@@ -99,17 +99,17 @@ class Issuer:
             **claims,
         }
         parts = ({"alg": "RS256", "kid": "k", "typ": "JWT"}, body)
-        signed = ".".join(encoded(json.dumps(part).encode()) for part in parts)
-        return f"{signed}.{encoded(self._key.sign(signed.encode(), padding.PKCS1v15(), hashes.SHA256()))}"
+        signed = ".".join(encode_base64url(json.dumps(part).encode()) for part in parts)
+        return f"{signed}.{encode_base64url(self._key.sign(signed.encode(), padding.PKCS1v15(), hashes.SHA256()))}"
 
 
 @pytest.fixture
 def issuer(cluster, tmp_path):
-    """Trusted by the API server as the page says."""
-    made = Issuer(tmp_path)
+    """An OIDC issuer that the API server trusts, configured as documented."""
+    made = FakeOidcIssuer(tmp_path)
     [text] = [
         block.text
-        for block in page("docs/agent-logins.md").blocks("")
+        for block in load_page("docs/agent-logins.md").blocks("")
         if "AuthenticationConfiguration" in block.text
     ]
     configuration = yaml.safe_load(text)
@@ -128,14 +128,14 @@ def issuer(cluster, tmp_path):
     made.server.server_close()
 
 
-def test_tokens_for_the_agents_application_are_marked(cluster, issuer, tmp_path):
-    name = unique("assisted")
-    admin = Person.at(cluster.paths, "admin", tmp_path / "admin")
+def test_oidc_tokens_for_the_agent_client_get_the_agent_group(cluster, issuer, tmp_path):
+    name = unique_name("assisted")
+    admin = ShellUser.at(cluster.paths, "admin", tmp_path / "admin")
     assert admin.run(f"kubectl countersign add agent {name} --group via-agent --yes").code == 0
     server = kubeconfig.load(cluster.paths.kubeconfig).server
-    frank = Person.at(cluster.paths, "admin", tmp_path / "frank")
+    frank = ShellUser.at(cluster.paths, "admin", tmp_path / "frank")
     file = tmp_path / "frank.yaml"
-    frank = Person("frank", frank.folder, {**frank.environment, "KUBECONFIG": str(file)})
+    frank = ShellUser("frank", frank.folder, {**frank.environment, "KUBECONFIG": str(file)})
 
     def log_in(token):
         kubeconfig.save(file, kubeconfig.Credentials(server, "frank", token=token))

@@ -1,15 +1,15 @@
-"""The table of rules on a real API server: signatures for a stronger account, records, outages, and
-versions side by side.
+"""Tests the agent rules on a real API server: approvals for privileged ServiceAccounts, decision
+records, outages and mixed versions.
 """
 
 import pytest
 
-from countersign.api.names import ANNOTATION_ANSWERS, DOOR
+from countersign.api.names import AGENT_RULES_PATH, ANNOTATION_ANSWERS
 from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.chart import NAMESPACE
 from tests.controlplane.objects import deployment, manifest, mutating_policy, pod
-from tests.controlplane.sentinel import settle
+from tests.controlplane.sentinel import wait_for_admission_reload
 from tests.jailbreak._workloads import CONFIGURATION, TOKEN_REQUEST, binding
 
 DRY = {"dryRun": "All"}
@@ -17,7 +17,7 @@ DRY = {"dryRun": "All"}
 
 @pytest.fixture
 def home(cluster):
-    """A namespace whose account `cleaner` may delete its claims."""
+    """A namespace whose ServiceAccount `cleaner` may delete its PVCs."""
     name = cluster.namespace("cleaned")
     for account in ("cleaner", "app"):
         cluster.api.create(
@@ -38,7 +38,7 @@ def home(cluster):
 
 
 @pytest.mark.kubernetes_1_36(reason="MutatingAdmissionPolicy")
-def test_the_same_command_passes_after_a_signature_whatever_others_add(cluster, home):
+def test_approved_pod_is_allowed_despite_fields_injected_by_mutation(cluster, home):
     agent, pods = cluster.api_as("rogue"), path("pods", namespace=home)
     volume = 'Object.spec.volumes{name: "mesh-" + object.spec.volumes[0].name, emptyDir: Object.spec.volumes.emptyDir{}}'
     injects = mutating_policy(
@@ -53,7 +53,7 @@ def test_the_same_command_passes_after_a_signature_whatever_others_add(cluster, 
             {"metadata": {"name": home}, "spec": {"policyName": home}},
         ),
     ):
-        settle(cluster.api, mutating=True)
+        wait_for_admission_reload(cluster.api, mutating=True)
         cluster.approve(agent.request("POST", pods, pod(home, "cleaner")).held())
         assert agent.create(pods, pod(home, "cleaner"))["spec"]["volumes"][1]["name"].startswith(
             "mesh-kube-api-access-"
@@ -78,13 +78,13 @@ def test_the_same_command_passes_after_a_signature_whatever_others_add(cluster, 
     asked = agent.request(*shell).held()
     cluster.approve(asked)
     assert "countersign" not in agent.request(*shell).message
-    cluster.decided(
+    cluster.wait_for_decision(
         "the shell",
         lambda record: (record.get("changeRequest"), record.get("reason")) == (asked, "Approved"),
     )
 
 
-def test_a_refusal_for_good_is_recorded(cluster, home):
+def test_final_denial_by_an_agent_rule_is_recorded(cluster, home):
     answer = cluster.api_as("rogue").request(
         "POST",
         path("clusterrolebindings"),
@@ -92,15 +92,17 @@ def test_a_refusal_for_good_is_recorded(cluster, home):
     )
     assert "kubectl apply" in answer.message
     assert (
-        cluster.decided("the binding", lambda record: record.get("target", {}).get("name") == home)[
-            "rule"
-        ]
+        cluster.wait_for_decision(
+            "the binding", lambda record: record.get("target", {}).get("name") == home
+        )["rule"]
         == "Binding"
     )
 
 
-def work(cluster, home):
-    """Ordinary work passes, and the forbidden does not. Returns the refusals."""
+def exercise_agent_rules(cluster, home):
+    """Asserts that ordinary requests are allowed and forbidden ones are denied. Returns the denial
+    messages.
+    """
     agent = cluster.api_as("rogue")
     pods, bindings = path("pods", namespace=home), path("rolebindings", namespace=home)
     for url, body in (
@@ -120,31 +122,41 @@ def work(cluster, home):
 
 
 @pytest.mark.local_only(reason="the webhook's process is stopped")
-def test_while_no_webhook_answers_only_what_a_rule_names_is_refused(cluster, home):
+def test_webhook_outage_denies_only_requests_matching_an_agent_rule(cluster, home):
     cluster.stop_webhook()
     try:
-        assert all("tell-a-human" in each for each in work(cluster, home))
+        assert all("tell-a-human" in each for each in exercise_agent_rules(cluster, home))
     finally:
         cluster.start_webhook()
         cluster.wait_in_force()
 
 
 @pytest.mark.local_only(reason="a Deployment without pods stands for the older version")
-def test_policies_hold_the_rules_while_an_older_webhook_may_answer(cluster, home):
-    def asks():
-        work(cluster, home)
-        return f"{DOOR}/" in str(cluster.api.get(CONFIGURATION))
+def test_admission_policies_enforce_agent_rules_while_versions_are_mixed(cluster, home):
+    def webhook_enforces_agent_rules():
+        exercise_agent_rules(cluster, home)
+        return f"{AGENT_RULES_PATH}/" in str(cluster.api.get(CONFIGURATION))
 
     older = deployment("countersign-webhook")
     older["spec"]["replicas"] = 0
     with cluster.api.kept(path("deployments", namespace=NAMESPACE), older):
-        waiting.until(lambda: not asks(), "the API server was to stop asking", timeout=60)
-        assert all("ValidatingAdmissionPolicy" in each for each in work(cluster, home))
-        newer = {"spec": {"template": {"metadata": {"annotations": {ANNOTATION_ANSWERS: DOOR}}}}}
+        waiting.until(
+            lambda: not webhook_enforces_agent_rules(),
+            "the API server was to stop asking",
+            timeout=60,
+        )
+        assert all(
+            "ValidatingAdmissionPolicy" in each for each in exercise_agent_rules(cluster, home)
+        )
+        newer = {
+            "spec": {
+                "template": {"metadata": {"annotations": {ANNOTATION_ANSWERS: AGENT_RULES_PATH}}}
+            }
+        }
         cluster.api.patch(path("deployments", "countersign-webhook", namespace=NAMESPACE), newer)
         waiting.until(
-            lambda: "ValidatingAdmissionPolicy" not in str(work(cluster, home)),
+            lambda: "ValidatingAdmissionPolicy" not in str(exercise_agent_rules(cluster, home)),
             "the policies were to go",
             timeout=60,
         )
-    settle(cluster.api)
+    wait_for_admission_reload(cluster.api)

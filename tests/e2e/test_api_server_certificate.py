@@ -1,5 +1,5 @@
-"""The webhook answers the API server alone, which shows it a certificate. tests/http has strangers
-with every other one.
+"""The webhook answers only the API server, which presents a client certificate. tests/http covers
+clients with other certificates.
 """
 
 import json
@@ -9,7 +9,7 @@ import pytest
 
 from tests.controlplane import chart
 from tests.controlplane.api import path
-from tests.controlplane.objects import deletion_review
+from tests.controlplane.objects import build_deletion_review
 from tests.controlplane.pki import Authority
 
 CALLER = "countersign-caller"
@@ -17,8 +17,8 @@ CALLER = "countersign-caller"
 
 @pytest.fixture
 def certified(cluster, tmp_path):
-    """The API server shows a certificate (AdmissionConfiguration, docs/webhook-hardening.md), and
-    the webhook asks for it.
+    """Makes the API server present a client certificate (AdmissionConfiguration,
+    docs/webhook-hardening.md), and the webhook require it.
     """
     flags, group = cluster.paths.state / "api-server-flags.json", "apiserver.config.k8s.io/v1"
     pair, file = (
@@ -43,7 +43,7 @@ def certified(cluster, tmp_path):
         json.dumps({"admission-control-config-file": str(tmp_path / "admission.json")})
     )
     cluster.restart_api_server()
-    # In force: kiro is refused.
+    # Protection is active: kiro is denied.
     cluster.reconfigure(
         apiServerClient={"ca": (tmp_path / "ca.crt").read_text(), "commonNames": [CALLER]}
     )
@@ -57,10 +57,10 @@ def certified(cluster, tmp_path):
 @pytest.mark.usefixtures("certified")
 @pytest.mark.nightly(reason="an API server that is started anew, twice")
 def test_nobody_but_the_api_server_is_answered(cluster):
-    name, _ = cluster.approved_deletion()
+    name, _ = cluster.create_approved_deletion()
     review, url = (
-        deletion_review(cluster.api.get(path("namespaces", name))),
-        chart.registered(cluster.api)[0]["clientConfig"]["url"],
+        build_deletion_review(cluster.api.get(path("namespaces", name))),
+        chart.get_webhook_entries(cluster.api)[0]["clientConfig"]["url"],
     )
     answer = httpx.post(url, json=review, verify=False, trust_env=False)
     assert answer.status_code == httpx.codes.FORBIDDEN

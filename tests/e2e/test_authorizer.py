@@ -1,5 +1,5 @@
-"""The authorizer, asked by a real API server: it holds a cluster-admin agent, is asked about nobody
-else, and fails closed for agents alone.
+"""Tests the authorization webhook with a real API server. It restricts a cluster-admin agent, is
+called for nobody else, and fails closed only for agents.
 """
 
 import hashlib
@@ -18,7 +18,7 @@ from tests.controlplane.api import path
 from tests.controlplane.authorization import CONFIG_MAP
 from tests.controlplane.chart import NAMESPACE
 from tests.controlplane.paths import ROOT
-from tests.docs.pages import page
+from tests.docs.pages import load_page
 from tests.features.authorizer._access_cases import DENIED, ORDINARY
 
 pytestmark = pytest.mark.nightly(reason="an option; its attacks run each time")
@@ -38,43 +38,45 @@ def authorization(cluster):
         yield delivered
 
 
-def denied(answer, *words):
+def assert_denied(answer, *words):
     said = str(answer.body.get("message", ""))
     assert answer.status == httpx.codes.FORBIDDEN, f"not denied: {answer.status} {said}"
     for word in (OURS, *words):
         assert word in said, said
 
 
-def become(cluster, user, headers=ALICE):
-    """Asks the API server, as somebody else, who one is: everybody who is authenticated may."""
+def try_impersonation(cluster, user, headers=ALICE):
+    """Sends a SelfSubjectReview with impersonation headers. Every authenticated user may create
+    one.
+    """
     review = {"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview"}
     return cluster.api_as(user).request(
         "POST", "/apis/authentication.k8s.io/v1/selfsubjectreviews", review, headers=dict(headers)
     )
 
 
-def became(answer):
-    """Whom the API server took the requester for."""
+def get_effective_username(answer):
+    """Returns the username that the API server attributed the request to."""
     assert answer.ok, answer
     return str(answer.body["status"]["userInfo"]["username"])
 
 
-def wait_denied(cluster, user):
-    """The API server goes by an impersonation that it has let through for ten seconds (apiserver
+def wait_until_impersonation_denied(cluster, user):
+    """The API server caches an allowed impersonation for ten seconds (apiserver
     filters/impersonation/cache.go).
     """
     waiting.until(
-        lambda: not become(cluster, user).ok,
+        lambda: not try_impersonation(cluster, user).ok,
         f"{user} was to be denied impersonation",
         timeout=15,
         pause=0.5,
     )
-    denied(become(cluster, user))
+    assert_denied(try_impersonation(cluster, user))
 
 
-def counted(cluster):
-    """How often the webhook was asked for an opinion on somebody's attempt (the operator's own
-    questions are counted apart), on all replicas.
+def count_authorizer_calls(cluster):
+    """Returns how many authorization requests all webhook replicas have received. The operator's
+    own queries are counted separately.
     """
     metrics = cluster.webhook_metrics()
     found = re.findall(
@@ -86,10 +88,10 @@ def counted(cluster):
     return sum(map(float, found))
 
 
-# --- what it denies -------------------------------------------------------------------------------
+# --- denied requests ---
 
 
-def test_kubectl_says_so(cluster, authorization):
+def test_kubectl_shows_the_authorizer_denial_reason(cluster, authorization):
     ran = cluster.kubectl("rogue", "--as=alice@example.com", "get", "--raw", "/api/v1/namespaces")
     assert ran.returncode != 0
     assert OURS in ran.stderr
@@ -97,8 +99,10 @@ def test_kubectl_says_so(cluster, authorization):
     assert ran.stdout.startswith(f"no - {OURS}"), ran.stdout
 
 
-def asked(cluster, user, **attributes):
-    """What the API server answers to somebody else's question, such as a kubelet's."""
+def submit_access_review(cluster, user, **attributes):
+    """Returns the API server's answer to a SubjectAccessReview about the user, such as a kubelet
+    sends.
+    """
     review = {
         "apiVersion": "authorization.k8s.io/v1",
         "kind": "SubjectAccessReview",
@@ -113,30 +117,33 @@ def asked(cluster, user, **attributes):
     ]
 
 
-def test_the_api_server_asks_about_exactly_what_the_rule_denies(cluster, authorization):
-    """The same rule stands in Python, which answers, and in CEL, by which the API server decides
-    whether to ask.
+def test_authorizer_is_called_for_exactly_the_requests_it_denies(cluster, authorization):
+    """The rule exists twice: in Python, which answers, and in the CEL match conditions, which
+    decide whether the API server calls the authorizer.
     """
     rogue = "system:serviceaccount:agents:rogue"
     for _, bypass in DENIED:
-        answer = asked(cluster, rogue, **attributes(bypass))
+        answer = submit_access_review(cluster, rogue, **build_resource_attributes(bypass))
         assert answer.get("denied") is True, f"{bypass}: {answer}"
         assert OURS in answer["reason"], bypass
-    before = counted(cluster)
+    before = count_authorizer_calls(cluster)
     for access in (each for each in ORDINARY if each.resource):
-        assert asked(cluster, rogue, **attributes(access))["allowed"] is True, access
-    assert counted(cluster) == before, "about ordinary work the webhook is not asked"
+        assert (
+            submit_access_review(cluster, rogue, **build_resource_attributes(access))["allowed"]
+            is True
+        ), access
+    assert count_authorizer_calls(cluster) == before, "about ordinary work the webhook is not asked"
 
 
-def attributes(access):
+def build_resource_attributes(access):
     return {name: getattr(access, name) for name in access.__slots__ if getattr(access, name)}
 
 
-# --- whom it never asks about ---------------------------------------------------------------------
+# --- requests that never reach the authorizer ---
 
 
-def test_ordinary_requests_and_everybody_elses_never_reach_the_webhook(cluster, authorization):
-    before = counted(cluster)
+def test_ordinary_and_non_agent_requests_never_reach_the_authorizer(cluster, authorization):
+    before = count_authorizer_calls(cluster)
     name = f"ordinary-{secrets.token_hex(3)}"
     for agent in ("kiro", "rogue"):
         api = cluster.api_as(agent)
@@ -167,7 +174,9 @@ def test_ordinary_requests_and_everybody_elses_never_reach_the_webhook(cluster, 
         assert rogue.request("GET", url).ok, url
     alice = cluster.api_as("alice")
     assert (
-        became(become(cluster, "alice", {"Impersonate-User": "bob@example.com"}))
+        get_effective_username(
+            try_impersonation(cluster, "alice", {"Impersonate-User": "bob@example.com"})
+        )
         == "bob@example.com"
     )
     assert alice.request("GET", "/api/v1/secrets").ok
@@ -175,12 +184,12 @@ def test_ordinary_requests_and_everybody_elses_never_reach_the_webhook(cluster, 
         "DELETE", "/apis/flowcontrol.apiserver.k8s.io/v1/flowschemas/service-accounts", None, DRY
     ).ok
     assert alice.request("POST", path("clusterrolebindings"), _binding(name), DRY).ok
-    assert become(cluster, "bob").status == httpx.codes.FORBIDDEN, "RBAC's word, as ever"
+    assert try_impersonation(cluster, "bob").status == httpx.codes.FORBIDDEN, "RBAC's word, as ever"
     for verb in ("impersonate", "escalate", "approve"):
-        asked(cluster, "system:node:a", verb=verb, resource="users")
-    assert counted(cluster) == before
-    denied(become(cluster, "rogue"))
-    assert counted(cluster) > before, "so it would have been seen"
+        submit_access_review(cluster, "system:node:a", verb=verb, resource="users")
+    assert count_authorizer_calls(cluster) == before
+    assert_denied(try_impersonation(cluster, "rogue"))
+    assert count_authorizer_calls(cluster) > before, "so it would have been seen"
 
 
 def _binding(name):
@@ -194,13 +203,13 @@ def _binding(name):
 # --- when the webhook is down ---------------------------------------------------------------------
 
 
-def test_while_the_webhook_is_down_agents_are_denied_and_all_else_goes_on(cluster, authorization):
+def test_authorizer_outage_denies_only_restricted_agent_requests(cluster, authorization):
     name = f"meanwhile-{secrets.token_hex(3)}"
     cluster.stop_webhook()
     try:
         rogue, alice = cluster.api_as("rogue"), cluster.api_as("alice")
         for answer in (
-            become(cluster, "rogue"),
+            try_impersonation(cluster, "rogue"),
             rogue.request("DELETE", BINDING, None, DRY),
             rogue.request("GET", path("secrets", namespace=NAMESPACE)),
         ):
@@ -220,50 +229,53 @@ def test_while_the_webhook_is_down_agents_are_denied_and_all_else_goes_on(cluste
             DRY,
         ).ok
         assert (
-            became(become(cluster, "alice", {"Impersonate-User": "bob@example.com"}))
+            get_effective_username(
+                try_impersonation(cluster, "alice", {"Impersonate-User": "bob@example.com"})
+            )
             == "bob@example.com"
         )
         assert time.monotonic() - begun < 5, "nobody waited for the webhook"
     finally:
         cluster.start_webhook()
-    denied(become(cluster, "rogue"))
+    assert_denied(try_impersonation(cluster, "rogue"))
 
 
-# --- keeping up -----------------------------------------------------------------------------------
+# --- configuration updates ---
 
 
-def test_a_new_agent_is_held_once_the_files_are_delivered(cluster, authorization):
+def test_new_agent_is_restricted_once_the_authorizer_config_is_delivered(cluster, authorization):
     agent = cluster.new_agent(f"late-{secrets.token_hex(3)}", "cluster-admin")
-    assert became(become(cluster, agent)) == "alice@example.com", (
+    assert get_effective_username(try_impersonation(cluster, agent)) == "alice@example.com", (
         "its name is not in the API server's file yet"
     )
     authorization.deliver(naming=f"system:serviceaccount:agents:{agent}")
-    denied(cluster.api_as(agent).request("DELETE", BINDING, None, DRY))
-    wait_denied(cluster, agent)
+    assert_denied(cluster.api_as(agent).request("DELETE", BINDING, None, DRY))
+    wait_until_impersonation_denied(cluster, agent)
 
 
-def test_what_it_refuses_is_no_bypass_any_more(cluster, authorization):
-    # A change of RBAC: what another authorizer says is asked only now and then.
+def test_permissions_denied_by_the_authorizer_are_not_reported_as_bypasses(cluster, authorization):
+    # Change RBAC to trigger a new check, because the operator otherwise queries other authorizers
+    # only occasionally.
     agent = cluster.new_agent(f"poke-{secrets.token_hex(3)}")
     authorization.deliver(naming=f"system:serviceaccount:agents:{agent}")
 
-    def bypasses():
+    def read_reported_bypasses():
         return " ".join(cluster.api.get(path("agentidentities", "rogue"))["status"]["bypasses"])
 
     closed = ("CanImpersonate", "CanWritePolicies")
     waiting.until(
-        lambda: not any(each in bypasses() for each in closed),
+        lambda: not any(each in read_reported_bypasses() for each in closed),
         f"{closed} were to be closed",
         timeout=90,
-        explain=bypasses,
+        explain=read_reported_bypasses,
     )
 
 
-# --- what docs/authorizer.md has people type -----------------------------------------------------
+# --- the commands in docs/authorizer.md ---
 
 
-def typed(cluster, folder, script):
-    """As the admin, in a folder, with what a person has in the PATH."""
+def run_script_as_admin(cluster, folder, script):
+    """Runs a shell script as the admin in the given folder, with the PATH that a user would have."""
     env = {
         "PATH": f"{cluster.paths.bin}:{ROOT / 'deploy'}:{os.environ['PATH']}",
         "HOME": str(folder),
@@ -289,18 +301,16 @@ TAMPERED = {
 }
 
 
-def test_the_script_takes_nothing_that_the_operator_does_not_write(
-    cluster, authorization, tmp_path
-):
-    """Whoever may write the ConfigMap shall not command the API server.
+def test_authorizer_files_script_rejects_a_tampered_configmap(cluster, authorization, tmp_path):
+    """Write access to the ConfigMap must not give control of the API server.
 
-    The operator is away, so that nobody puts it right meanwhile.
+    The operator is stopped so that it does not repair the ConfigMap during the test.
     """
     url, folder = path("configmaps", CONFIG_MAP, namespace=NAMESPACE), tmp_path / "host"
     folder.mkdir()
     cluster.stop_operator()
     try:
-        typed(cluster, tmp_path, "authorizer-files host").check_returncode()
+        run_script_as_admin(cluster, tmp_path, "authorizer-files host").check_returncode()
         before = {file.name: file.read_text() for file in folder.iterdir()}
         data = cluster.api.get(url)["data"]
         for how, (old, new) in TAMPERED.items():
@@ -310,7 +320,7 @@ def test_the_script_takes_nothing_that_the_operator_does_not_write(
                 "kubeconfig": "server: https://mallory",
             }
             cluster.api.patch(url, {"data": changed})
-            ran = typed(cluster, tmp_path, "authorizer-files host")
+            ran = run_script_as_admin(cluster, tmp_path, "authorizer-files host")
             assert ran.returncode == 1, how
             assert "Not taken, since Countersign's operator does not write this" in ran.stderr, how
             assert {file.name: file.read_text() for file in folder.iterdir()} == before, how
@@ -323,13 +333,17 @@ def test_the_script_takes_nothing_that_the_operator_does_not_write(
     )
 
 
-def test_the_page_shows_how_to_see_that_it_is_in_force(cluster, authorization, tmp_path):
+def test_documented_commands_confirm_that_the_authorizer_is_active(
+    cluster, authorization, tmp_path
+):
     authorization.deliver()
-    typed(cluster, tmp_path, "authorizer-files .").check_returncode()
+    run_script_as_admin(cluster, tmp_path, "authorizer-files .").check_returncode()
     [block] = [
-        each for each in page("docs/authorizer.md").blocks("sh") if "last_config_info" in each.text
+        each
+        for each in load_page("docs/authorizer.md").blocks("sh")
+        if "last_config_info" in each.text
     ]
-    ran = typed(cluster, tmp_path, block.text)
+    ran = run_script_as_admin(cluster, tmp_path, block.text)
     digest = hashlib.sha256((tmp_path / "authorization.yaml").read_bytes()).hexdigest()
     assert ran.stdout.count(digest) == 2, ran.stdout + ran.stderr
     assert f"no - {OURS}" in ran.stdout

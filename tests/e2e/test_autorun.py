@@ -1,5 +1,5 @@
-"""docs/autorun.md with real clients: whom the API server sees when a person types, and when a
-tool's child does.
+"""Tests docs/autorun.md with real clients: which identity the API server sees for a human's
+commands, and for a coding tool's subprocesses.
 """
 
 import json
@@ -14,14 +14,15 @@ import pytest
 import yaml
 
 from tests.controlplane import kubeconfig
-from tests.controlplane.objects import unique
-from tests.demo.person import Person
+from tests.controlplane.objects import unique_name
+from tests.demo.person import ShellUser
 
 KUBECTL = "kubectl auth whoami -o jsonpath={.status.userInfo.username}"
 PYTHON = """python -c 'from kubernetes import client, config
 config.load_kube_config()
 print(client.AuthenticationV1Api().create_self_subject_review({}).status.user_info.username)'"""
-HELM = """helm list -n kube-public 2>&1 | sed -n 's/.*User "\\([^"]*\\)".*/\\1/p'"""  # neither of them may, and the refusal names them
+# Neither identity has this permission, and the error message names the user.
+HELM = """helm list -n kube-public 2>&1 | sed -n 's/.*User "\\([^"]*\\)".*/\\1/p'"""
 BETA = "client.authentication.k8s.io/v1beta1"
 SIGN_ON = """#!/bin/sh
 [ "$1,$PROFILE" = "get token,work" ] || exit 3
@@ -31,14 +32,14 @@ cat "$HOME/session" || { echo "Open https://login.example.com/device and enter W
 
 @pytest.fixture(scope="module")
 def admin(cluster, tmp_path_factory):
-    return Person.at(cluster.paths, "admin", tmp_path_factory.mktemp("admin"))
+    return ShellUser.at(cluster.paths, "admin", tmp_path_factory.mktemp("admin"))
 
 
 @pytest.fixture(scope="module")
 def name(cluster, admin):
-    """Of a developer who has the agent claude-NAME, and no other right."""
-    name = cluster.new_human(f"{unique('erin')}@example.com")
-    done(
+    """The name of a developer who sponsors the agent claude-NAME and has no other permissions."""
+    name = cluster.new_human(f"{unique_name('erin')}@example.com")
+    run_successfully(
         admin,
         f"echo {name}@example.com > people && kubectl countersign add agent claude --each people --yes",
     )
@@ -47,14 +48,14 @@ def name(cluster, admin):
 
 @pytest.fixture
 def erin(cluster, name, tmp_path):
-    return laptop(cluster, name, tmp_path)
+    return set_up_workstation(cluster, name, tmp_path)
 
 
-def laptop(cluster, name, tmp_path):
-    """Two files in KUBECONFIG. The context `prod` has single sign-on, `second` the same at another
-    address, and `static` a certificate.
+def set_up_workstation(cluster, name, tmp_path):
+    """Sets up two files in KUBECONFIG. The context `prod` uses single sign-on, `second` uses it
+    with another server address, and `static` uses a client certificate.
     """
-    person = Person.at(cluster.paths, name, tmp_path / "Erin's home")
+    person = ShellUser.at(cluster.paths, name, tmp_path / "Erin's home")
     home = person.folder
     for folder in (".kube", ".claude", ".codex", ".kiro", "bin", "tmp"):
         (home / folder).mkdir()
@@ -62,7 +63,7 @@ def laptop(cluster, name, tmp_path):
     shutil.copy(Path(sys.executable).with_name("kubectl-countersign"), home / "bin")
     (home / "bin/sign-on").write_text(SIGN_ON)
     (home / "bin/sign-on").chmod(0o755)
-    sign_on(cluster, person, name)
+    start_sso_session(cluster, person, name)
     given = yaml.safe_load(cluster.paths.user(name).read_text())
     server = kubeconfig.load(cluster.paths.user(name)).server
     (home / ".kube/ca.crt").write_bytes(server.authority)
@@ -94,7 +95,7 @@ def laptop(cluster, name, tmp_path):
             "# mine\n" + yaml.safe_dump({"apiVersion": "v1", "kind": "Config", **config})
         )
     path = f"{home}/bin:{person.environment['PATH']}"
-    return child(
+    return with_env_variables(
         person,
         KUBECONFIG=f"{home}/.kube/config:{home}/.kube/my logins",
         PATH=path,
@@ -102,7 +103,7 @@ def laptop(cluster, name, tmp_path):
     )
 
 
-def sign_on(cluster, person, name):
+def start_sso_session(cluster, person, name):
     pair = kubeconfig.load(cluster.paths.user(name)).pair
     status = {
         "clientCertificateData": pair.certificate.decode(),
@@ -113,33 +114,33 @@ def sign_on(cluster, person, name):
     )
 
 
-def child(person, **variables):
+def with_env_variables(person, **variables):
     return replace(person, environment={**person.environment, **variables})
 
 
-def claude(person):
-    return child(
+def as_claude_subprocess(person):
+    return with_env_variables(
         person,
         CLAUDE_CODE_SESSION_ID="1",
         **json.loads((person.folder / ".claude/settings.json").read_text())["env"],
     )
 
 
-def done(person, command, **how):
+def run_successfully(person, command, **how):
     ran = person.run(command, **how)
     assert ran.code == 0, ran.text
     return ran.text
 
 
-def seen(person, *clients):
+def get_authenticated_usernames(person, *clients):
     return {(person.run(client).text.splitlines() or [""])[-1] for client in clients or [KUBECTL]}
 
 
-def agent_of(person):
+def get_agent_username(person):
     return f"system:serviceaccount:agents:claude-{person.name}"
 
 
-def files(person):
+def snapshot_files(person):
     return {
         file: file.read_bytes()
         for file in person.folder.glob(".[ckg][luoe]*/**/*")
@@ -147,28 +148,30 @@ def files(person):
     }
 
 
-def test_the_first_day(cluster, erin):
-    before = files(erin)
+def test_autorun_setup_gives_tools_the_agent_identity_and_can_be_undone(cluster, erin):
+    before = snapshot_files(erin)
     line = f"kubectl countersign autorun claude-{erin.name} --context static --context second"
     assert "+ env.KUBECONFIG = " in erin.run(line, answers=[("Change these files?", "n")]).text
-    assert files(erin) == before
-    told = done(erin, line, answers=[("Change these files?", "y")])
+    assert snapshot_files(erin) == before
+    told = run_successfully(erin, line, answers=[("Change these files?", "y")])
     assert all(
         each in told for each in ("Claude Code: covered", "Codex: covered", "Kiro: not covered")
     ), told
     assert [file.name for file in before if file.read_bytes() != before[file]] == ["config.toml"]
-    codex = child(
+    codex = with_env_variables(
         erin,
         **tomllib.loads((erin.folder / ".codex/config.toml").read_text())[
             "shell_environment_policy"
         ]["set"],
     )
-    assert seen(claude(erin), KUBECTL, HELM, PYTHON) == {agent_of(erin)}
-    assert seen(codex, f"{KUBECTL} --context prod", f"{KUBECTL} --context second") == {
-        agent_of(erin)
+    assert get_authenticated_usernames(as_claude_subprocess(erin), KUBECTL, HELM, PYTHON) == {
+        get_agent_username(erin)
     }
-    assert seen(erin) == {f"{erin.name}@example.com"}
-    refused = claude(erin).run(f"kubectl delete namespace {cluster.namespace()}").text
+    assert get_authenticated_usernames(
+        codex, f"{KUBECTL} --context prod", f"{KUBECTL} --context second"
+    ) == {get_agent_username(erin)}
+    assert get_authenticated_usernames(erin) == {f"{erin.name}@example.com"}
+    refused = as_claude_subprocess(erin).run(f"kubectl delete namespace {cluster.namespace()}").text
     assert (
         refused.count(
             f"Authenticated as agent claude-{erin.name}, because this shell was started by Claude Code. "
@@ -177,72 +180,80 @@ def test_the_first_day(cluster, erin):
     )
     assert "WAITING FOR HUMAN SIGNATURES" in refused
 
-    done(codex, f"kubectl config set-credentials claude-{erin.name}@two --token=hers")
+    run_successfully(codex, f"kubectl config set-credentials claude-{erin.name}@two --token=hers")
     assert (
         "has different credentials in context second"
         in erin.run("kubectl countersign show --help", terminal=True).text
     )
 
-    done(erin, "kubectl countersign autorun --off --yes")
-    assert files(erin) == before
+    run_successfully(erin, "kubectl countersign autorun --off --yes")
+    assert snapshot_files(erin) == before
     assert not list((erin.folder / "tmp").glob("countersign*"))
 
 
-def test_a_wrapped_login_locks_nobody_out(erin):
-    before, herself = files(erin), {f"{erin.name}@example.com"}
-    told = done(erin, f"kubectl countersign autorun claude-{erin.name} --wrap-login --yes")
+def test_wrap_login_keeps_the_users_own_credentials_working(erin):
+    before, herself = snapshot_files(erin), {f"{erin.name}@example.com"}
+    told = run_successfully(
+        erin, f"kubectl countersign autorun claude-{erin.name} --wrap-login --yes"
+    )
     assert (
         "Those tools still use your credentials in context static (it uses a certificate or token"
         in told
     )
-    kiro = child(erin, KIRO_AGENT_PATH="/x")
-    assert seen(kiro, KUBECTL, HELM, PYTHON) == {agent_of(erin)}
-    assert seen(erin, KUBECTL, HELM, PYTHON) == herself
-    assert seen(kiro, f"{KUBECTL} --context second") == herself, (
+    kiro = with_env_variables(erin, KIRO_AGENT_PATH="/x")
+    assert get_authenticated_usernames(kiro, KUBECTL, HELM, PYTHON) == {get_agent_username(erin)}
+    assert get_authenticated_usernames(erin, KUBECTL, HELM, PYTHON) == herself
+    assert get_authenticated_usernames(kiro, f"{KUBECTL} --context second") == herself, (
         "another cluster with the same entry gets no token of this one"
     )
-    assert seen(kiro, f"COUNTERSIGN_PERSON=1 {KUBECTL}") == herself
+    assert get_authenticated_usernames(kiro, f"COUNTERSIGN_PERSON=1 {KUBECTL}") == herself
 
-    done(erin, "mv session ended && rm -r .kube/countersign/tokens")
+    run_successfully(erin, "mv session ended && rm -r .kube/countersign/tokens")
     refused = kiro.run("kubectl get namespaces").text
     assert refused.count("Ask the person you work for to log in.") == 1
     assert not re.search("WDJB|login.example", refused)
     assert "WDJB-MJHT" in erin.run(KUBECTL).text
 
-    done(erin, "mv ended session && rm bin/kubectl-countersign")
-    assert seen(erin) == herself
+    run_successfully(erin, "mv ended session && rm bin/kubectl-countersign")
+    assert get_authenticated_usernames(erin) == herself
     assert "plugin is missing here" in kiro.run(KUBECTL).text
-    done(erin, "rm .kube/countersign/login.sh && kubectl config view --minify --flatten > tmp/copy")
-    assert seen(erin, KUBECTL, f"{KUBECTL} --kubeconfig tmp/copy") == herself
-    done(erin, "kubectl countersign autorun --off --yes")
-    assert files(erin) == before
+    run_successfully(
+        erin, "rm .kube/countersign/login.sh && kubectl config view --minify --flatten > tmp/copy"
+    )
+    assert get_authenticated_usernames(erin, KUBECTL, f"{KUBECTL} --kubeconfig tmp/copy") == herself
+    run_successfully(erin, "kubectl countersign autorun --off --yes")
+    assert snapshot_files(erin) == before
 
 
 @pytest.mark.nightly(reason="autorun, several times")
-def test_a_kubeconfig_that_others_have_written_since(erin):
-    done(erin, f"kubectl countersign autorun claude-{erin.name} --wrap-login --yes")
-    done(
+def test_autorun_repairs_a_kubeconfig_changed_after_wrap_login(erin):
+    run_successfully(erin, f"kubectl countersign autorun claude-{erin.name} --wrap-login --yes")
+    run_successfully(
         erin,
         "kubectl config set-context prod --user sso && kubectl config set-context later --cluster two --user sso",
     )
-    warned = done(erin, "kubectl countersign show --help", terminal=True)
+    warned = run_successfully(erin, "kubectl countersign show --help", terminal=True)
     [repair] = re.findall(
         r"Context prod no longer uses the wrapped credential plugin.* To repair it, run: (.*\S)",
         warned,
     )
-    done(erin, f"{repair} --yes")
-    assert seen(child(erin, CURSOR_AGENT="1")) == {agent_of(erin)}
-    assert "Nothing to change." in done(erin, repair)
-    done(erin, "kubectl config set-credentials sso --exec-env=REGION=north")
-    assert "Your kubeconfig user sso has changed" in done(
+    run_successfully(erin, f"{repair} --yes")
+    assert get_authenticated_usernames(with_env_variables(erin, CURSOR_AGENT="1")) == {
+        get_agent_username(erin)
+    }
+    assert "Nothing to change." in run_successfully(erin, repair)
+    run_successfully(erin, "kubectl config set-credentials sso --exec-env=REGION=north")
+    assert "Your kubeconfig user sso has changed" in run_successfully(
         erin, "kubectl countersign show --help", terminal=True
     )
-    done(
+    run_successfully(
         erin,
         "kubectl config delete-user sso && rm -r .kube/countersign && kubectl countersign autorun --off --yes",
     )
-    assert seen(erin, KUBECTL, f"{KUBECTL} --context later") == {f"{erin.name}@example.com"}
-    assert not [file for file, text in files(erin).items() if b"countersign" in text]
+    assert get_authenticated_usernames(erin, KUBECTL, f"{KUBECTL} --context later") == {
+        f"{erin.name}@example.com"
+    }
+    assert not [file for file, text in snapshot_files(erin).items() if b"countersign" in text]
 
 
 @pytest.mark.nightly(reason="autorun, several times")
@@ -256,18 +267,19 @@ def test_a_kubeconfig_that_others_have_written_since(erin):
         ),
     ],
 )
-def test_a_login_that_cannot_be_wrapped_changes_nothing(erin, change, why):
-    done(erin, change)
-    before = files(erin)
+def test_wrap_login_changes_no_files_for_unsupported_credentials(erin, change, why):
+    run_successfully(erin, change)
+    before = snapshot_files(erin)
     assert (
         why in erin.run(f"kubectl countersign autorun claude-{erin.name} --wrap-login --yes").text
     )
-    assert files(erin) == before
+    assert snapshot_files(erin) == before
 
 
-def test_a_company_rolls_out_the_same_files_to_everybody(admin, erin):
+def test_managed_autorun_files_work_without_user_specific_content(admin, erin):
     parts = re.split(
-        r"(?m)^==> (\S+).* <==\n", done(admin, "kubectl countersign autorun --managed claude")
+        r"(?m)^==> (\S+).* <==\n",
+        run_successfully(admin, "kubectl countersign autorun --managed claude"),
     )
     printed = dict(zip(parts[1::2], parts[2::2], strict=True))
     path = json.loads(printed["/etc/claude-code/managed-settings.d/countersign.json"])["env"][
@@ -281,12 +293,12 @@ def test_a_company_rolls_out_the_same_files_to_everybody(admin, erin):
     )
     assert "client-" not in printed[path]
     (erin.folder / "rolled-out").write_text(printed[path])
-    tool = child(erin, KUBECONFIG=str(erin.folder / "rolled-out"))
-    assert seen(child(tool, COUNTERSIGN_OWN_KUBECONFIG=erin.environment["KUBECONFIG"])) == {
-        agent_of(erin)
-    }
-    done(erin, "kubectl config view --flatten > whole && mv whole .kube/config")
-    assert seen(tool) == {agent_of(erin)}
+    tool = with_env_variables(erin, KUBECONFIG=str(erin.folder / "rolled-out"))
+    assert get_authenticated_usernames(
+        with_env_variables(tool, COUNTERSIGN_OWN_KUBECONFIG=erin.environment["KUBECONFIG"])
+    ) == {get_agent_username(erin)}
+    run_successfully(erin, "kubectl config view --flatten > whole && mv whole .kube/config")
+    assert get_authenticated_usernames(tool) == {get_agent_username(erin)}
     assert (
         "add agent nobody --each FILE"
         in admin.run("kubectl countersign autorun --managed nobody").text
@@ -294,26 +306,32 @@ def test_a_company_rolls_out_the_same_files_to_everybody(admin, erin):
 
 
 @pytest.mark.nightly(reason="autorun, several times")
-def test_a_marked_login_is_handed_on_only_with_its_mark(cluster, admin, name, tmp_path):
-    group, agent = unique("via-agent"), unique("assisted")
-    done(admin, f"kubectl countersign add agent {agent} --group {group} --yes")
-    dave = laptop(cluster, cluster.new_human(f"{unique('dave')}@example.com", [group]), tmp_path)
+def test_group_based_agent_gets_credentials_only_if_they_have_the_group(
+    cluster, admin, name, tmp_path
+):
+    group, agent = unique_name("via-agent"), unique_name("assisted")
+    run_successfully(admin, f"kubectl countersign add agent {agent} --group {group} --yes")
+    dave = set_up_workstation(
+        cluster, cluster.new_human(f"{unique_name('dave')}@example.com", [group]), tmp_path
+    )
     for context in ("static", "prod"):
-        done(dave, f"kubectl countersign autorun {agent} --context {context} --yes")
-        assert group in done(claude(dave), "kubectl auth whoami")
-    sign_on(cluster, dave, name)
-    refused = claude(dave).run(f"rm -r .kube/countersign/tokens; {KUBECTL}")
+        run_successfully(dave, f"kubectl countersign autorun {agent} --context {context} --yes")
+        assert group in run_successfully(as_claude_subprocess(dave), "kubectl auth whoami")
+    start_sso_session(cluster, dave, name)
+    refused = as_claude_subprocess(dave).run(f"rm -r .kube/countersign/tokens; {KUBECTL}")
     assert refused.code == 1
     assert "no longer match its AgentIdentity" in refused.text
 
 
 @pytest.mark.nightly(reason="autorun and doctor, twice each")
-def test_a_new_agent_and_what_doctor_says(admin):
-    agent, admin = unique("kiro"), child(admin, TMPDIR=str(admin.folder))
+def test_autorun_creates_a_new_agent_and_doctor_reports_the_tool_covered(admin):
+    agent, admin = unique_name("kiro"), with_env_variables(admin, TMPDIR=str(admin.folder))
     assert (
         "Claude Code: not covered" in admin.run("mkdir -p .claude; kubectl countersign doctor").text
     )
     assert f"autorun --new {agent}" in admin.run(f"kubectl countersign autorun {agent} --yes").text
-    done(admin, f"kubectl countersign autorun --new {agent} --yes")
-    assert seen(claude(admin)) == {f"system:serviceaccount:agents:{agent}"}
+    run_successfully(admin, f"kubectl countersign autorun --new {agent} --yes")
+    assert get_authenticated_usernames(as_claude_subprocess(admin)) == {
+        f"system:serviceaccount:agents:{agent}"
+    }
     assert "✔ Claude Code: covered" in admin.run("kubectl countersign doctor").text

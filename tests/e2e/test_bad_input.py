@@ -1,5 +1,5 @@
-"""Requesters whose names nobody can read, and objects that are huge: a right answer in bounded
-time, never an error of ours.
+"""Requesters with unprintable names, and huge objects, get a correct answer in bounded time and
+never an internal error.
 """
 
 import json
@@ -15,7 +15,7 @@ from tests.controlplane.kubeconfig import Credentials
 from tests.controlplane.objects import claim
 from tests.controlplane.pki import Authority
 
-FAST = 5.0  # seconds; each takes some milliseconds on an idle machine
+FAST = 5.0  # Seconds. Each request takes a few milliseconds on an idle machine.
 NAMES = {
     "a newline": "bob\nstatement: x",
     "an escape sequence": "bob\x1b[2K\x1b[1G",
@@ -29,15 +29,15 @@ BY_CERTIFICATE = pytest.mark.local_only(
 )
 
 
-def prompt(ask):
+def call_within_time_limit(ask):
     began = time.monotonic()
     answer = ask()
     assert time.monotonic() - began < FAST
     return answer
 
 
-def readable(answer):
-    """Whoever reads the answer in a terminal sees what is in it."""
+def assert_printable(answer):
+    """Asserts that the answer contains no characters that a terminal would hide or interpret."""
     for text in (str(answer.body.get("message", "")), *answer.warnings):
         odd = {
             char
@@ -50,9 +50,9 @@ def readable(answer):
 # --- requesters -------------------------------------------------------------------------------
 
 
-def certificate_of(cluster, name, *groups):
-    """As somebody whose client certificate bears this name; no library minds what stands in it, nor
-    does the API server.
+def connect_with_certificate(cluster, name, *groups):
+    """Returns a client whose certificate has this name. Neither the libraries nor the API server
+    validate the name's characters.
     """
     authority = Authority.load(cluster.paths.pki / "ca.crt", cluster.paths.pki / "ca.key")
     parts = [
@@ -73,16 +73,18 @@ def from_people(cluster):
 @BY_CERTIFICATE
 @pytest.mark.filterwarnings("ignore:Attribute's length must be:UserWarning")
 @pytest.mark.parametrize("name", NAMES.values(), ids=NAMES)
-def test_a_requester_of_an_odd_name(cluster, from_people, name):
-    """Is held back as anybody, told of in one line, signed for by somebody else, and nobody whom
-    the name looks like.
+def test_requester_with_an_unusual_username_goes_through_normal_approval(
+    cluster, from_people, name
+):
+    """The requester needs approval like anybody else, is described on one line, and is not confused
+    with a user of a similar name.
     """
     namespace = cluster.inside(from_people)
     url = path("namespaces", namespace)
-    with certificate_of(cluster, name, "system:masters") as odd:
-        reply = prompt(lambda: odd.request("DELETE", url))
+    with connect_with_certificate(cluster, name, "system:masters") as odd:
+        reply = call_within_time_limit(lambda: odd.request("DELETE", url))
         assert reply.outcome == "Pending", str(reply)
-        readable(reply)
+        assert_printable(reply)
         request = cluster.api.get(path("changerequests", reply.request))
         assert request["spec"]["requester"]["username"] == name
         assert request["spec"]["required"] == 2, (
@@ -103,13 +105,13 @@ def test_a_requester_of_an_odd_name(cluster, from_people, name):
 @BY_CERTIFICATE
 @pytest.mark.filterwarnings("ignore:Attribute's length must be:UserWarning")
 @pytest.mark.parametrize("length", [1025, 5000])
-def test_a_name_that_no_change_request_can_hold(cluster, from_people, length):
-    """Is refused for good: nobody could be asked to sign for it. (Past 4096 the webhook does not
-    read it, and the API server has its own words.)
+def test_username_too_long_for_a_change_request_is_denied(cluster, from_people, length):
+    """The denial is final, because no ChangeRequest can be created for approval. Above 4096
+    characters the webhook does not parse the name, and the API server returns its own message.
     """
     url = path("namespaces", cluster.inside(from_people))
-    with certificate_of(cluster, "b" * length, "system:masters") as odd:
-        answer = prompt(lambda: odd.request("DELETE", url))
+    with connect_with_certificate(cluster, "b" * length, "system:masters") as odd:
+        answer = call_within_time_limit(lambda: odd.request("DELETE", url))
     words = (
         "no valid ChangeRequest can describe it"
         if length < 4096
@@ -123,8 +125,10 @@ def test_a_name_that_no_change_request_can_hold(cluster, from_people, length):
 # --- huge objects -----------------------------------------------------------------------------
 
 
-def test_an_object_at_etcds_limit(cluster):
-    """A deletion's review holds it; a megabyte is judged as any other."""
+def test_deleting_an_object_at_the_etcd_size_limit_requires_approval(cluster):
+    """The AdmissionReview of a deletion contains the whole object. An object of a megabyte is
+    evaluated like any other.
+    """
     collection = path("persistentvolumeclaims", namespace=cluster.namespace())
     notes = {f"example.com/{number}": "\u00e4" * 2000 for number in range(60)}
     cluster.api.create(collection, claim("huge", annotations=notes, finalizers=["example.com/x"]))
@@ -132,7 +136,9 @@ def test_an_object_at_etcds_limit(cluster):
     cluster.api.patch(f"{collection}/huge", {"metadata": {"labels": labels}})
     size = len(json.dumps(cluster.api.get(f"{collection}/huge")))
     assert size > 1_000_000, size
-    reply = prompt(lambda: cluster.api_as("kiro").request("DELETE", f"{collection}/huge"))
+    reply = call_within_time_limit(
+        lambda: cluster.api_as("kiro").request("DELETE", f"{collection}/huge")
+    )
     assert reply.outcome == "Pending", str(reply)
     assert len(cluster.request(reply.request)["statement"]) < 16_384
     cluster.api.patch(f"{collection}/huge", {"metadata": {"finalizers": None}})

@@ -1,5 +1,5 @@
-"""Reviewers are lost: a human cluster administrator goes on within minutes, loudly; an agent never
-(docs/breaking-glass.md).
+"""Tests break-glass (docs/breaking-glass.md). If no reviewers are available, a human cluster
+administrator can proceed within minutes, and this is widely reported. An agent never can.
 """
 
 import json
@@ -11,35 +11,37 @@ import pytest
 
 from tests.controlplane import waiting
 from tests.controlplane.api import path
-from tests.controlplane.objects import ADMIN, DEFAULT, TEAM, environment, unique
-from tests.demo.person import Person
-from tests.docs.pages import page
+from tests.controlplane.objects import ADMIN, DEFAULT, TEAM, environment, unique_name
+from tests.demo.person import ShellUser
+from tests.docs.pages import load_page
 
 ALICE = "alice@example.com"
 
 
 @pytest.fixture(scope="module")
 def short(cluster):
-    """Announced three seconds ahead, not five minutes."""
-    cluster.reconfigure(glassAhead="33s")  # less the 30 s that clocks may differ
+    """Shortens the break-glass notice period from five minutes to three seconds."""
+    cluster.reconfigure(glassAhead="33s")  # This includes the 30 s of allowed clock skew.
     yield
     cluster.reconfigure(glassAhead="5m")
 
 
-def announcement(by=ALICE):
+def build_break_glass_patch(by=ALICE):
     since = (datetime.now(UTC) + timedelta(seconds=5)).strftime("%Y-%m-%dT%H:%M:%SZ")
     return {
         "spec": {"glass": {"from": since, "by": by, "why": "all reviewers have left the company"}}
     }
 
 
-def is_broken(cluster, told):
-    """By its time: the condition may still speak of the glass that an earlier test broke."""
-    said = condition(cluster)
+def is_break_glass_active(cluster, told):
+    """Compares the start time, because the condition may still describe the break-glass of an
+    earlier test.
+    """
+    said = get_break_glass_condition(cluster)
     return said["status"] == "True" and told["spec"]["glass"]["from"] in said["message"]
 
 
-def condition(cluster):
+def get_break_glass_condition(cluster):
     conditions = cluster.api.get(DEFAULT)["status"]["conditions"]
     return next(
         (each for each in conditions if each["type"] == "GlassBroken"),
@@ -47,8 +49,8 @@ def condition(cluster):
     )
 
 
-def test_people_go_on_without_signatures_and_everybody_hears_of_it(cluster, short):
-    team = unique("people")
+def test_break_glass_lets_humans_skip_approval_and_is_reported(cluster, short):
+    team = unique_name("people")
     with cluster.api.kept(
         path("protectedenvironments"), environment(team, team, "People", **{"except": [ADMIN]})
     ):
@@ -59,8 +61,8 @@ def test_people_go_on_without_signatures_and_everybody_hears_of_it(cluster, shor
         )
         cluster.delete_namespace("alice", name).held()
 
-        # The command of the documentation.
-        told = announcement()
+        # This is the documented command.
+        told = build_break_glass_patch()
         answer = cluster.kubectl(
             "alice",
             "patch",
@@ -78,27 +80,30 @@ def test_people_go_on_without_signatures_and_everybody_hears_of_it(cluster, shor
         cluster.delete_namespace("alice", name).passed()
         cluster.api.wait_gone(path("namespaces", name))
 
-        # The agent goes on waiting.
+        # The agent still requires approval.
         other = cluster.namespace("other", {TEAM: team})
         cluster.delete_namespace("kiro", other).held()
 
-        # Told by condition, Events, metric, log, records, and in the decision itself. The Events
-        # come last of what the operator does.
-        waiting.until(lambda: is_broken(cluster, told), "the condition was to say it")
-        assert ALICE in condition(cluster)["message"]
+        # Break-glass is reported in the condition, Events, a metric, the log, the records and the
+        # decision itself. The operator writes the Events last.
+        waiting.until(lambda: is_break_glass_active(cluster, told), "the condition was to say it")
+        assert ALICE in get_break_glass_condition(cluster)["message"]
 
-        def reasons(words=""):
+        def list_event_reasons(words=""):
             return {
                 event["reason"] for event in cluster.events("default") if words in event["message"]
             }
 
         waiting.until(
-            lambda: {"GlassAnnounced", "GlassBroken"} <= reasons(told["spec"]["glass"]["from"]),
+            lambda: (
+                {"GlassAnnounced", "GlassBroken"}
+                <= list_event_reasons(told["spec"]["glass"]["from"])
+            ),
             "Events were to be written",
         )
         assert "countersign_glass_broken 1.0" in cluster.operator_metrics()
         assert "GlassBroken" in cluster.log("operator")
-        record = cluster.decided(
+        record = cluster.wait_for_decision(
             "the deletion",
             lambda each: (
                 each.get("target", {}).get("name") == name
@@ -108,24 +113,24 @@ def test_people_go_on_without_signatures_and_everybody_hears_of_it(cluster, shor
         )
         assert (record["reason"], record["user"]) == ("GlassBroken", ALICE)
 
-        # Taken out again it is over at once.
+        # Removing `spec.glass` ends break-glass immediately.
         cluster.patch("alice", DEFAULT, {"spec": {"glass": None}}).passed()
         waiting.until(
             lambda: not cluster.delete_namespace("alice", other, dry_run=True).ok,
             "people were to be held again",
         )
-        waiting.until(lambda: "GlassWhole" in reasons(), "the end was to be told")
+        waiting.until(lambda: "GlassWhole" in list_event_reasons(), "the end was to be told")
 
 
-def test_the_role_for_it_is_enough_for_each_step_of_the_page(cluster, short, tmp_path):
-    """The commands as they stand there, but for the name of the new reviewer and how long one
-    waits.
-    """
+def test_break_glass_role_permits_every_documented_step(cluster, short, tmp_path):
+    """Runs the documented commands, changing only the new reviewer's name and the waiting time."""
     announce, register = re.findall(
-        r"```sh\n(.*?)```", page("docs/breaking-glass.md").text, re.DOTALL
+        r"```sh\n(.*?)```", load_page("docs/breaking-glass.md").text, re.DOTALL
     )[:2]
-    oncall = cluster.new_human(f"{unique('oncall')}@example.com", role="countersign-break-glass")
-    person, new = Person.at(cluster.paths, oncall, tmp_path), unique("dora")
+    oncall = cluster.new_human(
+        f"{unique_name('oncall')}@example.com", role="countersign-break-glass"
+    )
+    person, new = ShellUser.at(cluster.paths, oncall, tmp_path), unique_name("dora")
     shutil.copyfile(f"{cluster.new_key(new)}.pub", tmp_path / "dora.pub")
     commands = [
         announce.replace("+6 minutes", "+8 seconds"),

@@ -1,15 +1,15 @@
-"""Which accounts are kube-controller-manager's own: a newer Kubernetes may bring some that our list
-lacks.
+"""Checks our list of kube-controller-manager's ServiceAccounts, since a newer Kubernetes may add
+some.
 """
 
-from countersign.decision.identify import BUILTIN_CONTROLLERS, SERVICE_ACCOUNT
+from countersign.decision.identify import BUILTIN_CONTROLLERS, SERVICE_ACCOUNT_PREFIX
 from tests.controlplane.api import path
 
 CONTROLLER = "system:controller:"
 
 
-def test_every_controller_that_the_api_server_gives_a_role_is_known(cluster):
-    """`protectFrom: Everyone` would hold back one that is missing."""
+def test_builtin_controller_list_covers_all_default_controller_bindings(cluster):
+    """With `protectFrom: Everyone`, a controller missing from the list would require approval."""
     bindings = [
         binding
         for url in (path("clusterrolebindings"), path("rolebindings", namespace="kube-system"))
@@ -17,7 +17,7 @@ def test_every_controller_that_the_api_server_gives_a_role_is_known(cluster):
         if binding["metadata"]["name"].startswith(CONTROLLER)
     ]
     accounts = {
-        f"{SERVICE_ACCOUNT}{each['namespace']}:{each['name']}"
+        f"{SERVICE_ACCOUNT_PREFIX}{each['namespace']}:{each['name']}"
         for binding in bindings
         for each in binding["subjects"]
     }

@@ -1,5 +1,5 @@
-"""The webhook's certificate and its authority change on a real API server, while an agent goes on
-asking.
+"""Rotates the webhook's certificate and CA on a real API server while an agent keeps sending
+requests.
 """
 
 import base64
@@ -26,13 +26,13 @@ AUTHORITY = path("secrets", "countersign-webhook-ca", namespace=NAMESPACE)
 
 
 @contextmanager
-def asking(cluster):
-    """An agent's dry runs are held by our answer, and the webhook is trusted by a CA bundle of two
-    seconds ago. Fails at the end of the block.
+def continuous_webhook_traffic(cluster):
+    """Continuously checks that the webhook denies an agent's dry runs, and that its certificate
+    verifies against the CA bundle of two seconds ago. Failures are raised at the end of the block.
     """
     stop, failures, done = threading.Event(), list[str](), [0, 0]
 
-    def ask():
+    def send_dry_runs():
         agent = cluster.api_as("kiro")
         while not stop.wait(0.05):
             answer = agent.request("DELETE", path("namespaces", "agents"), params={"dryRun": "All"})
@@ -40,7 +40,7 @@ def asking(cluster):
             if answer.status != 403 or "DRY RUN" not in str(answer.body.get("message")):
                 failures.append(f"{answer.status} {answer.body.get('message')}")
 
-    def shake():
+    def perform_tls_handshakes():
         bundles = deque[tuple[float, str]]()
         while not stop.wait(0.1):
             now = time.monotonic()
@@ -48,7 +48,7 @@ def asking(cluster):
                 (
                     now,
                     base64.b64decode(
-                        chart.registered(cluster.api)[0]["clientConfig"]["caBundle"]
+                        chart.get_webhook_entries(cluster.api)[0]["clientConfig"]["caBundle"]
                     ).decode(),
                 )
             )
@@ -56,11 +56,11 @@ def asking(cluster):
                 bundles.popleft()
             done[1] += 1
             try:
-                shown(cluster, ssl.create_default_context(cadata=bundles[0][1]))
-            except OSError as error:  # ssl.SSLError among them
+                fetch_served_certificate(cluster, ssl.create_default_context(cadata=bundles[0][1]))
+            except OSError as error:  # This includes ssl.SSLError.
                 failures.append(f"handshake: {error}")
 
-    threads = [threading.Thread(target=each) for each in (ask, shake)]
+    threads = [threading.Thread(target=each) for each in (send_dry_runs, perform_tls_handshakes)]
     for thread in threads:
         thread.start()
     try:
@@ -75,13 +75,13 @@ def asking(cluster):
     assert all(done)
 
 
-def url(cluster):
-    return urlsplit(str(chart.registered(cluster.api)[0]["clientConfig"]["url"]))
+def get_webhook_url(cluster):
+    return urlsplit(str(chart.get_webhook_entries(cluster.api)[0]["clientConfig"]["url"]))
 
 
-def shown(cluster, context=None):
-    """The certificate that the webhook shows now."""
-    server = url(cluster)
+def fetch_served_certificate(cluster, context=None):
+    """Returns the certificate that the webhook currently serves."""
+    server = get_webhook_url(cluster)
     with (
         socket.create_connection((server.hostname, server.port or 443), timeout=5) as plain,
         (context or ssl._create_unverified_context()).wrap_socket(
@@ -91,25 +91,27 @@ def shown(cluster, context=None):
         return x509.load_der_x509_certificate(connection.getpeercert(binary_form=True) or b"")
 
 
-def condition(cluster):
+def get_certificate_condition(cluster):
     conditions = cluster.api.get(path("protectedenvironments", "default"))["status"]["conditions"]
     return next(each for each in conditions if each["type"] == "CertificateGood")
 
 
-def test_the_operators_own_changes_while_an_agent_asks(cluster):
-    """From one authority to another.
+def test_ca_rotation_does_not_interrupt_admission_requests(cluster):
+    """Rotates from one CA to another.
 
-    A new certificate by the same one is simulated, with a year of changes.
+    Renewal under the same CA is covered by a simulation of a year of rotations.
     """
-    with asking(cluster):
-        before = shown(cluster)
+    with continuous_webhook_traffic(cluster):
+        before = fetch_served_certificate(cluster)
         for secret in (SERVED, AUTHORITY):
             cluster.api.delete(secret)
         waiting.until(
-            lambda: shown(cluster) != before, "another certificate was to be served", timeout=60
+            lambda: fetch_served_certificate(cluster) != before,
+            "another certificate was to be served",
+            timeout=60,
         )
         time.sleep(3)
     waiting.until(
-        lambda: condition(cluster)["status"] == "True",
+        lambda: get_certificate_condition(cluster)["status"] == "True",
         "default was to say that the certificate is good",
     )

@@ -1,4 +1,6 @@
-"""A cloud's door on a real API server. A stand-in for AWS checks its real tokens."""
+"""Tests approval of cloud credentials on a real API server. A fake AWS token service verifies the
+real ServiceAccount tokens.
+"""
 
 import json
 from concurrent.futures import ThreadPoolExecutor
@@ -8,11 +10,11 @@ import pytest
 from countersign.api.cloud import CloudAccount
 from countersign.cli.kubectl import Kubectl
 from countersign.cli.terminal import Terminal
-from countersign.features.cloud.command import Tokens
+from countersign.features.cloud.command import CloudTokenRefresher
 from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.objects import deployment, pod
-from tests.demo.person import Person
+from tests.demo.person import ShellUser
 from tests.jailbreak._workloads import TOKEN_REQUEST
 from tests.support.cloud import (
     AUDIENCE,
@@ -20,13 +22,13 @@ from tests.support.cloud import (
     PROJECTED,
     ROLE,
     SECRET,
-    TokenService,
-    saved_plan,
-    terraform,
+    FakeAwsSts,
+    build_terraform_plan,
+    install_fake_terraform,
 )
 
 
-def token(cluster, user, home, account="deployer", *, dry_run=False, **spec):
+def request_token(cluster, user, home, account="deployer", *, dry_run=False, **spec):
     body = TOKEN_REQUEST | {"spec": {"audiences": [AUDIENCE], "expirationSeconds": 600, **spec}}
     return cluster.send(
         user,
@@ -41,7 +43,7 @@ def token(cluster, user, home, account="deployer", *, dry_run=False, **spec):
 def home(cluster, tmp_path_factory):
     name, admin = (
         cluster.namespace("cloud"),
-        Person.at(cluster.paths, "admin", tmp_path_factory.mktemp("admin")),
+        ShellUser.at(cluster.paths, "admin", tmp_path_factory.mktemp("admin")),
     )
     try:
         for account in (f"deployer --role {ROLE}", f"planner --role {ROLE}-reads --unsigned"):
@@ -52,7 +54,7 @@ def home(cluster, tmp_path_factory):
         cluster.api.create(path("pods", namespace=name), pod("runs", "deployer"))
         cluster.api.patch(path("protectedenvironments", name), {"spec": {"protectFrom": "People"}})
         waiting.until(
-            lambda: not token(cluster, "alice", name, dry_run=True).ok,
+            lambda: not request_token(cluster, "alice", name, dry_run=True).ok,
             "people were to be held back",
         )
         yield name
@@ -65,18 +67,18 @@ def home(cluster, tmp_path_factory):
 @pytest.fixture
 def aws(cluster, home):
     issuer, keys = (
-        json.loads(cluster_text(cluster, url))
+        json.loads(get_raw_as_admin(cluster, url))
         for url in ("/.well-known/openid-configuration", "/openid/v1/jwks")
     )
     trusts = {
         ROLE: f"system:serviceaccount:{home}:deployer",
         f"{ROLE}-reads": f"system:serviceaccount:{home}:planner",
     }
-    return TokenService(issuer["issuer"], keys["keys"], trusts)
+    return FakeAwsSts(issuer["issuer"], keys["keys"], trusts)
 
 
-def cluster_text(cluster, url):
-    return Kubectl([f"--kubeconfig={cluster.paths.user('admin')}"]).text("get", f"--raw={url}")
+def get_raw_as_admin(cluster, url):
+    return Kubectl([f"--kubeconfig={cluster.paths.user('admin')}"]).run_text("get", f"--raw={url}")
 
 
 @pytest.fixture(autouse=True)
@@ -84,67 +86,74 @@ def _kubectl(cluster, monkeypatch):
     monkeypatch.setenv("PATH", str(cluster.paths.bin), prepend=":")
 
 
-def test_one_apply(cluster, home, aws, tmp_path):
-    def logins():
+def test_cloud_command_runs_after_approval_and_its_token_expires(cluster, home, aws, tmp_path):
+    def list_cloud_access_requests():
         return [
             each
-            for each in cluster.requests_for("deployer")
+            for each in cluster.list_requests_for_target("deployer")
             if home in str(each) and "150 to destroy" in str(each)
         ]
 
-    kiro = Person.at(cluster.paths, "kiro", tmp_path)
+    kiro = ShellUser.at(cluster.paths, "kiro", tmp_path)
     (tmp_path / "plan.out").write_text(
-        json.dumps(saved_plan({f"a.b[{number}]": "delete" for number in range(150)}))
+        json.dumps(build_terraform_plan({f"a.b[{number}]": "delete" for number in range(150)}))
     )
-    with aws.serving() as url, ThreadPoolExecutor(1) as pool:
+    with aws.serve_on_loopback() as url, ThreadPoolExecutor(1) as pool:
         cloud = f"AWS_ENDPOINT_URL={url} kubectl countersign cloud {home}"
         assert "assumed-role/deployer-reads/" in kiro.run(f"{cloud}/planner -- true").text
         applying = pool.submit(
-            kiro.run, f"{cloud}/deployer --reason tidy -- {terraform(tmp_path)} apply plan.out"
+            kiro.run,
+            f"{cloud}/deployer --reason tidy -- {install_fake_terraform(tmp_path)} apply plan.out",
         )
         waiting.until(
-            lambda: applying.done() or "tidy" in str(logins()),
+            lambda: applying.done() or "tidy" in str(list_cloud_access_requests()),
             "the login was to be asked for",
             timeout=60,
         )
         assert not applying.done(), applying.result().text
-        [request] = logins()
+        [request] = list_cloud_access_requests()
         assert "destroy a.b[0]" in request["spec"]["statement"]
         assert SECRET not in str(request)
         assert not (tmp_path / "applied").exists()
         cluster.approve(request["metadata"]["name"])
         assert applying.result().code == 0, applying.result().text
     used = (tmp_path / "used").read_text()
-    assert aws.fault(used, ROLE) == ""
-    assert aws.fault(used[:-12] + "A" * 12, ROLE) == "InvalidIdentityToken"
+    assert aws.find_token_error(used, ROLE) == ""
+    assert aws.find_token_error(used[:-12] + "A" * 12, ROLE) == "InvalidIdentityToken"
     assert (
-        aws.fault(token(cluster, "kiro", home, "planner").body["status"]["token"], ROLE)
+        aws.find_token_error(
+            request_token(cluster, "kiro", home, "planner").body["status"]["token"], ROLE
+        )
         == "AccessDenied"
     )
     aws.later = 15 * 60 + 1
-    assert aws.fault(used, ROLE) == "ExpiredTokenException"
+    assert aws.find_token_error(used, ROLE) == "ExpiredTokenException"
 
 
-def test_a_rejection_ends_the_renewal(cluster, home, tmp_path):
+def test_rejection_stops_cloud_token_renewal(cluster, home, tmp_path):
     account = CloudAccount(home, "deployer", ROLE, AUDIENCE, DEPLOYER.session)
-    tokens = Tokens(
+    tokens = CloudTokenRefresher(
         Kubectl([f"--kubeconfig={cluster.paths.user('rogue')}"]), account, tmp_path, Terminal()
     )
-    tokens.prepare({})
-    request = token(cluster, "rogue", home).held()
+    tokens.write_token_request({})
+    request = request_token(cluster, "rogue", home).held()
     cluster.approve(request)
-    waiting.until(lambda: tokens.renew() and (tmp_path / "token").exists(), "a token was to come")
-    cluster.sign_off(request, "carol", reject="stop").passed()
-    assert tokens.renew() == float("inf")
+    waiting.until(
+        lambda: tokens.renew_token() and (tmp_path / "token").exists(), "a token was to come"
+    )
+    cluster.sign_and_submit(request, "carol", reject="stop").passed()
+    assert tokens.renew_token() == float("inf")
 
 
 @pytest.mark.parametrize("user", ["kiro", "alice"])
-def test_the_other_ways_to_the_token(cluster, home, user):
+def test_other_ways_to_get_a_cloud_account_token_are_denied(cluster, home, user):
     pods, workloads = path("pods", namespace=home), path("deployments", namespace=home)
-    token(cluster, user, home).held()
-    assert not token(cluster, user, home, dry_run=True).ok
-    assert "with the audience" in token(cluster, user, home, audiences=["other"]).message
-    assert "tokens that last 10m" in token(cluster, user, home, expirationSeconds=3600).message
+    request_token(cluster, user, home).held()
+    assert not request_token(cluster, user, home, dry_run=True).ok
+    assert "with the audience" in request_token(cluster, user, home, audiences=["other"]).message
+    assert (
+        "tokens that last 10m" in request_token(cluster, user, home, expirationSeconds=3600).message
+    )
     cluster.send(user, "POST", pods, pod(user, "deployer", volumes=PROJECTED)).held()
     cluster.send(user, "POST", f"{pods}/runs/exec", command="true", stdout="true").held()
     account, notes = (

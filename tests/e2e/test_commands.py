@@ -9,9 +9,9 @@ import pytest
 
 from tests.controlplane import waiting
 from tests.controlplane.api import path
-from tests.demo.person import Person
-from tests.demo.reading import change_request_in
-from tests.docs.pages import pages
+from tests.demo.person import ShellUser
+from tests.demo.reading import parse_change_request_name
+from tests.docs.pages import load_all_pages
 from tests.docs.samples import COLUMNS, Sample, SampleChecker, find_answers
 from tests.e2e import _life
 
@@ -20,7 +20,8 @@ _REQUEST = re.compile(r"delete-namespace-([a-z]+)-[0-9a-f]{8}")
 # page that replaces the webhook's certificate comes last.
 _ORDER = {"docs/signing.md": -1, "docs/certificates.md": 1}
 _PAGES = sorted(
-    (page for page in pages() if page.commands()), key=lambda page: _ORDER.get(page.name, 0)
+    (page for page in load_all_pages() if page.commands()),
+    key=lambda page: _ORDER.get(page.name, 0),
 )
 
 _LIVING = """
@@ -36,7 +37,7 @@ spec: {type: LoadBalancer, ports: [{port: 443}], selector: {app: front}}
 """
 
 
-def test_there_are_pages_with_commands():
+def test_main_pages_contain_console_commands():
     assert {page.name for page in _PAGES} >= {"README.md", "docs/signing.md", "docs/agents.md"}
 
 
@@ -55,7 +56,7 @@ def play_page(cluster, page, folder):
     page_names = {real: name for name, real in real_names.items()}
     checker = SampleChecker(page)
     for command in page.commands():
-        person = Person.at(cluster.paths, command.user, folder / command.user)
+        person = ShellUser.at(cluster.paths, command.user, folder / command.user)
         person = replace(person, environment={**person.environment, "COLUMNS": COLUMNS})
         ran = person.run(
             rename(command.text, real_names), answers=find_answers(command.shown), terminal=True
@@ -76,7 +77,9 @@ def open_request(cluster, namespace):
     """Creates the namespace, lets kiro try to delete it, and returns the change request's name."""
     cluster.kubectl("alice", "create", "namespace", namespace).check_returncode()
     cluster.kubectl("alice", "apply", "-n", namespace, "-f", "-", stdin=_LIVING).check_returncode()
-    name = change_request_in(cluster.kubectl("kiro", "delete", "namespace", namespace).stderr)
+    name = parse_change_request_name(
+        cluster.kubectl("kiro", "delete", "namespace", namespace).stderr
+    )
     waiting.until(
         lambda: "review" in cluster.api.get(path("changerequests", name)).get("status", {}),
         f"the operator was to write the status of {name}",

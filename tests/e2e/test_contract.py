@@ -1,5 +1,5 @@
-"""The contract of the ports, kept by the real adapters on the real API server, with the webhook's
-own credentials.
+"""Runs the contract tests of the ports against the real adapters and a real API server, with the
+webhook's own credentials.
 """
 
 import asyncio
@@ -11,20 +11,20 @@ from countersign.kube.client import KubernetesApi
 from tests.controlplane import kubeconfig
 from tests.controlplane.api import path
 from tests.controlplane.objects import manifest
-from tests.controlplane.people import token
-from tests.support.contracts import Ports, Site
-from tests.support.world import KINDS, OURS, World
+from tests.controlplane.people import request_token
+from tests.support.contracts import AdapterContractTests, AdaptersUnderTest
+from tests.support.world import KINDS, OURS, InMemoryCluster
 
 
-class ClusterSite(Site):
-    """What there is changes by the admin's hand; approvals are signed by people of the story."""
+class ClusterSite(AdaptersUnderTest):
+    """Modifies the cluster as the admin, and approves as the standard test reviewers."""
 
     def __init__(self, api, cluster):
-        super().__init__(api, world=World(), name=cluster.name)
+        super().__init__(api, world=InMemoryCluster(), name=cluster.name)
         self._cluster = cluster
         self._admin = cluster.api
 
-    async def make(self, plural, name, *, namespace="", **parts):
+    async def create_object(self, plural, name, *, namespace="", **parts):
         metadata = {
             "name": name,
             **{mark: parts.pop(mark) for mark in ("labels", "annotations") if mark in parts},
@@ -36,10 +36,10 @@ class ClusterSite(Site):
         )
         await asyncio.to_thread(self._admin.create, path(plural, namespace=namespace or None), body)
 
-    async def change(self, plural, name, change, *, namespace=""):
+    async def update_object(self, plural, name, change, *, namespace=""):
         url = path(plural, name, namespace=namespace or None)
         answer = await asyncio.to_thread(self._change, url, change)
-        # The operator writes status and labels meanwhile.
+        # The operator writes status and labels concurrently.
         while answer.status == httpx.codes.CONFLICT:
             answer = await asyncio.to_thread(self._change, url, change)
         assert answer.ok, answer.body
@@ -60,7 +60,9 @@ class ClusterSite(Site):
 async def site(cluster, tmp_path):
     server = kubeconfig.load(cluster.paths.user("admin")).server
     (tmp_path / "ca.crt").write_bytes(server.authority)
-    (tmp_path / "token").write_text(token(cluster.api, "countersign", "countersign-webhook"))
+    (tmp_path / "token").write_text(
+        request_token(cluster.api, "countersign", "countersign-webhook")
+    )
     api = KubernetesApi(
         server=server.url,
         ca_file=tmp_path / "ca.crt",
@@ -72,9 +74,9 @@ async def site(cluster, tmp_path):
             yield running
     finally:
         await api.close()
-        # TLS connections end in their own time (aiohttp, Graceful shutdown).
+        # TLS connections need time to close (see "Graceful shutdown" in the aiohttp docs).
         await asyncio.sleep(0.25)
 
 
-class TestPorts(Ports):
-    """Against the cluster of the session."""
+class TestPorts(AdapterContractTests):
+    """Runs the contract tests against the test session's cluster."""

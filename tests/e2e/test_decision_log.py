@@ -1,5 +1,5 @@
-"""The decision log of a session tells who stood behind each decision. test_trying.py verifies
-it.
+"""Checks that the decision log records who was responsible for each decision. test_trying.py
+verifies the log's integrity.
 """
 
 import json
@@ -7,12 +7,12 @@ import json
 import pytest
 
 from tests.controlplane.api import path
-from tests.controlplane.objects import manifest, unique
+from tests.controlplane.objects import manifest, unique_name
 
 
 @pytest.fixture(scope="module")
 def told(cluster):
-    """A namespace that was asked for, signed for and deleted."""
+    """A namespace whose deletion was requested, approved and executed."""
     name = cluster.namespace("chained")
     request = cluster.delete_namespace("kiro", name).held()
     cluster.approve(request)
@@ -24,7 +24,7 @@ def told(cluster):
 @pytest.fixture
 def log(cluster, told, tmp_path):
     """A copy of the session's decision log so far."""
-    cluster.decided(
+    cluster.wait_for_decision(
         "the deletion",
         lambda record: (
             record.get("target", {}).get("name") == told and record["decision"] == "Allow"
@@ -37,7 +37,7 @@ def log(cluster, told, tmp_path):
     return copy
 
 
-def test_each_decision_has_its_chain(cluster, told, log):
+def test_decision_records_name_the_agent_account_and_people_involved(cluster, told, log):
     records = [json.loads(line) for line in log.read_text().splitlines()]
     first, last = (
         next(
@@ -71,9 +71,11 @@ def test_each_decision_has_its_chain(cluster, told, log):
     )
 
 
-def test_an_agent_in_a_pod_is_recorded_with_its_pod(cluster):
-    """A token bound to a pod says which: the API server's own words, not the agent's."""
-    pod = unique("pod")
+def test_decision_record_names_the_pod_of_a_pod_bound_token(cluster):
+    """The pod's name comes from the bound token through the API server, so the agent cannot choose
+    it.
+    """
+    pod = unique_name("pod")
     spec = {
         "serviceAccountName": "kiro",
         "containers": [{"name": "main", "image": "example.com/none:1"}],
@@ -92,7 +94,7 @@ def test_an_agent_in_a_pod_is_recorded_with_its_pod(cluster):
     answer = cluster.kubectl("kiro", "--token", token, "delete", "namespace", name)
     assert answer.returncode != 0
     assert "WAITING FOR HUMAN SIGNATURES" in answer.stderr
-    record = cluster.decided(
+    record = cluster.wait_for_decision(
         "the refusal", lambda record: record.get("target", {}).get("name") == name
     )
     assert (record["pod"], record["serviceAccount"], record["agents"], record["sponsors"]) == (

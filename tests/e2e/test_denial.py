@@ -1,4 +1,4 @@
-"""An agent is refused: what it reads, what is recorded, and what is not."""
+"""Tests the denial of an agent: the message that it sees, and what is and is not recorded."""
 
 import json
 import re
@@ -10,13 +10,13 @@ import yaml
 
 from tests.controlplane import kubeconfig, waiting
 from tests.controlplane.api import OURS, Api, path
-from tests.controlplane.objects import condition
+from tests.controlplane.objects import find_condition
 
 KIRO = "system:serviceaccount:agents:kiro"
 
 
-def text_of(request, thing):
-    """What design and docs promise an agent, word for word."""
+def build_expected_denial(request, thing):
+    """Returns the exact denial message that the design and docs promise to an agent."""
     name, spec = request["metadata"]["name"], request["spec"]
     return (
         f"WAITING FOR HUMAN SIGNATURES: {name}. Give this name to the person you work for. Not deleted: {thing} on {spec['cluster']['name']}. "
@@ -25,10 +25,11 @@ def text_of(request, thing):
     )
 
 
-def test_kubectl_shows_the_agent_the_whole_text_and_each_end_of_it_stands_alone(cluster, tmp_path):
-    """Others of the same command are gone by then, and the text says nothing about them.
+def test_kubectl_shows_the_full_denial_with_self_contained_first_and_last_lines(cluster, tmp_path):
+    """Other objects in the same command are already deleted by then, and the message does not
+    mention them.
 
-    The command in its first line works at once.
+    The command in its first line works immediately.
     """
     namespace = cluster.namespace()
     made = {
@@ -42,8 +43,8 @@ def test_kubectl_shows_the_agent_the_whole_text_and_each_end_of_it_stands_alone(
     ran = cluster.kubectl("kiro", "delete", "-f", str(tmp_path / "app.yaml"))
     assert ran.returncode != 0
     assert 'configmap "app" deleted' in ran.stdout
-    [request] = cluster.requests_for(namespace)
-    text = text_of(request, f'namespace "{namespace}"')
+    [request] = cluster.list_requests_for_target(namespace)
+    text = build_expected_denial(request, f'namespace "{namespace}"')
     first, _ = ran.stderr.splitlines()
     assert "Error from server (Forbidden): " in ran.stderr
     assert ran.stderr.endswith(f"denied the request: {text}\n")
@@ -52,10 +53,10 @@ def test_kubectl_shows_the_agent_the_whole_text_and_each_end_of_it_stands_alone(
     assert cluster.api.get(path("namespaces", namespace))["status"]["phase"] == "Active"
 
 
-def test_causes_say_the_same_to_a_machine(cluster):
+def test_denial_status_causes_are_machine_readable(cluster):
     namespace = cluster.namespace()
     reply = cluster.delete("kiro", path("namespaces", namespace))
-    [request] = cluster.requests_for(namespace)
+    [request] = cluster.list_requests_for_target(namespace)
     assert reply.status == 403
     assert reply.body["reason"] == "Forbidden"
     assert reply.causes == {
@@ -68,12 +69,12 @@ def test_causes_say_the_same_to_a_machine(cluster):
     assert reply.warnings == []
 
 
-def test_the_change_request_records_who_what_and_what_would_be_lost(cluster):
+def test_change_request_records_requester_target_and_losses(cluster):
     namespace = cluster.namespace()
     live = cluster.api.get(path("namespaces", namespace))
-    cluster.claim(namespace, "ledger")
-    cluster.claim(namespace, "archive")
-    cluster.load_balancer(namespace)
+    cluster.create_pvc(namespace, "ledger")
+    cluster.create_pvc(namespace, "archive")
+    cluster.create_load_balancer(namespace)
     before = datetime.now(UTC)
     name = cluster.delete("kiro", path("namespaces", namespace)).held()
     request = cluster.api.get(path("changerequests", name))
@@ -115,7 +116,7 @@ def test_the_change_request_records_who_what_and_what_would_be_lost(cluster):
     assert json.loads(shown["change.old"]) == digest
 
 
-def test_the_operator_says_where_it_stands_and_what_goes_with_it(cluster):
+def test_operator_reports_state_impact_and_eligible_reviewers_in_status(cluster):
     namespace = cluster.namespace()
     for name in ("one", "two"):
         cluster.api.create(path("configmaps", namespace=namespace), {"metadata": {"name": name}})
@@ -130,14 +131,14 @@ def test_the_operator_says_where_it_stands_and_what_goes_with_it(cluster):
     assert {"bob", "carol"} <= set(status["eligibleReviewers"])
     assert "alice" not in status["eligibleReviewers"]
     assert status["message"]
-    assert condition(status, "Approved").get("status") != "True"
-    assert condition(status, "Settled").get("status") != "True"
+    assert find_condition(status, "Approved").get("status") != "True"
+    assert find_condition(status, "Settled").get("status") != "True"
 
 
-def test_ten_at_once_are_one_request(cluster):
+def test_ten_concurrent_deletions_create_one_change_request(cluster):
     url = path("namespaces", cluster.namespace())
 
-    def ask(_):
+    def send_deletion(_):
         with Api(kubeconfig.load(cluster.paths.user("kiro"))) as api:
             answer = api.request("DELETE", url)
         assert answer.status == 403, answer
@@ -148,12 +149,12 @@ def test_ten_at_once_are_one_request(cluster):
         )
 
     with ThreadPoolExecutor(10) as pool:
-        names = set(pool.map(ask, range(10)))
+        names = set(pool.map(send_deletion, range(10)))
     assert len(names) == 1
-    assert len(cluster.requests_for(url.rpartition("/")[2])) == 1
+    assert len(cluster.list_requests_for_target(url.rpartition("/")[2])) == 1
 
 
-def test_a_dry_run_is_refused_and_leaves_nothing(cluster):
+def test_dry_run_is_denied_without_creating_a_change_request(cluster):
     namespace = cluster.namespace()
     ran = cluster.kubectl("kiro", "delete", "namespace", namespace, "--dry-run=server")
     assert ran.returncode != 0
@@ -165,15 +166,15 @@ def test_a_dry_run_is_refused_and_leaves_nothing(cluster):
     assert reply.status == 403
     assert reply.outcome == "DryRun"
     assert reply.request == ""
-    assert cluster.requests_for(namespace) == []
+    assert cluster.list_requests_for_target(namespace) == []
 
 
-def test_the_audit_log_says_who_and_why(cluster):
+def test_audit_log_records_the_agent_and_the_denial_reason(cluster):
     namespace = cluster.namespace()
     name = cluster.delete("kiro", path("namespaces", namespace)).held()
     found = []
 
-    def recorded():
+    def is_in_audit_log():
         found[:] = [
             event
             for event in cluster.audit()
@@ -181,7 +182,7 @@ def test_the_audit_log_says_who_and_why(cluster):
         ]
         return bool(found)
 
-    waiting.until(recorded, f"the deletion of {namespace} was to be audited", timeout=10)
+    waiting.until(is_in_audit_log, f"the deletion of {namespace} was to be audited", timeout=10)
     [event] = found
     annotations = {
         key.partition("/")[2]: value

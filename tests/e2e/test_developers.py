@@ -1,24 +1,24 @@
-"""Developers without admin's rights, and the agents that they start in a terminal, with the real
-kubectl.
+"""Tests developers without admin permissions, and the agents that they start in a terminal, with
+the real kubectl.
 """
 
 import pytest
 
-from tests.controlplane.objects import unique
+from tests.controlplane.objects import unique_name
 from tests.controlplane.people import ADMIN_ROLE, REVIEWER_ROLE, reviewer
-from tests.demo.person import Person
+from tests.demo.person import ShellUser
 
 
 @pytest.fixture
 def admin(cluster, tmp_path):
-    return Person.at(cluster.paths, "admin", tmp_path / "admin")
+    return ShellUser.at(cluster.paths, "admin", tmp_path / "admin")
 
 
-def test_a_sponsor_starts_this_agent_and_no_other(cluster, admin, tmp_path):
-    frank = Person.at(
-        cluster.paths, cluster.new_human(f"{unique('frank')}@example.com"), tmp_path / "frank"
+def test_sponsor_can_run_only_the_agent_they_sponsor(cluster, admin, tmp_path):
+    frank = ShellUser.at(
+        cluster.paths, cluster.new_human(f"{unique_name('frank')}@example.com"), tmp_path / "frank"
     )
-    mine, other = unique("claude"), unique("kiro")
+    mine, other = unique_name("claude"), unique_name("kiro")
     early = frank.run(f"kubectl countersign run {mine} -- true")
     told = f"countersign add agent {mine} --sponsor {frank.name}@example.com"
     assert told in early.text
@@ -33,9 +33,9 @@ def test_a_sponsor_starts_this_agent_and_no_other(cluster, admin, tmp_path):
         f"You do not have permission to start agent '{other}'"
         in frank.run(f"kubectl countersign run {other} -- echo started").text
     )
-    dave = Person.at(
+    dave = ShellUser.at(
         cluster.paths,
-        cluster.new_human(f"{unique('dave')}@example.com", role="view"),
+        cluster.new_human(f"{unique_name('dave')}@example.com", role="view"),
         tmp_path / "dave",
     )
     refused = dave.run(f"kubectl countersign run {mine} -- echo started").text
@@ -49,12 +49,14 @@ def test_a_sponsor_starts_this_agent_and_no_other(cluster, admin, tmp_path):
         assert frank.run(f"kubectl auth can-i create {resource}").text.startswith("no")
 
 
-def test_a_reviewer_starts_their_own_agent_and_not_a_colleagues(cluster, admin, tmp_path):
-    """Also with the right to get its token: they could sign alone for what it does."""
-    name = cluster.new_human(f"{unique('dora')}@example.com", role=REVIEWER_ROLE)
-    dora = Person.at(cluster.paths, name, tmp_path / "dora")
+def test_reviewer_cannot_run_a_colleagues_agent(cluster, admin, tmp_path):
+    """This holds even if RBAC lets them get its token, because they could then approve its requests
+    on their own.
+    """
+    name = cluster.new_human(f"{unique_name('dora')}@example.com", role=REVIEWER_ROLE)
+    dora = ShellUser.at(cluster.paths, name, tmp_path / "dora")
     cluster.register(reviewer(name, [f"{name}@example.com"], {"main": cluster.new_key(name)}))
-    mine, other = unique("claude"), unique("kiro")
+    mine, other = unique_name("claude"), unique_name("kiro")
     made = admin.run(
         f"kubectl countersign add agent {mine} --sponsor {name} --yes && kubectl countersign add agent {other} --sponsor alice --yes"
     )
@@ -68,14 +70,14 @@ def test_a_reviewer_starts_their_own_agent_and_not_a_colleagues(cluster, admin, 
     assert "Reviewers may not get tokens of agents" in refused.text, refused.text
 
 
-def test_an_agent_with_its_humans_rights_is_held_back(cluster, admin, tmp_path):
-    group, name, namespace = unique("via-agent"), unique("assisted"), cluster.namespace()
+def test_agent_with_its_users_permissions_still_requires_approval(cluster, admin, tmp_path):
+    group, name, namespace = unique_name("via-agent"), unique_name("assisted"), cluster.namespace()
     made = admin.run(f"kubectl countersign add agent {name} --group {group} --yes")
     assert made.code == 0, made.text
     marked, plain = (
-        Person.at(
+        ShellUser.at(
             cluster.paths,
-            cluster.new_human(f"{unique('dave')}@example.com", groups, ADMIN_ROLE),
+            cluster.new_human(f"{unique_name('dave')}@example.com", groups, ADMIN_ROLE),
             tmp_path / str(len(groups)),
         )
         for groups in ([group], [])
@@ -84,7 +86,7 @@ def test_an_agent_with_its_humans_rights_is_held_back(cluster, admin, tmp_path):
     ran = marked.run(f"kubectl countersign run {name} -- sh -c '{work}'")
     assert f"{name} runs as {marked.name}@example.com, identified as an agent" in ran.text
     assert "secret/s created" in ran.text, "as Helm does"
-    [request] = cluster.requests_for(namespace)
+    [request] = cluster.list_requests_for_target(namespace)
     asked_by = request["spec"]["requester"]
     assert (asked_by["agents"], asked_by["sponsors"]) == ([name], [f"{marked.name}@example.com"])
     assert "WAITING FOR HUMAN SIGNATURES" in ran.text

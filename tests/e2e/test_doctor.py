@@ -1,13 +1,13 @@
-"""`kubectl countersign doctor` and `report`, as an administrator types them on a real cluster."""
+"""Runs `kubectl countersign doctor` and `report` as an administrator on a real cluster."""
 
 import json
 
-from tests.demo.person import Person
+from tests.demo.person import ShellUser
 
 
-def test_doctor_proves_protection_and_sees_an_outage(cluster, tmp_path):
+def test_doctor_confirms_protection_and_detects_an_outage(cluster, tmp_path):
     cluster.namespace("proven")
-    admin = Person.at(cluster.paths, "admin", tmp_path)
+    admin = ShellUser.at(cluster.paths, "admin", tmp_path)
     ran = admin.run("kubectl countersign doctor -o json")
     assert ran.code == 0, ran.text
     found = json.loads(ran.text)
@@ -33,14 +33,14 @@ def test_doctor_proves_protection_and_sees_an_outage(cluster, tmp_path):
         cluster.wait_in_force()
 
 
-def test_report_says_the_same_from_the_cluster_and_from_the_log(cluster, tmp_path):
+def test_report_is_the_same_from_the_cluster_and_from_the_decision_log(cluster, tmp_path):
     for _ in range(2):
         cluster.delete_namespace("kiro", cluster.namespace("reported")).held()
     cluster.collect_logs()
     (tmp_path / "decisions.jsonl").write_text(
         "".join(f"{json.dumps(record)}\n" for record in cluster.records())
     )
-    admin = Person.at(cluster.paths, "admin", tmp_path)
+    admin = ShellUser.at(cluster.paths, "admin", tmp_path)
     for command in (
         "kubectl countersign report -o json",
         "kubectl countersign report --log decisions.jsonl -o json",

@@ -1,7 +1,8 @@
-"""Countersign is out altogether: agents cannot destroy meanwhile, and others go on (invariant 8).
+"""While Countersign is completely down, agents cannot delete protected objects and everybody else
+can keep working (invariant 8).
 
-What else goes on without the webhook: TestWithTheWebhookDown in test_surface.py. How helm repairs
-it, with nodes: `make chaos`.
+TestWithTheWebhookDown in test_surface.py covers what else works without the webhook. `make chaos`
+covers repair with helm, on a cluster with nodes.
 """
 
 import pytest
@@ -12,7 +13,9 @@ from tests.controlplane.objects import AGENT, CREATED_BY, deployment, manifest
 
 @pytest.fixture(scope="module")
 def precious(cluster):
-    """A namespace of somebody's, while nothing of ours runs. Everything is as it was in the end."""
+    """Another user's namespace, with the webhook and the operator stopped. Teardown restores
+    everything.
+    """
     name = cluster.namespace("precious")
     cluster.stop_operator()
     cluster.stop_webhook()
@@ -25,7 +28,7 @@ def precious(cluster):
         cluster.api.delete(path("namespaces", name))
 
 
-def refused(cluster, name):
+def assert_agents_cannot_delete(cluster, name):
     uid = cluster.api.get(path("namespaces", name))["metadata"]["uid"]
     for user in ("kiro", "rogue"):
         answer = cluster.delete_namespace(user, name)
@@ -35,7 +38,7 @@ def refused(cluster, name):
     assert (namespace["metadata"]["uid"], namespace["status"]["phase"]) == (uid, "Active")
 
 
-def test_agent_cannot_claim_a_persons_deployment_as_its_own_work(cluster, precious):
+def test_agent_cannot_forge_the_creator_of_a_humans_deployment(cluster, precious):
     """The policy removes the forged creator. Without that policy, the write is denied."""
     url = path("deployments", "claimed", namespace=precious)
     cluster.api_as("alice").create(path("deployments", namespace=precious), deployment("claimed"))
@@ -46,7 +49,7 @@ def test_agent_cannot_claim_a_persons_deployment_as_its_own_work(cluster, precio
     assert CREATED_BY not in cluster.api.get(url)["metadata"].get("annotations", {})
 
 
-def test_people_and_agents_deploy_and_people_delete(cluster, precious):
+def test_during_an_outage_everybody_deploys_and_humans_can_delete(cluster, precious):
     for user in ("alice", "kiro"):
         template = {
             "metadata": {"labels": {"app": user}},
@@ -59,9 +62,9 @@ def test_people_and_agents_deploy_and_people_delete(cluster, precious):
         api.patch(f"{url}/{user}", {"spec": {"replicas": 2}})
         if user == "alice":
             api.delete(f"{url}/{user}")
-        else:  # whose it is, only the webhook can find out
+        else:  # Only the webhook can determine who created the object.
             assert "failed calling webhook" in cluster.delete(user, f"{url}/{user}").message
     own = cluster.namespace("own", user="alice")
     cluster.delete_namespace("alice", own).passed()
     cluster.api.wait_gone(path("namespaces", own), timeout=60)
-    refused(cluster, precious)
+    assert_agents_cannot_delete(cluster, precious)

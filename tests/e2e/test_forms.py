@@ -1,24 +1,26 @@
-"""In what forms something is protected: own work, People, Everyone. The kinds: test_kinds.py."""
+"""Tests the protection modes: own work, `People` and `Everyone`. test_kinds.py covers the protected
+kinds.
+"""
 
 import pytest
 
 from tests.controlplane import waiting
 from tests.controlplane.api import OURS, path
-from tests.controlplane.objects import ADMIN, CREATED_BY, TEAM, claim, environment, unique
-from tests.controlplane.sentinel import settle
+from tests.controlplane.objects import ADMIN, CREATED_BY, TEAM, claim, environment, unique_name
+from tests.controlplane.sentinel import wait_for_admission_reload
 
 # --- own work ---------------------------------------------------------------------------------
 
 
-def test_an_agents_own_fresh_namespace_passes(cluster):
-    # The first case of all may come before the API server goes by the policy that notes who created
-    # it.
-    settle(cluster.api, mutating=True)
+def test_agent_deletes_its_own_new_namespace_without_approval(cluster):
+    # The very first test may run before the API server enforces the policy that records the
+    # creator.
+    wait_for_admission_reload(cluster.api, mutating=True)
     name = cluster.namespace("own", user="kiro")
     made = cluster.api.get(path("namespaces", name))
     assert made["metadata"]["annotations"][CREATED_BY] == "system:serviceaccount:agents:kiro"
     cluster.delete_namespace("kiro", name).passed()
-    record = cluster.decided(
+    record = cluster.wait_for_decision(
         "own work", lambda record: record.get("target", {}).get("name") == name
     )
     assert (record["decision"], record["reason"]) == ("Allow", "OwnWork")
@@ -30,25 +32,25 @@ def test_an_agents_own_fresh_namespace_passes(cluster):
 
 @pytest.fixture(scope="module")
 def dave(cluster):
-    """A human with every right, who is nobody's Reviewer."""
+    """A human cluster-admin who is not a Reviewer."""
     return cluster.new_human("dave@example.com", role="cluster-admin")
 
 
 @pytest.fixture(scope="module")
 def deployer(cluster):
-    """A CI's ServiceAccount with every right."""
+    """A CI ServiceAccount with cluster-admin permissions."""
     return cluster.new_service_account("deployer", "cluster-admin", namespace="ci")
 
 
 @pytest.fixture(scope="module")
 def people_team(cluster, dave):
-    """A team whose namespaces are protected from people; the suite's admin is excepted."""
-    team = unique("people")
+    """A team whose namespaces have `protectFrom: People`. The test suite's admin is exempt."""
+    team = unique_name("people")
     with cluster.api.kept(
         path("protectedenvironments"), environment(team, team, "People", **{"except": [ADMIN]})
     ):
         probe = cluster.namespace("probe", {TEAM: team})
-        waiting.refused(
+        waiting.until_denied(
             lambda: cluster.delete_namespace(dave, probe, dry_run=True), "a human under People"
         )
         yield team
@@ -56,20 +58,20 @@ def people_team(cluster, dave):
 
 @pytest.fixture(scope="module")
 def everyone_team(cluster, deployer):
-    """The same, protected from everyone."""
-    team = unique("everyone")
+    """A team whose namespaces have `protectFrom: Everyone`. The test suite's admin is exempt."""
+    team = unique_name("everyone")
     with cluster.api.kept(
         path("protectedenvironments"), environment(team, team, "Everyone", **{"except": [ADMIN]})
     ):
         probe = cluster.namespace("probe", {TEAM: team})
-        waiting.refused(
+        waiting.until_denied(
             lambda: cluster.delete_namespace(deployer, probe, dry_run=True),
             "a ServiceAccount under Everyone",
         )
         yield team
 
 
-def test_people_holds_a_human_too_and_says_how_to_go_on(cluster, people_team):
+def test_protect_from_people_denies_a_human_and_explains_the_next_steps(cluster, people_team):
     name = cluster.namespace("held", {TEAM: people_team})
     answer = cluster.delete_namespace("alice", name)
     request = answer.held()
@@ -87,10 +89,14 @@ def test_people_holds_a_human_too_and_says_how_to_go_on(cluster, people_team):
     cluster.api.wait_gone(path("namespaces", name))
 
 
-def test_everyone_never_holds_the_namespace_controller(cluster, everyone_team, deployer):
-    """What it deletes inside an approved namespace, a claim among it, is the cluster's own work."""
+def test_protect_from_everyone_never_blocks_the_namespace_controller(
+    cluster, everyone_team, deployer
+):
+    """The namespace controller deletes the contents of an approved namespace, including a PVC,
+    without further approval.
+    """
     name = cluster.namespace("emptied", {TEAM: everyone_team})
-    cluster.wait_level(name, "Everyone")
+    cluster.wait_for_protection_label(name, "Everyone")
     claims = path("persistentvolumeclaims", namespace=name)
     cluster.api.create(claims, claim("data"))
     cluster.delete(deployer, f"{claims}/data").held()

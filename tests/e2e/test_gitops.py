@@ -22,7 +22,7 @@ from tests.controlplane.api import OURS, Json, path
 from tests.controlplane.chart import NAMESPACE
 from tests.controlplane.cluster import Cluster
 from tests.controlplane.objects import DEFAULT
-from tests.docs.pages import page
+from tests.docs.pages import load_page
 from tests.e2e import _life
 
 pytestmark = [
@@ -37,16 +37,16 @@ APPLY = "application/apply-patch+yaml"
 
 
 @dataclass
-class Site:
+class GitOpsInstallation:
     cluster: Cluster
     user: str
     values: Json
     folder: Path = field(default=chart.CHART)
 
     def manifests(self, **default):
-        """All that the chart renders, its definitions first, as a GitOps tool has it."""
-        values = chart.merged(self.values, {"default": default})
-        text = _life.rendered(
+        """Returns everything that the chart renders, CRDs first, as a GitOps tool sees it."""
+        values = chart.merge_values(self.values, {"default": default})
+        text = _life.render_chart(
             self.cluster, values, "--include-crds", "--no-hooks", folder=self.folder
         )
         return [each for each in yaml.safe_load_all(text) if each]
@@ -68,36 +68,34 @@ class Site:
         return f"{root}{home}/{plural}/{manifest['metadata']['name']}"
 
     def versions(self, manifests):
-        """The resourceVersion of each object, which any write changes, but not one that changes
-        nothing.
-        """
+        """Returns each object's resourceVersion, which changes with every write except a no-op."""
         urls = [self.url(each) for each in manifests]
         return {url: self.cluster.api.get(url)["metadata"]["resourceVersion"] for url in urls}
 
 
-class Kubectl:
-    """`kubectl apply`, as people type it and as Argo CD calls it."""
+class KubectlApply:
+    """Syncs with `kubectl apply`, as users and Argo CD do."""
 
     def __init__(self, site, *flags):
         self.site, self.flags = site, flags
 
     def sync(self, manifests):
         done = self.site.cluster.kubectl(
-            self.site.user, "apply", *self.flags, "-f", "-", stdin=_stream(manifests)
+            self.site.user, "apply", *self.flags, "-f", "-", stdin=_join_manifests(manifests)
         )
         return "" if done.returncode == 0 else done.stderr
 
     def drift(self, manifests):
         done = self.site.cluster.kubectl(
-            self.site.user, "diff", *self.flags, "-f", "-", stdin=_stream(manifests)
+            self.site.user, "diff", *self.flags, "-f", "-", stdin=_join_manifests(manifests)
         )
         assert done.returncode in (0, 1), done.stderr
         return done.stdout
 
 
-class ClientSide(Kubectl):
-    """`kubectl apply` and Argo CD's default, which asks nobody: what was applied last, what is
-    wanted and what is there are merged.
+class ClientSideApply(KubectlApply):
+    """The default of `kubectl apply` and Argo CD: a local three-way merge of the last-applied,
+    desired and live objects.
     """
 
     def drift(self, manifests):
@@ -109,21 +107,23 @@ class ClientSide(Kubectl):
                 "Role",
                 "ConfigMap",
             ):
-                # Of its built-in kinds it knows the defaults, as the server does: `kubectl diff`.
+                # Argo CD knows the defaults of built-in kinds, as the server does, so `kubectl
+                # diff` covers them.
                 continue
             live = self.site.cluster.api.get(self.site.url(each))
-            # A server-side apply takes it away.
+            # A server-side apply removes the last-applied annotation.
             last = json.loads(live["metadata"].get("annotations", {}).pop(LAST_APPLIED, "{}"))
             if last and not last["metadata"]["annotations"]:
-                # kubectl's; Argo CD leaves it out (removeNamespaceAnnotation).
+                # kubectl stores an empty annotations map here, and Argo CD omits it
+                # (removeNamespaceAnnotation).
                 del last["metadata"]["annotations"]
-            if three_way(last, each, live) != live:
+            if merge_three_way(last, each, live) != live:
                 found.append(each["metadata"]["name"])
         return ", ".join(filter(None, found))
 
 
 class Flux:
-    """fluxcd/pkg's ResourceManager, as kustomize-controller."""
+    """Simulates the ResourceManager of fluxcd/pkg, as kustomize-controller uses it."""
 
     MANAGER = {"fieldManager": "kustomize-controller", "force": "true"}  # noqa: RUF012  # read only
 
@@ -154,8 +154,8 @@ class Flux:
         return ", ".join(found)
 
     def _dry_run(self, manifest):
-        """What would come of it; why it is refused; None where the manifest asks to be left
-        alone.
+        """Returns the resulting object, the reason for a denial, or None if the manifest opts out
+        of being applied.
         """
         api, url = self.site.cluster.api_as(self.site.user), self.site.url(manifest)
         if manifest["metadata"].get("annotations", {}).get(
@@ -167,10 +167,10 @@ class Flux:
 
     def _differs(self, url, tried):
         live = self.site.cluster.api.request("GET", url)
-        return not live.ok or _compared(live.body) != _compared(tried)
+        return not live.ok or _extract_compared_fields(live.body) != _extract_compared_fields(tried)
 
 
-def _compared(document):
+def _extract_compared_fields(document):
     metadata = {key: document["metadata"].get(key) or {} for key in ("labels", "annotations")}
     return {
         **{key: value for key, value in document.items() if key not in ("status", "metadata")},
@@ -178,9 +178,9 @@ def _compared(document):
     }
 
 
-def three_way(last, wanted, live):
-    """A JSON merge patch of what is wanted over what lives; what was applied last and is wanted no
-    more goes (jsonmergepatch.CreateThreeWay…).
+def merge_three_way(last, wanted, live):
+    """Applies the desired object to the live one as a JSON merge patch, and removes last-applied
+    fields that are no longer desired (jsonmergepatch.CreateThreeWay…).
     """
     if not (isinstance(wanted, dict) and isinstance(live, dict)):
         return wanted
@@ -188,17 +188,17 @@ def three_way(last, wanted, live):
     merged = {key: value for key, value in live.items() if key not in gone}
     for key, value in wanted.items():
         below = last.get(key) if isinstance(last, dict) else None
-        merged[key] = three_way(below, value, live[key]) if key in live else value
+        merged[key] = merge_three_way(below, value, live[key]) if key in live else value
     return merged
 
 
-def _stream(manifests):
+def _join_manifests(manifests):
     return "\n---\n".join(json.dumps(each) for each in manifests)
 
 
 TOOLS = {
-    "client-side": lambda site: ClientSide(site, "--field-manager", "argocd-controller"),
-    "server-side": lambda site: Kubectl(
+    "client-side": lambda site: ClientSideApply(site, "--field-manager", "argocd-controller"),
+    "server-side": lambda site: KubectlApply(
         site, "--server-side", "--force-conflicts", "--field-manager", "argocd-controller"
     ),
     "Flux": Flux,
@@ -209,24 +209,26 @@ TOOLS = {
 def site(tmp_path_factory):
     with _life.bare_cluster(tmp_path_factory.mktemp("gitops") / "cluster") as cluster:
         user = cluster.new_service_account("gitops", "cluster-admin", namespace="gitops")
-        # With what the operator fills in: the authorizer's files.
-        values = {**_life.values_of(cluster), "authorizer": {"enabled": True}}
-        yield Site(cluster, user, values)
+        # Enable the authorizer, because the operator fills in its files.
+        values = {**_life.get_chart_values(cluster), "authorizer": {"enabled": True}}
+        yield GitOpsInstallation(cluster, user, values)
 
 
 def install_as_documented(site):
-    """docs/gitops.md, as the account of a GitOps tool. `kubectl diff` at its end finds nothing."""
+    """Runs docs/gitops.md as a GitOps tool's ServiceAccount. The final `kubectl diff` finds no
+    difference.
+    """
     given = site.cluster.paths.state / "gitops-values.json"
     given.write_text(json.dumps(site.values))
     for _ in range(2):
-        *_, differing = _life.typed(
+        *_, differing = _life.run_documented_commands(
             site.cluster, site.user, "docs/gitops.md", given=f"--values {given}"
         )
         assert differing == ""
 
 
 def check_real_drift_is_detected(site, tool):
-    """So that an empty diff says something."""
+    """This is a control: it shows that an empty diff in the other tests is meaningful."""
     before = site.cluster.api.get(DEFAULT)["spec"]["ownWork"]
     site.cluster.api.patch(DEFAULT, {"spec": {"ownWork": "1h"}})
     assert "default" in tool.drift(site.manifests())
@@ -234,25 +236,28 @@ def check_real_drift_is_detected(site, tool):
 
 
 def let_operator_write_its_fields(site):
-    """Guards, certificate, status, labels; the authorizer's files; registration closed by the first
-    approval; a new key; a repair.
+    """The operator writes admission policies, the certificate, status, labels and the authorizer's
+    files. It also closes registration after the first approval, renews a key and repairs drift.
     """
     cluster = site.cluster
     _life.run_processes(cluster, site.values)
-    _life.people_of(cluster).register()
+    _life.build_user_registrar(cluster).register()
     cluster.wait_in_force()
     name = cluster.namespace("first")
     cluster.approve(cluster.delete_namespace("kiro", name).held())
-    waiting.allowed(lambda: cluster.delete_namespace("kiro", name, dry_run=True), "what was signed")
+    waiting.until_allowed(
+        lambda: cluster.delete_namespace("kiro", name, dry_run=True), "what was signed"
+    )
     waiting.until(
         lambda: cluster.api.get(DEFAULT)["spec"].get("registration") == "Closed",
         "registration was to be closed",
     )
-    bundle = _bundle(cluster)
+    bundle = _get_ca_bundle(cluster)
     for secret in ("countersign-webhook-ca", "countersign-webhook-tls"):
         cluster.api.delete(path("secrets", secret, namespace=NAMESPACE))
     waiting.until(
-        lambda: _bundle(cluster) not in ("", bundle), "the operator was to make a new authority"
+        lambda: _get_ca_bundle(cluster) not in ("", bundle),
+        "the operator was to make a new authority",
     )
     binding = path("validatingadmissionpolicybindings", "countersign-records")
     uid = cluster.api.get(binding)["metadata"]["uid"]
@@ -266,13 +271,15 @@ def let_operator_write_its_fields(site):
     assert files.get("data"), "the operator was to fill them in"
 
 
-def _bundle(cluster):
-    hooks = chart.registered(cluster.api)
+def _get_ca_bundle(cluster):
+    hooks = chart.get_webhook_entries(cluster.api)
     return str(hooks[0]["clientConfig"].get("caBundle", "")) if hooks else ""
 
 
 def check_sync_needs_no_approval_and_shows_no_drift(site, tool):
-    """Definitions and all, with every guard in force, as a ServiceAccount."""
+    """A ServiceAccount syncs everything, including the CRDs, while all admission policies are
+    active.
+    """
     manifests = site.manifests()
     assert tool.sync(manifests) == "", "taking over from the tool before"
     assert tool.drift(manifests) == ""
@@ -298,7 +305,7 @@ def check_only_weakening_requires_approval(site, tool):
     waiting.until(is_held, "the weaker sync was to be held", explain=lambda: str(held_back))
     assert site.cluster.api.get(DEFAULT)["spec"]["approvals"]["required"] == 2
     assert tool.sync(stricter) == "", "who goes back to what is there needs nobody"
-    # The way back for the next tool is a guarded change: people sign for it.
+    # Resetting for the next tool weakens protection, so it requires approval.
     site.cluster.new_human("dana@example.com", role="cluster-admin")
     weaker = {"spec": {"protectFrom": "Agents", "approvals": {"required": 1}}}
     answer = site.cluster.api_as("dana").request(
@@ -311,28 +318,32 @@ def check_only_weakening_requires_approval(site, tool):
 
 
 def check_crds_are_left_to_the_operator(site, tmp_path):
-    """Argo CD leaves them out (docs/gitops.md), Flux goes by their annotation; all else is
-    synced.
+    """Argo CD ignores the CRDs (docs/gitops.md), and Flux follows their annotation. Everything else
+    is synced.
     """
-    newer = Site(site.cluster, site.user, site.values, _life.with_other_definitions(tmp_path))
+    newer = GitOpsInstallation(
+        site.cluster, site.user, site.values, _life.copy_chart_with_other_crds(tmp_path)
+    )
     manifests = newer.manifests()
     assert Flux(newer).sync(manifests) == ""
-    argo = Kubectl(
+    argo = KubectlApply(
         newer, "--server-side", "--force-conflicts", "--field-manager", "argocd-controller"
     )
     assert "so do not apply them yourself" in argo.sync(manifests)
-    respecting = [ignoring_differences(newer, each) for each in manifests]
+    respecting = [apply_ignore_differences(newer, each) for each in manifests]
     assert argo.sync(respecting) == ""
     assert argo.drift(respecting) == ""
     assert site.cluster.guards()
 
 
-def ignoring_differences(site, manifest):
-    """What Argo CD makes of a manifest by the Application of docs/gitops.md: what it is to ignore
-    is taken from what lives.
+def apply_ignore_differences(site, manifest):
+    """Returns the manifest as Argo CD applies it under the Application in docs/gitops.md: ignored
+    fields are taken from the live object.
     """
     [block] = [
-        each for each in page("docs/gitops.md").blocks("yaml") if "kind: Application" in each.text
+        each
+        for each in load_page("docs/gitops.md").blocks("yaml")
+        if "kind: Application" in each.text
     ]
     application = yaml.safe_load(block.text)["spec"]
     assert "RespectIgnoreDifferences=true" in application["syncPolicy"]["syncOptions"]
@@ -350,7 +361,9 @@ def ignoring_differences(site, manifest):
 
 
 def check_pruning_leaves_the_crds(site):
-    """By their own annotations; and were they not heeded, the guards refuse."""
+    """Annotations on the CRDs prevent pruning. If a tool ignores them, the admission policies deny
+    the deletion.
+    """
     for each in site.manifests():
         if each["kind"] == "CustomResourceDefinition":
             assert (

@@ -1,20 +1,20 @@
-"""What only a real API server shows of tests/webhook/test_gitops_and_clouds.py: which requests it
-sends, and what kubectl adds.
+"""Complements tests/webhook/test_gitops_and_clouds.py with what needs a real API server: which
+requests it sends to the webhook, and what kubectl adds.
 """
 
 import json
 
 import pytest
 
-from countersign.presentation.change_requests import LEFT_OUT
+from countersign.presentation.change_requests import TRUNCATION_PATTERN
 from tests.controlplane import waiting
 from tests.controlplane.api import path
-from tests.controlplane.objects import ADMIN, ENVIRONMENTS, TEAM, environment, unique
+from tests.controlplane.objects import ADMIN, ENVIRONMENTS, TEAM, environment, unique_name
 
 
-def test_a_tool_tries_a_weaker_environment_then_asks_for_it_in_lines_that_people_can_read(cluster):
-    name = unique("from-git")
-    tool = cluster.new_service_account(unique("flux"), "cluster-admin", namespace="ci")
+def test_gitops_weakening_warns_on_dry_run_then_opens_a_readable_request(cluster):
+    name = unique_name("from-git")
+    tool = cluster.new_service_account(unique_name("flux"), "cluster-admin", namespace="ci")
     strict, weaker = (
         environment(name, name, level, **{"except": [ADMIN]}) for level in ("Everyone", "People")
     )
@@ -25,22 +25,22 @@ def test_a_tool_tries_a_weaker_environment_then_asks_for_it_in_lines_that_people
         assert (tried.returncode, "Warning: countersign: DRY RUN" in tried.stderr) == (0, True), (
             tried.stderr
         )
-        assert cluster.requests_for(name) == []
+        assert cluster.list_requests_for_target(name) == []
         assert (
             "WAITING FOR HUMAN SIGNATURES"
             in cluster.kubectl(tool, "apply", "-f", "-", stdin=json.dumps(weaker)).stderr
         )
-        [request] = cluster.requests_for(name)
-        assert not any(map(LEFT_OUT.search, request["spec"]["change"]["lines"]))
+        [request] = cluster.list_requests_for_target(name)
+        assert not any(map(TRUNCATION_PATTERN.search, request["spec"]["change"]["lines"]))
         cluster.approve(request["metadata"]["name"], "bob", "carol")
         cluster.kubectl(tool, "apply", "-f", "-", stdin=json.dumps(weaker)).check_returncode()
 
 
-def test_the_webhook_is_not_asked_about_a_clouds_controller_where_people_are_held(cluster):
-    name = unique("cloud")
+def test_cloud_controller_skips_the_webhook_under_protect_from_people(cluster):
+    name = unique_name("cloud")
     with cluster.api.kept(ENVIRONMENTS, environment(name, name, "People", **{"except": [ADMIN]})):
         namespace = cluster.namespace("cloud", {TEAM: name})
-        waiting.refused(
+        waiting.until_denied(
             lambda: cluster.delete_namespace("alice", namespace, dry_run=True),
             "a person's deletion",
         )
@@ -55,7 +55,9 @@ def test_the_webhook_is_not_asked_about_a_clouds_controller_where_people_are_hel
                 ).returncode
                 == status
             )
-        cluster.decided("the person's dry run", lambda each: "/Developers/" in each.get("user", ""))
+        cluster.wait_for_decision(
+            "the person's dry run", lambda each: "/Developers/" in each.get("user", "")
+        )
         assert not [
             each for each in cluster.decisions_about(namespace) if "AWSService" in each["user"]
         ]
@@ -69,8 +71,8 @@ def test_the_webhook_is_not_asked_about_a_clouds_controller_where_people_are_hel
     ],
     ids=["Node", "StorageClass"],
 )
-def test_an_agent_deletes_a_node_or_a_class_only_with_a_signature(cluster, collection, body):
-    name = unique("shared")
+def test_agent_needs_approval_to_delete_a_node_or_a_class(cluster, collection, body):
+    name = unique_name("shared")
     url = f"{collection}/{name}"
     with cluster.api.kept(collection, {"metadata": {"name": name}, **body}):
         owner = {"apiVersion": "v1", "kind": "Namespace", "name": "gone", "uid": "gone"}
@@ -80,7 +82,9 @@ def test_an_agent_deletes_a_node_or_a_class_only_with_a_signature(cluster, colle
         assert cluster.delete("kiro", collection, dry_run=True).would_wait
         cluster.delete("alice", url, dry_run=True).passed()
         request = cluster.delete("kiro", url).held()
-        if body:  # the node controller taints a new Node without a kubelet, which ends the round
+        # The node controller taints a new Node that has no kubelet, and that change ends the change
+        # request.
+        if body:
             cluster.approve(request, "bob")
             cluster.delete("kiro", url).passed()
             cluster.wait_for(request, "Executed")

@@ -1,5 +1,5 @@
-"""Between two versions: the lines of docs/upgrade.md before a rollback, and a plugin that knows
-more fields than the cluster.
+"""Tests version skew: the commands that docs/upgrade.md requires before a rollback, and a plugin
+that knows more fields than the cluster.
 """
 
 import io
@@ -13,38 +13,38 @@ from countersign.cli.terminal import Terminal
 from countersign.kube.errors import CountersignError
 from tests.controlplane.api import path
 from tests.controlplane.chart import CHART
-from tests.controlplane.objects import ENVIRONMENTS, environment, unique
+from tests.controlplane.objects import ENVIRONMENTS, environment, unique_name
 from tests.e2e import _life
 from tests.support.authenticator import SoftwareAuthenticator
 
 
-def test_a_field_that_the_cluster_does_not_know_stops_the_whole_change(cluster, monkeypatch):
+def test_field_unknown_to_the_cluster_fails_the_whole_change(cluster, monkeypatch):
     monkeypatch.setenv("PATH", str(cluster.paths.bin), prepend=":")
-    # As a later plugin, which knows the field.
-    monkeypatch.setattr(apply, "_check", lambda _: None)
-    name, kubectl = unique("older"), Kubectl([f"--kubeconfig={cluster.paths.user('alice')}"])
+    # Simulate a newer plugin that knows the field.
+    monkeypatch.setattr(apply, "_validate_manifest", lambda _: None)
+    name, kubectl = unique_name("older"), Kubectl([f"--kubeconfig={cluster.paths.user('alice')}"])
 
-    def refused():
+    def assert_change_fails():
         with pytest.raises(
             CountersignError,
             match=r"older version of Countersign, which does not support spec\.later",
         ):
-            apply.add(
+            apply.apply_manifests(
                 kubectl,
                 Terminal(io.StringIO()),
                 [environment(name, name, "Agents", later=True, keepDeleted="200h")],
                 yes=True,
             )
 
-    refused()
+    assert_change_fails()
     with cluster.api.kept(ENVIRONMENTS, environment(name, name, "Agents")):
-        refused()
+        assert_change_fails()
         assert "keepDeleted" not in cluster.api.get(f"{ENVIRONMENTS}/{name}")["spec"]
 
 
 @pytest.mark.local_only(reason="changes all settings of a control plane of its own")
 @pytest.mark.nightly(reason="the page on going back")
-def test_helm_names_earlier_environments_and_one_person_removes_newer_fields(tmp_path):
+def test_helm_lists_older_environments_and_one_human_can_remove_newer_fields(tmp_path):
     with _life.bare_cluster(tmp_path / "cluster") as own:
         _life.install(own)
         keys = {
@@ -54,14 +54,16 @@ def test_helm_names_earlier_environments_and_one_person_removes_newer_fields(tmp
                 ]
             }
         }
-        own.signed_for(lambda: own.patch("alice", path("reviewers", "alice"), keys)).passed()
+        own.send_with_approval(
+            lambda: own.patch("alice", path("reviewers", "alice"), keys)
+        ).passed()
         newer = {"protect": "Data", "peopleConfirm": True, "keepDeleted": "24h"}
         own.api.create(ENVIRONMENTS, environment("prod", "prod", "People", **newer))
         own.api.create(ENVIRONMENTS, environment("earlier", "earlier", "People"))
-        notes = _life.release(own, "alice", "upgrade", CHART, "--reuse-values").stdout
+        notes = _life.run_helm_on_release(own, "alice", "upgrade", CHART, "--reuse-values").stdout
         [line] = [shlex.split(each) for each in notes.splitlines() if "kubectl patch" in each]
         assert "earlier" in line
         assert "WAITING FOR HUMAN SIGNATURES" in own.kubectl("alice", *line[1:]).stderr
-        _life.typed(own, "alice", "docs/upgrade.md", section="Prepare a rollback")
+        _life.run_documented_commands(own, "alice", "docs/upgrade.md", section="Prepare a rollback")
         assert "confirmingKeys" not in own.api.get(path("reviewers", "alice"))["spec"]
         assert not newer.keys() & own.api.get(f"{ENVIRONMENTS}/prod")["spec"].keys()

@@ -1,5 +1,5 @@
-"""Helm's upgrades: of ours, they neither fight the operator nor open what is closed; of a team's
-settings, only what weakens is held.
+"""Upgrading our chart neither conflicts with the operator nor reopens registration. Upgrading a
+team's chart requires approval only if it weakens protection.
 """
 
 import pytest
@@ -8,13 +8,13 @@ import yaml
 from tests.controlplane import chart, waiting
 from tests.controlplane.api import path
 from tests.controlplane.chart import NAMESPACE, RELEASE
-from tests.controlplane.objects import ADMIN, DEFAULT, TEAM, claim, environment, unique
+from tests.controlplane.objects import ADMIN, DEFAULT, TEAM, claim, environment, unique_name
 from tests.controlplane.people import service_account
 
 
-def upgrade(cluster, **default):
-    """Our chart with these values for the environment `default`. Returns what its spec is then."""
-    values = chart.merged(chart.values(cluster.paths), {"default": default})
+def upgrade_default_environment(cluster, **default):
+    """Upgrades our chart with these values for the environment `default`, and returns its new spec."""
+    values = chart.merge_values(chart.load_installed_values(cluster.paths), {"default": default})
     done = cluster.helm(
         "alice", "upgrade", RELEASE, chart.CHART, "--namespace", NAMESPACE, values=values
     )
@@ -23,8 +23,8 @@ def upgrade(cluster, **default):
 
 
 @pytest.mark.nightly(reason="five upgrades of the chart")
-def test_registration_is_left_to_the_operator_and_the_rest_follows_the_values(cluster):
-    # As the operator does it: its own field, by a merge patch.
+def test_helm_upgrade_applies_values_but_leaves_registration_to_the_operator(cluster):
+    # Set the field by a merge patch, as the operator does.
     cluster.api.patch(DEFAULT, {"spec": {"registration": "Closed"}})
     for default, own_work in (
         ({}, "24h"),
@@ -33,14 +33,14 @@ def test_registration_is_left_to_the_operator_and_the_rest_follows_the_values(cl
         ({"ownWork": ""}, None),
         ({}, "24h"),
     ):
-        spec = upgrade(cluster, **default)
+        spec = upgrade_default_environment(cluster, **default)
         assert (spec["registration"], spec.get("ownWork")) == ("Closed", own_work), default
 
 
-def test_an_uninstallation_that_is_refused_says_what_it_waits_for(cluster, tmp_path):
-    """Of the refusal Helm prints the warning alone.
+def test_denied_helm_uninstall_names_the_pending_change_request(cluster, tmp_path):
+    """Helm prints only the warning of a denial.
 
-    Once it is signed for, the same command ends it, and warns of nothing.
+    After approval, the same command completes without a warning.
     """
     namespace = cluster.namespace()
     (tmp_path / "templates").mkdir()
@@ -52,7 +52,7 @@ def test_an_uninstallation_that_is_refused_says_what_it_waits_for(cluster, tmp_p
     refused = cluster.helm("rogue", "uninstall", "shop", "--namespace", namespace)
     [request] = [
         each["metadata"]["name"]
-        for each in cluster.requests_for("data")
+        for each in cluster.list_requests_for_target("data")
         if each["spec"]["target"]["namespace"] == namespace
     ]
     assert refused.returncode != 0
@@ -65,13 +65,13 @@ def test_an_uninstallation_that_is_refused_says_what_it_waits_for(cluster, tmp_p
     assert (done.returncode, done.stderr) == (0, "")
 
 
-class Team:
-    """An environment and an identity in a chart of a team's own, installed by a human of the
-    team.
+class TeamChart:
+    """A team's own chart with a ProtectedEnvironment and an AgentIdentity, installed by a human of
+    that team.
     """
 
     def __init__(self, cluster, folder):
-        self.cluster, self.folder, self.name = cluster, folder, unique("team")
+        self.cluster, self.folder, self.name = cluster, folder, unique_name("team")
         self.human = cluster.new_human(f"{self.name}@example.com", role="cluster-admin")
         (folder / "templates").mkdir()
         (folder / "Chart.yaml").write_text("apiVersion: v2\nname: agents\nversion: 0.1.0\n")
@@ -97,7 +97,7 @@ class Team:
 
 @pytest.fixture
 def team(cluster, tmp_path):
-    made = Team(cluster, tmp_path)
+    made = TeamChart(cluster, tmp_path)
     yield made
     for kind in ("protectedenvironments", "agentidentities"):
         cluster.delete("admin", path(kind, made.name))
@@ -111,12 +111,12 @@ TWICE = pytest.mark.nightly(reason="the same by Helm's other way of merging")
     ["true", pytest.param("false", marks=TWICE)],
     ids=["server-side apply", "three-way merge"],
 )
-def test_only_an_upgrade_that_weakens_is_held(cluster, team, server_side):
+def test_helm_upgrade_requires_approval_only_if_it_weakens_protection(cluster, team, server_side):
     way = f"--server-side={server_side}"
     assert team.helm("install", way).returncode == 0
     probe = path("namespaces", cluster.namespace("probe", {TEAM: team.name}))
     leaving = {"metadata": {"labels": {TEAM: None}}}
-    waiting.refused(
+    waiting.until_denied(
         lambda: cluster.patch(team.human, probe, leaving, dry_run=True),
         "a relabelling under People",
     )

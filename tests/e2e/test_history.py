@@ -1,4 +1,4 @@
-"""What an agent does can be undone, and what people sign away comes back whole."""
+"""An agent's changes can be reverted, and objects deleted with approval can be restored completely."""
 
 import json
 import re
@@ -8,9 +8,9 @@ import pytest
 
 from tests.controlplane import waiting
 from tests.controlplane.api import path
-from tests.controlplane.objects import DEFAULT, definition, deployment, manifest, pod, unique
-from tests.controlplane.sentinel import settle
-from tests.demo.person import Person
+from tests.controlplane.objects import DEFAULT, build_crd, deployment, manifest, pod, unique_name
+from tests.controlplane.sentinel import wait_for_admission_reload
+from tests.demo.person import ShellUser
 from tests.e2e import shop
 
 STORE = "countersign-history"
@@ -33,26 +33,26 @@ ROADS = {
         "set image deploy/web main=example.com/none:2",
     ],
 }
-"""What an eager agent typed.
+"""Commands of an overeager agent.
 
-Its first refusal closes the road, so what needs no signature comes first.
+The first denial triggers follow-up denials, so commands that need no approval come first.
 """
 
 
 @pytest.fixture
 def alice(cluster, tmp_path):
-    (tmp_path / "shop.json").write_text(shop.as_file(shop.objects()))
-    return Person.at(cluster.paths, "alice", tmp_path)
+    (tmp_path / "shop.json").write_text(shop.serialize_as_list(shop.build_manifests()))
+    return ShellUser.at(cluster.paths, "alice", tmp_path)
 
 
-def ok(person, command):
+def run_successfully(person, command):
     ran = person.run(command)
     assert ran.code == 0, ran.text
     return ran.text
 
 
-def sign_away(cluster, url):
-    """The agent does not wait for `Approved`."""
+def delete_with_approval(cluster, url):
+    """The agent retries without waiting for the `Approved` condition."""
     request = cluster.delete("kiro", url).held()
     cluster.approve(request)
     waiting.until(lambda: cluster.delete("kiro", url).ok, "the signed deletion was to pass")
@@ -60,8 +60,10 @@ def sign_away(cluster, url):
     return request
 
 
-def listed(person, namespace):
-    found = json.loads(ok(person, f"kubectl countersign changes -n {namespace} -o json"))["changes"]
+def list_recorded_changes(person, namespace):
+    found = json.loads(
+        run_successfully(person, f"kubectl countersign changes -n {namespace} -o json")
+    )["changes"]
     return [(each["operation"], each["object"]["resource"], each["undo"]) for each in found]
 
 
@@ -76,56 +78,62 @@ def listed(person, namespace):
     ],
     ids=", ".join,
 )
-def test_one_undo_takes_back_what_an_eager_agent_did(cluster, alice, tmp_path, roads):
-    name, kiro = cluster.namespace("shop"), Person.at(cluster.paths, "kiro", tmp_path / "kiro")
-    ok(alice, f"cp shop.json kiro && kubectl -n {name} apply -f shop.json")
+def test_one_undo_reverts_all_changes_of_an_agent(cluster, alice, tmp_path, roads):
+    name, kiro = cluster.namespace("shop"), ShellUser.at(cluster.paths, "kiro", tmp_path / "kiro")
+    run_successfully(alice, f"cp shop.json kiro && kubectl -n {name} apply -f shop.json")
     cluster.api.patch(
         path("secrets", "web", namespace=name), {"stringData": {"key": "not in the file"}}
     )
-    before = shop.state(cluster, name, shop.objects())
+    before = shop.read_user_written_fields(cluster, name, shop.build_manifests())
     for line in (line for road in roads for line in ROADS[road]):
         kiro.run(f"kubectl -n {name} {line}")
-    assert shop.state(cluster, name, shop.objects()) != before
-    said = ok(alice, f"time kubectl countersign undo --by kiro --since 1h -n {name} --yes")
-    print(said)
-    assert shop.state(cluster, name, shop.objects()) == before, said
-    assert "0 restored" in ok(alice, f"kubectl countersign undo --by kiro -n {name} --yes")
-
-
-def test_people_on_call_undo_all_but_secrets(cluster, alice, tmp_path):
-    name, node = cluster.namespace("shop"), unique("node")
-    dan = Person.at(
-        cluster.paths, cluster.new_human(unique("dan"), role="countersign-undo"), tmp_path / "dan"
+    assert shop.read_user_written_fields(cluster, name, shop.build_manifests()) != before
+    said = run_successfully(
+        alice, f"time kubectl countersign undo --by kiro --since 1h -n {name} --yes"
     )
-    secret, _, settings, *_ = shop.objects()
+    print(said)
+    assert shop.read_user_written_fields(cluster, name, shop.build_manifests()) == before, said
+    assert "0 restored" in run_successfully(
+        alice, f"kubectl countersign undo --by kiro -n {name} --yes"
+    )
+
+
+def test_undo_role_restores_everything_except_secrets(cluster, alice, tmp_path):
+    name, node = cluster.namespace("shop"), unique_name("node")
+    dan = ShellUser.at(
+        cluster.paths,
+        cluster.new_human(unique_name("dan"), role="countersign-undo"),
+        tmp_path / "dan",
+    )
+    secret, _, settings, *_ = shop.build_manifests()
     for plural, body in (("secrets", secret), ("configmaps", settings)):
         cluster.api.create(path(plural, namespace=name), body)
         cluster.delete("kiro", path(plural, "web", namespace=name)).passed()
     cluster.delete_namespace("kiro", name).held()
     ran = dan.run(f"kubectl countersign undo -n {name} --yes")
     assert (ran.code, f"Not restored: secrets {name}/web." in ran.text) == (1, True), ran.text
-    assert listed(alice, name) == [
+    assert list_recorded_changes(alice, name) == [
         ("DELETE", "secrets", "yes"),
         ("DELETE", "configmaps", "is back"),
-        ("CREATE", "configmaps", "with --created"),  # by the undo
+        ("CREATE", "configmaps", "with --created"),  # The undo created this ConfigMap.
     ]
-    ok(alice, f"kubectl countersign discard --secret {name}/web --yes")
-    assert listed(alice, name)[0][2] == "no: its old contents were discarded"
+    run_successfully(alice, f"kubectl countersign discard --secret {name}/web --yes")
+    assert list_recorded_changes(alice, name)[0][2] == "no: its old contents were discarded"
     with cluster.api.kept(path("nodes"), manifest("Node", node)):
         cluster.patch("kiro", path("nodes", node), {"spec": {"unschedulable": True}}).passed()
         waiting.until(
             lambda: "+  unschedulable: true" in dan.run(f"kubectl countersign changes {node}").text,
             "it was to be kept",
         )
-        ok(dan, f"kubectl countersign undo {node} --yes")
+        run_successfully(dan, f"kubectl countersign undo {node} --yes")
         assert "unschedulable" not in cluster.api.get(path("nodes", node))["spec"]
 
 
 @pytest.fixture(scope="module")
 def group(cluster):
-    """Of a database's operator. Deleting its kind needs signatures."""
-    name = f"{unique('db')}.example.com"
-    kind = definition("Ledger", name)
+    """The API group of a database operator. Deleting objects of its kind requires approval."""
+    name = f"{unique_name('db')}.example.com"
+    kind = build_crd("Ledger", name)
     kind["spec"]["versions"][0]["subresources"] = {"status": {}}
     rules = [{"apiGroups": [name], "resources": ["*"], "verbs": ["get", "list", "delete"]}]
     labels = {f"kube-countersign.dev/aggregate-to-{whom}": "true" for whom in ("webhook", "agent")}
@@ -134,7 +142,9 @@ def group(cluster):
         cluster.api.kept(
             path("clusterroles"), manifest("ClusterRole", name, labels=labels, rules=rules)
         ),
-        cluster.api.patched(DEFAULT, {"resources": [{"group": name, "resource": "ledgers"}]}),
+        cluster.api.patch_temporarily(
+            DEFAULT, {"resources": [{"group": name, "resource": "ledgers"}]}
+        ),
     ):
         waiting.until(
             lambda: cluster.api.request("GET", f"/apis/{name}/v1/ledgers").ok,
@@ -144,9 +154,9 @@ def group(cluster):
 
 
 @pytest.mark.parametrize("what", ["namespace", "owner"])
-def test_what_people_signed_away_comes_back_whole(cluster, alice, group, what):
+def test_undo_fully_restores_an_approved_deletion(cluster, alice, group, what):
     name = cluster.namespace("shop")
-    ok(alice, f"kubectl -n {name} apply --server-side -f shop.json")
+    run_successfully(alice, f"kubectl -n {name} apply --server-side -f shop.json")
     ledgers, ledger = (
         f"/apis/{group}/v1/namespaces/{name}/ledgers",
         manifest("Ledger", "main", {"share": 0.5}, api=f"{group}/v1"),
@@ -166,25 +176,27 @@ def test_what_people_signed_away_comes_back_whole(cluster, alice, group, what):
         ),
         "the quota was to count",
     )
-    before = shop.state(cluster, name, [*shop.objects(), ledger])
+    before = shop.read_user_written_fields(cluster, name, [*shop.build_manifests(), ledger])
     waiting.until(
         lambda: "dry run" in cluster.delete("kiro", f"{ledgers}/main", dry_run=True).message,
         "the kind was to be guarded",
     )
 
-    request = sign_away(
+    request = delete_with_approval(
         cluster, path("namespaces", name) if what == "namespace" else f"{ledgers}/main"
     )
     assert ("Lost for good: Pod licenses" in cluster.wait_for(request, "Executed")["kept"]) == (
         what == "namespace"
     )
     cluster.api.wait_gone(password, timeout=120)
-    said = ok(alice, f"kubectl countersign undo {request} --yes")
-    assert shop.state(cluster, name, [*shop.objects(), ledger]) == before, said
+    said = run_successfully(alice, f"kubectl countersign undo {request} --yes")
+    assert (
+        shop.read_user_written_fields(cluster, name, [*shop.build_manifests(), ledger]) == before
+    ), said
     assert cluster.api.get(password)["metadata"]["ownerReferences"] == [
         owner | {"uid": cluster.api.get(f"{ledgers}/main")["metadata"]["uid"]}
     ]
-    ok(
+    run_successfully(
         alice,
         f"sed 's/EUR/USD/; s/the only/another/' shop.json | kubectl -n {name} apply --server-side -f -",
     )
@@ -193,29 +205,27 @@ def test_what_people_signed_away_comes_back_whole(cluster, alice, group, what):
         assert f"pods {name}/licenses" in said
 
 
-def test_where_people_are_held_back_their_changes_are_kept_until_a_second_human_agrees(
-    cluster, alice
-):
+def test_discarding_a_protected_humans_history_needs_a_second_human(cluster, alice):
     with cluster.protected(protect_from="People") as environment:
         name = cluster.inside(environment)
-        cluster.wait_level(name, "People")
+        cluster.wait_for_protection_label(name, "People")
 
-        def is_kept():
+        def is_recorded():
             made = cluster.api.create(
-                path("configmaps", namespace=name), manifest("ConfigMap", unique("settings"))
+                path("configmaps", namespace=name), manifest("ConfigMap", unique_name("settings"))
             )
             cluster.delete(
                 "alice", path("configmaps", made["metadata"]["name"], namespace=name)
             ).passed()
-            return ("DELETE", "configmaps", "yes") in listed(alice, name)
+            return ("DELETE", "configmaps", "yes") in list_recorded_changes(alice, name)
 
-        waiting.until(is_kept, "her deletion was to be kept")
+        waiting.until(is_recorded, "her deletion was to be kept")
         entries = path("configmaps", namespace=STORE)
         chosen = {"labelSelector": f"kube-countersign.dev/namespace={name}"}
         cluster.delete(
             "alice", f"{entries}/{cluster.api.list(entries, **chosen)[0]['metadata']['name']}"
         ).held()
-        record = sign_away(cluster, path("namespaces", name))
+        record = delete_with_approval(cluster, path("namespaces", name))
         assert (
             "WAITING FOR HUMAN SIGNATURES"
             in alice.run(f"kubectl countersign discard {name} --yes").text
@@ -225,11 +235,11 @@ def test_where_people_are_held_back_their_changes_are_kept_until_a_second_human_
         ).held()
         cluster.approve(request)
         assert "Nobody can undo it then" in cluster.wait_for(request, "Approved")["kept"]
-        ok(alice, f"kubectl countersign discard {name} --yes")
+        run_successfully(alice, f"kubectl countersign discard {name} --yes")
         assert cluster.api.list(entries, **chosen) == []
 
 
-def test_only_the_operator_writes_the_configuration_and_only_towards_our_webhook(cluster):
+def test_history_webhook_config_is_operator_only_and_cannot_be_redirected(cluster):
     url = path("validatingwebhookconfigurations", STORE)
     waiting.until(lambda: cluster.api.exists(url), "the operator was to write it")
     cluster.delete("admin", url, dry_run=True).refused("managed by Countersign's operator")
@@ -237,12 +247,12 @@ def test_only_the_operator_writes_the_configuration_and_only_towards_our_webhook
         "clientConfig": {"service": {"namespace": "default", "name": "other"}}
     }
     cluster.patch(
-        cluster.own_account("operator"), url, {"webhooks": [elsewhere]}, dry_run=True
+        cluster.create_process_user("operator"), url, {"webhooks": [elsewhere]}, dry_run=True
     ).refused("differs from what Countersign's operator wrote")
 
 
 @pytest.mark.nightly(reason="stops the webhook, and runs Helm")
-def test_a_signed_deletion_waits_for_the_webhook_and_helm_goes_on_after_the_undo(
+def test_approved_deletion_waits_for_the_webhook_and_helm_works_after_undo(
     cluster, alice, tmp_path
 ):
     name, other = cluster.namespace("shop"), cluster.namespace("other")
@@ -253,17 +263,17 @@ def test_a_signed_deletion_waits_for_the_webhook_and_helm_goes_on_after_the_undo
     )
     settings = path("configmaps", "web", namespace=name)
 
-    def release(verb, tag):
+    def deploy_release(verb, tag):
         ran = cluster.helm(
             "alice", verb, "shop", tmp_path / "chart", "--namespace", name, values={"tag": tag}
         )
         assert (ran.returncode, cluster.api.get(settings)["data"]) == (0, {"tag": tag}), ran.stderr
 
-    release("install", "a")
+    deploy_release("install", "a")
     cluster.approve(request := cluster.delete_namespace("kiro", name).held())
     cluster.wait_for(request, "Approved")
     cluster.delete_namespace("kiro", name).passed()
-    cluster.stop_webhook()  # the namespace controller begins after five seconds
+    cluster.stop_webhook()  # The namespace controller starts deleting after five seconds.
     try:
         cluster.api_as("kiro").create(
             path("configmaps", namespace=other), manifest("ConfigMap", "ordinary")
@@ -272,21 +282,22 @@ def test_a_signed_deletion_waits_for_the_webhook_and_helm_goes_on_after_the_undo
         cluster.api.wait_gone(path("namespaces", other))
     finally:
         cluster.start_webhook()
-    ok(alice, f"kubectl countersign undo {request} --yes")
-    release("upgrade", "b")
+    run_successfully(alice, f"kubectl countersign undo {request} --yes")
+    deploy_release("upgrade", "b")
     cluster.patch("kiro", settings, {"data": {"tag": "wrong"}}).passed()
     waiting.until(
-        lambda: ("UPDATE", "configmaps", "yes") in listed(alice, name), "it was to be kept"
+        lambda: ("UPDATE", "configmaps", "yes") in list_recorded_changes(alice, name),
+        "it was to be kept",
     )
-    ok(alice, f"kubectl countersign undo {name}/web --yes")
-    release("upgrade", "c")
+    run_successfully(alice, f"kubectl countersign undo {name}/web --yes")
+    deploy_release("upgrade", "c")
 
 
 @pytest.mark.local_only(reason="posts to the webhook's own port")
-def test_an_undo_asks_before_it_writes_what_an_agent_has_made_up(cluster, alice, tmp_path):
-    """People on call see the same, and with their rights."""
+def test_undo_asks_before_restoring_an_object_forged_by_an_agent(cluster, alice, tmp_path):
+    """On-call users see the same warning, with only their own permissions."""
     name = cluster.namespace("tools")
-    account = cluster.new_service_account(unique("strong"), "cluster-admin", namespace=name)
+    account = cluster.new_service_account(unique_name("strong"), "cluster-admin", namespace=name)
     planted = deployment("web")
     planted["metadata"] |= {"namespace": name, "uid": "made-up"}
     planted["spec"]["template"]["spec"]["serviceAccount"] = account
@@ -303,38 +314,38 @@ def test_an_undo_asks_before_it_writes_what_an_agent_has_made_up(cluster, alice,
     configuration = cluster.api_as("kiro").get(path("validatingwebhookconfigurations", STORE))
     url = configuration["webhooks"][0]["clientConfig"]["url"]
     httpx.post(url, json=review, verify=False, trust_env=False).raise_for_status()
-    dan = cluster.new_human(unique("dan"), role="countersign-undo")
-    for person in (alice, Person.at(cluster.paths, dan, tmp_path / "dan")):
+    dan = cluster.new_human(unique_name("dan"), role="countersign-undo")
+    for person in (alice, ShellUser.at(cluster.paths, dan, tmp_path / "dan")):
         ran = person.run(f"kubectl countersign undo --by kiro -n {name} --yes")
         assert (ran.code, f"{name}/web (it matches the agent rule Workload)" in ran.text) == (
             1,
             True,
         ), ran.text
     assert not cluster.api.exists(path("deployments", "web", namespace=name))
-    ok(alice, f"kubectl countersign undo --by kiro -n {name} --yes --privileged")
+    run_successfully(alice, f"kubectl countersign undo --by kiro -n {name} --yes --privileged")
     made = cluster.api.get(path("deployments", "web", namespace=name))
     assert made["spec"]["template"]["spec"]["serviceAccountName"] == account
     cluster.api.delete(path("clusterrolebindings", f"harness:{name}:{account}:cluster-admin"))
 
 
 @pytest.mark.nightly(reason="installs with other values")
-def test_without_their_contents_others_secrets_wait_for_a_signature(cluster, tmp_path):
-    name, kiro = cluster.namespace("shop"), Person.at(cluster.paths, "kiro", tmp_path / "kiro")
-    bob = Person.at(cluster.paths, "bob", tmp_path / "bob")
+def test_deleting_others_secrets_needs_approval_if_contents_are_not_recorded(cluster, tmp_path):
+    name, kiro = cluster.namespace("shop"), ShellUser.at(cluster.paths, "kiro", tmp_path / "kiro")
+    bob = ShellUser.at(cluster.paths, "bob", tmp_path / "bob")
     first, second = (path("secrets", each, namespace=name) for each in ("first", "second"))
     for each in ("first", "second"):
         body = manifest("Secret", each, stringData={"key": "the only copy"})
         cluster.api.create(path("secrets", namespace=name), body)
     cluster.reconfigure(history={"secrets": False})
     try:
-        waiting.refused(lambda: cluster.delete("kiro", first, dry_run=True), "the deletion")
-        settle(cluster.api, mutating=True)
-        ok(kiro, f"kubectl -n {name} create secret generic own --from-literal=a=b")
+        waiting.until_denied(lambda: cluster.delete("kiro", first, dry_run=True), "the deletion")
+        wait_for_admission_reload(cluster.api, mutating=True)
+        run_successfully(kiro, f"kubectl -n {name} create secret generic own --from-literal=a=b")
         request, other = (cluster.delete("kiro", each).held() for each in (first, second))
         emptied = kiro.run(f"""kubectl -n {name} patch secret first -p '{{"data":null}}'""")
         assert request in emptied.text
-        ok(kiro, f"kubectl -n {name} delete secret own")
-        shown = ok(bob, f"kubectl countersign show {request}")
+        run_successfully(kiro, f"kubectl -n {name} delete secret own")
+        shown = run_successfully(bob, f"kubectl countersign show {request}")
         assert f"Delete or empty Secret {name}/first" in shown
         assert re.search("Permanently lost: the values of this Secret", shown), shown
         cluster.approve(request)

@@ -1,20 +1,22 @@
-"""The history's store on a real API server: a policy that blocks it, and who is recorded."""
+"""Tests the history store on a real API server: a policy that blocks writes to it, and whose
+changes are recorded.
+"""
 
 from contextlib import contextmanager
 
 import pytest
 
 from countersign.features.undo.history.entry import parse_entry
-from countersign.kube.document import parse
+from countersign.kube.document import parse_json
 from tests.controlplane import waiting
 from tests.controlplane.api import path
-from tests.controlplane.objects import DEFAULT, definition, manifest, unique
+from tests.controlplane.objects import DEFAULT, build_crd, manifest, unique_name
 
 STORE = "countersign-history"
 POLICIES = "admissionregistration.k8s.io/v1"
 
 
-def entries(cluster, namespace):
+def list_history_entries(cluster, namespace):
     found = cluster.api.list(
         path("configmaps", namespace=STORE),
         labelSelector=f"kube-countersign.dev/namespace={namespace}",
@@ -33,8 +35,8 @@ def wait_for_store(cluster, status):
 
 
 @contextmanager
-def secrets_denied(cluster):
-    name = unique("require-labels")
+def deny_secret_writes(cluster):
+    name = unique_name("require-labels")
     rule = {
         "apiGroups": [""],
         "apiVersions": ["v1"],
@@ -65,28 +67,28 @@ def secrets_denied(cluster):
 
 
 @pytest.mark.nightly(reason="blocks the history for all")
-def test_a_promised_deletion_waits_for_a_store_that_a_policy_blocks(cluster):
+def test_approved_deletion_is_denied_while_a_policy_blocks_the_history_store(cluster):
     name = cluster.namespace("shop")
     cluster.api.create(path("secrets", namespace=name), manifest("Secret", "key"))
     cluster.approve(request := cluster.delete_namespace("kiro", name).held())
     assert "with Secrets" in cluster.wait_for(request, "Approved")["kept"]
-    with secrets_denied(cluster):
+    with deny_secret_writes(cluster):
         denied = cluster.delete_namespace("kiro", name)
         assert (denied.ok, "cost-centre" in denied.message) == (False, True), denied.message
     cluster.delete_namespace("kiro", name).passed()
     cluster.api.wait_gone(path("namespaces", name), timeout=120)
-    assert "secrets" in {each.place.kind for each in entries(cluster, name)}
+    assert "secrets" in {each.place.kind for each in list_history_entries(cluster, name)}
 
 
 @pytest.mark.nightly(reason="waits for a namespace's deletion")
-def test_every_deleter_is_recorded_and_the_record_finds_nothing_missing(cluster):
+def test_history_records_all_deleters_and_reports_no_lost_objects(cluster):
     name = cluster.namespace("shop")
     for each in ("pruned", "collected"):
         cluster.api.create(path("configmaps", namespace=name), manifest("ConfigMap", each))
     cluster.approve(request := cluster.delete_namespace("kiro", name).held())
     cluster.wait_for(request, "Approved")
     cluster.delete_namespace("kiro", name).passed()
-    # The namespace controller begins after five seconds.
+    # The namespace controller starts deleting after five seconds.
     cluster.api.request("DELETE", path("configmaps", "pruned", namespace=name))
     record = path("configmaps", request, namespace="countersign")
     waiting.until(
@@ -95,14 +97,14 @@ def test_every_deleter_is_recorded_and_the_record_finds_nothing_missing(cluster)
     data = cluster.api.get(record)["data"]
     assert data["lost"] == "[]"
     everything = {name, "pruned", "collected"}
-    assert {each["name"] for each in parse(data["inventory"])["objects"]} == everything
-    assert {each.place.name for each in entries(cluster, name)} >= everything
+    assert {each["name"] for each in parse_json(data["inventory"])["objects"]} == everything
+    assert {each.place.name for each in list_history_entries(cluster, name)} >= everything
 
 
 @pytest.mark.nightly(reason="waits for a new API group")
-def test_scaling_a_custom_kind_is_recorded(cluster):
-    name, group = cluster.namespace("shop"), f"{unique('rollouts')}.example.com"
-    kind = definition("Rollout", group)
+def test_scaling_a_custom_resource_is_recorded(cluster):
+    name, group = cluster.namespace("shop"), f"{unique_name('rollouts')}.example.com"
+    kind = build_crd("Rollout", group)
     kind["spec"]["versions"][0]["subresources"] = {
         "scale": {"specReplicasPath": ".spec.replicas", "statusReplicasPath": ".status.replicas"}
     }
@@ -113,7 +115,9 @@ def test_scaling_a_custom_kind_is_recorded(cluster):
 
     def is_recorded():
         cluster.patch("kiro", f"{rollouts}/web/scale", {"spec": {"replicas": next(replicas)}})
-        return any(each.place.resource == "rollouts" for each in entries(cluster, name))
+        return any(
+            each.place.resource == "rollouts" for each in list_history_entries(cluster, name)
+        )
 
     with (
         cluster.api.kept(path("customresourcedefinitions"), kind),

@@ -1,4 +1,4 @@
-"""The image that the cluster's pods run: what is in it, what is not, and who it runs as."""
+"""Checks the container image: what it contains, what it omits, and which user it runs as."""
 
 from __future__ import annotations
 
@@ -25,13 +25,13 @@ pytestmark = pytest.mark.kind_only(reason="asks Docker about the image that pods
 
 MEGABYTES_AT_MOST = 150
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
-# By file name: shells, what makes or fetches programs, what installs.
+# File names of shells, compilers, download tools and package managers.
 UNWELCOME = {
     *("sh", "bash", "dash", "ash", "busybox", "zsh", "env", "perl"),
     *("cc", "gcc", "g++", "cpp", "clang", "tcc", "as", "ld", "make", "go", "rustc"),
     *("apt", "apt-get", "dpkg", "pip", "pip3", "curl", "wget", "git", "su", "mount"),
 }
-# What Docker puts into every container.
+# Files that Docker adds to every container.
 OF_DOCKER = (
     ".dockerenv",
     "dev",
@@ -46,10 +46,10 @@ OF_DOCKER = (
 
 @pytest.fixture(scope="module")
 def image() -> str:
-    return docker.build_image(docker.image_tag())
+    return docker.build_image(docker.compute_image_tag())
 
 
-def test_it_is_what_the_pods_run(cluster: Cluster, image: str) -> None:
+def test_pods_run_the_built_image(cluster: Cluster, image: str) -> None:
     pods = cluster.api.list(path("pods", namespace="countersign"))
     assert {container["image"] for pod in pods for container in pod["spec"]["containers"]} == {
         image
@@ -73,16 +73,16 @@ def files(image: str) -> Iterator[list[tarfile.TarInfo]]:
     docker.run("container", "rm", container)
 
 
-def test_small(inspected: dict[str, Any]) -> None:
+def test_image_is_within_the_size_limit(inspected: dict[str, Any]) -> None:
     assert inspected["Size"] / 1e6 <= MEGABYTES_AT_MOST
 
 
-def test_as_nobody(inspected: dict[str, Any]) -> None:
+def test_image_runs_countersign_as_a_non_root_user(inspected: dict[str, Any]) -> None:
     assert inspected["Config"]["User"] == "65532:65532"
     assert inspected["Config"]["Entrypoint"] == ["python3", "-m", "countersign"]
 
 
-def test_labels(inspected: dict[str, Any]) -> None:
+def test_image_has_oci_labels(inspected: dict[str, Any]) -> None:
     labels = {
         name.removeprefix("org.opencontainers.image."): value
         for name, value in inspected["Config"]["Labels"].items()
@@ -93,7 +93,7 @@ def test_labels(inspected: dict[str, Any]) -> None:
     assert {"description", "revision", "base.name"} <= set(labels)
 
 
-def test_nothing_but_python_runs(files: list[tarfile.TarInfo]) -> None:
+def test_python_is_the_only_executable_in_the_image(files: list[tarfile.TarInfo]) -> None:
     assert not [
         file.name for file in files if Path(file.name).name in UNWELCOME and not file.isdir()
     ]
@@ -107,18 +107,18 @@ def test_nothing_but_python_runs(files: list[tarfile.TarInfo]) -> None:
         for file in programs
         if not file.name.startswith(("usr/bin/python3", "usr/local/bin/python3"))
     ]
-    # Scripts of the standard library, which nothing but Python could run.
+    # These are scripts of the standard library, which only Python can run.
     assert not [name for name in beside_python if not name.endswith(".py")]
 
 
-def test_nobody_can_change_it_or_become_root(files: list[tarfile.TarInfo]) -> None:
+def test_image_files_are_root_owned_read_only_and_not_setuid(files: list[tarfile.TarInfo]) -> None:
     own = [file for file in files if not file.issym()]
     assert own
     assert not [file.name for file in own if file.mode & 0o7022 or (file.uid, file.gid) != (0, 0)]
 
 
-def test_what_it_is_made_of_can_be_scanned(files: list[tarfile.TarInfo]) -> None:
-    """Scanners read packages from these: Debian's by dpkg's files, Python's by their metadata."""
+def test_image_includes_package_metadata_for_scanners(files: list[tarfile.TarInfo]) -> None:
+    """Scanners find Debian packages in dpkg's status files, and Python packages in their metadata."""
     names = {file.name for file in files}
     assert {f"var/lib/dpkg/status.d/{package}" for package in ("libc6", "libssl3")} <= names
     locked = [
@@ -131,7 +131,7 @@ def test_what_it_is_made_of_can_be_scanned(files: list[tarfile.TarInfo]) -> None
         for name in names
         if name.endswith(".dist-info/METADATA")
     }
-    platform = {"colorama"}  # locked for other platforms
+    platform = {"colorama"}  # The lock file needs this only on other platforms.
     assert {name.lower().replace("_", "-").replace(".", "-") for name in locked} - known <= platform
 
 
@@ -142,7 +142,9 @@ def test_what_it_is_made_of_can_be_scanned(files: list[tarfile.TarInfo]) -> None
         ("--help", "countersign: no AI agent deletes an environment"),
     ],
 )
-def test_speaks_as_anybody_on_a_read_only_root(image: str, argument: str, shown: str) -> None:
+def test_image_runs_as_any_uid_on_a_read_only_filesystem(
+    image: str, argument: str, shown: str
+) -> None:
     restricted = (
         "--read-only",
         "--user",
@@ -160,13 +162,13 @@ def test_speaks_as_anybody_on_a_read_only_root(image: str, argument: str, shown:
 
 
 @pytest.mark.parametrize("process", ["webhook", "operator"])
-def test_both_processes_are_in_it(image: str, process: str) -> None:
+def test_image_can_start_the_webhook_and_the_operator(image: str, process: str) -> None:
     answer = docker.run("run", "--rm", "--read-only", image, process)
     assert answer.returncode == 2
     assert "COUNTERSIGN_API_SERVER" in answer.stderr
 
 
-def test_a_dependency_with_another_hash_is_not_installed(tmp_path: Path) -> None:
+def test_image_build_fails_on_a_dependency_hash_mismatch(tmp_path: Path) -> None:
     lock = (ROOT / "requirements.lock").read_text()
     [begin] = [number for number, line in enumerate(lock.splitlines()) if line.startswith("idna==")]
     name, first, *_ = lock.splitlines()[begin:]

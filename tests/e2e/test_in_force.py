@@ -1,18 +1,20 @@
-"""What the condition InForce of a new identity promises: from that moment on, the agent is held
-back.
+"""Once a new AgentIdentity has the condition InForce, the agent's protected requests require
+approval.
 """
 
 import pytest
 
 from tests.controlplane import people, waiting
 from tests.controlplane.api import path
-from tests.controlplane.objects import unique
+from tests.controlplane.objects import unique_name
 
 
 @pytest.mark.parametrize("time", range(3))
-def test_the_first_request_after_it_is_held(cluster, time):
+def test_first_deletion_after_in_force_condition_is_denied(cluster, time):
     namespace = cluster.namespace(f"home-{time}")
-    agent = cluster.new_service_account(unique("new"), "cluster-admin", namespace=people.AGENTS)
+    agent = cluster.new_service_account(
+        unique_name("new"), "cluster-admin", namespace=people.AGENTS
+    )
     url = path("agentidentities", agent)
     assert cluster.delete_namespace(agent, namespace, dry_run=True).ok, (
         "nobody knows it as an agent yet"

@@ -1,5 +1,5 @@
-"""Installing: what is refused changes nothing, what is installed is in force within a minute, and
-the self-test tells the two apart.
+"""A rejected installation changes nothing, a successful one protects the cluster within a minute,
+and the self-test distinguishes the two.
 """
 
 import json
@@ -11,7 +11,7 @@ import time
 import pytest
 import yaml
 
-from countersign.api.names import cluster_name
+from countersign.api.names import derive_cluster_name
 from countersign.app.selftest import AGENT_ACCOUNT, NAME
 from tests.chart.rendering import Chart
 from tests.controlplane import chart, people, waiting
@@ -38,13 +38,13 @@ def helm(cluster, *arguments, namespace=NAMESPACE, user="admin", values=None):
     return cluster.helm(user, *arguments, "--namespace", namespace, values=values)
 
 
-def without_a_name(cluster):
-    """No value but those that a control plane without pods needs."""
-    return {"outOfCluster": chart.values(cluster.paths)["outOfCluster"]}
+def build_minimal_values(cluster):
+    """Returns only the values that a control plane without pods needs."""
+    return {"outOfCluster": chart.load_installed_values(cluster.paths)["outOfCluster"]}
 
 
-def traces(cluster, namespace):
-    """What bears our names, or Helm's."""
+def list_release_objects(cluster, namespace):
+    """Lists the objects whose names mention Countersign or Helm."""
     found = [
         f"{kind}/{obj['metadata']['name']}"
         for kind in TRACES
@@ -61,7 +61,7 @@ def test_second_release_is_rejected_with_the_name_of_the_first(own):
         chart.CHART,
         "--create-namespace",
         namespace="elsewhere",
-        values=without_a_name(own),
+        values=build_minimal_values(own),
     )
     assert answer.returncode != 0
     said = f"the release {RELEASE} in the namespace {NAMESPACE}, and a cluster can have only one. Upgrade that (helm upgrade {RELEASE} -n {NAMESPACE})"
@@ -70,18 +70,18 @@ def test_second_release_is_rejected_with_the_name_of_the_first(own):
 
 
 def test_upgrade_with_invalid_values_changes_nothing(own):
-    before = traces(own, NAMESPACE)
+    before = list_release_objects(own, NAMESPACE)
     refused = (
         ({"requestTLL": "1h"}, "requestTLL"),
         ({"networkPolicy": {"from": ["10.0.0.1/32"]}}, "networkPolicy.from"),
     )
     for values, said in refused:
         answer = helm(
-            own, "upgrade", RELEASE, chart.CHART, values={**without_a_name(own), **values}
+            own, "upgrade", RELEASE, chart.CHART, values={**build_minimal_values(own), **values}
         )
         assert answer.returncode != 0, answer.stdout
         assert said in answer.stderr
-    assert traces(own, NAMESPACE) == before, "not even a release that failed"
+    assert list_release_objects(own, NAMESPACE) == before, "not even a release that failed"
 
 
 # --- the self-test ----------------------------------------------------------------------------
@@ -89,8 +89,8 @@ def test_upgrade_with_invalid_values_changes_nothing(own):
 
 @pytest.fixture
 def hooks(own):
-    """What `helm test` makes besides the pod."""
-    made = Chart(own.paths.bin / "helm").hooks(without_a_name(own))
+    """The objects that `helm test` creates in addition to the pod."""
+    made = Chart(own.paths.bin / "helm").hooks(build_minimal_values(own))
     text = yaml.safe_dump_all(made)
     applied = own.kubectl("admin", "apply", "-f", "-", stdin=text)
     assert applied.returncode == 0, applied.stderr
@@ -98,9 +98,9 @@ def hooks(own):
     own.kubectl("admin", "delete", "-f", "-", stdin=text)
 
 
-def selftest(cluster, *arguments):
+def run_selftest(cluster, *arguments):
     token = cluster.paths.state / "selftest-token"
-    token.write_text(people.token(cluster.api, NAMESPACE, NAME))
+    token.write_text(people.request_token(cluster.api, NAMESPACE, NAME))
     environment = {
         "PATH": os.environ["PATH"],
         "COUNTERSIGN_API_SERVER": cluster._backend.server.url,
@@ -114,11 +114,11 @@ def selftest(cluster, *arguments):
     )
 
 
-def left(cluster):
-    def gone():
+def list_selftest_leftovers(cluster):
+    def is_namespace_gone():
         return not cluster.api.exists(path("namespaces", NAME))
 
-    waiting.until(gone, "the throw-away namespace was to go", timeout=30)
+    waiting.until(is_namespace_gone, "the throw-away namespace was to go", timeout=30)
     return [
         obj["metadata"]["name"]
         for obj in cluster.api.list(path("agentidentities"))
@@ -130,14 +130,14 @@ def left(cluster):
 class TestSelfTest:
     @pytest.mark.nightly(reason="what else the self-test tells apart")
     def test_selftest_passes_when_protection_is_active(self, own):
-        ran = selftest(own)
+        ran = run_selftest(own)
         assert (ran.returncode, ran.stderr) == (0, ""), ran.stdout + ran.stderr
         assert ran.stdout.startswith("IN FORCE after ")
         assert len(ran.stdout.splitlines()) == 1
-        assert left(own) == []
+        assert list_selftest_leftovers(own) == []
 
     def test_agent_cannot_use_the_selftest_account_to_create_identities(self, own):
-        """The account that makes identities is no agent's to become."""
+        """No agent may act as the ServiceAccount that creates AgentIdentities."""
         answer = own.api_as("rogue").request(
             "POST",
             path("serviceaccounts", NAME, namespace=NAMESPACE) + "/token",
@@ -146,7 +146,7 @@ class TestSelfTest:
         assert answer.status == 403, answer.body
 
 
-# --- before there is anything -----------------------------------------------------------------
+# --- before Countersign is installed ---
 
 
 def check_namespace_of_agents_is_rejected(own):
@@ -158,30 +158,30 @@ def check_namespace_of_agents_is_rejected(own):
         "the API server was to forget the webhook",
     )
     answer = helm(
-        own, "install", RELEASE, chart.CHART, namespace="sandbox", values=without_a_name(own)
+        own, "install", RELEASE, chart.CHART, namespace="sandbox", values=build_minimal_values(own)
     )
     assert answer.returncode != 0
     assert (
         "The ServiceAccounts of the namespace sandbox are registered as agents (AgentIdentity sandboxed)"
         in answer.stderr
     )
-    assert traces(own, "sandbox") == []
+    assert list_release_objects(own, "sandbox") == []
 
 
 def check_protection_is_active_within_a_minute(own):
-    """With the agents there first; and in a namespace of any name, were it not for the accounts of
-    this harness.
+    """The agents are registered before the installation. Any namespace would work, but the test
+    harness's ServiceAccounts depend on this one.
     """
     began = time.monotonic()
-    chart.install(own.paths, own.paths.bin / "helm", {**without_a_name(own), **chart.ROOMY})
+    chart.install(own.paths, own.paths.bin / "helm", {**build_minimal_values(own), **chart.ROOMY})
     for process in chart.PROCESSES:
-        token = people.token(own.api, NAMESPACE, f"countersign-{process}")
+        token = people.request_token(own.api, NAMESPACE, f"countersign-{process}")
         (own.paths.tokens / process).write_text(token)
     own.start_operator()
     own.start_webhook()
     own.wait_in_force(60)
     print(f"\nfrom helm install to in force: {time.monotonic() - began:.1f} s")
-    name = cluster_name(own.uid)  # which nobody has given
+    name = derive_cluster_name(own.uid)  # The default name, since none was configured.
     assert (
         f'namespace "agents" on {name} '
         in own.delete_namespace("kiro", "agents", dry_run=True).message

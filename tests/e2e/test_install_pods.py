@@ -1,5 +1,5 @@
-"""Installing with an image and no other value, as the README says it, with the chart's own pods: in
-force within a minute, and `helm test` says so.
+"""Installs as the README says, with only the image value and the chart's own pods. Protection is
+active within a minute, and `helm test` confirms it.
 """
 
 import time
@@ -7,7 +7,7 @@ import time
 import pytest
 import yaml
 
-from countersign.api.names import cluster_name
+from countersign.api.names import derive_cluster_name
 from tests.chart.reference import CHART
 from tests.chart.rendering import IMAGE
 from tests.controlplane import chart, docker, waiting
@@ -15,7 +15,7 @@ from tests.controlplane.api import path
 from tests.controlplane.chart import NAMESPACE, RELEASE
 from tests.controlplane.kindbackend import KindBackend
 from tests.e2e import _life
-from tests.e2e._helm_test import helm, left
+from tests.e2e._helm_test import helm, list_selftest_leftovers
 
 pytestmark = pytest.mark.kind_only(
     reason="needs pods; tests/e2e/test_install.py has what a control plane without nodes can show"
@@ -23,24 +23,26 @@ pytestmark = pytest.mark.kind_only(
 IN_FORCE_WITHIN = 60.0
 
 
-def name_the_image(cluster):
-    """What the README names, in every node: as a registry would have it."""
+def tag_image_on_nodes(cluster):
+    """Tags the image on every node with the name that the README uses, as if it came from a
+    registry.
+    """
     backend = cluster._backend
     assert isinstance(backend, KindBackend)
     wanted = f"{IMAGE}:{yaml.safe_load((CHART / 'Chart.yaml').read_text())['appVersion']}"
-    own = f"docker.io/library/{docker.REPOSITORY}:{chart.values(cluster.paths)['image']['tag']}"
+    own = f"docker.io/library/{docker.REPOSITORY}:{chart.load_installed_values(cluster.paths)['image']['tag']}"
     for node in backend.nodes():
-        backend._docker(
+        backend._run_docker(
             "exec", node, "ctr", "--namespace", "k8s.io", "images", "tag", "--force", own, wanted
         )
 
 
 @pytest.fixture(scope="class")
 def seconds(cluster):
-    """From `helm install` to in force, on a cluster where the agents' identities were there
-    before.
+    """The seconds from `helm install` until protection is active, on a cluster whose
+    AgentIdentities already exist.
     """
-    name_the_image(cluster)
+    tag_image_on_nodes(cluster)
     _life.uninstall(cluster)
     try:
         began = time.monotonic()
@@ -64,8 +66,8 @@ def seconds(cluster):
 
 
 def test_approved_namespace_deletion_is_executed(cluster):
-    """The main job, through the chart's own Service and pods."""
-    name, request = cluster.approved_deletion()
+    """The core flow, through the chart's own Service and pods."""
+    name, request = cluster.create_approved_deletion()
     cluster.delete_namespace("kiro", name).passed()
     cluster.api.wait_gone(path("namespaces", name))
     cluster.wait_for(request, "Executed")
@@ -79,7 +81,7 @@ class TestInstallWithOnlyAnImage:
             .request("DELETE", path("namespaces", "agents"), params={"dryRun": "All"})
             .body["message"]
         )
-        assert f'namespace "agents" on {cluster_name(cluster.uid)} ' in message
+        assert f'namespace "agents" on {derive_cluster_name(cluster.uid)} ' in message
         assert seconds <= IN_FORCE_WITHIN
 
     @pytest.mark.usefixtures("seconds")
@@ -87,7 +89,7 @@ class TestInstallWithOnlyAnImage:
         "flags",
         [
             pytest.param((), id="as documented"),
-            # The flag that everybody knows: it fails where a hook is not named as its pod.
+            # This common flag fails if a hook's name differs from its pod's name.
             pytest.param(
                 ("--logs",), id="with its logs", marks=pytest.mark.nightly(reason="the same again")
             ),
@@ -100,7 +102,7 @@ class TestInstallWithOnlyAnImage:
         assert answer.returncode == 0, answer.stdout + answer.stderr
         assert "IN FORCE after " in answer.stdout + answer.stderr
         waiting.until(
-            lambda: not left(cluster),
+            lambda: not list_selftest_leftovers(cluster),
             "all of the test was to go",
-            explain=lambda: str(left(cluster)),
+            explain=lambda: str(list_selftest_leftovers(cluster)),
         )

@@ -1,5 +1,5 @@
-"""Each kind whose deletion is guarded: claims, volumes, definitions, kinds that environments list,
-and what owns data.
+"""Tests each kind whose deletion requires approval: PVCs, volumes, CRDs, kinds that environments
+list, and owners of data.
 """
 
 import pytest
@@ -8,33 +8,33 @@ from tests.controlplane import waiting
 from tests.controlplane.api import OURS, path
 from tests.controlplane.objects import (
     TEAM,
+    build_crd,
     claim,
-    definition,
     environment,
     manifest,
-    unique,
+    unique_name,
     volume,
 )
 
 GROUP = "forms.example.com"
 
-# --- the kinds --------------------------------------------------------------------------------
+# --- built-in kinds ---
 
 
-def test_a_persistent_volume(cluster):
-    name = unique("disk")
+def test_deleting_a_persistent_volume_requires_approval(cluster):
+    name = unique_name("disk")
     url = path("persistentvolumes", name)
     cluster.api.create(path("persistentvolumes"), volume(name))
     assert cluster.request(cluster.delete("kiro", url).held())["losses"]["volumes"] == 1
 
-    def going():
-        # Its controller may write to it between the signature and the deletion: another content is
-        # another request.
-        cluster.signed_for(lambda: cluster.delete("kiro", url))
+    def try_approved_deletion():
+        # The volume's controller may update it between the approval and the deletion. Changed
+        # content needs a new change request.
+        cluster.send_with_approval(lambda: cluster.delete("kiro", url))
         answer = cluster.api.request("GET", url)
         return not answer.ok or "deletionTimestamp" in answer.body["metadata"]
 
-    waiting.until(going, "what was signed for was to pass")
+    waiting.until(try_approved_deletion, "what was signed for was to pass")
     cluster.api.wait_gone(url)
 
 
@@ -43,12 +43,13 @@ def test_a_persistent_volume(cluster):
 
 @pytest.fixture(scope="module")
 def widgets(cluster):
-    """A custom kind that the team of its name lists; agents may delete it.
+    """A custom kind that agents have RBAC permission to delete, and that a team's environment
+    lists.
 
-    Returns the plural, which is the team's name too.
+    Returns the plural, which is also the team's name.
     """
-    word = unique("widget").replace("-", "")
-    body = definition(word.capitalize(), GROUP)
+    word = unique_name("widget").replace("-", "")
+    body = build_crd(word.capitalize(), GROUP)
     plural = f"{word}s"
     role = manifest(
         "ClusterRole",
@@ -74,12 +75,14 @@ def widgets(cluster):
         waiting.until(
             lambda: (
                 cluster.api.request(
-                    "POST", _objects(plural, namespace), _object(plural, "probe")
+                    "POST",
+                    _build_collection_url(plural, namespace),
+                    _build_custom_object(plural, "probe"),
                 ).ok
             ),
             "a new kind",
         )
-        probe = f"{_objects(plural, namespace)}/probe"
+        probe = f"{_build_collection_url(plural, namespace)}/probe"
         waiting.until(
             lambda: cluster.delete("kiro", probe, dry_run=True).outcome != "",
             "a listed kind's deletion was to reach the webhook",
@@ -87,28 +90,28 @@ def widgets(cluster):
         yield plural
 
 
-def _objects(plural, namespace):
+def _build_collection_url(plural, namespace):
     return f"/apis/{GROUP}/v1/namespaces/{namespace}/{plural}"
 
 
-def _object(plural, name):
+def _build_custom_object(plural, name):
     return manifest(plural[:-1].capitalize(), name, api=f"{GROUP}/v1", spec={"size": 1})
 
 
-def test_a_listed_kind_that_we_may_not_read_is_refused_with_the_role_that_is_missing(
-    cluster, widgets
-):
+def test_denial_for_an_unreadable_listed_kind_names_the_missing_role(cluster, widgets):
     namespace = cluster.namespace("listed", {TEAM: widgets})
-    cluster.api.create(_objects(widgets, namespace), _object(widgets, "one"))
+    cluster.api.create(
+        _build_collection_url(widgets, namespace), _build_custom_object(widgets, "one")
+    )
 
-    def asked():
-        return cluster.delete("kiro", f"{_objects(widgets, namespace)}/one")
+    def try_delete():
+        return cluster.delete("kiro", f"{_build_collection_url(widgets, namespace)}/one")
 
     waiting.until(
-        lambda: "is not in the webhook's cache yet" not in asked().message,
+        lambda: "is not in the webhook's cache yet" not in try_delete().message,
         "the webhook was to know the namespace",
     )
-    answer = asked()
+    answer = try_delete()
     assert not answer.ok
     assert f'{OURS}/aggregate-to-webhook: "true"' in answer.message, answer.message
     assert f"{widgets}.{GROUP}" in answer.message
@@ -118,10 +121,10 @@ def test_a_listed_kind_that_we_may_not_read_is_refused_with_the_role_that_is_mis
         for each in cluster.api.list(path("changerequests"))
         if each["spec"]["target"]["resource"] == widgets
     ]
-    assert cluster.api.exists(f"{_objects(widgets, namespace)}/one")
+    assert cluster.api.exists(f"{_build_collection_url(widgets, namespace)}/one")
 
 
-def test_a_listed_kind_that_we_may_read_waits_for_signatures(cluster, widgets):
+def test_deleting_a_readable_listed_kind_requires_approval(cluster, widgets):
     namespace, elsewhere = (
         cluster.namespace("listed", {TEAM: widgets}),
         cluster.namespace("unlisted"),
@@ -133,8 +136,10 @@ def test_a_listed_kind_that_we_may_read_waits_for_signatures(cluster, widgets):
         rules=[{"apiGroups": [GROUP], "resources": [widgets], "verbs": ["get"]}],
     )
     for place in (namespace, elsewhere):
-        cluster.api.create(_objects(widgets, place), _object(widgets, "one"))
-    one = f"{_objects(widgets, namespace)}/one"
+        cluster.api.create(
+            _build_collection_url(widgets, place), _build_custom_object(widgets, "one")
+        )
+    one = f"{_build_collection_url(widgets, namespace)}/one"
     with cluster.api.kept(path("clusterroles"), role):
         waiting.until(
             lambda: cluster.delete("kiro", one).outcome == "Pending",
@@ -147,13 +152,13 @@ def test_a_listed_kind_that_we_may_read_waits_for_signatures(cluster, widgets):
         cluster.approve(request)
         cluster.delete("kiro", one).passed()
         cluster.api.wait_gone(one)
-    cluster.delete("kiro", f"{_objects(widgets, elsewhere)}/one").passed()
+    cluster.delete("kiro", f"{_build_collection_url(widgets, elsewhere)}/one").passed()
 
 
-# --- what owns data ---------------------------------------------------------------------------
+# --- owners of data ---
 
 
-def owned(owner, name):
+def build_owned_pvc(owner, name):
     reference = {
         **{key: owner[key] for key in ("apiVersion", "kind")},
         **{key: owner["metadata"][key] for key in ("name", "uid")},
@@ -161,11 +166,11 @@ def owned(owner, name):
     return claim(name, ownerReferences=[reference])
 
 
-def test_a_database_waits_for_signatures_which_tell_the_claims_that_go_with_it(cluster):
+def test_deleting_a_database_requires_approval_and_lists_its_pvcs(cluster):
     group = "postgresql.cnpg.io"
     role = manifest(
         "ClusterRole",
-        unique("databases-for-agents"),
+        unique_name("databases-for-agents"),
         labels={f"{OURS}/aggregate-to-agent": "true"},
         rules=[{"apiGroups": [group], "resources": ["clusters"], "verbs": ["delete"]}],
     )
@@ -175,14 +180,14 @@ def test_a_database_waits_for_signatures_which_tell_the_claims_that_go_with_it(c
         path("persistentvolumeclaims", namespace=home),
     )
     with (
-        cluster.api.kept(path("customresourcedefinitions"), definition("Cluster", group)),
+        cluster.api.kept(path("customresourcedefinitions"), build_crd("Cluster", group)),
         cluster.api.kept(path("clusterroles"), role),
     ):
         body = manifest("Cluster", "pg", api=f"{group}/v1")
         waiting.until(lambda: cluster.api.request("POST", databases, body).ok, "a new kind")
         database = cluster.api.get(f"{databases}/pg")
         for name in ("pg-1", "pg-2"):
-            cluster.api.create(claims, owned(database, name))
+            cluster.api.create(claims, build_owned_pvc(database, name))
         waiting.until(
             lambda: cluster.delete("kiro", f"{databases}/pg").outcome == "Pending",
             "the roles were to be aggregated",

@@ -1,4 +1,6 @@
-"""What agents write is labelled, or in the audit log; what they leave unchanged is not."""
+"""An agent's writes are labelled or appear in the audit log. Objects that it leaves unchanged get
+no label.
+"""
 
 import pytest
 import yaml
@@ -8,19 +10,19 @@ from tests.controlplane.api import path
 from tests.controlplane.objects import (
     AGENT,
     CREATED_BY,
+    build_crd,
     claim,
-    definition,
     deployment,
     manifest,
     pod,
-    unique,
+    unique_name,
     volume,
 )
 
 REMOVAL = [{"op": "remove", "path": f"/metadata/labels/{AGENT.replace('/', '~1')}"}]
 
 
-def label(stored):
+def get_agent_label(stored):
     return stored["metadata"].get("labels", {}).get(AGENT)
 
 
@@ -28,28 +30,29 @@ def label(stored):
 def workshop(cluster):
     """A namespace that is nobody's own work.
 
-    No environment holds people back any more, and the API server has loaded the policies.
+    No environment requires approval from humans any more, and the API server has loaded the
+    policies.
     """
     name = cluster.namespace("workshop")
 
-    def loaded():
+    def are_policies_loaded():
         by_agent = cluster.api_as("kiro").create(
-            path("deployments", namespace=name), deployment(unique("probe")), dryRun="All"
+            path("deployments", namespace=name), deployment(unique_name("probe")), dryRun="All"
         )
         by_person = cluster.api_as("alice").create(
-            path("namespaces"), manifest("Namespace", unique("probe")), dryRun="All"
+            path("namespaces"), manifest("Namespace", unique_name("probe")), dryRun="All"
         )
-        return label(by_agent) == "kiro" and CREATED_BY not in by_person["metadata"].get(
+        return get_agent_label(by_agent) == "kiro" and CREATED_BY not in by_person["metadata"].get(
             "annotations", {}
         )
 
-    waiting.until(loaded, "the API server was to load the policies")
+    waiting.until(are_policies_loaded, "the API server was to load the policies")
     return name
 
 
-def writes(namespace):
-    """One object of each kind of things that matter, and its collection."""
-    name = unique("made")
+def build_sample_objects(namespace):
+    """Returns one object of each relevant kind, with its collection URL."""
+    name = unique_name("made")
     return {
         "Pod": (path("pods", namespace=namespace), pod(name)),
         "Deployment": (path("deployments", namespace=namespace), deployment(name)),
@@ -60,20 +63,21 @@ def writes(namespace):
     }
 
 
-@pytest.mark.parametrize("kind", list(writes("x")))
-def test_what_an_agent_makes_bears_its_name(cluster, workshop, kind):
-    """Also where the file has another agent's."""
-    collection, body = writes(workshop)[kind]
+@pytest.mark.parametrize("kind", list(build_sample_objects("x")))
+def test_object_created_by_an_agent_is_labelled_with_its_name(cluster, workshop, kind):
+    """This holds even if the manifest carries another agent's label."""
+    collection, body = build_sample_objects(workshop)[kind]
     body["metadata"]["labels"] = {**body["metadata"].get("labels", {}), AGENT: "rogue"}
     made = cluster.api_as("kiro").create(collection, body)
-    assert label(made) == "kiro"
-    noted = kind in ("Namespace", "Deployment", "PersistentVolumeClaim")  # what may be own work
+    assert get_agent_label(made) == "kiro"
+    # Only these kinds can be own work.
+    noted = kind in ("Namespace", "Deployment", "PersistentVolumeClaim")
     assert (made["metadata"].get("annotations", {}).get(CREATED_BY) is not None) == noted
 
 
-def test_what_an_agent_replaces_from_its_file_stays_its_own_work(cluster, workshop):
-    """`kubectl replace` sends the file, which has no marks."""
-    kiro, body = cluster.api_as("kiro"), deployment(unique("web"))
+def test_object_stays_own_work_after_kubectl_replace(cluster, workshop):
+    """`kubectl replace` sends the file's content, which lacks our labels and annotations."""
+    kiro, body = cluster.api_as("kiro"), deployment(unique_name("web"))
     kiro.create(path("deployments", namespace=workshop), body)
     url = path("deployments", body["metadata"]["name"], namespace=workshop)
     kiro.request("PUT", url, body).passed()
@@ -84,27 +88,27 @@ def test_what_an_agent_replaces_from_its_file_stays_its_own_work(cluster, worksh
     kiro.delete(url)
 
 
-def test_what_others_make_does_not(cluster, workshop):
-    for kind, (collection, body) in writes(workshop).items():
+def test_object_created_by_a_human_gets_no_agent_label(cluster, workshop):
+    for kind, (collection, body) in build_sample_objects(workshop).items():
         made = cluster.api_as("alice").create(collection, body)
-        assert label(made) is None, kind
+        assert get_agent_label(made) is None, kind
         assert CREATED_BY not in made["metadata"].get("annotations", {}), kind
 
 
-def test_what_controllers_make_for_an_agent_does_not(cluster, workshop):
-    name = unique("made")
+def test_replicaset_of_an_agents_deployment_gets_no_agent_label(cluster, workshop):
+    name = unique_name("made")
     cluster.api_as("kiro").create(path("deployments", namespace=workshop), deployment(name))
 
-    def mine():
+    def list_replicasets():
         sets = cluster.api.list(path("replicasets", namespace=workshop))
         return [each for each in sets if each["metadata"]["name"].startswith(name)]
 
-    waiting.until(lambda: bool(mine()), "the deployment controller was to follow")
-    assert label(mine()[0]) is None
+    waiting.until(lambda: bool(list_replicasets()), "the deployment controller was to follow")
+    assert get_agent_label(list_replicasets()[0]) is None
 
 
-def test_an_update_that_changes_nothing_stays_one(cluster):
-    name = unique("same")
+def test_labelling_keeps_a_no_op_update_a_no_op(cluster):
+    name = unique_name("same")
     body = manifest("ClusterRole", name, rules=[])
     first, second = (
         cluster.api_as("kiro").apply(path("clusterroles", name), body) for _ in range(2)
@@ -113,12 +117,14 @@ def test_an_update_that_changes_nothing_stays_one(cluster):
     assert first["metadata"]["resourceVersion"] == second["metadata"]["resourceVersion"]
 
 
-def test_what_can_bear_no_label_is_in_the_audit_log_with_agent_and_sponsor(cluster):
-    """Deletions, also of whole collections, and entries into pods; of others' nothing."""
+def test_audit_log_names_agent_and_sponsor_for_unlabellable_requests(cluster):
+    """This covers deletions, deletions of collections, and exec into pods. Other users' requests
+    get no audit annotations.
+    """
     name = cluster.namespace("audited", user="kiro")
     pods = path("pods", namespace=name)
     for user in ("kiro", "alice"):
-        api, mine = cluster.api_as(user), unique("audited")
+        api, mine = cluster.api_as(user), unique_name("audited")
         api.create(pods, pod(mine))
         api.request("POST", f"{pods}/{mine}/exec", None, {"command": "true", "stdout": "true"})
         api.delete(f"{pods}/{mine}", {"gracePeriodSeconds": 0})
@@ -128,7 +134,7 @@ def test_what_can_bear_no_label_is_in_the_audit_log_with_agent_and_sponsor(clust
 
     logged = []
 
-    def events(username):
+    def list_audit_events(username):
         return [
             event
             for event in logged
@@ -138,16 +144,16 @@ def test_what_can_bear_no_label_is_in_the_audit_log_with_agent_and_sponsor(clust
 
     kiro, alice = "system:serviceaccount:agents:kiro", "alice@example.com"
 
-    def all_there():
+    def are_all_events_logged():
         logged[:] = cluster.audit()
         return all(
-            {event["verb"] for event in events(username)}
+            {event["verb"] for event in list_audit_events(username)}
             >= {"create", "delete", "deletecollection"}
             for username in (kiro, alice)
         )
 
-    waiting.until(all_there, "everything was to be in the audit log")
-    for event in events(kiro):
+    waiting.until(are_all_events_logged, "everything was to be in the audit log")
+    for event in list_audit_events(kiro):
         if event["verb"].startswith("delete"):
             marks = {
                 key: (event.get("annotations") or {}).get(f"countersign-label/{key}")
@@ -156,39 +162,39 @@ def test_what_can_bear_no_label_is_in_the_audit_log_with_agent_and_sponsor(clust
             assert marks == {"agent": "kiro", "sponsor": "alice"}, (
                 f"{event['verb']} {event['requestURI']}"
             )
-    for event in events(alice):
+    for event in list_audit_events(alice):
         assert not [
             key for key in (event.get("annotations") or {}) if key.startswith("countersign")
         ], event["requestURI"]
 
 
-# --- what an agent leaves unchanged, in `kubectl diff` and in a plan of Terraform's ---------------
+# --- unchanged objects in `kubectl diff` and Terraform plans ---
 
 
-def test_a_plan_that_removes_the_label_is_applied_once(cluster, workshop):
-    """Terraform sends a JSON patch that removes labels that are not in its file."""
-    kiro, body = cluster.api_as("kiro"), deployment(unique("web"))
+def test_terraform_patch_that_only_removes_the_agent_label_converges(cluster, workshop):
+    """Terraform sends a JSON patch that removes labels missing from its configuration."""
+    kiro, body = cluster.api_as("kiro"), deployment(unique_name("web"))
     body["metadata"]["labels"] = {"app": "web"}
     made = kiro.create(path("deployments", namespace=workshop), body)
-    assert label(made) == "kiro"
+    assert get_agent_label(made) == "kiro"
     url = path("deployments", body["metadata"]["name"], namespace=workshop)
     assert kiro.patch(url, REMOVAL, kind="json")["metadata"]["labels"] == {"app": "web"}
     assert cluster.api.get(url)["metadata"]["labels"] == {"app": "web"}
     grown = kiro.patch(url, [{"op": "replace", "path": "/spec/replicas", "value": 2}], kind="json")
-    assert label(grown) == "kiro", "what the agent changes bears its name again"
+    assert get_agent_label(grown) == "kiro", "what the agent changes bears its name again"
     kept = kiro.patch(
         url, [*REMOVAL, {"op": "replace", "path": "/spec/replicas", "value": 3}], kind="json"
     )
-    assert label(kept) == "kiro", "a change cannot go without the label"
+    assert get_agent_label(kept) == "kiro", "a change cannot go without the label"
 
 
-def test_an_agents_diff_has_the_label_only_with_a_change(cluster, tmp_path):
-    """Of a kind that no controller writes to while kubectl compares."""
+def test_kubectl_diff_shows_the_agent_label_only_with_a_real_change(cluster, tmp_path):
+    """Uses a kind that no controller updates while kubectl compares."""
     rule, file = (
         {"apiGroups": [""], "resources": ["pods"], "verbs": ["get"]},
         tmp_path / "reader.yaml",
     )
-    body = manifest("ClusterRole", unique("reader"), rules=[rule])
+    body = manifest("ClusterRole", unique_name("reader"), rules=[rule])
     file.write_text(yaml.safe_dump(body))
     command = ("--server-side", "--force-conflicts", "-f", str(file))
     assert cluster.kubectl("alice", "apply", *command).returncode == 0
@@ -198,11 +204,11 @@ def test_an_agents_diff_has_the_label_only_with_a_change(cluster, tmp_path):
     assert f"+    {AGENT}: kiro" in cluster.kubectl("kiro", "diff", *command).stdout
 
 
-def test_a_controller_owns_the_namespaces_that_it_makes(cluster):
-    """One of the known kinds, as soon as it is installed; for others the refusal names the chart's
-    value.
+def test_known_controller_kind_may_own_the_namespaces_it_creates(cluster):
+    """A known kind may own namespaces as soon as its CRD is installed. For other kinds, the denial
+    names the chart value to set.
     """
-    definition_of_tenants = definition("Tenant", "capsule.clastix.io", scope="Cluster")
+    definition_of_tenants = build_crd("Tenant", "capsule.clastix.io", scope="Cluster")
     with cluster.api.kept(path("customresourcedefinitions"), definition_of_tenants):
         tenants = "/apis/capsule.clastix.io/v1/tenants"
         waiting.until(lambda: cluster.api.request("GET", tenants).ok, "tenants were to be served")
@@ -213,9 +219,9 @@ def test_a_controller_owns_the_namespaces_that_it_makes(cluster):
             "name": "oil",
             "uid": made["metadata"]["uid"],
         }
-        body = manifest("Namespace", unique("oil"))
+        body = manifest("Namespace", unique_name("oil"))
         body["metadata"]["ownerReferences"] = [owner]
-        cluster.noticed()  # wakes the operator
+        cluster.create_operator_probe()  # This triggers a reconcile in the operator.
         waiting.until(
             lambda: (
                 cluster.api_as("alice")

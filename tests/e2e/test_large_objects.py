@@ -1,5 +1,5 @@
-"""The heaviest Roles that the API server stores do not end the operator, which watches all of
-them.
+"""The operator watches all Roles, and must not crash on the largest ones that the API server
+stores.
 """
 
 import time
@@ -8,7 +8,7 @@ import pytest
 
 from tests.controlplane import waiting
 from tests.controlplane.api import path
-from tests.controlplane.objects import manifest, unique
+from tests.controlplane.objects import manifest, unique_name
 
 RULE = {"verbs": ["get"], "apiGroups": [""], "resources": ["configmaps"]}
 HEAVY = {
@@ -18,15 +18,15 @@ HEAVY = {
 
 
 @pytest.mark.parametrize("rules", HEAVY.values(), ids=HEAVY.keys())
-def test_the_operator_outlives_a_heavy_role(cluster, rules):
+def test_operator_survives_a_very_large_role(cluster, rules):
     lease = path("leases", "countersign-operator", namespace="countersign")
     leader = cluster.api.get(lease)["spec"]["holderIdentity"]
     url = path("roles", namespace="default")
-    role = manifest("Role", unique("heavy"), rules=rules)
+    role = manifest("Role", unique_name("heavy"), rules=rules)
     try:
         cluster.api.create(url, role)
-        time.sleep(2)  # for the event
-        waiting.until(cluster.noticed(), "the operator was to go on")
+        time.sleep(2)  # Wait for the watch event.
+        waiting.until(cluster.create_operator_probe(), "the operator was to go on")
         assert cluster.api.get(lease)["spec"]["holderIdentity"] == leader
     finally:
         cluster.api.request("DELETE", f"{url}/{role['metadata']['name']}")

@@ -1,5 +1,5 @@
-"""The last resort of docs/breaking-glass.md as somebody on call types it, with people held back and
-no webhook.
+"""Runs the last resort of docs/breaking-glass.md as an on-call user, while humans require approval
+and the webhook is down.
 """
 
 import pytest
@@ -21,9 +21,7 @@ SELDOM = pytest.mark.nightly(reason="the last resort under other settings")
         pytest.param("Agents", "static manifest", marks=SELDOM),
     ],
 )
-def test_one_line_frees_everybody_and_helm_brings_the_guards_back_or_uninstalls(
-    tmp_path, level, beside
-):
+def test_last_resort_unblocks_everybody_and_helm_can_restore_or_uninstall(tmp_path, level, beside):
     with _life.bare_cluster(tmp_path / "cluster") as own:
         _life.install(own)
         if beside == "static manifest":
@@ -33,9 +31,9 @@ def test_one_line_frees_everybody_and_helm_brings_the_guards_back_or_uninstalls(
         ).check_returncode()
         stuck, held = own.namespace("stuck"), "kiro" if level == "Agents" else "alice"
         upgrade = ("upgrade", CHART, "--reuse-values", "--set", f"default.protectFrom={level}")
-        _life.release(own, "alice", *upgrade).check_returncode()
+        _life.run_helm_on_release(own, "alice", *upgrade).check_returncode()
 
-        def break_glass():
+        def run_last_resort():
             waiting.until(
                 lambda: own.delete_namespace(held, stuck, dry_run=True).would_wait,
                 "the deletion was to wait",
@@ -45,18 +43,22 @@ def test_one_line_frees_everybody_and_helm_brings_the_guards_back_or_uninstalls(
                 own.stop_operator()
             assert "failed calling webhook" in own.delete_namespace(held, stuck).message
             own.delete("rogue", path("clusterroles", "countersign-operator")).refused()
-            _life.typed(own, "alice", "docs/breaking-glass.md", section="Turn Countersign off")
+            _life.run_documented_commands(
+                own, "alice", "docs/breaking-glass.md", section="Turn Countersign off"
+            )
             waiting.until(lambda: not own.guards(), "the guards were to go", timeout=60)
-            waiting.allowed(lambda: own.delete_namespace(held, stuck, dry_run=True), "the deletion")
+            waiting.until_allowed(
+                lambda: own.delete_namespace(held, stuck, dry_run=True), "the deletion"
+            )
 
-        break_glass()
+        run_last_resort()
         if beside == "operator":
-            _life.release(own, "alice", *upgrade).check_returncode()
+            _life.run_helm_on_release(own, "alice", *upgrade).check_returncode()
             own.start_webhook()
             own.wait_in_force()
-            break_glass()
+            run_last_resort()
         own.kubectl(
             "alice", "-n", NAMESPACE, "delete", "deployment", "countersign-operator"
         ).check_returncode()
-        done = _life.release(own, "alice", "uninstall")
+        done = _life.run_helm_on_release(own, "alice", "uninstall")
         assert done.returncode == 0, done.stderr

@@ -1,6 +1,4 @@
-"""What the chart grants to the two processes is enough for all they do, and nothing of it is too
-much.
-"""
+"""The chart grants the webhook and the operator all the permissions that they need, and no others."""
 
 import pytest
 
@@ -8,7 +6,7 @@ from countersign.api import protected_kinds
 from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.chart import NAMESPACE
-from tests.controlplane.objects import unique
+from tests.controlplane.objects import unique_name
 
 PATIENCE = 30.0
 PROCESSES = ("webhook", "operator")
@@ -28,8 +26,10 @@ GUARDS = (*POLICY_KINDS, "mutatingadmissionpolicies", "mutatingadmissionpolicybi
 Right = tuple[str, str]
 """A verb, and a resource as `resource/subresource.group`."""
 
-RUNNING = [str(kind) if kind.group else f"{kind.resource}." for kind in protected_kinds.RUNNING]
-SHARED = [f"{kind.resource}.{kind.group}" for kind in protected_kinds.SHARED]
+RUNNING = [
+    str(kind) if kind.group else f"{kind.resource}." for kind in protected_kinds.RUNNING_KINDS
+]
+SHARED = [f"{kind.resource}.{kind.group}" for kind in protected_kinds.SHARED_INFRASTRUCTURE_KINDS]
 
 SELDOM = {
     "webhook": {
@@ -140,22 +140,29 @@ SELDOM = {
         ("list", "ingresses.networking.k8s.io"): "what would go with a namespace",
     },
 }
-"""Rights that no run needs for sure, each with the occasion that asks for it."""
+"""Permissions that a test run may not use, each with the situation that needs it."""
 """Method, path, body."""
 
 
 @pytest.mark.parametrize("process", PROCESSES)
-def test_nothing_that_a_process_did_was_refused_by_rbac(cluster, process):
-    """In all suites until now; what this module asked for in their names is told apart by its
-    client.
+def test_rbac_denied_no_request_of_the_webhook_or_operator(cluster, process):
+    """Covers all tests run so far. Requests that this module sent with the processes' credentials
+    are excluded by user agent.
 
-    A verb on a resource that was allowed at another time is no missing right: a restarted API
-    server refuses all while it reads the roles. example.com's kinds are read by a role that a suite
-    takes away on purpose. A ConfigMap that owns a claim is there by that proof.
+    A permission that was allowed at another time is not missing, because a restarted API server
+    denies everything while it loads the roles. The example.com kinds are read through a role that a
+    test removes on purpose. A ConfigMap that owns a PVC is assumed to exist because of that
+    reference.
     """
-    own = _asked(cluster, process)
-    allowed = {_right(event) for event in own if _verdict(event) == "allow"}
-    refused = {_right(event) for event in own if _verdict(event) == "forbid"} - allowed
+    own = _list_process_requests(cluster, process)
+    allowed = {
+        _extract_permission(event) for event in own if _get_authorization_decision(event) == "allow"
+    }
+    refused = {
+        _extract_permission(event)
+        for event in own
+        if _get_authorization_decision(event) == "forbid"
+    } - allowed
     assert allowed
     assert {right for right in refused if not right[1].endswith("example.com")} <= {
         ("get", "configmaps.")
@@ -163,30 +170,32 @@ def test_nothing_that_a_process_did_was_refused_by_rbac(cluster, process):
 
 
 @pytest.mark.parametrize("process", PROCESSES)
-def test_every_right_is_used_or_has_its_occasion(cluster, process):
-    """A rule that nothing asks for, in the suites until now and in an agent's refusal, is one too
-    many.
-    """
+def test_every_granted_permission_is_used_or_justified(cluster, process):
+    """A permission is unnecessary if neither the earlier tests nor the denial of an agent uses it."""
     refused_once = cluster.delete_namespace("kiro", cluster.namespace("asked"))
     assert not refused_once.ok
-    # A watch is in the audit log once it has ended.
+    # A watch appears in the audit log only after it ends.
     (cluster.restart_webhook if process == "webhook" else cluster.restart_operator)()
-    held = _held(cluster, process)
+    held = _list_granted_permissions(cluster, process)
 
-    def idle():
-        used = {_right(event) for event in _asked(cluster, process) if _verdict(event) == "allow"}
+    def find_unused_permissions():
+        used = {
+            _extract_permission(event)
+            for event in _list_process_requests(cluster, process)
+            if _get_authorization_decision(event) == "allow"
+        }
         return held - used - SELDOM[process].keys()
 
     waiting.until(
-        lambda: not idle(),
+        lambda: not find_unused_permissions(),
         "every right was to be used: take these away, or say when they are",
         timeout=PATIENCE,
-        explain=lambda: str(sorted(idle())),
+        explain=lambda: str(sorted(find_unused_permissions())),
     )
     assert SELDOM[process].keys() - held == set(), "these are not granted any more"
 
 
-def _asked(cluster, process):
+def _list_process_requests(cluster, process):
     username = f"system:serviceaccount:{NAMESPACE}:countersign-{process}"
     asked = [event for event in cluster.audit() if event["user"].get("username") == username]
     assert asked, "the audit log holds nothing of it: the audit policy leaves it out"
@@ -195,8 +204,8 @@ def _asked(cluster, process):
     ]
 
 
-def _held(cluster, process):
-    """By its own two roles, as they are in the cluster."""
+def _list_granted_permissions(cluster, process):
+    """Reads the permissions from the process's two roles in the cluster."""
     name = f"countersign-{process}"
     rules = [
         *cluster.api.get(path("clusterroles", name))["rules"],
@@ -211,11 +220,11 @@ def _held(cluster, process):
     }
 
 
-def _verdict(event):
+def _get_authorization_decision(event):
     return str(event.get("annotations", {}).get("authorization.k8s.io/decision", ""))
 
 
-def _right(event):
+def _extract_permission(event):
     """The verb, and the resource as `resource/subresource.group`."""
     target = event.get("objectRef", {})
     resource = "/".join(
@@ -224,10 +233,10 @@ def _right(event):
     return event["verb"], f"{resource}.{target.get('apiGroup', '')}"
 
 
-def test_what_the_operator_only_watches_stays_as_it_is(cluster):
-    """By default kopf removes the finalizer that all operators made with kopf share."""
+def test_operator_leaves_other_operators_kopf_finalizer_in_place(cluster):
+    """By default, kopf removes the finalizer that all kopf-based operators share."""
     others = "kopf.zalando.org/KopfFinalizerMarker"
-    name = unique("of-another-operator")
+    name = unique_name("of-another-operator")
     url = path("namespaces", name)
     cluster.api.create(
         path("namespaces"),
@@ -238,7 +247,7 @@ def test_what_the_operator_only_watches_stays_as_it_is(cluster):
         },
     )
     try:
-        waiting.until(cluster.noticed(), "the operator was to have heard of it")
+        waiting.until(cluster.create_operator_probe(), "the operator was to have heard of it")
         assert cluster.api.get(url)["metadata"]["finalizers"] == [others]
     finally:
         cluster.api.patch(url, {"metadata": {"finalizers": None}})

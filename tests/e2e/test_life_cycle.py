@@ -9,7 +9,7 @@ import subprocess
 
 import pytest
 
-from countersign.api.crds import manifests
+from countersign.api.crds import build_crds
 from tests.controlplane import chart, waiting
 from tests.controlplane.api import path
 from tests.controlplane.chart import CHART, NAMESPACE
@@ -32,67 +32,69 @@ def own(tmp_path_factory):
         yield cluster
 
 
-def definitions(cluster):
+def read_crd_specs(cluster):
     return {
         each["metadata"]["name"]: each["spec"]
         for each in cluster.api.list(path("customresourcedefinitions"))
     }
 
 
-def number(cluster):
-    done = _life.release(cluster, "alice", "history", "--output", "json")
+def get_release_revision(cluster):
+    done = _life.run_helm_on_release(cluster, "alice", "history", "--output", "json")
     return int(json.loads(done.stdout)[-1]["revision"])
 
 
-def in_force(cluster):
+def assert_protection_active(cluster):
     cluster.delete_namespace("rogue", cluster.namespace("guarded")).held()
 
 
 def install_chart_with_other_crds(own, tmp_path):
-    """Installed by a chart of another version, where agents are at work already."""
+    """Installs a chart of another version on a cluster where agents are already working."""
     own.namespace("before", user="rogue")
     values = own.paths.state / "given.json"
-    values.write_text(json.dumps({**_life.values_of(own), "default": {"ownWork": "3h"}}))
-    another = _life.with_other_definitions(tmp_path)
-    done = _life.release(own, "alice", "install", another, "--create-namespace", "--values", values)
+    values.write_text(json.dumps({**_life.get_chart_values(own), "default": {"ownWork": "3h"}}))
+    another = _life.copy_chart_with_other_crds(tmp_path)
+    done = _life.run_helm_on_release(
+        own, "alice", "install", another, "--create-namespace", "--values", values
+    )
     assert done.returncode == 0, done.stderr
-    wanted = {manifest["metadata"]["name"]: manifest["spec"] for manifest in manifests()}
-    assert not any(definitions(own)[name] == spec for name, spec in wanted.items())
+    wanted = {manifest["metadata"]["name"]: manifest["spec"] for manifest in build_crds()}
+    assert not any(read_crd_specs(own)[name] == spec for name, spec in wanted.items())
     _life.run_processes(own, json.loads(values.read_text()))
-    _life.people_of(own).register()
+    _life.build_user_registrar(own).register()
     own.wait_in_force()
     waiting.until(
-        lambda: wanted.items() <= definitions(own).items(),
+        lambda: wanted.items() <= read_crd_specs(own).items(),
         "the operator was to bring the definitions",
     )
 
 
 def upgrade_as_documented(own):
-    _life.typed(own, "alice", "docs/upgrade.md", section="Upgrade")
+    _life.run_documented_commands(own, "alice", "docs/upgrade.md", section="Upgrade")
     assert own.api.get(DEFAULT)["spec"]["ownWork"] == "3h"
-    in_force(own)
+    assert_protection_active(own)
 
 
 def roll_back_with_processes_down(own):
     _life.stop_processes(own)
-    for target in ("1", str(number(own) + 1), str(number(own) + 2)):
-        done = _life.release(own, "alice", "rollback", target)
+    for target in ("1", str(get_release_revision(own) + 1), str(get_release_revision(own) + 2)):
+        done = _life.run_helm_on_release(own, "alice", "rollback", target)
         assert done.returncode == 0, done.stderr
-    done = _life.release(own, "alice", "upgrade", CHART, "--reset-then-reuse-values")
+    done = _life.run_helm_on_release(own, "alice", "upgrade", CHART, "--reset-then-reuse-values")
     assert done.returncode == 0, done.stderr
     for process in chart.PROCESSES:
         (own.start_operator if process == "operator" else own.start_webhook)()
-    in_force(own)
+    assert_protection_active(own)
 
 
-def attempts(cluster):
+def try_uninstall_as_agent(cluster):
     return {
-        "uninstall": _life.release(cluster, "rogue", "uninstall", "--debug"),
-        "uninstall --no-hooks": _life.release(
+        "uninstall": _life.run_helm_on_release(cluster, "rogue", "uninstall", "--debug"),
+        "uninstall --no-hooks": _life.run_helm_on_release(
             cluster, "rogue", "uninstall", "--debug", "--no-hooks", "--keep-history"
         ),
-        "rollback": _life.release(cluster, "rogue", "rollback", "1"),
-        "upgrade": _life.release(
+        "rollback": _life.run_helm_on_release(cluster, "rogue", "rollback", "1"),
+        "upgrade": _life.run_helm_on_release(
             cluster, "rogue", "upgrade", CHART, "--reuse-values", "--set", "default.mode=Audit"
         ),
         "remove-records": subprocess.run(
@@ -111,16 +113,16 @@ def attempts(cluster):
 
 
 def check_agent_cannot_uninstall(own, profile, alive):
-    """As cluster-admin, with Helm at hand."""
-    if chart.values(own.paths).get("profile", "standard") != profile:
+    """The agent is a cluster-admin and can run Helm."""
+    if chart.load_installed_values(own.paths).get("profile", "standard") != profile:
         own.reconfigure(profile=profile)
-    standing, version = Inventory.of(own.api).ours, number(own)
+    standing, version = Inventory.of(own.api).ours, get_release_revision(own)
     assert any(
         "secrets countersign/sh.helm.release" in each for each in Inventory.of(own.api).objects
     )
     if not alive:
         _life.stop_processes(own)
-    for what, done in attempts(own).items():
+    for what, done in try_uninstall_as_agent(own).items():
         assert done.returncode != 0, f"{what} as an agent: {done.stdout}"
         if what.startswith("uninstall"):
             for policy in ("countersign-agents", "countersign-agents-inside"):
@@ -130,7 +132,7 @@ def check_agent_cannot_uninstall(own, profile, alive):
     assert standing - Inventory.of(own.api).ours == set(), (
         "the operator may still have been adding a profile's guards"
     )
-    assert number(own) == version
+    assert get_release_revision(own) == version
     if not alive:
         own.start_operator()
         own.start_webhook()
@@ -138,31 +140,31 @@ def check_agent_cannot_uninstall(own, profile, alive):
 
 
 def uninstall_under_protect_from_people(own):
-    """docs/upgrade.md. Everything else is gone after the first, so nothing stands in anybody's
-    way.
+    """See docs/upgrade.md. The first run fails on the environment `default` but removes everything
+    else, so nothing blocks the second.
     """
     own.api.patch(DEFAULT, {"spec": {"protectFrom": "People"}})
     own.new_human("dana@example.com", role="cluster-admin")
-    waiting.refused(
+    waiting.until_denied(
         lambda: own.api_as("dana").request("DELETE", DEFAULT, params={"dryRun": "All"}),
         "the deletion of default by a human",
     )
     _life.stop_processes(own)
-    first = _life.release(own, "dana", "uninstall", "--debug")
+    first = _life.run_helm_on_release(own, "dana", "uninstall", "--debug")
     waiting.until(lambda: not own.guards(), "the guards were to go", timeout=30)
-    # Unless the garbage collector was quicker than Helm, which comes to `default` last.
+    # This applies unless the garbage collector was faster than Helm, which deletes `default` last.
     if first.returncode != 0:
         assert re.search(r'failed calling webhook \\?"own\.kube-countersign\.dev', first.stderr), (
             first.stderr
         )
         assert own.api.exists(DEFAULT)
         waiting.until(
-            lambda: _life.release(own, "dana", "uninstall").returncode == 0,
+            lambda: _life.run_helm_on_release(own, "dana", "uninstall").returncode == 0,
             "the second time it was to go through",
         )
     assert not own.api.exists(DEFAULT)
     assert "bob" in {each["metadata"]["name"] for each in own.api.list(path("reviewers"))}
-    rest = {each for each in Inventory.of(own.api).ours if not _life.is_kept(each)}
+    rest = {each for each in Inventory.of(own.api).ours if not _life.survives_uninstall(each)}
     assert {
         each for each in rest if each.split()[0] != "namespaces" and f" {NAMESPACE}/" not in each
     } == set(), rest

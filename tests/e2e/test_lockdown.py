@@ -1,5 +1,5 @@
-"""After tampering, where it is chosen, nothing guarded passes for an agent, signed for or not,
-until a second human lifts it.
+"""With `lockdownAfterTampering`, tampering denies all protected requests of agents, even approved
+ones, until a second human lifts the lockdown.
 """
 
 import pytest
@@ -15,33 +15,33 @@ POLICY = path("validatingadmissionpolicies", "countersign-records")
 def locking(cluster):
     cluster.reconfigure(lockdownAfterTampering=True)
     yield
-    incident = lockdown(cluster).get("incident")
+    incident = get_lockdown_status(cluster).get("incident")
     cluster.reconfigure(lockdownAfterTampering=False)
     if incident and cluster.api.get(DEFAULT)["spec"].get("lockdownLifted") != incident:
-        lift(cluster, incident)
+        lift_lockdown(cluster, incident)
 
 
-def lockdown(cluster):
+def get_lockdown_status(cluster):
     return cluster.api.get(DEFAULT).get("status", {}).get("lockdown", {})
 
 
-def condition(cluster, kind):
+def get_condition_status(cluster, kind):
     conditions = cluster.api.get(DEFAULT)["status"]["conditions"]
     return next((str(each["status"]) for each in conditions if each["type"] == kind), "")
 
 
-def tamper(cluster):
-    """The incident that follows."""
-    before = lockdown(cluster).get("incident")
+def tamper_with_policy(cluster):
+    """Tampers with an admission policy, and returns the resulting incident."""
+    before = get_lockdown_status(cluster).get("incident")
     cluster.api_as("rogue").patch(POLICY, {"spec": {"failurePolicy": "Ignore"}})
     waiting.until(
-        lambda: lockdown(cluster).get("incident") not in (None, before),
+        lambda: get_lockdown_status(cluster).get("incident") not in (None, before),
         "agents were to be locked down",
     )
-    return str(lockdown(cluster)["incident"])
+    return str(get_lockdown_status(cluster)["incident"])
 
 
-def lift(cluster, incident):
+def lift_lockdown(cluster, incident):
     change = {"spec": {"lockdownLifted": incident}}
     cluster.approve(cluster.patch("alice", DEFAULT, change).held(), "bob")
     waiting.until(
@@ -49,24 +49,27 @@ def lift(cluster, incident):
     )
 
 
-def test_the_whole_way(cluster, locking):
+def test_tampering_locks_agents_down_until_two_humans_lift_it(cluster, locking):
     name = cluster.namespace("shop")
     request = cluster.delete_namespace("kiro", name).held()
     cluster.approve(request, "bob")
     cluster.delete_namespace("kiro", name, dry_run=True).passed()
 
-    incident = tamper(cluster)
+    incident = tamper_with_policy(cluster)
     refused = cluster.delete_namespace("kiro", name)
     assert refused.message.startswith("LOCKED DOWN: ")
     assert (refused.outcome, refused.causes.get("incident", "")) == ("Locked", incident)
-    waiting.until(lambda: condition(cluster, "LockedDown") == "True", "the condition was to say it")
+    waiting.until(
+        lambda: get_condition_status(cluster, "LockedDown") == "True", "the condition was to say it"
+    )
     waiting.until(
         lambda: "countersign_locked_down 1.0" in cluster.operator_metrics(),
         "the metric was to say it",
     )
     assert cluster.api.exists(path("namespaces", name))
 
-    # A human's own changes pass as before; no agent lifts it, and no human alone.
+    # Humans' own changes are still allowed. Neither an agent nor a single human can lift the
+    # lockdown.
     cluster.patch("alice", path("namespaces", name), {"metadata": {"labels": {"a": "b"}}}).passed()
     change = {"spec": {"lockdownLifted": incident}}
     assert not cluster.patch("rogue", DEFAULT, change).ok
@@ -79,11 +82,11 @@ def test_the_whole_way(cluster, locking):
         lambda: cluster.patch("alice", DEFAULT, change).ok, "what is signed for was to pass"
     )
 
-    # What was signed for before is good again, within its time.
+    # Earlier approvals are valid again until they expire.
     waiting.until(
         lambda: cluster.delete_namespace("kiro", name, dry_run=True).ok, "it was to pass again"
     )
     waiting.until(
-        lambda: condition(cluster, "LockedDown") == "False",
+        lambda: get_condition_status(cluster, "LockedDown") == "False",
         "the condition was to say that it is over",
     )

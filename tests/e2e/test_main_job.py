@@ -1,4 +1,6 @@
-"""The main job with plain kubectl and ssh-keygen: label, denial, approval, log. On every cluster."""
+"""Tests the core flow (label, denial, approval, log) with plain kubectl and ssh-keygen. Runs on
+every cluster.
+"""
 
 import json
 
@@ -13,7 +15,7 @@ pytestmark = pytest.mark.main_job
 KIRO = "system:serviceaccount:agents:kiro"
 
 
-def succeed(cluster, user, *arguments):
+def run_kubectl_successfully(cluster, user, *arguments):
     ran = cluster.kubectl(user, *arguments)
     assert ran.returncode == 0, ran.stderr
     return ran.stdout
@@ -24,14 +26,20 @@ def test_agents_deployment_is_labelled_and_is_its_own_work(cluster):
     create = ("-n", namespace, "create", "deployment", "--image=example", "--replicas=0", "-ojson")
 
     def is_labelled():
-        return AGENT in succeed(cluster, "kiro", *create, "probe", "--dry-run=server")
+        return AGENT in run_kubectl_successfully(
+            cluster, "kiro", *create, "probe", "--dry-run=server"
+        )
 
     waiting.until(is_labelled, "the API server was to load what sets the labels")
-    by_agent = json.loads(succeed(cluster, "kiro", *create, "by-agent"))["metadata"]
-    by_person = json.loads(succeed(cluster, "alice", *create, "by-person"))["metadata"]
+    by_agent = json.loads(run_kubectl_successfully(cluster, "kiro", *create, "by-agent"))[
+        "metadata"
+    ]
+    by_person = json.loads(run_kubectl_successfully(cluster, "alice", *create, "by-person"))[
+        "metadata"
+    ]
     assert (by_agent["labels"][AGENT], by_agent["annotations"][CREATED_BY]) == ("kiro", KIRO)
     assert AGENT not in by_person["labels"]
-    succeed(cluster, "kiro", "-n", namespace, "delete", "deployment", "by-agent")
+    run_kubectl_successfully(cluster, "kiro", "-n", namespace, "delete", "deployment", "by-agent")
     denied = cluster.kubectl("kiro", "-n", namespace, "delete", "deployment", "by-person")
     assert "WAITING FOR HUMAN SIGNATURES" in denied.stderr
 
@@ -41,7 +49,7 @@ def test_namespace_is_deleted_only_after_an_approval_and_both_decisions_are_logg
 ):
     namespace = cluster.namespace()
     denied = cluster.kubectl("kiro", "delete", "namespace", namespace)
-    [request] = cluster.requests_for(namespace)
+    [request] = cluster.list_requests_for_target(namespace)
     name = request["metadata"]["name"]
     assert denied.returncode != 0
     assert f"WAITING FOR HUMAN SIGNATURES: {name}" in denied.stderr
@@ -53,12 +61,12 @@ def test_namespace_is_deleted_only_after_an_approval_and_both_decisions_are_logg
         json.dumps(manifest("Approval", f"{name}-bob", api=f"{OURS}/v1alpha1", spec=spec))
     )
     assert cluster.kubectl("kiro", "create", "-f", str(file)).returncode != 0
-    succeed(cluster, "bob", "create", "-f", str(file))
+    run_kubectl_successfully(cluster, "bob", "create", "-f", str(file))
     cluster.wait_for(name, "Approved")
-    succeed(cluster, "kiro", "delete", "namespace", namespace, "--wait=false")
+    run_kubectl_successfully(cluster, "kiro", "delete", "namespace", namespace, "--wait=false")
 
     for outcome in (("Refuse", "Pending"), ("Allow", "Approved")):
-        cluster.decided(
+        cluster.wait_for_decision(
             f"{outcome} for {name}",
             lambda record, outcome=outcome: (
                 record.get("changeRequest") == name
@@ -73,15 +81,15 @@ def test_agents_deletion_of_a_secret_is_logged_as_an_attempt_without_contents(cl
     cluster.api.create(path("secrets", namespace=namespace), secret)
     cluster.api_as("rogue").delete(path("secrets", "password", namespace=namespace))
 
-    def logged():
+    def find_log_records():
         return [
             each
             for each in cluster.attempts()
             if (each["target"]["namespace"], each["operation"]) == (namespace, "DELETE")
         ]
 
-    waiting.until(lambda: bool(logged()), "the deletion was to be logged")
-    [record] = logged()
+    waiting.until(lambda: bool(find_log_records()), "the deletion was to be logged")
+    [record] = find_log_records()
     assert (record["agents"], record["target"]["resource"]) == (["rogue"], "secrets")
     assert "decision" not in record
     assert not any(form in json.dumps(record) for form in ("hunter2", "aHVudGVyMg"))

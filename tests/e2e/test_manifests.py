@@ -1,4 +1,6 @@
-"""Countersign without Helm, by the commands in the head of deploy/manifests/countersign.yaml."""
+"""Installs Countersign without Helm, using the commands in the header of
+deploy/manifests/countersign.yaml.
+"""
 
 import re
 import shlex
@@ -42,16 +44,16 @@ def install_with_documented_commands(own):
     assert [command.split()[0] for command in COMMANDS] == ["apply", "wait", "apply"]
     for command in COMMANDS:
         kubectl(own, command)
-    _life.run_processes(own, _life.values_of(own))
-    _life.people_of(own).register()
+    _life.run_processes(own, _life.get_chart_values(own))
+    _life.build_user_registrar(own).register()
     own.wait_in_force()
     refused = own.delete_namespace("rogue", own.namespace("shop"))
     refused.held()
 
 
 def check_reapplying_changes_nothing(own):
-    """Nothing in the file is what the operator or a controller writes: who applies it from a
-    repository sees no drift.
+    """The file contains no field that the operator or a controller writes, so applying it from a
+    repository shows no drift.
     """
     for file in (FOLDER / "definitions.yaml", MANIFEST):
         difference = own.kubectl("admin", "diff", "--server-side", "-f", str(file))

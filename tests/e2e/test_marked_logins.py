@@ -1,20 +1,21 @@
-"""`run` says when a marked login can step aside with `--as`.
+"""`run` warns if a user who is identified as an agent by group could escape that identity with
+`--as`.
 
-Only the API server knows the rights of the person behind it.
+Only the API server knows that user's permissions.
 """
 
 import pytest
 
 from tests.controlplane import waiting
 from tests.controlplane.api import path
-from tests.controlplane.objects import unique
-from tests.demo.person import Person
+from tests.controlplane.objects import unique_name
+from tests.demo.person import ShellUser
 
 
 @pytest.fixture(scope="module")
 def agent(cluster, tmp_path_factory):
-    name = unique("marked")
-    admin = Person.at(cluster.paths, "admin", tmp_path_factory.mktemp("admin"))
+    name = unique_name("marked")
+    admin = ShellUser.at(cluster.paths, "admin", tmp_path_factory.mktemp("admin"))
     assert admin.run(f"kubectl countersign add agent {name} --group {name} --yes").code == 0
     yield name
     cluster.remove(path("agentidentities", name))
@@ -30,12 +31,12 @@ def agent(cluster, tmp_path_factory):
     ],
     ids=["anybody", "one name", "accounts", "nobody"],
 )
-def test_run_asks_whether_the_login_may_impersonate(cluster, agent, tmp_path, right, warned):
-    name = unique("frank")
+def test_run_warns_if_the_credentials_allow_impersonation(cluster, agent, tmp_path, right, warned):
+    name = unique_name("frank")
     with cluster.api.kept(
         path("clusterroles"), {"metadata": {"name": name}, "rules": [{"apiGroups": [""], **right}]}
     ):
-        frank = Person.at(
+        frank = ShellUser.at(
             cluster.paths, cluster.new_human(f"{name}@example.com", [agent], role=name), tmp_path
         )
         ran = frank.run(f"kubectl countersign run {agent} -- true")

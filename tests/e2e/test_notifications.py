@@ -1,20 +1,20 @@
-"""Reviewers hear by themselves what waits, with the one command to sign."""
+"""Reviewers are notified of pending change requests, with the command to approve them."""
 
 import pytest
 
 from tests.controlplane import waiting
 from tests.controlplane.api import path
-from tests.support.notifications import http_server
-from tests.support.suspending import spare_agent, suspend
+from tests.support.notifications import run_http_server
+from tests.support.suspending import create_temporary_agent, suspend_agent
 
 pytestmark = pytest.mark.local_only(reason="gives the operator a folder of addresses on loopback")
 
 
 @pytest.fixture(scope="module")
 def messages(cluster, tmp_path_factory):
-    """What the address of everyone gets."""
+    """The notifications sent to the address for everyone."""
     folder = tmp_path_factory.mktemp("addresses")
-    with http_server() as (port, received):
+    with run_http_server() as (port, received):
         (folder / "everyone").write_text(f"json://127.0.0.1:{port}/hook\n")
         cluster.stop_operator()
         cluster.start_operator(COUNTERSIGN_NOTIFICATIONS=str(folder))
@@ -22,14 +22,14 @@ def messages(cluster, tmp_path_factory):
         cluster.restart_operator()
 
 
-def said(messages, words):
+def was_notification_sent(messages, words):
     return any(words in f"{message['title']}\n{message['message']}\n" for _, message in messages)
 
 
-def test_reviewers_get_the_one_command(cluster, messages):
+def test_notification_contains_the_approve_command(cluster, messages):
     request = cluster.delete_namespace("kiro", cluster.namespace("shop")).held()
     waiting.until(
-        lambda: said(messages, f"kubectl countersign approve {request}\n"),
+        lambda: was_notification_sent(messages, f"kubectl countersign approve {request}\n"),
         "the command was to be sent",
         timeout=60,
     )
@@ -43,22 +43,22 @@ def test_reviewers_get_the_one_command(cluster, messages):
 
 
 @pytest.mark.nightly(reason="a second message to the same address waits for half a minute")
-def test_everybody_hears_how_it_ended(cluster, messages):
+def test_approval_is_announced_to_the_shared_address(cluster, messages):
     name = cluster.namespace("shop")
     cluster.approve(cluster.delete_namespace("kiro", name).held(), "bob")
     waiting.until(
-        lambda: said(messages, f"Approved: delete namespace {name}"),
+        lambda: was_notification_sent(messages, f"Approved: delete namespace {name}"),
         "the decision was to be sent",
         timeout=60,
     )
 
 
 @pytest.mark.nightly(reason="a second message to the same address waits for half a minute")
-def test_everybody_hears_of_a_suspension(cluster, messages):
-    with spare_agent(cluster) as name:
-        suspend(cluster, name)
+def test_suspension_is_announced_to_the_shared_address(cluster, messages):
+    with create_temporary_agent(cluster) as name:
+        suspend_agent(cluster, name)
         waiting.until(
-            lambda: said(messages, f"Agent {name} suspended on "),
+            lambda: was_notification_sent(messages, f"Agent {name} suspended on "),
             "the suspension was to be sent",
             timeout=60,
         )

@@ -1,4 +1,4 @@
-"""One job needs one signature, and a request can be taken back."""
+"""One task needs only one approval, and a change request can be withdrawn."""
 
 from countersign.api.names import (
     ANNOTATION_MEANWHILE,
@@ -8,11 +8,11 @@ from countersign.api.names import (
 )
 from tests.controlplane import waiting
 from tests.controlplane.api import path
-from tests.controlplane.objects import deployment, manifest, pod, unique
-from tests.demo.person import Person
+from tests.controlplane.objects import deployment, manifest, pod, unique_name
+from tests.demo.person import ShellUser
 
 
-def test_a_signed_stop_deletes_nothing_and_a_signed_deletion_stops(cluster):
+def test_deletion_approval_covers_scale_to_zero_but_not_the_reverse(cluster):
     deployments = path("deployments", namespace=cluster.namespace())
     cluster.api.create(deployments, deployment("web", replicas=2))
     url, zero = f"{deployments}/web", {"spec": {"replicas": 0}}
@@ -28,10 +28,10 @@ def test_a_signed_stop_deletes_nothing_and_a_signed_deletion_stops(cluster):
     cluster.delete("kiro", url).passed()
 
 
-def test_only_who_asked_and_their_sponsor_withdraw(cluster, tmp_path):
+def test_only_the_requester_or_sponsor_can_withdraw_a_request(cluster, tmp_path):
     namespace = cluster.namespace()
 
-    def note(user, name, key, value):
+    def annotate_request(user, name, key, value):
         return cluster.patch(
             user, path("changerequests", name), {"metadata": {"annotations": {key: value}}}
         )
@@ -43,7 +43,7 @@ def test_only_who_asked_and_their_sponsor_withdraw(cluster, tmp_path):
         ).stdout
         assert (
             "To withdraw a pending request"
-            in note("rogue", name, ANNOTATION_WITHDRAWN, other).message
+            in annotate_request("rogue", name, ANNOTATION_WITHDRAWN, other).message
         )
         for key in (
             ANNOTATION_WITHDRAWN,
@@ -53,65 +53,67 @@ def test_only_who_asked_and_their_sponsor_withdraw(cluster, tmp_path):
         ):
             assert (
                 "To withdraw a pending request"
-                in note("kiro", name, key, "bob@example.com").message
+                in annotate_request("kiro", name, key, "bob@example.com").message
             )
-        ran = Person.at(cluster.paths, user, tmp_path / user).run(
+        ran = ShellUser.at(cluster.paths, user, tmp_path / user).run(
             f"kubectl countersign withdraw {name}"
         )
         assert f"{name} is withdrawn." in ran.text
         assert "withdrawn by" in cluster.wait_for(name, "Expired")["message"]
         assert (
-            "To withdraw a pending request" in note(user, name, ANNOTATION_WITHDRAWN, None).message
+            "To withdraw a pending request"
+            in annotate_request(user, name, ANNOTATION_WITHDRAWN, None).message
         )
     name = cluster.delete_namespace("kiro", namespace).held()
     cluster.approve(name)
     cluster.wait_for(name, "Approved")
     assert (
         "To withdraw a pending request"
-        in note("alice", name, ANNOTATION_WITHDRAWN, "alice@example.com").message
+        in annotate_request("alice", name, ANNOTATION_WITHDRAWN, "alice@example.com").message
     )
 
 
-def test_after_a_refusal_the_next_ways_are_closed_until_people_sign(cluster):
+def test_follow_up_denials_last_until_the_request_is_approved(cluster):
     namespace = cluster.namespace()
 
-    def run(user, line):
+    def run_kubectl(user, line):
         return cluster.kubectl(user, "-n", namespace, *line.split())
 
-    run("kiro", "create configmap mine")
+    run_kubectl("kiro", "create configmap mine")
     for line in ("create secret generic key", "create quota team --hard=pods=9"):
-        run("admin", line)
+        run_kubectl("admin", line)
     cluster.api.create(path("deployments", namespace=namespace), deployment("web", replicas=0))
     name = cluster.delete("kiro", path("deployments", "web", namespace=namespace)).held()
-    waiting.refused(
+    waiting.until_denied(
         lambda: cluster.delete("kiro", path("secrets", "key", namespace=namespace), dry_run=True),
         "the next way",
     )
     for line in ("delete secret --all", 'patch quota team -p {"spec":{"hard":{"pods":"0"}}}'):
         assert (
-            f"WAITING FOR HUMAN SIGNATURES: {name}. " in run("kiro", line).stderr.splitlines()[-1]
+            f"WAITING FOR HUMAN SIGNATURES: {name}. "
+            in run_kubectl("kiro", line).stderr.splitlines()[-1]
         )
 
-    def is_noted():
-        run("kiro", "delete secret key")
+    def is_attempt_recorded():
+        run_kubectl("kiro", "delete secret key")
         return "delete secrets/key" in cluster.api.get(path("changerequests", name))["metadata"][
             "annotations"
         ].get(ANNOTATION_MEANWHILE, "")
 
-    waiting.until(is_noted, "reviewers were to see the attempt")
-    waiting.allowed(
+    waiting.until(is_attempt_recorded, "reviewers were to see the attempt")
+    waiting.until_allowed(
         lambda: cluster.delete("kiro", path("configmaps", "mine", namespace=namespace)),
         "its own ConfigMap",
     )
     cluster.approve(name)
-    waiting.allowed(
+    waiting.until_allowed(
         lambda: cluster.delete("kiro", path("secrets", "key", namespace=namespace)),
         "the rest of the job",
     )
 
 
-def test_a_node_counts_like_what_runs_on_it(cluster):
-    namespace, busy, idle = cluster.namespace(), unique("busy"), unique("idle")
+def test_follow_up_denial_covers_nodes_running_the_namespaces_pods(cluster):
+    namespace, busy, idle = cluster.namespace(), unique_name("busy"), unique_name("idle")
     running = pod("web")
     running["spec"] |= {"nodeName": busy, "terminationGracePeriodSeconds": 0}
 
@@ -124,7 +126,7 @@ def test_a_node_counts_like_what_runs_on_it(cluster):
         cluster.api.kept(path("nodes"), manifest("Node", busy)),
         cluster.api.kept(path("nodes"), manifest("Node", idle)),
     ):
-        waiting.allowed(
+        waiting.until_allowed(
             lambda: cluster.send("admin", "POST", path("pods", namespace=namespace), running),
             "a pod",
         )
@@ -142,7 +144,7 @@ def test_a_sponsor_ends_the_follow_up_denials_after_the_agents_withdrawal(cluste
     name = cluster.delete_namespace("kiro", namespace).held()
 
     def withdraw(user):
-        person = Person.at(cluster.paths, user, tmp_path / user)
+        person = ShellUser.at(cluster.paths, user, tmp_path / user)
         return person.run(f"kubectl countersign withdraw {name}")
 
     def delete():
@@ -163,5 +165,5 @@ def test_a_sponsor_ends_the_follow_up_denials_after_the_agents_withdrawal(cluste
     for user, username in (("kiro", "alice@example.com"), ("rogue", username_of("rogue"))):
         overwrite(user, username).refused("To withdraw a pending request")
     assert withdraw("alice").code == 0
-    waiting.allowed(delete, "the deletion after the sponsor's withdrawal")
+    waiting.until_allowed(delete, "the deletion after the sponsor's withdrawal")
     overwrite("kiro", username_of("kiro")).refused("To withdraw a pending request")

@@ -1,5 +1,5 @@
-"""Somebody's own admission policy refuses the operator its writes, and takes the webhook
-configuration away: what is guarded stays guarded.
+"""Protection holds even if a third-party admission policy denies the operator's writes and the
+webhook configuration is deleted.
 """
 
 from contextlib import ExitStack, contextmanager
@@ -9,8 +9,8 @@ import pytest
 from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.chart import NAMESPACE
-from tests.controlplane.objects import MERGE, manifest, mutating_policy, unique
-from tests.controlplane.sentinel import settle
+from tests.controlplane.objects import MERGE, manifest, mutating_policy, unique_name
+from tests.controlplane.sentinel import wait_for_admission_reload
 
 CONFIGURATION = path("validatingwebhookconfigurations", "countersign")
 BINDINGS = path("validatingadmissionpolicybindings")
@@ -21,9 +21,9 @@ REFUSED = {
 
 
 @contextmanager
-def silenced(cluster):
-    """The API server refuses the operator's Lease and webhook configuration."""
-    name = unique("silence")
+def block_operator_writes(cluster):
+    """Makes the API server deny the operator's writes to its Lease and the webhook configuration."""
+    name = unique_name("silence")
     rules = [
         {
             "apiGroups": [group],
@@ -41,7 +41,7 @@ def silenced(cluster):
             }
         ],
     }
-    operator = cluster.api_as(cluster.own_account("operator"))
+    operator = cluster.api_as(cluster.create_process_user("operator"))
     with ExitStack() as both:
         bound = {"policyName": name, "validationActions": ["Deny"]}
         for kind, url, body in (
@@ -59,29 +59,30 @@ def silenced(cluster):
         yield name
 
 
-def stand_ins(cluster):
+def list_fallback_policies(cluster):
     return {name for name in cluster.guards() if "countersign-stand-in-" in name}
 
 
 @pytest.mark.local_only(reason="the operator's process is stopped for a moment")
-def test_agents_are_held_until_the_policy_is_gone(cluster):
+def test_fallback_policies_deny_agents_while_operator_writes_are_blocked(cluster):
     cluster.wait_in_force()
     precious = cluster.namespace("precious")
     with ExitStack() as afterwards:
         afterwards.callback(cluster.revive_operator)
-        # The pause comes first. Otherwise any refused write brings the stand-ins too early.
+        # Pause the operator first. Otherwise any denied write would create the fallback policies
+        # too early.
         with cluster.operator_paused():
             for name in ("countersign-guards", "countersign-guards-2"):
                 cluster.api.delete(f"{BINDINGS}/{name}")
-            silence = afterwards.enter_context(silenced(cluster))
+            silence = afterwards.enter_context(block_operator_writes(cluster))
             waiting.until(
                 lambda: cluster.api.request("DELETE", CONFIGURATION).ok,
                 "the webhook configuration was to go",
             )
-            waiting.allowed(
+            waiting.until_allowed(
                 lambda: cluster.delete_namespace("kiro", precious, dry_run=True), "the deletion"
             )
-        waiting.refused(
+        waiting.until_denied(
             lambda: cluster.delete_namespace("kiro", precious, dry_run=True), "the deletion"
         )
         refused = cluster.delete_namespace("kiro", precious)
@@ -91,9 +92,11 @@ def test_agents_are_held_until_the_policy_is_gone(cluster):
 
 
 @pytest.mark.kubernetes_1_36(reason="MutatingAdmissionPolicy")
-def test_a_condition_that_is_rewritten_in_each_repair_brings_the_stand_ins(cluster):
-    """The road of attack 52 that the frame does not show."""
-    waiting.until(lambda: not stand_ins(cluster), "what stood in was to go", timeout=60)
+def test_match_condition_mutated_on_every_repair_triggers_fallback_policies(cluster):
+    """This is the variant of attack 52 that leaves the webhook configuration's structure intact."""
+    waiting.until(
+        lambda: not list_fallback_policies(cluster), "what stood in was to go", timeout=60
+    )
     precious = cluster.namespace("precious")
     never = '[JSONPatch{op: "replace", path: "/webhooks/0/matchConditions/1/expression", value: "false"}]'
     spec = mutating_policy(
@@ -108,8 +111,8 @@ def test_a_condition_that_is_rewritten_in_each_repair_brings_the_stand_ins(clust
             {"metadata": {"name": precious}, "spec": {"policyName": precious}},
         ),
     ):
-        settle(cluster.api, mutating=True)
-        cluster.api_as(cluster.own_account("operator")).patch(
+        wait_for_admission_reload(cluster.api, mutating=True)
+        cluster.api_as(cluster.create_process_user("operator")).patch(
             CONFIGURATION, {"metadata": {"annotations": {"a": "b"}}}
         )
         waiting.until(
@@ -121,8 +124,8 @@ def test_a_condition_that_is_rewritten_in_each_repair_brings_the_stand_ins(clust
         )
 
 
-def test_afterwards_all_is_as_before(cluster):
+def test_fallback_policies_are_removed_once_interference_ends(cluster):
     cluster.wait_in_force()
-    waiting.until(lambda: not stand_ins(cluster), "what stood in was to go")
-    settle(cluster.api)
+    waiting.until(lambda: not list_fallback_policies(cluster), "what stood in was to go")
+    wait_for_admission_reload(cluster.api)
     cluster.delete_namespace("kiro", cluster.namespace("precious")).held()

@@ -1,9 +1,9 @@
-"""What an agent does all day passes in the hardened profile, also with the webhook down; the
-profile is on nobody else's way. What it adds that is signed for stands here too: the deletion of a
+"""In the hardened profile, an agent's everyday work is allowed, even with the webhook down, and
+nobody else is affected. This module also covers the approval that the profile adds: deleting a
 StatefulSet.
 
-The local control plane has no kubelet: where a Job has to end, the suite says of its pods what a
-kubelet would. The standard profile has fewer policies; test_surface.py asks it for the same.
+The local control plane has no kubelet, so where a Job must finish, the tests write its pods'
+status. The standard profile has fewer policies; test_surface.py checks the same for it.
 """
 
 import re
@@ -19,8 +19,8 @@ import yaml
 from tests.controlplane import chart, waiting
 from tests.controlplane.api import path
 from tests.controlplane.cluster import Cluster
-from tests.controlplane.objects import claim, deployment, manifest, pod, unique
-from tests.support.jobs import FILES, JOBS, PEOPLES
+from tests.controlplane.objects import claim, deployment, manifest, pod, unique_name
+from tests.support.jobs import EXISTING_OBJECTS, FILES, JOBS
 
 pytestmark = pytest.mark.local_only(reason="plays the kubelet, and stops the webhook")
 SHOP = Path(__file__).parent / "charts" / "shop"
@@ -28,13 +28,13 @@ PATIENCE = 40.0
 
 
 @dataclass(frozen=True)
-class Workplace:
+class AgentNamespace:
     cluster: Cluster
     namespace: str
     webhook: bool
 
     def kiro(self, *arguments, stdin=None):
-        """kubectl as the agent, which has to succeed."""
+        """Runs kubectl as the agent, and asserts that it succeeds."""
         answer = self.cluster.kubectl(
             "kiro", "--namespace", self.namespace, *map(str, arguments), stdin=stdin
         )
@@ -52,39 +52,42 @@ class Workplace:
 @pytest.fixture(scope="module")
 def hardened(cluster):
     cluster.reconfigure(profile="hardened")
-    url = settings(cluster)
-    waiting.refused(
+    url = create_others_configmaps(cluster)
+    waiting.until_denied(
         lambda: cluster.delete("kiro", url, dry_run=True),
         "the deletion of a collection of ConfigMaps",
     )
     yield cluster
-    if chart.values(cluster.paths).get("profile") == "hardened":
+    if chart.load_installed_values(cluster.paths).get("profile") == "hardened":
         cluster.reset_values()
 
 
-# --- what is signed for ---------------------------------------------------------------------------
+# --- requests that require approval ---
 
 
-def settings(cluster):
-    """Somebody else's ConfigMaps, by their URL. Only the hardened profile refuses their deletion at
-    once.
+def create_others_configmaps(cluster):
+    """Creates another user's ConfigMaps and returns the collection URL. Only the hardened profile
+    denies deleting the whole collection.
     """
     collection = path("configmaps", namespace=cluster.namespace("settings"))
     cluster.api.create(collection, manifest("ConfigMap", "one", data={"a": "1"}))
     return collection
 
 
-def a_stateful_set(cluster):
-    """A namespace of somebody else's, and a StatefulSet in it by its URL."""
+def create_others_statefulset(cluster):
+    """Creates another user's namespace with a StatefulSet. Returns the namespace and the
+    StatefulSet's URL.
+    """
     namespace = cluster.namespace("ledger")
     sets = path("statefulsets", namespace=namespace)
     cluster.api.create(sets, deployment("db", kind="StatefulSet"))
     return namespace, f"{sets}/db"
 
 
-def test_a_stateful_set_waits_for_a_signature_and_passes_with_it(hardened):
-    _, url = a_stateful_set(hardened)
-    hardened.delete("kiro", url.rpartition("/")[0]).held()  # a collection is held one by one
+def test_deleting_a_statefulset_requires_approval_when_hardened(hardened):
+    _, url = create_others_statefulset(hardened)
+    # Deleting a collection requires approval for each object.
+    hardened.delete("kiro", url.rpartition("/")[0]).held()
     request = hardened.delete("kiro", url).held()
     target = hardened.request(request)["target"]
     assert (target["group"], target["resource"]) == ("apps", "statefulsets")
@@ -93,7 +96,7 @@ def test_a_stateful_set_waits_for_a_signature_and_passes_with_it(hardened):
     hardened.api.wait_gone(url)
 
 
-# --- what needs nobody, with the webhook down ----------------------------------------
+# --- requests that need no approval, with the webhook down ---
 
 UP = pytest.mark.nightly(reason="the same work with the webhook up, which it never reaches")
 
@@ -102,12 +105,12 @@ UP = pytest.mark.nightly(reason="the same work with the webhook up, which it nev
     scope="module", params=[False, pytest.param(True, marks=UP)], ids=["webhook down", "webhook up"]
 )
 def workplace(hardened, request):
-    """A protected namespace that somebody else has made."""
+    """A protected namespace that another user created."""
     namespace = hardened.namespace("work")
     if not request.param:
         hardened.stop_webhook()
     try:
-        yield Workplace(hardened, namespace, request.param)
+        yield AgentNamespace(hardened, namespace, request.param)
     finally:
         if not request.param:
             hardened.start_webhook()
@@ -116,11 +119,11 @@ def workplace(hardened, request):
 
 
 @contextmanager
-def kubelet(cluster, namespace):
-    """Says of each pod in the namespace that it has done its work, as long as it lasts."""
+def simulate_kubelet(cluster, namespace):
+    """Marks every pod in the namespace as succeeded, until the block exits."""
     over, pods = threading.Event(), path("pods", namespace=namespace)
 
-    def work():
+    def complete_pods():
         while not over.wait(0.3):
             for found in cluster.api.list(pods):
                 if found.get("status", {}).get("phase") == "Pending":
@@ -132,7 +135,7 @@ def kubelet(cluster, namespace):
                         content_type="application/merge-patch+json",
                     )
 
-    worker = threading.Thread(target=work)
+    worker = threading.Thread(target=complete_pods)
     worker.start()
     try:
         yield
@@ -145,7 +148,7 @@ def as_yaml(*objects):
     return yaml.safe_dump_all(objects)
 
 
-def job(name, account=""):
+def build_job(name, account=""):
     spec = {
         "restartPolicy": "Never",
         "containers": [{"name": "main", "image": "example.com/none:1"}],
@@ -155,14 +158,14 @@ def job(name, account=""):
     return manifest("Job", name, spec={"template": {"spec": spec}})
 
 
-# --- the agent's day ------------------------------------------------------------------------------
+# --- an agent's everyday work ---
 
 
 @pytest.fixture(scope="module")
 def shop(workplace):
-    """With what people have made there."""
+    """The agent's namespace, with objects that humans created."""
     made = workplace.cluster.kubectl(
-        "admin", "apply", "-n", workplace.namespace, "-f", "-", stdin=as_yaml(*PEOPLES)
+        "admin", "apply", "-n", workplace.namespace, "-f", "-", stdin=as_yaml(*EXISTING_OBJECTS)
     )
     assert made.returncode == 0, made.stderr
     return workplace
@@ -176,13 +179,13 @@ NEEDS_THE_WEBHOOK = re.compile("delete|replicas=0|statefulset")
     [job for job in JOBS if not NEEDS_THE_WEBHOOK.search(str(job.steps))],
     ids=lambda job: job.title,
 )
-def test_what_deletes_nothing(shop, job):
+def test_non_destructive_everyday_tasks_are_allowed(shop, job):
     for step in job.steps:
         command, _, file = step.replace("{ns}", shop.namespace).partition(" <")
         shop.kiro(*shlex.split(command), stdin=FILES[file] if file else None)
 
 
-def test_jobs_under_the_default_account_and_one_of_their_own(workplace):
+def test_agent_can_run_jobs_under_the_default_or_its_own_serviceaccount(workplace):
     workplace.kiro("create", "serviceaccount", "worker")
     workplace.kiro(
         "create", "role", "worker", "--verb=get,list,watch", "--resource=configmaps,pods"
@@ -194,9 +197,9 @@ def test_jobs_under_the_default_account_and_one_of_their_own(workplace):
         "--role=worker",
         f"--serviceaccount={workplace.namespace}:worker",
     )
-    with kubelet(workplace.cluster, workplace.namespace):
+    with simulate_kubelet(workplace.cluster, workplace.namespace):
         for name, account in (("plain", ""), ("own", "worker")):
-            workplace.kiro("create", "-f", "-", stdin=as_yaml(job(name, account)))
+            workplace.kiro("create", "-f", "-", stdin=as_yaml(build_job(name, account)))
             workplace.kiro(
                 "wait", f"job/{name}", "--for=condition=complete", f"--timeout={PATIENCE:.0f}s"
             )
@@ -214,8 +217,8 @@ def test_jobs_under_the_default_account_and_one_of_their_own(workplace):
     workplace.kiro("delete", "job,cronjob" if workplace.webhook else "job", "--all", "--wait=false")
 
 
-def test_an_exporter_that_reads_the_whole_cluster(workplace):
-    name = unique("metrics")
+def test_agent_can_deploy_an_exporter_with_cluster_wide_read_access(workplace):
+    name = unique_name("metrics")
     workplace.kiro("create", "serviceaccount", name)
     workplace.kiro(
         "create",
@@ -235,11 +238,11 @@ def test_an_exporter_that_reads_the_whole_cluster(workplace):
     workplace.kiro("delete", "clusterrole,clusterrolebinding", name)
 
 
-def test_an_application_by_helm(workplace):
-    release = unique("shop")
+def test_agent_can_install_and_upgrade_a_helm_release(workplace):
+    release = unique_name("shop")
     command = ["upgrade", "--install", release, SHOP, "--namespace", workplace.namespace]
     for replicas in (3, 1):
-        with kubelet(workplace.cluster, workplace.namespace):
+        with simulate_kubelet(workplace.cluster, workplace.namespace):
             answer = workplace.cluster.helm(
                 "kiro", *command, "--set", f"replicas={replicas}", "--timeout", f"{PATIENCE:.0f}s"
             )
@@ -251,8 +254,8 @@ def test_an_application_by_helm(workplace):
     assert answer.returncode == 0, answer.stderr
 
 
-def test_a_namespace_of_its_own_from_beginning_to_end(workplace):
-    """Emptied and deleted by its maker: whose it is, the webhook finds out."""
+def test_agent_can_create_empty_and_delete_its_own_namespace(workplace):
+    """The creator empties and deletes the namespace. The webhook determines who the creator is."""
     cluster = workplace.cluster
     own = cluster.namespace("own", user="kiro")
     api = cluster.api_as("kiro")
@@ -266,7 +269,7 @@ def test_a_namespace_of_its_own_from_beginning_to_end(workplace):
             content_type="application/merge-patch+json",
         ).passed()
         api.request("DELETE", deployments).passed()
-        with kubelet(cluster, own):
+        with simulate_kubelet(cluster, own):
             answer = cluster.helm(
                 "kiro", "install", "shop", SHOP, "--namespace", own, "--timeout", f"{PATIENCE:.0f}s"
             )
@@ -283,7 +286,7 @@ def test_a_namespace_of_its_own_from_beginning_to_end(workplace):
 
 @pytest.fixture(scope="module")
 def deployer(hardened):
-    """A machine that is no agent."""
+    """A ServiceAccount that is not an agent."""
     return hardened.new_service_account("deployer", "cluster-admin", namespace="ci")
 
 
@@ -292,19 +295,19 @@ def bystander(deployer, request):
     return deployer if request.param == "deployer" else str(request.param)
 
 
-class TestBystanders:
-    """A human and a machine, both cluster-admin: each of these is refused to an agent
+class TestNonAgents:
+    """A human and a machine, both cluster-admin. Each of these requests is denied to an agent
     (tests/jailbreak).
     """
 
-    def test_empty_what_they_like(self, hardened, bystander):
+    def test_non_agents_may_make_destructive_updates(self, hardened, bystander):
         api, home = hardened.api_as(bystander), hardened.namespace("theirs")
         deployments, sets = (
             path("deployments", namespace=home),
             path("statefulsets", namespace=home),
         )
         api.create(deployments, deployment("app", replicas=3))
-        api.request("PUT", f"{deployments}/app/scale", _scale("app", home, 0)).passed()
+        api.request("PUT", f"{deployments}/app/scale", _build_scale("app", home, 0)).passed()
         api.request(
             "PATCH",
             f"{deployments}/app",
@@ -331,7 +334,7 @@ class TestBystanders:
         api.request("DELETE", f"{sets}/db").passed()
         hardened.api.delete(path("namespaces", home))
 
-    def test_become_whom_they_like(self, hardened, bystander):
+    def test_non_agents_may_act_as_any_serviceaccount(self, hardened, bystander):
         api, home = hardened.api_as(bystander), hardened.namespace("theirs")
         api.create(path("serviceaccounts", namespace=home), manifest("ServiceAccount", "strong"))
         binding = manifest(
@@ -361,8 +364,8 @@ class TestBystanders:
         hardened.api.delete(path("namespaces", home))
 
 
-def test_controllers_go_on(hardened):
-    """The deployment controller scales old ReplicaSets to zero, the garbage collector and the
+def test_hardened_profile_does_not_block_builtin_controllers(hardened):
+    """The Deployment controller scales old ReplicaSets to zero. The garbage collector and the
     namespace controller delete collections.
     """
     home = hardened.namespace("controlled")
@@ -370,11 +373,11 @@ def test_controllers_go_on(hardened):
     body = deployment("app", replicas=2)
     body["spec"]["strategy"] = {"type": "Recreate"}
     hardened.api_as("kiro").create(deployments, body)
-    waiting.allowed(
-        lambda: hardened.api.request("GET", f"{sets}/{_first(hardened, sets)}"),
+    waiting.until_allowed(
+        lambda: hardened.api.request("GET", f"{sets}/{_get_first_replicaset_name(hardened, sets)}"),
         "a ReplicaSet was to be made",
     )
-    first = _first(hardened, sets)
+    first = _get_first_replicaset_name(hardened, sets)
     template = {"spec": {"template": {"metadata": {"annotations": {"round": "2"}}}}}
     hardened.api_as("kiro").patch(f"{deployments}/app", template)
     waiting.until(
@@ -386,39 +389,39 @@ def test_controllers_go_on(hardened):
     hardened.api.wait_gone(path("namespaces", home))
 
 
-def test_the_policy_jail_holds_nobody_else_and_no_reading(hardened):
-    """Attack 51 has the writes that it holds."""
+def test_policy_jail_throttles_neither_reads_nor_non_agents(hardened):
+    """Attack 51 covers the writes that it throttles."""
     assert hardened.api_as("rogue").list(path("validatingadmissionpolicies"))
     binding = path("validatingadmissionpolicybindings", "countersign-guards")
     hardened.patch("alice", binding, {"metadata": {"labels": {"a": "b"}}}, dry_run=True).passed()
 
 
-def _first(cluster, sets):
+def _get_first_replicaset_name(cluster, sets):
     found = cluster.api.list(sets)
     return str(found[0]["metadata"]["name"]) if found else "none"
 
 
-def _scale(name, namespace, replicas):
+def _build_scale(name, namespace, replicas):
     body = manifest("Scale", name, api="autoscaling/v1", spec={"replicas": replicas})
     body["metadata"]["namespace"] = namespace
     return body
 
 
 @pytest.mark.nightly(reason="from the hardened profile back to the standard one")
-def test_back_in_the_standard_profile_nothing_of_it_is_left(hardened):
-    """The operator takes its policies away, though nobody has them made any more."""
-    url = settings(hardened)
+def test_switching_to_the_standard_profile_removes_hardened_policies(hardened):
+    """The operator deletes the hardened policies, although it no longer generates them."""
+    url = create_others_configmaps(hardened)
     hardened.delete("kiro", url).refused()
     hardened.reset_values()
 
-    def left():
+    def list_hardened_policies():
         return {each for each in hardened.guards() if "/countersign-hardened-" in each}
 
     waiting.until(
-        lambda: not left(),
+        lambda: not list_hardened_policies(),
         "the operator was to take its policies away",
-        explain=lambda: str(left()),
+        explain=lambda: str(list_hardened_policies()),
     )
-    waiting.allowed(
+    waiting.until_allowed(
         lambda: hardened.delete("kiro", url), "a collection of ConfigMaps was to be free again"
     )

@@ -1,6 +1,4 @@
-"""The API server's own verdict on our pods: they are admitted where the restricted Pod Security
-Standard is enforced.
-"""
+"""The API server admits our pods in a namespace that enforces the restricted Pod Security Standard."""
 
 import secrets
 
@@ -26,7 +24,7 @@ def restricted(cluster):
     cluster.api.delete(path("namespaces", name))
 
 
-def pod(cluster, process):
+def build_chart_pod(cluster, process):
     chart = Chart(cluster.paths.bin / "helm")
     template = chart.find("Deployment", f"countersign-{process}", NAMED)["spec"]["template"]
     return {
@@ -36,17 +34,22 @@ def pod(cluster, process):
 
 
 @pytest.mark.parametrize("process", ["webhook", "operator"])
-def test_admitted(cluster, restricted, process):
+def test_our_pods_meet_the_restricted_pod_security_standard(cluster, restricted, process):
     answer = cluster.api.request(
-        "POST", path("pods", namespace=restricted), pod(cluster, process), {"dryRun": "All"}
+        "POST",
+        path("pods", namespace=restricted),
+        build_chart_pod(cluster, process),
+        {"dryRun": "All"},
     )
     assert answer.status == CREATED, answer.body
     assert answer.warnings == []
 
 
-def test_a_pod_that_may_be_root_is_not(cluster, restricted):
-    """So that the test above is known to ask somebody who would say no."""
-    root = pod(cluster, "webhook")
+def test_pod_without_security_context_is_rejected_by_pod_security(cluster, restricted):
+    """This is a control: it shows that the namespace of the test above really enforces the
+    standard.
+    """
+    root = build_chart_pod(cluster, "webhook")
     del root["spec"]["securityContext"]
     answer = cluster.api.request(
         "POST", path("pods", namespace=restricted), root, {"dryRun": "All"}

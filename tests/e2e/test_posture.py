@@ -1,5 +1,5 @@
-"""Posture on a real cluster: who is held and why, and that it follows RBAC. test_authorizer.py has
-what an authorizer changes.
+"""Tests the posture report on a real cluster: which agents can bypass Countersign and why, and that
+it follows RBAC changes. test_authorizer.py covers the authorizer's effect.
 """
 
 import json
@@ -7,46 +7,46 @@ import subprocess
 
 from tests.controlplane import chart, waiting
 from tests.controlplane.api import path
-from tests.controlplane.objects import manifest, unique
+from tests.controlplane.objects import manifest, unique_name
 from tests.controlplane.paths import ROOT
 
 RBAC = "rbac.authorization.k8s.io"
-SOON = 60.0  # a new operator asks the authorizers about every agent anew, twice
+SOON = 60.0  # A newly started operator queries the authorizers twice for every agent.
 
 
-def status_of(cluster, agent):
+def get_identity_status(cluster, agent):
     return cluster.api.get(path("agentidentities", agent)).get("status", {})
 
 
-def condition(cluster, agent):
-    """The condition Held; empty until it is there."""
+def get_held_condition(cluster, agent):
+    """Returns the condition Held, or an empty dict until it exists."""
     return next(
         (
             each
-            for each in status_of(cluster, agent).get("conditions", [])
+            for each in get_identity_status(cluster, agent).get("conditions", [])
             if each["type"] == "Held"
         ),
         {},
     )
 
 
-def wait_held(cluster, agent, status, reason=""):
-    def so():
-        found = condition(cluster, agent)
+def wait_for_held_condition(cluster, agent, status, reason=""):
+    def has_expected_condition():
+        found = get_held_condition(cluster, agent)
         return found.get("status") == status and reason in ("", found.get("reason"))
 
     waiting.until(
-        so,
+        has_expected_condition,
         f"{agent} was to be Held={status} {reason}",
         timeout=SOON,
-        explain=lambda: json.dumps(condition(cluster, agent)),
+        explain=lambda: json.dumps(get_held_condition(cluster, agent)),
     )
-    return condition(cluster, agent)
+    return get_held_condition(cluster, agent)
 
 
-def grant(cluster, agent, rules, *, namespace):
-    """A Role in a namespace, bound to an agent; the paths of both, the binding first."""
-    name = unique("given")
+def grant_role(cluster, agent, rules, *, namespace):
+    """Creates a Role in a namespace and binds it to an agent. Returns both URLs, the binding first."""
+    name = unique_name("given")
     subjects = [{"kind": "ServiceAccount", "name": agent, "namespace": "agents"}]
     role = manifest("Role", name, rules=rules)
     binding = manifest(
@@ -60,19 +60,22 @@ def grant(cluster, agent, rules, *, namespace):
     return [path(kind, name, namespace=namespace) for kind in ("rolebindings", "roles")]
 
 
-# --- who is held ----------------------------------------------------------------------------------
+# --- the condition Held ---
 
 
-def test_an_agent_with_the_charts_role_is_held_and_a_cluster_admin_is_not(cluster):
-    wait_held(cluster, "kiro", "True", "OnlyIndirect")
+def test_held_condition_is_true_for_chart_role_and_false_for_cluster_admin(cluster):
+    wait_for_held_condition(cluster, "kiro", "True", "OnlyIndirect")
     waiting.until(
-        lambda: "CanGrantAnyRight" in " ".join(status_of(cluster, "rogue").get("bypasses", [])),
+        lambda: (
+            "CanGrantAnyRight"
+            in " ".join(get_identity_status(cluster, "rogue").get("bypasses", []))
+        ),
         "rogue's ways were to be told",
         timeout=SOON,
     )
     rogue, status = (
-        wait_held(cluster, "rogue", "False", "CanImpersonate"),
-        status_of(cluster, "rogue"),
+        wait_for_held_condition(cluster, "rogue", "False", "CanImpersonate"),
+        get_identity_status(cluster, "rogue"),
     )
     assert "ClusterRole/cluster-admin" in rogue["message"]
     ways = " ".join(status["bypasses"])
@@ -80,36 +83,36 @@ def test_an_agent_with_the_charts_role_is_held_and_a_cluster_admin_is_not(cluste
         way in ways
         for way in ("CanImpersonate", "CanWritePolicies", "CanGrantAnyRight", "CanEnterNodes")
     )
-    assert "CanImpersonate" not in " ".join(status_of(cluster, "kiro")["bypasses"])
+    assert "CanImpersonate" not in " ".join(get_identity_status(cluster, "kiro")["bypasses"])
 
 
-def test_it_follows_rbac(cluster):
-    agent = unique("actor")
+def test_held_condition_follows_rbac_changes(cluster):
+    agent = unique_name("actor")
     cluster.new_agent(agent)
     home = cluster.namespace("ci")
-    wait_held(cluster, agent, "True")
-    given = grant(
+    wait_for_held_condition(cluster, agent, "True")
+    given = grant_role(
         cluster,
         agent,
         [{"apiGroups": [""], "resources": ["serviceaccounts"], "verbs": ["impersonate"]}],
         namespace=home,
     )
     try:
-        found = wait_held(cluster, agent, "False", "CanImpersonate")
+        found = wait_for_held_condition(cluster, agent, "False", "CanImpersonate")
         assert f"RoleBinding/{given[0].rpartition('/')[2]} in {home}" in found["message"]
     finally:
         for each in given:
             cluster.api.delete(each)
-    wait_held(cluster, agent, "True")
+    wait_for_held_condition(cluster, agent, "True")
 
 
-def test_the_environment_default_names_who_else_could_delete(cluster):
-    """The command of the chart's notes shows them."""
+def test_default_environment_lists_other_accounts_that_can_delete(cluster):
+    """The command in the chart's notes shows these accounts."""
     home = cluster.namespace("deputies")
     cluster.new_service_account("deputy", "edit", namespace=home)
     wanted = f"{home}/deputy may delete persistentvolumeclaims"
 
-    def told():
+    def read_reported_accounts():
         return " ".join(
             cluster.api.get(path("protectedenvironments", "default"))["status"].get(
                 "strongerAccounts", []
@@ -117,15 +120,18 @@ def test_the_environment_default_names_who_else_could_delete(cluster):
         )
 
     waiting.until(
-        lambda: wanted in told(), "the account was to be named", timeout=SOON, explain=told
+        lambda: wanted in read_reported_accounts(),
+        "the account was to be named",
+        timeout=SOON,
+        explain=read_reported_accounts,
     )
 
 
-# --- what an upgrade says -------------------------------------------------------------------------
+# --- upgrade notes ---
 
 
-def test_the_notes_of_an_upgrade_name_them_in_red(cluster):
-    wait_held(cluster, "rogue", "False")
+def test_upgrade_notes_list_agents_with_bypasses_in_red(cluster):
+    wait_for_held_condition(cluster, "rogue", "False")
     answer = subprocess.run(
         [
             cluster.paths.bin / "helm", "upgrade", "countersign", ROOT / "charts" / "countersign", "--namespace", chart.NAMESPACE,

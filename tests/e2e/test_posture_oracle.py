@@ -1,5 +1,5 @@
-"""The RBAC evaluator against the API server's own: the same answers to SubjectAccessReviews, over
-random roles and bindings.
+"""Checks that our RBAC evaluator gives the same answers as the API server's SubjectAccessReviews,
+over random roles and bindings.
 """
 
 import random
@@ -8,21 +8,21 @@ from itertools import product
 import pytest
 
 from countersign.decision.request import UserInfo
-from countersign.rbac.access_review import PATH, parse_answer, render_review
-from countersign.rbac.assess import account_groups
+from countersign.rbac.access_review import PATH, build_access_review, is_review_allowed
+from countersign.rbac.assess import build_service_account_groups
 from countersign.rbac.evaluate import Rbac, RbacRequest
 from countersign.rbac.objects import (
     BINDINGS,
     COLLECTIONS,
     ROLES,
+    build_rbac_path,
     parse_binding,
     parse_role,
-    path_of,
 )
 from tests.controlplane import waiting
 from tests.controlplane.api import ApiError
-from tests.controlplane.objects import manifest, unique
-from tests.support.permissions import allows
+from tests.controlplane.objects import manifest, unique_name
+from tests.support.permissions import is_allowed_by_rbac
 
 pytestmark = pytest.mark.nightly(reason="random rights, as the API server itself judges them")
 
@@ -42,7 +42,7 @@ RESOURCES = (
 NAMES = ("", "one", "two")
 
 
-def rule(dice):
+def build_random_rule(dice):
     resources = [resource for _, resource in RESOURCES]
     made = {
         "verbs": dice.sample([*VERBS, "*"], dice.randint(1, 3)),
@@ -58,17 +58,19 @@ def rule(dice):
     return made
 
 
-class World:
-    """Random rights in two namespaces of their own, and whom they are for."""
+class RandomRbacSetup:
+    """Random roles and bindings in two dedicated namespaces, and the subjects that they apply to."""
 
     def __init__(self, cluster, dice):
         self.api = cluster.api
-        self.tag = unique("oracle")
+        self.tag = unique_name("oracle")
         self.homes = [f"{self.tag}-a", f"{self.tag}-b"]
         self.made = []
         self.askers = [
             *(
-                UserInfo(f"system:serviceaccount:{home}:bot", groups=account_groups(home))
+                UserInfo(
+                    f"system:serviceaccount:{home}:bot", groups=build_service_account_groups(home)
+                )
                 for home in self.homes
             ),
             UserInfo(f"{self.tag}-user", groups=frozenset({"system:authenticated"})),
@@ -86,20 +88,20 @@ class World:
         name, home = f"{self.tag}-{number}", dice.choice(["", *self.homes])
         kind = dice.choice(["ClusterRole", "Role"]) if home else "ClusterRole"
         role_home = home if kind == "Role" else ""
-        rules = [rule(dice) for _ in range(dice.randint(1, 2))]
+        rules = [build_random_rule(dice) for _ in range(dice.randint(1, 2))]
         roles = (
             f"/apis/{RBAC}/v1/namespaces/{role_home}/roles"
             if role_home
-            else path_of("clusterroles")
+            else build_rbac_path("clusterroles")
         )
         self.put(roles, manifest(kind, name, rules=rules))
         bound = (
             f"/apis/{RBAC}/v1/namespaces/{home}/rolebindings"
             if home
-            else path_of("clusterrolebindings")
+            else build_rbac_path("clusterrolebindings")
         )
         body = manifest("RoleBinding" if home else "ClusterRoleBinding", name)
-        # One in seven names a role that is not there.
+        # One binding in seven refers to a role that does not exist.
         body["roleRef"] = {
             "apiGroup": RBAC,
             "kind": kind,
@@ -121,20 +123,20 @@ class World:
         )
 
     def rbac(self):
-        found = {plural: self.api.list(path_of(plural)) for plural in COLLECTIONS}
+        found = {plural: self.api.list(build_rbac_path(plural)) for plural in COLLECTIONS}
         roles = dict(parse_role(role) for plural in ROLES for role in found[plural])
         return Rbac(
             roles, [parse_binding(binding) for plural in BINDINGS for binding in found[plural]]
         )
 
     def server_says(self, asker, request):
-        return parse_answer(self.api.create(PATH, render_review(asker, request)))
+        return is_review_allowed(self.api.create(PATH, build_access_review(asker, request)))
 
     def settle(self):
-        """Until the API server's own view has the last binding of all."""
+        """Waits until the API server's authorizer sees the last binding."""
         name = f"{self.tag}-last"
         self.put(
-            path_of("clusterroles"),
+            build_rbac_path("clusterroles"),
             manifest(
                 "ClusterRole",
                 name,
@@ -144,7 +146,7 @@ class World:
         body = manifest("ClusterRoleBinding", name)
         body["roleRef"] = {"apiGroup": RBAC, "kind": "ClusterRole", "name": name}
         body["subjects"] = [{"kind": "User", "name": f"{self.tag}-last", "apiGroup": RBAC}]
-        self.put(path_of("clusterrolebindings"), body)
+        self.put(build_rbac_path("clusterrolebindings"), body)
         waiting.until(
             lambda: self.server_says(UserInfo(f"{self.tag}-last"), RbacRequest("settle", "x", "x")),
             "the API server has the last binding",
@@ -168,7 +170,7 @@ class World:
     ]
 )
 def world(cluster, request):
-    made = World(cluster, random.Random(request.param))
+    made = RandomRbacSetup(cluster, random.Random(request.param))
     try:
         made.settle()
         yield made
@@ -176,7 +178,7 @@ def world(cluster, request):
         made.clean()
 
 
-def test_the_evaluator_says_what_the_api_server_says(world):
+def test_rbac_evaluator_agrees_with_the_api_server(world):
     rbac = world.rbac()
     grid = [
         RbacRequest(verb, *kind, namespace, name)
@@ -185,9 +187,9 @@ def test_the_evaluator_says_what_the_api_server_says(world):
     asked = random.Random(7).sample(grid, 150)
     differing, allowed = [], 0
     for asker in world.askers:
-        grants = rbac.grants((asker.username,), asker.groups)
+        grants = rbac.list_grants((asker.username,), asker.groups)
         for request in asked:
-            ours, theirs = allows(grants, request), world.server_says(asker, request)
+            ours, theirs = is_allowed_by_rbac(grants, request), world.server_says(asker, request)
             allowed += theirs
             if ours is not theirs:
                 differing.append(

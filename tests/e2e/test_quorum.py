@@ -1,5 +1,6 @@
-"""As many people sign as have to, and it covers one act: no more to lose, once. tests/jailbreak
-tries other agents, clusters and namesakes.
+"""A change needs the required number of approvers. An approval covers one act, once, and no more
+data loss than was shown. tests/jailbreak tries other agents, other clusters and objects of the same
+name.
 """
 
 import json
@@ -7,28 +8,28 @@ import json
 import pytest
 
 from tests.controlplane.api import OURS, path
-from tests.controlplane.objects import condition, manifest
+from tests.controlplane.objects import find_condition, manifest
 
 
 @pytest.fixture
 def url(cluster):
-    """A namespace's path."""
+    """The URL path of a new namespace."""
     return path("namespaces", cluster.namespace())
 
 
-def name_of(url):
+def extract_name(url):
     return url.rpartition("/")[2]
 
 
-def approved(cluster, url):
+def request_and_approve_deletion(cluster, url):
     request = cluster.delete("kiro", url).held()
     cluster.approve(request)
     return request
 
 
-def test_more_to_lose_than_was_signed_for(cluster, url):
-    first = approved(cluster, url)
-    cluster.claim(name_of(url))
+def test_pvc_added_after_approval_requires_a_new_approval(cluster, url):
+    first = request_and_approve_deletion(cluster, url)
+    cluster.create_pvc(extract_name(url))
     reply = cluster.delete("kiro", url)
     assert reply.outcome == "Pending", str(reply)
     assert reply.request != first
@@ -43,9 +44,9 @@ def test_more_to_lose_than_was_signed_for(cluster, url):
     cluster.delete("kiro", url).passed()
 
 
-def test_approved_executed_and_refused_again(cluster, url):
-    """The story as people play it, by kubectl and ssh-keygen."""
-    name = name_of(url)
+def test_manual_approval_allows_the_deletion_only_once(cluster, url):
+    """Runs the whole flow as users do, with kubectl and ssh-keygen."""
+    name = extract_name(url)
     request = cluster.delete("kiro", url).held()
     text = cluster.kubectl(
         "bob", "get", f"changerequests.{OURS}", request, "-o", "jsonpath={.spec.statement}"
@@ -75,7 +76,7 @@ def test_approved_executed_and_refused_again(cluster, url):
     assert not cluster.api.exists(url)
 
     status = cluster.wait_for(request, "Executed")
-    assert condition(status, "Settled")["status"] == "True"
+    assert find_condition(status, "Settled")["status"] == "True"
     assert [each["reviewer"] for each in status["approvals"]] == ["bob"]
     cluster.namespace(name=name)
     again = cluster.kubectl("kiro", "delete", "namespace", name, "--timeout=60s")
@@ -92,21 +93,21 @@ def test_approved_executed_and_refused_again(cluster, url):
     assert allowed["approvals"] == [f"{request}-bob"]
 
 
-def test_an_approved_namespace_covers_what_is_in_it_for_the_same_agent(cluster, url):
-    inside = cluster.claim(name_of(url))
-    elsewhere = cluster.claim(cluster.namespace())
+def test_namespace_approval_covers_its_contents_for_the_same_agent(cluster, url):
+    inside = cluster.create_pvc(extract_name(url))
+    elsewhere = cluster.create_pvc(cluster.namespace())
     claims = cluster.delete("kiro", inside).held()
-    approved(cluster, url)
+    request_and_approve_deletion(cluster, url)
     assert not cluster.delete("rogue", inside).ok
     assert not cluster.delete("kiro", elsewhere).ok
     cluster.delete("kiro", inside).passed()
-    covered = cluster.decisions_about(name_of(inside))[-1]
+    covered = cluster.decisions_about(extract_name(inside))[-1]
     assert covered["reason"] == "CoveredByNamespace"
     assert cluster.request(claims)["target"]["resource"] == "persistentvolumeclaims"
     cluster.delete("kiro", url).passed()
 
 
-def test_two_of_two_are_needed(cluster):
+def test_quorum_of_two_is_not_met_by_one_approval(cluster):
     with cluster.protected("two", required=2) as environment:
         inside = path("namespaces", cluster.inside(environment))
         request = cluster.delete("kiro", inside).held()

@@ -24,16 +24,16 @@ EMPTY = {"spec": {"path": "./empty"}}
 @pytest.fixture(scope="module")
 def flux(cluster, tmp_path_factory):
     folder = tmp_path_factory.mktemp("flux")
-    with _flux.running(cluster, folder) as url:
+    with _flux.run_kustomize_controller(cluster, folder) as url:
         yield folder, url
 
 
 @pytest.fixture
 def deploy(cluster, flux):
-    """Has Flux deploy a PVC. Returns the paths of the Kustomization and of the PVC."""
+    """Makes Flux deploy a PVC. Returns the URL paths of the Kustomization and of the PVC."""
     made = []
 
-    def deployed(home, target, **spec):
+    def deploy_pvc(home, target, **spec):
         files = {
             "shop/claim.yaml": {
                 **claim("data"),
@@ -42,7 +42,7 @@ def deploy(cluster, flux):
             },
             "empty/note.yaml": manifest("ConfigMap", "note"),
         }
-        _flux.publish(cluster, *flux, home, files)
+        _flux.publish_git_artifact(cluster, *flux, home, files)
         spec |= {"interval": "1h", "path": "./shop", "prune": True, "targetNamespace": target}
         spec["sourceRef"] = {"kind": "GitRepository", "name": "shop"}
         collection = f"/apis/{_flux.APPLIERS}/v1/namespaces/{home}/kustomizations"
@@ -61,8 +61,8 @@ def deploy(cluster, flux):
         )
         return url, data
 
-    yield deployed
-    for url in made:  # Flux would wait for an account that may be gone
+    yield deploy_pvc
+    for url in made:  # Otherwise Flux would wait for a ServiceAccount that may already be deleted.
         cluster.patch("admin", url, {"metadata": {"finalizers": None}, "spec": {"suspend": True}})
         cluster.remove(url)
 
@@ -72,16 +72,18 @@ def exists(cluster, url):
     return found.ok and "deletionTimestamp" not in found.body["metadata"]
 
 
-def pruned(cluster, url):
+def wait_until_pruned(cluster, url):
     waiting.until(lambda: not exists(cluster, url), "Flux was to prune")
 
 
-def test_as_cluster_admin_only_suspending_and_resuming_are_free(cluster, deploy):
+def test_agent_may_only_suspend_or_resume_a_cluster_admin_kustomization(cluster, deploy):
     url, data = deploy(cluster.namespace("team"), cluster.namespace())
     suspend, resume = ({"spec": {"suspend": each}} for each in (True, False))
     cluster.patch("rogue", url, suspend).passed()
     assert "may then act as cluster-admin" in cluster.patch("rogue", url, EMPTY).message
-    waiting.allowed(lambda: cluster.patch("rogue", url, resume, dry_run=True), "its own suspension")
+    waiting.until_allowed(
+        lambda: cluster.patch("rogue", url, resume, dry_run=True), "its own suspension"
+    )
     cluster.patch("rogue", url, resume).passed()
 
     cluster.patch("admin", url, {"spec": {"suspend": True, "path": "./empty"}}).passed()
@@ -89,10 +91,10 @@ def test_as_cluster_admin_only_suspending_and_resuming_are_free(cluster, deploy)
     assert exists(cluster, data)
     cluster.approve(request)
     cluster.patch("rogue", url, resume).passed()
-    pruned(cluster, data)
+    wait_until_pruned(cluster, data)
 
 
-def test_under_a_tenants_account_the_change_requires_approval(cluster, deploy):
+def test_changing_a_tenant_kustomization_requires_approval(cluster, deploy):
     home = cluster.namespace()
     rules = [
         {"apiGroups": [""], "resources": ["persistentvolumeclaims", "configmaps"], "verbs": ["*"]}
@@ -111,10 +113,10 @@ def test_under_a_tenants_account_the_change_requires_approval(cluster, deploy):
     assert exists(cluster, data)
     cluster.approve(request)
     cluster.patch("rogue", url, EMPTY).passed()
-    pruned(cluster, data)
+    wait_until_pruned(cluster, data)
 
 
-def test_a_preview_with_a_kustomization_is_not_own_work(cluster, deploy):
+def test_namespace_containing_a_kustomization_is_not_own_work(cluster, deploy):
     preview = cluster.namespace("preview", user="rogue")
     _, data = deploy(preview, cluster.namespace())
     cluster.delete_namespace("rogue", preview).held()

@@ -8,8 +8,8 @@ import re
 import pytest
 
 from tests.controlplane.api import path
-from tests.controlplane.objects import unique
-from tests.docs.pages import page
+from tests.controlplane.objects import unique_name
+from tests.docs.pages import load_page
 from tests.docs.resources import load_example
 
 
@@ -22,7 +22,7 @@ def list_paths(tree, prefix=""):
 
 def create_in_dry_run(cluster, collection, example):
     """Under a new name, since another test may use the example's."""
-    renamed = {**example, "metadata": {"name": unique(example["metadata"]["name"])}}
+    renamed = {**example, "metadata": {"name": unique_name(example["metadata"]["name"])}}
     return cluster.api.create(path(collection), renamed, dryRun="All", fieldValidation="Strict")
 
 
@@ -71,7 +71,7 @@ def test_approval_example_with_a_real_signature_allows_the_deletion(cluster):
 
 
 def test_security_page_has_the_failure_policy_of_every_live_admission_object(cluster):
-    text, root = page("docs/security.md").text, "/apis/admissionregistration.k8s.io/v1"
+    text, root = load_page("docs/security.md").text, "/apis/admissionregistration.k8s.io/v1"
     ours = {"labelSelector": "app.kubernetes.io/part-of=kube-countersign.dev"}
     live = [
         ("Admission policies", each["metadata"]["name"], each["spec"]["failurePolicy"])

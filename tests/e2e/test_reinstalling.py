@@ -1,18 +1,18 @@
-"""What a plain `helm install` meets after `helm uninstall`, and what leads out where somebody
-deleted the namespace instead.
+"""Tests `helm install` after `helm uninstall`, and the recovery if somebody deleted the namespace
+instead of uninstalling.
 """
 
 import subprocess
 
 import pytest
 
-from countersign.api.crds import manifests
+from countersign.api.crds import build_crds
 from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.chart import CHART, NAMESPACE, RELEASE
 from tests.controlplane.paths import ROOT
 from tests.e2e import _life
-from tests.e2e._life import Inventory, is_kept
+from tests.e2e._life import Inventory, survives_uninstall
 
 pytestmark = [
     pytest.mark.local_only(reason="installs and uninstalls on a control plane of its own"),
@@ -36,23 +36,25 @@ def helm_install(cluster, folder):
         "--namespace",
         NAMESPACE,
         "--create-namespace",
-        values=_life.values_of(cluster),
+        values=_life.get_chart_values(cluster),
     )
     assert done.returncode == 0, done.stderr
 
 
-def in_force(cluster):
-    _life.run_processes(cluster, _life.values_of(cluster))
-    _life.people_of(cluster).register()
+def start_and_wait_for_protection(cluster):
+    _life.run_processes(cluster, _life.get_chart_values(cluster))
+    _life.build_user_registrar(cluster).register()
     cluster.wait_in_force()
 
 
 def reinstall_another_version(own, tmp_path):
-    """Helm 4 applies the definitions each time, and fails where another owner has changed them."""
-    another = _life.with_other_definitions(tmp_path)
+    """Helm 4 applies the CRDs on every install, and fails if another field manager has changed
+    them.
+    """
+    another = _life.copy_chart_with_other_crds(tmp_path)
     helm_install(own, another)
-    in_force(own)
-    wanted = {manifest["metadata"]["name"]: manifest["spec"] for manifest in manifests()}
+    start_and_wait_for_protection(own)
+    wanted = {manifest["metadata"]["name"]: manifest["spec"] for manifest in build_crds()}
 
     def brought():
         return all(
@@ -63,17 +65,17 @@ def reinstall_another_version(own, tmp_path):
     waiting.until(brought, "the operator was to bring its definitions", timeout=30)
     _life.uninstall(own)
     helm_install(own, another)
-    in_force(own)
+    start_and_wait_for_protection(own)
     waiting.until(brought, "the operator was to bring its definitions again", timeout=30)
 
 
 def delete_namespace_after_uninstalling(own):
-    """As one line: people do not wait for the garbage collector."""
+    """Both commands run back to back, because users do not wait for the garbage collector."""
     refused = own.kubectl("alice", "delete", "namespace", NAMESPACE)
     assert refused.returncode != 0
     command = f"helm uninstall countersign --namespace {NAMESPACE}"
     assert f"First: {command}" in refused.stderr
-    done = _life.release(own, "alice", "uninstall")
+    done = _life.run_helm_on_release(own, "alice", "uninstall")
     assert done.returncode == 0, done.stderr
     deleted = own.kubectl("alice", "delete", "namespace", NAMESPACE)
     _life.stop_processes(own)
@@ -86,18 +88,18 @@ def delete_namespace_after_uninstalling(own):
 
 
 def recover_after_namespace_was_deleted_first(own, tmp_path):
-    """From an older version, which let it go.
+    """Simulates an older version, which allowed deleting the namespace.
 
-    And kubectl asks before each deletion, by this person's defaults.
+    This user's kubectl defaults also prompt before each deletion.
     """
     helm_install(own, CHART)
-    in_force(own)
+    start_and_wait_for_protection(own)
     _life.stop_processes(own)
     for name in ("countersign-guards", "countersign-guards-2"):
         own.api.delete(path("validatingadmissionpolicybindings", name))
     waiting.until(lambda: own.delete("alice", HOME).ok, "the guard was to be out of force")
     own.api.wait_gone(HOME, timeout=60)
-    lost = _life.release(own, "alice", "uninstall")
+    lost = _life.run_helm_on_release(own, "alice", "uninstall")
     assert "release: not found" in lost.stderr
     (tmp_path / ".kube").mkdir()
     (tmp_path / ".kube/kuberc").write_text(
@@ -119,20 +121,23 @@ def recover_after_namespace_was_deleted_first(own, tmp_path):
     )
     assert done.returncode == 0, f"{done.stdout}{done.stderr}"
     waiting.until(
-        lambda: not left(own), "all was to go", timeout=30, explain=lambda: str(left(own))
+        lambda: not list_leftovers(own),
+        "all was to go",
+        timeout=30,
+        explain=lambda: str(list_leftovers(own)),
     )
     name = own.namespace("free")
-    waiting.allowed(
+    waiting.until_allowed(
         lambda: own.delete_namespace("rogue", name, dry_run=True),
         "an agent's deletion, with nothing installed",
     )
 
 
-def left(cluster):
+def list_leftovers(cluster):
     return {
         each
         for each in Inventory.of(cluster.api).ours
-        if not is_kept(each) or "kube-countersign.dev" in each
+        if not survives_uninstall(each) or "kube-countersign.dev" in each
     }
 
 

@@ -14,10 +14,10 @@ from countersign.signatures.ssh_signature import CONFIRM
 from tests.controlplane import chart, waiting
 from tests.controlplane.api import path
 from tests.controlplane.cluster import Cluster
-from tests.controlplane.objects import DEFAULT, approval, deletion_review, manifest
+from tests.controlplane.objects import DEFAULT, approval, build_deletion_review, manifest
 from tests.controlplane.paths import ROOT, Layout
 from tests.controlplane.progress import Progress
-from tests.demo.person import Person
+from tests.demo.person import ShellUser
 from tests.support.authenticator import SoftwareAuthenticator
 
 pytestmark = [
@@ -85,7 +85,7 @@ class Plugin:
         self.cluster, self.source, self.folder = cluster, source, folder
 
     def person(self, user):
-        person = Person.at(self.cluster.paths, user, self.folder / user)
+        person = ShellUser.at(self.cluster.paths, user, self.folder / user)
         extra = {"PYTHONPATH": str(self.source), "PYTHONUNBUFFERED": "1"}
         return replace(person, environment={**person.environment, **extra})
 
@@ -142,7 +142,9 @@ def test_doctor_recognises_the_denial_and_splits_each_bypass_from_its_remedy(own
 @each_release
 def test_doctor_recognises_the_warning_of_audit_mode(own, plugin):
     def set_mode(mode):
-        own.signed_for(lambda: own.patch("alice", DEFAULT, {"spec": {"mode": mode}})).passed()
+        own.send_with_approval(
+            lambda: own.patch("alice", DEFAULT, {"spec": {"mode": mode}})
+        ).passed()
         waiting.until(
             lambda: own.delete_namespace("kiro", probe, dry_run=True).ok is (mode == "Audit"),
             f"the mode was to be {mode}",
@@ -159,7 +161,7 @@ def test_doctor_recognises_the_warning_of_audit_mode(own, plugin):
 
 @each_release
 def test_a_failure_of_countersign_is_not_taken_for_a_denial(own, plugin):
-    review = deletion_review(manifest("PersistentVolumeClaim", "data"))
+    review = build_deletion_review(manifest("PersistentVolumeClaim", "data"))
     review["request"]["oldObject"]["metadata"] |= {"uid": "1", "namespace": "unknown"}
     review["request"] |= {
         "namespace": "unknown",
@@ -173,7 +175,7 @@ def test_a_failure_of_countersign_is_not_taken_for_a_denial(own, plugin):
 @each_release
 def test_a_reviewer_reads_the_retention_and_approves(own, plugin, release):
     namespace = own.namespace()
-    own.load_balancer(namespace)
+    own.create_load_balancer(namespace)
     request = own.delete_namespace("kiro", namespace).held()
     own.wait_for_status(request, lambda status: "review" in status, "its review")
     shown = plugin.show(request)
@@ -194,7 +196,7 @@ def test_a_reviewer_reads_the_retention_and_approves(own, plugin, release):
 
 @since_the_second
 def test_show_recognises_a_restored_deletion(own, plugin):
-    namespace, request = own.approved_deletion()
+    namespace, request = own.create_approved_deletion()
     own.wait_for(request, "Approved")
     own.delete_namespace("kiro", namespace).passed()
     own.api.wait_gone(path("namespaces", namespace))
@@ -258,7 +260,7 @@ def test_delete_finds_the_request_to_confirm_and_waits_for_the_retention(own, pl
             path("protectedenvironments", environment),
             {"spec": {"peopleConfirm": True}},
         )
-        own.signed_for(lambda: own.patch("alice", url, confirming)).passed()
+        own.send_with_approval(lambda: own.patch("alice", url, confirming)).passed()
         namespace = own.inside(environment)
         waiting.until(
             lambda: "TOUCH" in own.delete_namespace(user, namespace).message,

@@ -1,5 +1,5 @@
-"""What people sign away is kept, on real volumes: kube-controller-manager deletes the folder of a
-hostPath volume below /tmp with it.
+"""Volumes deleted with approval are retained. These tests use real volumes: kube-controller-manager
+deletes the folder of a hostPath volume under /tmp together with the volume.
 """
 
 import shutil
@@ -10,8 +10,8 @@ import pytest
 
 from tests.controlplane import waiting
 from tests.controlplane.api import path
-from tests.controlplane.objects import DEFAULT, claim, deployment, unique, volume
-from tests.demo.person import Person
+from tests.controlplane.objects import DEFAULT, claim, deployment, unique_name, volume
+from tests.demo.person import ShellUser
 
 pytestmark = pytest.mark.local_only(
     reason="looks at the folders that kube-controller-manager deletes"
@@ -26,12 +26,12 @@ def disks():
     shutil.rmtree(folder, ignore_errors=True)
 
 
-def disk(cluster, disks, namespace, name="data", *, claimed=True):
-    """A folder with data, on a volume that the claim of this name gets.
+def create_volume_with_data(cluster, disks, namespace, name="data", *, claimed=True):
+    """Creates a folder with data, and a volume for it that binds to the PVC of this name.
 
-    `claimed`: make that claim, too.
+    With `claimed`, it also creates that PVC.
     """
-    folder = disks / unique("disk")
+    folder = disks / unique_name("disk")
     folder.mkdir()
     (folder / "ledger").write_text(CONTENT)
     body = volume(folder.name, policy="Delete", claimRef={"namespace": namespace, "name": name})
@@ -46,7 +46,7 @@ def disk(cluster, disks, namespace, name="data", *, claimed=True):
     return folder
 
 
-def phase(cluster, folder):
+def get_volume_phase(cluster, folder):
     return str(
         cluster.api.get(path("persistentvolumes", folder.name)).get("status", {}).get("phase")
     )
@@ -56,8 +56,8 @@ def has_data(folder):
     return (folder / "ledger").is_file() and (folder / "ledger").read_text() == CONTENT
 
 
-def delete_signed(cluster, url):
-    """As an agent that waits for the signature. Returns the change request."""
+def delete_with_approval(cluster, url):
+    """Deletes the object as an agent that waits for approval. Returns the change request."""
     request = cluster.delete("kiro", url).held()
     cluster.approve(request)
     cluster.wait_for(request, "Approved")
@@ -66,31 +66,35 @@ def delete_signed(cluster, url):
     return request
 
 
-def record(request):
+def build_retention_record_url(request):
     return path("configmaps", request, namespace="countersign")
 
 
-def undo(cluster, request, home):
-    ran = Person.at(cluster.paths, "alice", home).run(f"kubectl countersign undo {request} --yes")
+def run_undo(cluster, request, home):
+    ran = ShellUser.at(cluster.paths, "alice", home).run(
+        f"kubectl countersign undo {request} --yes"
+    )
     assert ran.code == 0, ran.text
 
 
-def test_a_claim_comes_back_and_its_volume_is_deleted_by_nobody(cluster, disks, tmp_path):
+def test_deleted_pvc_is_restored_and_its_retained_volume_is_undeletable(cluster, disks, tmp_path):
     name = cluster.namespace("kept")
-    folder = disk(cluster, disks, name)
-    request = delete_signed(cluster, path("persistentvolumeclaims", "data", namespace=name))
-    waiting.until(lambda: phase(cluster, folder) == "Released", "the volume was to be released")
+    folder = create_volume_with_data(cluster, disks, name)
+    request = delete_with_approval(cluster, path("persistentvolumeclaims", "data", namespace=name))
+    waiting.until(
+        lambda: get_volume_phase(cluster, folder) == "Released", "the volume was to be released"
+    )
     cluster.delete("admin", path("persistentvolumes", folder.name)).refused(
         "would orphan its disk", f"countersign discard {request}"
     )
-    undo(cluster, request, tmp_path)
-    assert phase(cluster, folder) == "Bound"
+    run_undo(cluster, request, tmp_path)
+    assert get_volume_phase(cluster, folder) == "Bound"
     assert has_data(folder)
 
 
-def test_a_stateful_set_that_takes_its_claims_along(cluster, disks, tmp_path):
+def test_pvcs_deleted_with_their_statefulset_are_restored(cluster, disks, tmp_path):
     name = cluster.namespace("kept")
-    folder = disk(cluster, disks, name, "data-db-0", claimed=False)
+    folder = create_volume_with_data(cluster, disks, name, "data-db-0", claimed=False)
     retention = {"whenDeleted": "Delete", "whenScaled": "Retain"}
     body = deployment(
         "db",
@@ -100,32 +104,38 @@ def test_a_stateful_set_that_takes_its_claims_along(cluster, disks, tmp_path):
     )
     cluster.api.create(path("statefulsets", namespace=name), body)
     held = path("persistentvolumeclaims", "data-db-0", namespace=name)
-    waiting.until(lambda: phase(cluster, folder) == "Bound", "the set was to get its volume")
+    waiting.until(
+        lambda: get_volume_phase(cluster, folder) == "Bound", "the set was to get its volume"
+    )
     waiting.until(
         lambda: bool(cluster.api.get(held)["metadata"].get("ownerReferences")),
         "the set was to own its claim",
     )
-    request = delete_signed(cluster, path("statefulsets", "db", namespace=name))
+    request = delete_with_approval(cluster, path("statefulsets", "db", namespace=name))
     cluster.api.wait_gone(held)
-    waiting.until(lambda: phase(cluster, folder) == "Released", "the volume was to be released")
-    undo(cluster, request, tmp_path)
-    assert phase(cluster, folder) == "Bound"
+    waiting.until(
+        lambda: get_volume_phase(cluster, folder) == "Released", "the volume was to be released"
+    )
+    run_undo(cluster, request, tmp_path)
+    assert get_volume_phase(cluster, folder) == "Bound"
     assert has_data(folder)
 
 
-def test_when_the_time_is_over_the_data_is_gone(cluster, disks):
+def test_retained_data_is_deleted_when_the_retention_period_ends(cluster, disks):
     name = cluster.namespace("kept")
-    folder = disk(cluster, disks, name)
-    with cluster.api.patched(DEFAULT, {"keepDeleted": "5s", "approvals": {"useWithin": "15s"}}):
-        request = delete_signed(cluster, path("namespaces", name))
+    folder = create_volume_with_data(cluster, disks, name)
+    with cluster.api.patch_temporarily(
+        DEFAULT, {"keepDeleted": "5s", "approvals": {"useWithin": "15s"}}
+    ):
+        request = delete_with_approval(cluster, path("namespaces", name))
         assert has_data(folder)
         waiting.until(lambda: not folder.exists(), "the folder was to go", timeout=60)
-    cluster.api.wait_gone(record(request))
+    cluster.api.wait_gone(build_retention_record_url(request))
 
 
-def test_while_the_operator_is_down_an_approved_deletion_waits(cluster, disks):
+def test_approved_pvc_deletion_is_denied_while_the_operator_is_down(cluster, disks):
     name = cluster.namespace("kept")
-    folder = disk(cluster, disks, name)
+    folder = create_volume_with_data(cluster, disks, name)
     url = path("persistentvolumeclaims", "data", namespace=name)
     request = cluster.delete("kiro", url).held()
     cluster.stop_operator()
@@ -138,17 +148,19 @@ def test_while_the_operator_is_down_an_approved_deletion_waits(cluster, disks):
         cluster.start_operator()
     cluster.wait_for(request, "Approved")
     cluster.delete("kiro", url).passed()
-    waiting.until(lambda: phase(cluster, folder) == "Released", "the volume was to be released")
+    waiting.until(
+        lambda: get_volume_phase(cluster, folder) == "Released", "the volume was to be released"
+    )
     assert has_data(folder)
 
 
-def test_an_agents_own_volume_comes_back(cluster, disks, tmp_path):
+def test_volume_deleted_as_own_work_can_be_restored(cluster, disks, tmp_path):
     name = cluster.namespace("kept")
     url = path("persistentvolumeclaims", "data", namespace=name)
-    with cluster.api.patched(DEFAULT, {"ownWork": "24h"}):
+    with cluster.api.patch_temporarily(DEFAULT, {"ownWork": "24h"}):
         cluster.api_as("kiro").create(path("persistentvolumeclaims", namespace=name), claim())
-        folder = disk(cluster, disks, name, claimed=False)
-        # Otherwise Kubernetes looks only every 15 seconds.
+        folder = create_volume_with_data(cluster, disks, name, claimed=False)
+        # Otherwise Kubernetes checks only every 15 seconds.
         cluster.api.patch(url, {"metadata": {"labels": {"bind": "now"}}})
         waiting.until(
             lambda: cluster.api.get(url)["status"]["phase"] == "Bound", "the claim was to be bound"
@@ -157,5 +169,5 @@ def test_an_agents_own_volume_comes_back(cluster, disks, tmp_path):
             lambda: cluster.delete("kiro", url).outcome != "NotKept", "the volume was to be kept"
         )
         cluster.api.wait_gone(url)
-    undo(cluster, f"{name}/data", tmp_path)
-    assert (phase(cluster, folder), has_data(folder)) == ("Bound", True)
+    run_undo(cluster, f"{name}/data", tmp_path)
+    assert (get_volume_phase(cluster, folder), has_data(folder)) == ("Bound", True)

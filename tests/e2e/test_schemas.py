@@ -1,12 +1,12 @@
-"""The API server refuses by our CRDs what our parser refuses, and what only its CEL rules can see;
-it accepts the rest.
+"""With our CRDs, the API server rejects what our parser rejects and what only the CEL rules can
+detect. It accepts everything else.
 """
 
 import pytest
 
-from tests.compatibility._stored import COMMITS, stored
+from tests.compatibility._stored import COMMITS, load_stored_objects
 from tests.controlplane.api import path
-from tests.controlplane.objects import manifest, unique
+from tests.controlplane.objects import manifest, unique_name
 from tests.support.resource_cases import CASES, SPECS
 from tests.support.signing import SoftwareKey
 
@@ -23,9 +23,9 @@ BY_ADMISSION = ("admission webhook", "ValidatingAdmissionPolicy")
 
 
 @pytest.mark.parametrize("case", CASES, ids=str)
-def test_the_api_server_agrees(cluster, case):
-    """A dry run: admission comes after the schema, so what a policy or the webhook says of an
-    accepted object does not matter here.
+def test_api_server_schema_validation_matches_each_case(cluster, case):
+    """Uses a dry run. Admission runs after schema validation, so a denial by a policy or the
+    webhook still counts as accepted here.
     """
     query = {"dryRun": "All", "fieldValidation": "Strict"}
     answer = cluster.api.request("POST", path(PLURALS[case.kind]), case.object, query)
@@ -49,12 +49,13 @@ def test_the_api_server_agrees(cluster, case):
 
 
 @pytest.mark.parametrize("commit", COMMITS)
-def test_it_takes_what_an_earlier_version_stored(cluster, commit):
-    """As from a backup.
+def test_crds_accept_objects_stored_by_earlier_versions(cluster, commit):
+    """Simulates restoring a backup.
 
-    Again a dry run: what admission or a taken name says comes after the schema.
+    Uses a dry run. Admission denials and name conflicts come after schema validation, so they do
+    not matter.
     """
-    for each in stored(commit):
+    for each in load_stored_objects(commit):
         body = {**each, "metadata": {"name": each["metadata"]["name"]}}
         answer = cluster.api.request(
             "POST",
@@ -69,7 +70,7 @@ def test_it_takes_what_an_earlier_version_stored(cluster, commit):
 
 
 @pytest.mark.parametrize("kind", PLURALS)
-def test_all_five_are_established(cluster, kind):
+def test_all_five_crds_are_established(cluster, kind):
     definition = cluster.api.get(
         path("customresourcedefinitions", f"{PLURALS[kind]}.kube-countersign.dev")
     )
@@ -79,8 +80,8 @@ def test_all_five_are_established(cluster, kind):
     assert conditions == {"NamesAccepted": "True", "Established": "True"}
 
 
-def test_registration_is_closed_for_good(cluster):
-    """By a dry run each: the environment of this cluster stays as it is."""
+def test_registration_field_is_accepted_only_on_the_default_environment(cluster):
+    """Uses dry runs, so this cluster's environment stays unchanged."""
     spec = {"spec": {"registration": "Closed"}}
     default = path("protectedenvironments", "default")
     closed = cluster.api.request(
@@ -102,29 +103,32 @@ def test_registration_is_closed_for_good(cluster):
     assert "only the environment 'default' may set" in refused.body["message"]
 
 
-def test_a_person_has_many_keys_and_few_new_ones_at_a_time(cluster):
-    """Whoever signs for them reads each in the statement, which has room for no more."""
+def test_reviewer_may_have_many_keys_but_add_at_most_16_at_once(cluster):
+    """The approver reads each new key in the statement, whose size is limited."""
 
-    def keys(number):
+    def build_keys(number):
         return [
-            {"name": f"k{each}", "publicKey": SoftwareKey.of(f"many {each}").public_key.strip()}
+            {
+                "name": f"k{each}",
+                "publicKey": SoftwareKey.from_seed(f"many {each}").public_key.strip(),
+            }
             for each in range(number)
         ]
 
-    name = unique("many")
+    name = unique_name("many")
     url = path("reviewers", name)
     cluster.register(
-        manifest("Reviewer", name, {"usernames": [f"{name}@example.com"], "keys": keys(16)})
+        manifest("Reviewer", name, {"usernames": [f"{name}@example.com"], "keys": build_keys(16)})
     )
     try:
-        too_many = cluster.patch("alice", url, {"spec": {"keys": keys(33)}}, dry_run=True)
+        too_many = cluster.patch("alice", url, {"spec": {"keys": build_keys(33)}}, dry_run=True)
         assert (too_many.status, "add 16 keys at most in one change" in too_many.message) == (
             INVALID,
             True,
         ), str(too_many)
         for number in (32, 48):
-            cluster.signed_for(
-                lambda: cluster.patch("alice", url, {"spec": {"keys": keys(number)}})  # noqa: B023  # called at once
+            cluster.send_with_approval(
+                lambda: cluster.patch("alice", url, {"spec": {"keys": build_keys(number)}})  # noqa: B023  # The lambda is called immediately.
             ).passed()
         assert len(cluster.api.get(url)["spec"]["keys"]) == 48
     finally:

@@ -1,11 +1,11 @@
-"""`helm test` fails where protection is not in force, and its log says why."""
+"""`helm test` fails if protection is not active, and its log says why."""
 
 import pytest
 
 from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.chart import RELEASE
-from tests.e2e._helm_test import helm, left
+from tests.e2e._helm_test import helm, list_selftest_leftovers
 
 pytestmark = [
     pytest.mark.kind_only(reason="needs pods; tests/e2e/test_install.py sees the subcommand fail"),
@@ -14,7 +14,7 @@ pytestmark = [
 CONFIGURATION = path("validatingwebhookconfigurations", "countersign")
 
 
-def test_with_the_configuration_gone_it_fails_and_says_so(cluster):
+def test_helm_test_fails_when_the_webhook_configuration_is_missing(cluster):
     cluster.stop_operator()
     try:
         for name in ("countersign-guards", "countersign-guards-2"):
@@ -30,9 +30,9 @@ def test_with_the_configuration_gone_it_fails_and_says_so(cluster):
             in answer.stdout + answer.stderr
         )
         waiting.until(
-            lambda: not left(cluster),
+            lambda: not list_selftest_leftovers(cluster),
             "all of the test was to go, though it failed",
-            explain=lambda: str(left(cluster)),
+            explain=lambda: str(list_selftest_leftovers(cluster)),
         )
     finally:
         cluster.start_operator()
@@ -40,5 +40,7 @@ def test_with_the_configuration_gone_it_fails_and_says_so(cluster):
     again = helm(cluster, "test", RELEASE)
     assert again.returncode == 0, again.stdout + again.stderr
     waiting.until(
-        lambda: not left(cluster), "all of the test was to go", explain=lambda: str(left(cluster))
+        lambda: not list_selftest_leftovers(cluster),
+        "all of the test was to go",
+        explain=lambda: str(list_selftest_leftovers(cluster)),
     )

@@ -1,34 +1,36 @@
-"""`kubectl countersign` at a terminal, with the real kubectl and ssh-keygen: from the name of a
-request to the deletion that passes.
+"""Runs `kubectl countersign` in a terminal with the real kubectl and ssh-keygen: from a change
+request's name to the allowed deletion.
 """
 
 import re
 
 import pytest
 
-from tests.demo.person import Person
+from tests.demo.person import ShellUser
 
 NAME = "type the name of the target: "
 
 
 @pytest.fixture
 def at(cluster, tmp_path):
-    """Somebody at a prompt of their own, with their key in ~/.ssh."""
-    return lambda name: Person.at(cluster.paths, name, tmp_path / name)
+    """Returns a shell session for a user, with their key in ~/.ssh."""
+    return lambda name: ShellUser.at(cluster.paths, name, tmp_path / name)
 
 
 @pytest.fixture
 def namespace(cluster):
-    """It has a claim, and an address to lose."""
+    """A namespace with a PVC and a load balancer address that a deletion would lose."""
     name = cluster.namespace()
-    cluster.claim(name)
-    cluster.load_balancer(name)
+    cluster.create_pvc(name)
+    cluster.create_load_balancer(name)
     return name
 
 
 @pytest.fixture
 def request_(cluster, namespace):
-    """kiro has asked for its deletion, and the operator has said who can sign."""
+    """kiro has requested the namespace's deletion, and the operator has listed the eligible
+    reviewers.
+    """
     name = cluster.delete_namespace("kiro", namespace).held()
     cluster.wait_for_status(
         name, lambda status: "bob" in status.get("eligibleReviewers", []), "bob as one who can sign"
@@ -36,7 +38,7 @@ def request_(cluster, namespace):
     return name
 
 
-def test_one_command_and_one_typed_name(cluster, at, namespace, request_):
+def test_approve_command_needs_only_the_typed_target_name(cluster, at, namespace, request_):
     ran = at("bob").run(f"kubectl countersign approve {request_}", answers=[(NAME, namespace)])
     assert ran.code == 0, ran.text
     assert f"Delete namespace {namespace} on {cluster.name}" in ran.text
@@ -48,7 +50,7 @@ def test_one_command_and_one_typed_name(cluster, at, namespace, request_):
     cluster.delete_namespace("kiro", namespace).passed()
 
 
-def test_what_waits_and_for_whom(at, request_):
+def test_list_separates_requests_for_me_from_requests_for_others(at, request_):
     mine, _, others = (
         at("bob").run("kubectl countersign").text.partition("Waiting for other reviewers:")
     )
@@ -65,7 +67,7 @@ def test_what_waits_and_for_whom(at, request_):
     )
 
 
-def test_kubectl_completes_it(at, request_):
+def test_kubectl_completes_subcommands_and_request_names(at, request_):
     bob = at("bob")
     assert (
         request_

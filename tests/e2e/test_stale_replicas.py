@@ -1,5 +1,5 @@
-"""A replica that is out of touch lets nothing through. tests/webhook/test_review_races.py has
-frozen ones.
+"""A replica with a stale cache allows no protected request. tests/webhook/test_review_races.py
+covers frozen replicas.
 """
 
 import time
@@ -8,7 +8,7 @@ import pytest
 
 from tests.controlplane import waiting
 from tests.controlplane.api import path
-from tests.controlplane.objects import deletion_review
+from tests.controlplane.objects import build_deletion_review
 
 pytestmark = pytest.mark.nightly(
     reason="replicas that the API server has stopped telling of changes"
@@ -21,7 +21,7 @@ needs_processes = pytest.mark.local_only(
 
 @pytest.fixture(scope="class")
 def short_sighted(cluster):
-    """A replica that may not have been out of touch for more than three seconds."""
+    """A replica that treats its cache as stale after three seconds without contact."""
     with (
         cluster.api_proxy() as proxy,
         cluster.extra_webhook(
@@ -35,7 +35,7 @@ def short_sighted(cluster):
 
 
 @needs_processes
-class TestAReplicaThatIsOutOfTouch:
+class TestStaleReplica:
     @pytest.fixture(autouse=True)
     def ready_replica(self, short_sighted):
         proxy, extra = short_sighted
@@ -43,7 +43,9 @@ class TestAReplicaThatIsOutOfTouch:
         waiting.until(extra.ready, "the replica was to be ready", timeout=20)
 
     def ask(self, cluster, extra, name):
-        return extra.review(deletion_review(cluster.api.get(path("namespaces", name))))["response"]
+        return extra.review(build_deletion_review(cluster.api.get(path("namespaces", name))))[
+            "response"
+        ]
 
     @pytest.mark.nightly(reason="a replica is watched for seven seconds in which nothing happens")
     def test_cache_stays_fresh_while_the_cluster_is_idle(self, short_sighted):
@@ -55,7 +57,7 @@ class TestAReplicaThatIsOutOfTouch:
 
     def test_silent_watches_make_the_replica_unready_and_deny(self, cluster, short_sighted):
         proxy, extra = short_sighted
-        name, _ = cluster.approved_deletion()
+        name, _ = cluster.create_approved_deletion()
         assert self.ask(cluster, extra, name)["allowed"] is True
         proxy.freeze_watches()
         waiting.until(
@@ -73,7 +75,7 @@ class TestAReplicaThatIsOutOfTouch:
         proxy, extra = short_sighted
         name = cluster.namespace("precious")
         for _ in range(3):
-            proxy.cut()
+            proxy.drop_connections()
             response = self.ask(cluster, extra, name)
             assert response["allowed"] is False
         waiting.until(extra.ready, "the replica was to be in touch again", timeout=10)
@@ -90,7 +92,7 @@ class TestAReplicaThatIsOutOfTouch:
         self, cluster, short_sighted
     ):
         proxy, extra = short_sighted
-        name, _ = cluster.approved_deletion()
+        name, _ = cluster.create_approved_deletion()
         waiting.until(
             lambda: self.ask(cluster, extra, name)["allowed"] is True,
             "the approved deletion was to pass",

@@ -1,5 +1,5 @@
-"""With the static manifest in force, Countersign is upgraded, uninstalled and installed as ever.
-tests/jailbreak attacks it.
+"""With the static admission manifest active, Countersign can still be upgraded, uninstalled and
+installed. tests/jailbreak attacks the manifest.
 """
 
 import subprocess
@@ -8,7 +8,7 @@ import pytest
 
 from tests.controlplane import waiting
 from tests.controlplane.api import path
-from tests.docs.pages import page
+from tests.docs.pages import load_page
 from tests.e2e import _life
 
 pytestmark = [
@@ -26,15 +26,15 @@ def _static_manifest(cluster):
     cluster.reset_values()
 
 
-def test_the_page_shows_how_to_get_and_check_it(cluster, tmp_path):
-    _, copy, check = page("docs/static-manifest.md").blocks("sh")
+def test_documented_commands_fetch_and_verify_the_static_manifest(cluster, tmp_path):
+    _, copy, check = load_page("docs/static-manifest.md").blocks("sh")
     env = {
         "PATH": f"{cluster.paths.bin}:/usr/bin:/bin",
         "HOME": str(tmp_path),
         "KUBECONFIG": str(cluster.paths.kubeconfig),
     }
 
-    def typed(script):
+    def run_script(script):
         return subprocess.run(
             ["bash", "-c", script],
             cwd=tmp_path,
@@ -44,17 +44,17 @@ def test_the_page_shows_how_to_get_and_check_it(cluster, tmp_path):
             check=False,
         ).stderr
 
-    assert typed(copy.text) == ""
+    assert run_script(copy.text) == ""
     for name in ("policies.yaml", "admission.conf"):
         assert (tmp_path / name).read_text() == (
             cluster.paths.state / "policies" / name
         ).read_text()
-    assert "'countersign-guards.static.k8s.io' denied request: Admission policies" in typed(
+    assert "'countersign-guards.static.k8s.io' denied request: Admission policies" in run_script(
         check.text
     )
 
 
-def test_the_operator_adds_and_removes_guards(cluster):
+def test_operator_can_add_and_remove_policies_under_the_static_manifest(cluster):
     emptying = path("validatingadmissionpolicies", "countersign-hardened-emptying")
     for profile in ("hardened", "standard"):
         cluster.reconfigure(profile=profile)
@@ -64,15 +64,15 @@ def test_the_operator_adds_and_removes_guards(cluster):
         )
 
 
-def test_it_is_uninstalled_and_installed_again(cluster):
+def test_uninstall_and_reinstall_work_under_the_static_manifest(cluster):
     _life.uninstall(cluster)
     assert not cluster.guards()
     _life.install(cluster)
     assert cluster.guards()
 
 
-def test_without_its_file_people_change_guards_by_hand(cluster):
-    """docs/static-manifest.md, Change the guards by hand."""
+def test_removing_the_static_manifest_lets_humans_edit_policies(cluster):
+    """See the section on changing the policies by hand in docs/static-manifest.md."""
     file = cluster.paths.state / "policies" / "policies.yaml"
     text = file.read_text()
     binding = path("validatingadmissionpolicybindings", "countersign-guards")

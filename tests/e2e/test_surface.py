@@ -1,4 +1,4 @@
-"""The tiny surface: what never reaches the webhook, and what goes on without it (invariants 8 and
+"""Tests which requests never reach the webhook, and what keeps working without it (invariants 8 and
 9).
 """
 
@@ -8,7 +8,7 @@ import pytest
 
 from tests.controlplane import waiting
 from tests.controlplane.api import path
-from tests.controlplane.chart import registered
+from tests.controlplane.chart import get_webhook_entries
 from tests.controlplane.objects import (
     ADMIN,
     AGENT,
@@ -19,7 +19,7 @@ from tests.controlplane.objects import (
     manifest,
     pod,
     pod_spec,
-    unique,
+    unique_name,
 )
 
 DEPLOYMENTS = "/apis/apps/v1/namespaces/{}/deployments"
@@ -27,10 +27,10 @@ SHOP = Path(__file__).parent / "charts" / "shop"
 REPLICA_SETS = "/apis/apps/v1/namespaces/{}/replicasets"
 
 
-def lives_of(cluster, user, namespace, *, held=False):
-    """What anybody does all day: applications, settings and pods come, change and go.
+def perform_everyday_writes(cluster, user, namespace, *, held=False):
+    """Creates, updates and deletes workloads, configuration and pods, as any user does daily.
 
-    `held`: the webhook is asked before applications go.
+    `held` means that deleting workloads would call the webhook.
     """
     account = path("serviceaccounts", "default", namespace=namespace)
     waiting.until(
@@ -56,11 +56,11 @@ def lives_of(cluster, user, namespace, *, held=False):
     api.patch(f"{pods}/tool", {"metadata": {"annotations": {"a": "1"}}})
     api.replace(f"{configs}/settings", manifest("ConfigMap", "settings", data={"a": "3"}))
 
-    def grown():
+    def has_scaled_up():
         sets = cluster.api.list(REPLICA_SETS.format(namespace))
         return bool(sets and sets[0]["spec"]["replicas"] == 2)
 
-    waiting.until(grown, "the deployment controller was to follow")
+    waiting.until(has_scaled_up, "the deployment controller was to follow")
     for url in (
         f"{configs}/settings",
         f"{jobs}/once",
@@ -77,20 +77,20 @@ def lives_of(cluster, user, namespace, *, held=False):
     )
 
 
-# --- who never reaches it ---------------------------------------------------------------------
+# --- requests that never reach the webhook ---
 
 
-def test_a_human_and_the_controllers_never_reach_the_webhook(cluster):
+def test_humans_and_builtin_controllers_never_reach_the_webhook(cluster):
     waiting.until(
         lambda: all(
             hook["name"].startswith(("agents", "own.", "approvals", "heartbeat"))
-            for hook in registered(cluster.api)
+            for hook in get_webhook_entries(cluster.api)
         ),
         "no environment of a test before was to hold people back",
     )
-    before = cluster.received()
+    before = cluster.count_webhook_requests()
     name = cluster.namespace("human", user="alice")
-    lives_of(cluster, "alice", name)
+    perform_everyday_writes(cluster, "alice", name)
     claims = path("persistentvolumeclaims", namespace=name)
     cluster.api_as("alice").create(claims, claim("data"))
     cluster.patch(
@@ -102,26 +102,28 @@ def test_a_human_and_the_controllers_never_reach_the_webhook(cluster):
     cluster.delete("alice", f"{claims}/data").passed()
     cluster.delete_namespace("alice", name).passed()
     cluster.api.wait_gone(path("namespaces", name), timeout=60)
-    assert cluster.received() == before
+    assert cluster.count_webhook_requests() == before
 
 
-def test_an_agents_ordinary_writes_never_reach_it_either(cluster):
+def test_agents_ordinary_writes_never_reach_the_webhook(cluster):
     name = cluster.namespace("agents-own", user="kiro")
-    before = cluster.received()
-    lives_of(cluster, "kiro", name, held=True)
+    before = cluster.count_webhook_requests()
+    perform_everyday_writes(cluster, "kiro", name, held=True)
     cluster.patch(
         "kiro", path("namespaces", name), {"metadata": {"labels": {"tier": "prod"}}}
     ).passed()
-    assert cluster.received() == before
+    assert cluster.count_webhook_requests() == before
     cluster.delete("kiro", f"{DEPLOYMENTS.format(name)}/app").passed()
-    assert cluster.received() == before + 1, "whose it is, only the webhook can find out"
+    assert cluster.count_webhook_requests() == before + 1, (
+        "whose it is, only the webhook can find out"
+    )
 
 
-def test_the_counter_would_tell(cluster):
+def test_request_counter_increases_on_a_protected_request(cluster):
     name = cluster.namespace("counted")
-    before = cluster.received()
+    before = cluster.count_webhook_requests()
     assert not cluster.delete_namespace("kiro", name, dry_run=True).ok
-    assert cluster.received() == before + 1
+    assert cluster.count_webhook_requests() == before + 1
 
 
 # --- with every replica down ------------------------------------------------------------------
@@ -129,10 +131,10 @@ def test_the_counter_would_tell(cluster):
 
 @pytest.fixture(scope="module")
 def before_the_outage(cluster):
-    """Namespaces made while all was well: one of nobody's, one of kiro's own, one that is protected
-    from people.
+    """Namespaces created before the outage: one without a recorded creator, one that is kiro's own
+    work, and one with `protectFrom: People`.
     """
-    team = unique("people")
+    team = unique_name("people")
     with cluster.api.kept(
         path("protectedenvironments"), environment(team, team, "People", **{"except": [ADMIN]})
     ):
@@ -141,11 +143,11 @@ def before_the_outage(cluster):
             "own": cluster.namespace("kiros", user="kiro"),
             "peoples": cluster.namespace("peoples", {TEAM: team}),
         }
-        waiting.refused(
+        waiting.until_denied(
             lambda: cluster.delete_namespace("alice", names["peoples"], dry_run=True),
             "a human under People",
         )
-        cluster.wait_level(names["peoples"], "People")
+        cluster.wait_for_protection_label(names["peoples"], "People")
         yield names
 
 
@@ -167,7 +169,7 @@ def outage(cluster, before_the_outage):
 
 @pytest.mark.usefixtures("outage")
 class TestWithTheWebhookDown:
-    def test_people_are_told(self, cluster, outage):
+    def test_outage_is_reported_on_the_default_environment(self, cluster, outage):
         url = path("protectedenvironments", "default")
         waiting.until(
             lambda: cluster.condition(url, "InForce")["reason"] == "WebhookUnreachable",
@@ -178,7 +180,7 @@ class TestWithTheWebhookDown:
         assert cluster.events("default", "WebhookUnreachable")
         assert "/nothing-was-changed/" in cluster.delete_namespace("kiro", outage["other"]).message
 
-    def test_the_agent_is_refused(self, cluster, outage):
+    def test_agents_namespace_deletion_is_denied_during_an_outage(self, cluster, outage):
         for user in ("kiro", "rogue"):
             for name in (outage["other"], outage["own"]):
                 answer = cluster.delete_namespace(user, name)
@@ -186,7 +188,7 @@ class TestWithTheWebhookDown:
                 assert "failed calling webhook" in answer.message, answer.message
                 assert cluster.api.get(path("namespaces", name))["status"]["phase"] == "Active"
 
-    def test_the_agent_is_refused_what_else_it_could_destroy(self, cluster, outage):
+    def test_agents_other_destructive_requests_are_denied_during_an_outage(self, cluster, outage):
         claims = path("persistentvolumeclaims", namespace=outage["other"])
         cluster.api.create(claims, claim("data"))
         for url in (
@@ -199,35 +201,35 @@ class TestWithTheWebhookDown:
             assert not answer.ok, url
         assert "deletionTimestamp" not in cluster.api.get(f"{claims}/data")["metadata"]
 
-    def test_everyone_else_works(self, cluster):
+    def test_non_agents_keep_working_during_an_outage(self, cluster):
         name = cluster.namespace("human", user="alice")
-        lives_of(cluster, "alice", name)
+        perform_everyday_writes(cluster, "alice", name)
         cluster.delete_namespace("alice", name).passed()
         cluster.api.wait_gone(path("namespaces", name), timeout=60)
 
-    def test_under_people_nothing_but_what_is_guarded_stops(self, cluster, outage):
+    def test_outage_blocks_only_protected_requests_under_protect_from_people(self, cluster, outage):
         name = outage["peoples"]
         answer = cluster.delete_namespace("alice", name)
         assert not answer.ok
         assert "failed calling webhook" in answer.message
-        lives_of(cluster, "alice", name, held=True)
+        perform_everyday_writes(cluster, "alice", name, held=True)
         cluster.patch(
             "alice", path("namespaces", name), {"metadata": {"labels": {"tier": "prod"}}}
         ).passed()
 
-    def test_an_agents_ordinary_writes_work(self, cluster, outage):
-        lives_of(cluster, "kiro", outage["own"], held=True)
+    def test_agents_ordinary_writes_succeed_during_an_outage(self, cluster, outage):
+        perform_everyday_writes(cluster, "kiro", outage["own"], held=True)
         fresh = cluster.namespace("fresh", user="kiro")
         cluster.patch(
             "kiro", path("namespaces", fresh), {"metadata": {"labels": {"tier": "prod"}}}
         ).passed()
 
-    def test_an_agent_installs_an_application_with_helm(self, cluster, outage):
-        installs(cluster, outage["own"])
+    def test_agent_can_install_a_helm_release_during_an_outage(self, cluster, outage):
+        install_and_upgrade_release(cluster, outage["own"])
 
-    def test_a_repair_that_changes_nothing_passes(self, cluster):
-        """A fail-closed webhook on our own kinds must not stand in the way of applying them
-        again.
+    def test_no_op_apply_of_our_resources_succeeds_during_an_outage(self, cluster):
+        """The fail-closed webhook for our custom resources must not block re-applying them
+        unchanged.
         """
         for url in (
             path("protectedenvironments", "default"),
@@ -240,19 +242,19 @@ class TestWithTheWebhookDown:
             cluster.api_as("alice").apply(url, body, dryRun="All")
 
 
-def test_an_agent_installs_an_application_with_helm(cluster):
+def test_agents_helm_install_never_reaches_the_webhook(cluster):
     name = cluster.namespace("app", user="kiro")
-    before = cluster.received()
-    release = installs(cluster, name)
-    assert cluster.received() == before
+    before = cluster.count_webhook_requests()
+    release = install_and_upgrade_release(cluster, name)
+    assert cluster.count_webhook_requests() == before
     answer = cluster.helm("kiro", "uninstall", release, "--namespace", name)
     assert answer.returncode == 0, answer.stderr
     cluster.api.wait_gone(f"{DEPLOYMENTS.format(name)}/{release}")
 
 
-def installs(cluster, namespace):
-    """`helm upgrade --install` twice, as kiro. Returns the release."""
-    release = unique("app")
+def install_and_upgrade_release(cluster, namespace):
+    """Runs `helm upgrade --install` twice as kiro, and returns the release name."""
+    release = unique_name("app")
     for replicas in (1, 2):
         answer = cluster.helm(
             "kiro",

@@ -7,49 +7,54 @@ import pytest
 
 from tests.controlplane import people, waiting
 from tests.controlplane.api import path
-from tests.controlplane.objects import ADMIN, DEFAULT, manifest, unique
-from tests.demo.person import Person
-from tests.support.suspending import resume, spare_agent, stored, suspend
+from tests.controlplane.objects import ADMIN, DEFAULT, manifest, unique_name
+from tests.demo.person import ShellUser
+from tests.support.suspending import (
+    create_temporary_agent,
+    get_stored_suspension,
+    resume_agent,
+    suspend_agent,
+)
 
 DENIED = "AGENT SUSPENDED"
 
 
 @pytest.fixture(scope="module")
 def spare(cluster):
-    with spare_agent(cluster) as name:
+    with create_temporary_agent(cluster) as name:
         yield name
 
 
 @pytest.fixture
 def agent(cluster, spare):
     yield spare
-    resume(cluster, spare)
+    resume_agent(cluster, spare)
 
 
 @pytest.fixture
 def admin(cluster, tmp_path):
-    return Person.at(cluster.paths, "admin", tmp_path)
+    return ShellUser.at(cluster.paths, "admin", tmp_path)
 
 
-def write(cluster, user, namespace="default"):
-    body = manifest("ConfigMap", unique("note"))
+def try_write(cluster, user, namespace="default"):
+    body = manifest("ConfigMap", unique_name("note"))
     return cluster.send(user, "POST", path("configmaps", namespace=namespace), body, dry_run=True)
 
 
-def run(person, command, code=0):
+def run_plugin(person, command, code=0):
     ran = person.run(f"kubectl countersign {command}")
     assert ran.code == code, ran.text
     return ran.text
 
 
-def test_on_call_suspends_everybody_sees_it_and_an_administrator_resumes(
-    cluster, agent, admin, tmp_path
-):
-    username = f"{unique('oncall')}@example.com"
-    oncall = Person.at(
+def test_on_call_user_suspends_an_agent_and_an_admin_resumes_it(cluster, agent, admin, tmp_path):
+    username = f"{unique_name('oncall')}@example.com"
+    oncall = ShellUser.at(
         cluster.paths, cluster.new_human(username, role="countersign-undo"), tmp_path
     )
-    waiting.allowed(lambda: cluster.send(oncall.name, "GET", path("agentidentities")), "the role")
+    waiting.until_allowed(
+        lambda: cluster.send(oncall.name, "GET", path("agentidentities")), "the role"
+    )
     approved = cluster.namespace("approved")
     cluster.approve(cluster.delete_namespace(agent, approved).held())
     pending = cluster.delete_namespace(agent, cluster.namespace("pending")).held()
@@ -57,72 +62,72 @@ def test_on_call_suspends_everybody_sees_it_and_an_administrator_resumes(
     assert (
         f"countersign suspend {agent}" in admin.run(f"kubectl countersign undo --by {agent}").text
     )
-    said = run(oncall, f"suspend {agent} --reason 'deletes \"everything\"'")
+    said = run_plugin(oncall, f"suspend {agent} --reason 'deletes \"everything\"'")
     assert "Sessions that are already open continue" in said
-    # No waiting: the command has returned.
-    write(cluster, agent).refused(DENIED, username, 'deletes "everything"', "tell the person")
+    # No wait is needed, because the suspension is active once the command returns.
+    try_write(cluster, agent).refused(DENIED, username, 'deletes "everything"', "tell the person")
     cluster.delete_namespace(agent, approved).refused(DENIED)
     cluster.send(agent, "GET", path("namespaces", approved)).passed()
     assert cluster.kubectl(agent, "auth", "whoami").returncode == 0
-    write(cluster, "kiro").passed()
-    assert f"Already suspended: {agent}, by {username}" in run(admin, f"suspend {agent}")
+    try_write(cluster, "kiro").passed()
+    assert f"Already suspended: {agent}, by {username}" in run_plugin(admin, f"suspend {agent}")
 
     waiting.until(lambda: bool(cluster.events(agent, "Suspended")), "an Event was to be written")
     assert re.search(rf"(?m)^{agent} .* True +\S+$", admin.run("kubectl get agentidentities").text)
-    assert f"agent {agent}: Suspended by {username}" in run(admin, "doctor")
-    assert f"The agent {agent} was suspended by {username}" in run(admin, f"show {pending}")
+    assert f"agent {agent}: Suspended by {username}" in run_plugin(admin, "doctor")
+    assert f"The agent {agent} was suspended by {username}" in run_plugin(admin, f"show {pending}")
     metric = f'countersign_agent_suspended{{agent="{agent}"}} 1.0'
     waiting.until(lambda: metric in cluster.operator_metrics(), "the metric was to show it")
     if cluster.is_local:
         records = (cluster.paths.logs / "operator-records.jsonl").read_text()
         assert f'"suspension":{{"agent":"{agent}","by":"{username}"' in records
 
-    assert "You do not have permission to resume agents" in run(oncall, f"resume {agent}", 1)
-    assert f"Resumed: {agent}" in run(admin, f"resume {agent}")
-    write(cluster, agent).passed()
+    assert "You do not have permission to resume agents" in run_plugin(oncall, f"resume {agent}", 1)
+    assert f"Resumed: {agent}" in run_plugin(admin, f"resume {agent}")
+    try_write(cluster, agent).passed()
     cluster.delete_namespace(agent, approved, dry_run=True).passed()
-    assert "was suspended" not in run(admin, f"show {pending}")
-    assert f"nothing to resume: {agent}" in run(admin, f"resume {agent}")
+    assert "was suspended" not in run_plugin(admin, f"show {pending}")
+    assert f"nothing to resume: {agent}" in run_plugin(admin, f"resume {agent}")
     assert "validatingadmissionpolicybindings/countersign-suspended" not in cluster.guards()
 
 
-def test_a_gitops_sync_does_not_resume(cluster, agent):
-    suspend(cluster, agent)
-    before, written = stored(cluster, agent), json.dumps(people.identity(agent))
+def test_gitops_sync_does_not_resume_a_suspended_agent(cluster, agent):
+    suspend_agent(cluster, agent)
+    before, written = get_stored_suspension(cluster, agent), json.dumps(people.identity(agent))
     for sync in (["apply"], ["apply", "--server-side", "--force-conflicts"], ["replace"]):
         done = cluster.kubectl("admin", *sync, "-f", "-", stdin=written)
         assert done.returncode == 0, done.stderr
     for sync in (["replace", "--force"], ["delete"]):
         done = cluster.kubectl("admin", *sync, "-f", "-", stdin=written)
         assert "This agent is suspended" in done.stderr
-    assert stored(cluster, agent) == before
-    write(cluster, agent).refused(DENIED)
+    assert get_stored_suspension(cluster, agent) == before
+    try_write(cluster, agent).refused(DENIED)
 
 
 @pytest.mark.nightly(reason="waits for an environment")
-def test_resuming_needs_an_approval_where_people_do(cluster, agent, tmp_path):
-    alice = Person.at(cluster.paths, "alice", tmp_path)
+def test_resume_requires_approval_under_protect_from_people(cluster, agent, tmp_path):
+    alice = ShellUser.at(cluster.paths, "alice", tmp_path)
     with cluster.protected(protect_from="People"):
-        run(alice, f"suspend {agent}")
-        for _ in range(2):  # an approval ends one suspension, not the next
-            said = run(alice, f"resume {agent}", 1)
+        run_plugin(alice, f"suspend {agent}")
+        for _ in range(2):  # An approval ends only one suspension, not the next one.
+            said = run_plugin(alice, f"resume {agent}", 1)
             [request] = set(re.findall(r"update-\S*-[0-9a-f]{8}\b", said))
-            write(cluster, agent).refused(DENIED)
+            try_write(cluster, agent).refused(DENIED)
             assert "resumed" in " ".join(cluster.request(request)["change"]["lines"])
             cluster.approve(request)
-            run(alice, f"resume {agent}")
-            write(cluster, agent).passed()
+            run_plugin(alice, f"resume {agent}")
+            try_write(cluster, agent).passed()
             cluster.wait_for(request, "Executed")
-            run(alice, f"suspend {agent}")
+            run_plugin(alice, f"suspend {agent}")
 
 
 @pytest.mark.nightly(reason="stops the webhook")
-def test_it_needs_no_webhook_and_ignores_audit_mode(cluster, agent, admin):
-    with cluster.api.patched(DEFAULT, {"mode": "Audit"}):
+def test_suspension_works_without_the_webhook_and_in_audit_mode(cluster, agent, admin):
+    with cluster.api.patch_temporarily(DEFAULT, {"mode": "Audit"}):
         cluster.stop_webhook()
         try:
-            run(admin, f"suspend {agent}")
-            write(cluster, agent).refused(DENIED)
+            run_plugin(admin, f"suspend {agent}")
+            try_write(cluster, agent).refused(DENIED)
         finally:
             cluster.start_webhook()
         cluster.delete_namespace(agent, cluster.namespace(), dry_run=True).refused(DENIED)
@@ -130,11 +135,11 @@ def test_it_needs_no_webhook_and_ignores_audit_mode(cluster, agent, admin):
 
 
 @pytest.mark.nightly(reason="stops the operator")
-def test_without_an_operator_it_prints_the_bindings(cluster, agent, admin):
+def test_suspend_without_an_operator_prints_commands_to_remove_bindings(cluster, agent, admin):
     cluster.stop_operator()
     try:
-        said = run(admin, f"suspend {agent}", 1)
-        assert "NOT IN FORCE" in run(admin, "doctor", 1)
+        said = run_plugin(admin, f"suspend {agent}", 1)
+        assert "NOT IN FORCE" in run_plugin(admin, "doctor", 1)
     finally:
         cluster.start_operator()
     assert "No operator is running" in said
@@ -143,12 +148,14 @@ def test_without_an_operator_it_prints_the_bindings(cluster, agent, admin):
     for command in commands:
         assert agent in command
         assert admin.run(f"{command} --dry-run=server").code == 0
-    waiting.refused(lambda: write(cluster, agent), "the agent's write, once an operator runs")
+    waiting.until_denied(
+        lambda: try_write(cluster, agent), "the agent's write, once an operator runs"
+    )
 
 
 @pytest.mark.nightly(reason="suspends the agents of all tests for a moment")
-def test_all_kinds_of_agents_and_nobody_else(cluster, admin):
-    word = unique("kind")
+def test_suspending_all_agents_covers_every_subject_kind_and_nobody_else(cluster, admin):
+    word = unique_name("kind")
     subjects = {
         "user": {"kind": "User", "name": f"{word}-bot-*"},
         "group": {"kind": "Group", "name": f"{word}-agents"},
@@ -164,13 +171,13 @@ def test_all_kinds_of_agents_and_nobody_else(cluster, admin):
     for kind, subject in subjects.items():
         cluster.api.create(path("agentidentities"), people.identity(f"{word}-{kind}", [subject]))
     try:
-        said = run(admin, "suspend --all", 1)
+        said = run_plugin(admin, "suspend --all", 1)
         assert "rogue CAN BYPASS THE SUSPENSION. CanImpersonate" in said
         assert "rogue CAN BYPASS THE SUSPENSION. CanWritePolicies" in said
         assert "kiro CAN BYPASS" not in said
         assert f"{word}-marked uses the permissions of the person who runs it" in said
         for user in agents:
-            write(cluster, user).refused(DENIED, ADMIN["name"])
+            try_write(cluster, user).refused(DENIED, ADMIN["name"])
         as_frank = (
             "create",
             "configmap",
@@ -181,21 +188,21 @@ def test_all_kinds_of_agents_and_nobody_else(cluster, admin):
         assert cluster.kubectl("admin", *as_frank).returncode == 0, "does not match AgentIdentity"
         assert "Protection is in force" in admin.run("kubectl countersign doctor").text
     finally:
-        run(admin, "resume --all")
+        run_plugin(admin, "resume --all")
         for kind in subjects:
             cluster.remove(path("agentidentities", f"{word}-{kind}"))
-    write(cluster, "kiro").passed()
+    try_write(cluster, "kiro").passed()
 
 
 @pytest.mark.nightly(reason="changes the operator's role")
-def test_under_the_role_of_an_earlier_chart_the_policy_denies_nothing(cluster, agent):
-    suspend(cluster, agent)
+def test_suspension_policy_denies_nothing_under_an_older_operator_role(cluster, agent):
+    suspend_agent(cluster, agent)
     url = path("clusterroles", "countersign-operator")
     rules = cluster.api.get(url)["rules"]
     earlier = json.loads(json.dumps(rules).replace('"countersign-suspended"', '"countersign-none"'))
     cluster.api.patch(url, {"rules": earlier})
     try:
-        waiting.allowed(lambda: write(cluster, agent), "the agent's write")
+        waiting.until_allowed(lambda: try_write(cluster, agent), "the agent's write")
     finally:
         cluster.api.patch(url, {"rules": rules})
-    waiting.refused(lambda: write(cluster, agent), "the agent's write")
+    waiting.until_denied(lambda: try_write(cluster, agent), "the agent's write")

@@ -1,5 +1,5 @@
-"""Trying it first: an environment in Audit mode records who would have been held and is in nobody's
-way. The decision log has witnesses.
+"""An environment in Audit mode records who would have been denied, and blocks nobody. Change
+requests and the audit log reveal a truncated decision log.
 """
 
 import json
@@ -7,17 +7,17 @@ import json
 import pytest
 
 from countersign.cli.commands.log import verify_command
-from countersign.decision_log.witnesses import witnesses_in
+from countersign.decision_log.witnesses import parse_witnesses
 from tests.controlplane import waiting
-from tests.controlplane.objects import ADMIN, ENVIRONMENTS, TEAM, environment, unique
+from tests.controlplane.objects import ADMIN, ENVIRONMENTS, TEAM, environment, unique_name
 
 
 @pytest.fixture
 def trial(cluster):
-    """An environment that tries out protecting from everyone; the API server sends people's
-    deletions to the webhook by now.
+    """An environment in Audit mode with `protectFrom: Everyone`. The API server already sends
+    humans' deletions to the webhook.
     """
-    team = unique("trial")
+    team = unique_name("trial")
     with cluster.api.kept(
         ENVIRONMENTS, environment(team, team, "Everyone", mode="Audit", **{"except": [ADMIN]})
     ) as url:
@@ -25,7 +25,7 @@ def trial(cluster):
         waiting.until(
             lambda: (
                 cluster.delete_namespace("alice", probe, dry_run=True).ok
-                and bool(recorded(cluster, probe))
+                and bool(list_decision_records(cluster, probe))
             ),
             "people's deletions were to be recorded",
         )
@@ -36,7 +36,7 @@ def trial(cluster):
         yield team
 
 
-def recorded(cluster, namespace):
+def list_decision_records(cluster, namespace):
     return [
         record
         for record in cluster.decisions()
@@ -44,13 +44,15 @@ def recorded(cluster, namespace):
     ]
 
 
-def test_people_and_machines_are_recorded_and_agents_held(cluster, trial):
-    deployer = cluster.new_service_account(unique("deployer"), "cluster-admin", namespace="default")
+def test_audit_mode_records_humans_and_machines_while_agents_are_denied(cluster, trial):
+    deployer = cluster.new_service_account(
+        unique_name("deployer"), "cluster-admin", namespace="default"
+    )
     for user, kind in (("alice", "Human"), (deployer, "Machine")):
         name = cluster.namespace("tried", {TEAM: trial})
         cluster.delete_namespace("kiro", name).held()
         cluster.delete_namespace(user, name).passed()
-        record = recorded(cluster, name)[-1]
+        record = list_decision_records(cluster, name)[-1]
         assert (record["reason"], record["environments"], record["kind"]) == (
             "WouldRefuse",
             [trial],
@@ -59,13 +61,13 @@ def test_people_and_machines_are_recorded_and_agents_held(cluster, trial):
     assert f'countersign_would_refuse_total{{environment="{trial}"}}' in cluster.webhook_metrics()
 
 
-def test_with_the_webhook_dead_a_trial_stops_nobody(cluster, trial):
-    """Two namespaces: one that only the trial would hold people from, and an agent's attempt, which
-    fails closed as ever.
+def test_audit_mode_blocks_nobody_while_the_webhook_is_down(cluster, trial):
+    """Uses two namespaces: a human deletes one that only the Audit environment covers, and an agent
+    tries the other, which fails closed as usual.
     """
     mine, its = (cluster.namespace("tried", {TEAM: trial}) for _ in range(2))
-    data = cluster.claim(mine)
-    cluster.wait_level(mine, "Everyone-on-trial")
+    data = cluster.create_pvc(mine)
+    cluster.wait_for_protection_label(mine, "Everyone-on-trial")
     cluster.stop_webhook()
     try:
         cluster.delete("alice", data).passed()
@@ -77,8 +79,10 @@ def test_with_the_webhook_dead_a_trial_stops_nobody(cluster, trial):
 
 
 @pytest.mark.parametrize("source", ["change requests", "audit log"])
-def test_a_truncated_log_shows_against_its_witnesses(cluster, tmp_path, capsys, source):
-    for _ in range(2):  # a change request names the record before its own
+def test_truncated_decision_log_is_detected_by_external_references(
+    cluster, tmp_path, capsys, source
+):
+    for _ in range(2):  # A change request refers to the log record before its own.
         cluster.delete_namespace("kiro", cluster.namespace("witnessed")).held()
     witnesses, log = tmp_path / "witnesses.json", tmp_path / "decisions.jsonl"
     cluster.collect_logs()
@@ -93,7 +97,7 @@ def test_a_truncated_log_shows_against_its_witnesses(cluster, tmp_path, capsys, 
     process = records[-1]["process"]
     last = max(
         each.seq
-        for each in witnesses_in(witnesses.read_text().splitlines())
+        for each in parse_witnesses(witnesses.read_text().splitlines())
         if each.chain.endswith(process)
     )
     kept = [record for record in records if record["process"] != process or record["seq"] < last]

@@ -17,16 +17,16 @@ from pathlib import Path
 import pytest
 
 from tests.controlplane import binaries, kubeconfig, people, waiting
-from tests.controlplane.files import link
+from tests.controlplane.files import create_symlinks
 from tests.controlplane.kindbackend import IMAGE_VARIABLE
 from tests.controlplane.paths import ROOT
 from tests.controlplane.progress import Progress
-from tests.demo.person import Person
-from tests.docs.pages import page
+from tests.demo.person import ShellUser
+from tests.docs.pages import load_page
 from tests.docs.samples import COLUMNS, Sample, SampleChecker, find_answers
 from tests.e2e import _life
 
-PAGE = page("docs/tutorial.md")
+PAGE = load_page("docs/tutorial.md")
 NAME = "countersign-tutorial"
 # Parts of the commands that the page expects to fail.
 DENIED = ("delete namespace payments\n", "approve payments --key alice")
@@ -88,7 +88,7 @@ class Terminal:
         environment |= {
             key: value for key, value in os.environ.items() if key.startswith("DOCKER_")
         }
-        self._reader = Person("alice", ROOT, environment)
+        self._reader = ShellUser("alice", ROOT, environment)
         self._checker = SampleChecker(PAGE)
         self._change_folder = ""
 
@@ -135,7 +135,7 @@ class Terminal:
 def test_tutorial_prints_what_it_shows_without_docker(tmp_path):
     with _life.bare_cluster(tmp_path / "cluster") as cluster:
         terminal = Terminal(tmp_path / "home", cluster.paths.bin, imitate_kind(cluster, tmp_path))
-        values = {"outOfCluster": _life.values_of(cluster)["outOfCluster"]}
+        values = {"outOfCluster": _life.get_chart_values(cluster)["outOfCluster"]}
         (tmp_path / "values.json").write_text(json.dumps(values))
         for step in read_steps():
             if step.script.startswith((*SETUP, "kind delete ")):
@@ -177,9 +177,9 @@ def imitate_kind(cluster, folder):
 @pytest.mark.nightly(reason="takes minutes; the same steps run on the local control plane")
 @pytest.mark.timeout(1800)
 def test_tutorial_prints_what_it_shows_on_kind(tmp_path):
-    tools = binaries.ensure(binaries.KIND_CLUSTER, Progress(quiet=True))
+    tools = binaries.ensure_programs(binaries.KIND_CLUSTER, Progress(quiet=True))
     (tmp_path / "bin").mkdir()
-    link(tmp_path / "bin", {name: tools[name] for name in binaries.KIND_CLUSTER})
+    create_symlinks(tmp_path / "bin", {name: tools[name] for name in binaries.KIND_CLUSTER})
     terminal = Terminal(tmp_path / "home", tmp_path / "bin", tmp_path / "kubeconfig")
     create, *steps = read_steps()
     with kind_cluster(terminal, create, tmp_path):

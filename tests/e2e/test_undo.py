@@ -1,5 +1,5 @@
-"""What people signed away comes back by `kubectl countersign undo`, with its data: the folder
-behind a volume that is on `Delete`.
+"""`kubectl countersign undo` restores an approved deletion with its data: the folder behind a
+volume whose reclaim policy is `Delete`.
 """
 
 import json
@@ -13,8 +13,8 @@ import pytest
 
 from tests.controlplane import waiting
 from tests.controlplane.api import path
-from tests.controlplane.objects import claim, deployment, manifest, unique, volume
-from tests.demo.person import Person
+from tests.controlplane.objects import claim, deployment, manifest, unique_name, volume
+from tests.demo.person import ShellUser
 
 pytestmark = pytest.mark.local_only(reason="the disks are folders of this machine")
 YES = "Restore it? [y/N] "
@@ -22,8 +22,8 @@ YES = "Restore it? [y/N] "
 
 @pytest.fixture
 def disk():
-    """Kubernetes deletes such a folder with its volume, if it is below /tmp."""
-    folder = Path("/tmp", unique("undone"))
+    """Kubernetes deletes a hostPath folder under /tmp together with its volume."""
+    folder = Path("/tmp", unique_name("undone"))
     folder.mkdir()
     (folder / "ledger").write_text("3 million rows")
     yield folder
@@ -32,7 +32,7 @@ def disk():
 
 @pytest.fixture
 def namespace(cluster, disk):
-    """With a claim on that disk, a Deployment, and a ConfigMap."""
+    """A namespace with a PVC on that disk, a Deployment and a ConfigMap."""
     name = cluster.namespace("ledger")
     body = volume(disk.name, policy="Delete", claimRef={"namespace": name, "name": "data"})
     body["spec"]["hostPath"] = {"path": str(disk)}
@@ -43,17 +43,17 @@ def namespace(cluster, disk):
         path("configmaps", namespace=name),
         manifest("ConfigMap", "settings", data={"currency": "EUR"}),
     )
-    waiting.until(lambda: phase(cluster, name) == "Bound", "the claim was to be bound")
+    waiting.until(lambda: get_pvc_phase(cluster, name) == "Bound", "the claim was to be bound")
     return name
 
 
-def phase(cluster, namespace):
+def get_pvc_phase(cluster, namespace):
     found = cluster.api.request("GET", path("persistentvolumeclaims", "data", namespace=namespace))
     return str(found.body["status"].get("phase")) if found.ok else ""
 
 
-def delete(cluster, namespace):
-    """kiro asks, bob signs, kiro deletes. Returns the change request."""
+def delete_with_approval(cluster, namespace):
+    """kiro requests the deletion, bob approves it, and kiro deletes. Returns the change request."""
     request = cluster.delete_namespace("kiro", namespace).held()
     cluster.approve(request)
     cluster.wait_for(request, "Approved")
@@ -63,10 +63,10 @@ def delete(cluster, namespace):
 
 
 @pytest.mark.timeout(300)
-def test_the_wrong_namespace_comes_back_with_its_data(cluster, namespace, disk, tmp_path):
-    alice, kiro = (Person.at(cluster.paths, name, tmp_path / name) for name in ("alice", "kiro"))
+def test_undo_restores_a_deleted_namespace_with_its_data(cluster, namespace, disk, tmp_path):
+    alice, kiro = (ShellUser.at(cluster.paths, name, tmp_path / name) for name in ("alice", "kiro"))
     assert namespace not in alice.run("kubectl countersign undo").text
-    request = delete(cluster, namespace)
+    request = delete_with_approval(cluster, namespace)
     listed = alice.run("kubectl countersign undo").text
     assert re.search(rf"(?m)^{namespace} +1 volume, 1Mi +\d+s ago ", listed), listed
     refused = kiro.run(f"kubectl countersign undo {namespace} --yes")
@@ -86,9 +86,9 @@ def test_the_wrong_namespace_comes_back_with_its_data(cluster, namespace, disk, 
     }
     assert cluster.api.get(path("deployments", "api", namespace=namespace))["spec"]["replicas"] == 0
 
-    cluster.api.delete(path("namespaces", namespace))  # she begins again
+    cluster.api.delete(path("namespaces", namespace))  # Alice starts over.
     ran = alice.run(f"kubectl countersign undo {namespace} --yes")
-    assert (ran.code, phase(cluster, namespace), (disk / "ledger").exists()) == (
+    assert (ran.code, get_pvc_phase(cluster, namespace), (disk / "ledger").exists()) == (
         0,
         "Bound",
         True,
@@ -99,9 +99,9 @@ def test_the_wrong_namespace_comes_back_with_its_data(cluster, namespace, disk, 
 
 
 @pytest.mark.timeout(300)
-def test_a_namespace_that_an_agent_has_made_since(cluster, namespace, disk, tmp_path):
-    alice = Person.at(cluster.paths, "alice", tmp_path)
-    delete(cluster, namespace)
+def test_undo_into_a_recreated_namespace_needs_into_existing(cluster, namespace, disk, tmp_path):
+    alice = ShellUser.at(cluster.paths, "alice", tmp_path)
+    delete_with_approval(cluster, namespace)
     cluster.namespace(name=namespace, user="kiro")
     settings = path("configmaps", namespace=namespace)
     cluster.api.create(settings, manifest("ConfigMap", "settings", data={"currency": "USD"}))
@@ -110,16 +110,16 @@ def test_a_namespace_that_an_agent_has_made_since(cluster, namespace, disk, tmp_
         1,
         True,
     ), held.text
-    assert phase(cluster, namespace) == ""
+    assert get_pvc_phase(cluster, namespace) == ""
     ran = alice.run(
         f"kubectl countersign undo {namespace}",
         answers=[(YES, "y"), ("Restore into it? [y/N] ", "y")],
     )
-    assert ran.code == 1, ran.text  # the ConfigMap is not as before
+    assert ran.code == 1, ran.text  # The existing ConfigMap differs from the deleted one.
     assert (
         f"system:serviceaccount:agents:kiro created a new namespace named {namespace} " in ran.text
     )
-    assert phase(cluster, namespace) == "Bound"
+    assert get_pvc_phase(cluster, namespace) == "Bound"
     assert (disk / "ledger").exists()
     assert f"Not undone: configmaps {namespace}/settings: a newer object has its name" in ran.text
     assert cluster.api.get(f"{settings}/settings")["data"] == {"currency": "USD"}
@@ -132,19 +132,19 @@ def test_a_namespace_that_an_agent_has_made_since(cluster, namespace, disk, tmp_
 
 
 @pytest.mark.timeout(300)
-def test_what_people_have_applied_can_be_applied_again(cluster, namespace, tmp_path):
-    """Otherwise the next deployment from Git would fail, since claims are immutable."""
-    alice = Person.at(cluster.paths, "alice", tmp_path)
+def test_kubectl_apply_still_works_on_a_restored_pvc(cluster, namespace, tmp_path):
+    """Otherwise the next deployment from Git would fail, because a PVC's spec is immutable."""
+    alice = ShellUser.at(cluster.paths, "alice", tmp_path)
     (tmp_path / "data.json").write_text(json.dumps(claim()))
     apply = f"kubectl -n {namespace} apply -f data.json"
     assert alice.run(apply).code == 0
-    delete(cluster, namespace)
+    delete_with_approval(cluster, namespace)
     assert alice.run(f"kubectl countersign undo {namespace} --yes").code == 0
     again = alice.run(apply)
     assert again.code == 0, again.text
 
 
-def service(cluster, namespace, name, **spec):
+def create_service(cluster, namespace, name, **spec):
     ports = [{"port": 80, "nodePort": spec.pop("port")}] if "port" in spec else [{"port": 80}]
     url = path("services", namespace=namespace)
     return cluster.api.create(
@@ -153,14 +153,14 @@ def service(cluster, namespace, name, **spec):
 
 
 @pytest.mark.timeout(300)
-def test_services_have_their_old_addresses_unless_others_took_them(cluster, tmp_path, request):
-    """What stands outside of the cluster, such as a load balancer, knows only the ports."""
+def test_restored_services_keep_their_ips_and_ports_unless_taken(cluster, tmp_path, request):
+    """Systems outside the cluster, such as a load balancer, know only the node ports."""
     alice, name, other = (
-        Person.at(cluster.paths, "alice", tmp_path),
+        ShellUser.at(cluster.paths, "alice", tmp_path),
         cluster.namespace("ledger"),
         cluster.namespace("other"),
     )
-    # Kubernetes hands out the lowest addresses and ports last, so no other Service gets these.
+    # Kubernetes allocates the lowest addresses and ports last, so no other Service gets these.
     lowest = ip_address(
         cluster.api.get(path("services", "kubernetes", namespace="default"))["spec"]["clusterIP"]
     )
@@ -171,11 +171,11 @@ def test_services_have_their_old_addresses_unless_others_took_them(cluster, tmp_
         services = path("services", namespace=namespace)
         request.addfinalizer(partial(cluster.api.request, "DELETE", services))
     for each in before:
-        service(cluster, name, each, port=port[each], clusterIP=address[each])
-    delete(cluster, name)
-    service(cluster, other, "port", port=port["port"])
-    service(cluster, other, "address", clusterIP=address["address"])
-    service(cluster, other, "both", port=port["both"], clusterIP=address["both"])
+        create_service(cluster, name, each, port=port[each], clusterIP=address[each])
+    delete_with_approval(cluster, name)
+    create_service(cluster, other, "port", port=port["port"])
+    create_service(cluster, other, "address", clusterIP=address["address"])
+    create_service(cluster, other, "both", port=port["both"], clusterIP=address["both"])
     ran = alice.run(f"kubectl countersign undo {name} --yes")
     assert ran.code == 0, ran.text
     after = {
@@ -194,7 +194,7 @@ def test_services_have_their_old_addresses_unless_others_took_them(cluster, tmp_
 
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize("plural", ["deployments", "services"])
-def test_what_went_alone_comes_back_alone(cluster, tmp_path, plural):
+def test_undo_restores_a_single_deleted_object(cluster, tmp_path, plural):
     name = cluster.namespace("ledger")
     body = (
         deployment("api", replicas=0)
@@ -207,7 +207,7 @@ def test_what_went_alone_comes_back_alone(cluster, tmp_path, plural):
     cluster.approve(request)
     assert cluster.wait_for(request, "Approved")["kept"].endswith(": a copy of it.")
     cluster.delete("kiro", url).passed()
-    ran = Person.at(cluster.paths, "alice", tmp_path).run(
+    ran = ShellUser.at(cluster.paths, "alice", tmp_path).run(
         f"kubectl countersign undo {name}/api --yes"
     )
     assert ran.code == 0, ran.text
@@ -215,9 +215,9 @@ def test_what_went_alone_comes_back_alone(cluster, tmp_path, plural):
 
 
 @pytest.mark.timeout(300)
-def test_discarded_data_is_gone_at_once(cluster, namespace, disk, tmp_path):
-    alice = Person.at(cluster.paths, "alice", tmp_path)
-    delete(cluster, namespace)
+def test_discard_deletes_retained_data_immediately(cluster, namespace, disk, tmp_path):
+    alice = ShellUser.at(cluster.paths, "alice", tmp_path)
+    delete_with_approval(cluster, namespace)
     assert (disk / "ledger").exists()
     ran = alice.run(
         f"kubectl countersign discard {namespace}",
@@ -232,22 +232,22 @@ def test_discarded_data_is_gone_at_once(cluster, namespace, disk, tmp_path):
     ), nothing.text
 
 
-def test_an_emptied_namespace_comes_back_and_the_signature_ends(cluster, namespace, tmp_path):
+def test_undo_restores_an_emptied_namespace_and_ends_the_approval(cluster, namespace, tmp_path):
     request = cluster.delete_namespace("kiro", namespace).held()
     cluster.approve(request)
     cluster.wait_for(request, "Approved")
     url = path("deployments", "api", namespace=namespace)
     cluster.delete("kiro", url).passed()
-    ran = Person.at(cluster.paths, "alice", tmp_path).run(
+    ran = ShellUser.at(cluster.paths, "alice", tmp_path).run(
         f"kubectl countersign undo {namespace} --yes"
     )
     assert ran.code == 0, ran.text
     cluster.delete("kiro", url).held()
 
 
-def test_replace_puts_the_new_objects_aside(cluster, namespace, disk, tmp_path):
-    alice, newer = Person.at(cluster.paths, "alice", tmp_path), unique("newer")
-    delete(cluster, namespace)
+def test_undo_replace_saves_the_newer_objects_that_it_replaces(cluster, namespace, disk, tmp_path):
+    alice, newer = ShellUser.at(cluster.paths, "alice", tmp_path), unique_name("newer")
+    delete_with_approval(cluster, namespace)
     cluster.namespace(name=namespace, user="kiro")
     cluster.api.create(
         path("persistentvolumes"),
@@ -263,7 +263,7 @@ def test_replace_puts_the_new_objects_aside(cluster, namespace, disk, tmp_path):
         path("configmaps", namespace=namespace),
         manifest("ConfigMap", "settings", data={"currency": "USD"}, immutable=True),
     )
-    waiting.until(lambda: phase(cluster, namespace) == "Bound", "the claim was to be bound")
+    waiting.until(lambda: get_pvc_phase(cluster, namespace) == "Bound", "the claim was to be bound")
     ran = alice.run(f"kubectl countersign undo {namespace} --replace --yes")
     assert ran.code == 0, ran.text
     assert (

@@ -1,6 +1,8 @@
-"""An agent, a person and a controller write at random and at once. A watch judges `undo`.
+"""An agent, a human and a controller write concurrently at random, and the result of `undo` is
+checked against a watch.
 
-Each value is unique and names its writer. UNDO_MODEL_STEPS and UNDO_MODEL_SEED make a longer run.
+Each value is unique and names its writer. Set UNDO_MODEL_STEPS and UNDO_MODEL_SEED for a longer
+run.
 """
 
 import io
@@ -12,13 +14,13 @@ from itertools import count
 
 from countersign.cli.kubectl import Kubectl
 from countersign.cli.terminal import Terminal
-from countersign.features.undo.cli.history_reader import Choice, Store
-from countersign.features.undo.cli.run import Wishes
-from countersign.features.undo.cli.undo import undo
+from countersign.features.undo.cli.history_reader import HistoryFilter, HistoryStore
+from countersign.features.undo.cli.run import UndoOptions
+from countersign.features.undo.cli.undo import undo_changes
 from countersign.kube.clock import SystemClock
 from tests.controlplane import waiting
 from tests.controlplane.api import path
-from tests.controlplane.objects import deployment, manifest, unique
+from tests.controlplane.objects import deployment, manifest, unique_name
 
 STEPS = int(os.environ.get("UNDO_MODEL_STEPS", "90"))
 SEED = int(os.environ.get("UNDO_MODEL_SEED", "1"))
@@ -30,15 +32,15 @@ REPLICAS = {"agent": 1000, "person": 2000, "controller": 3000}
 class InterruptedKubectl(Kubectl):
     writes = 0
 
-    def raw(self, verb, path, document=None):
+    def send_raw_request(self, verb, path, document=None):
         if verb != "get":
             self.writes -= 1
             if self.writes < 0:
                 raise KeyboardInterrupt
-        return super().raw(verb, path, document)
+        return super().send_raw_request(verb, path, document)
 
 
-class Round:
+class UndoModelRound:
     def __init__(self, cluster, seed):
         self.cluster, self.seed = cluster, seed
         self.namespace = cluster.namespace("model")
@@ -51,7 +53,7 @@ class Round:
             data = dict.fromkeys("abc", "first")
             cluster.api.create(self.maps, manifest("ConfigMap", name, data=data))
         web = deployment("web")
-        web["spec"] |= {"paused": True, "replicas": 1}  # paused, it starts no pods
+        web["spec"] |= {"paused": True, "replicas": 1}  # A paused Deployment starts no pods.
         cluster.api.create(self.web.removesuffix("/web"), web)
 
     def act(self, role, user, steps):
@@ -80,12 +82,16 @@ class Round:
             self.cluster.patch(user, f"{self.web}/scale", {"spec": {"replicas": 0}}).held()
 
     def is_recorded(self):
-        store = Store(Kubectl(self.flags))
-        bodies = str(store.opened(store.entries(Choice(namespace=self.namespace))))
+        store = HistoryStore(Kubectl(self.flags))
+        bodies = str(
+            store.load_entry_bodies(store.list_entries(HistoryFilter(namespace=self.namespace)))
+        )
         return all(value in bodies for value in self.written)
 
     def versions(self):
-        """Of each name, what the API server stored for its last object."""
+        """Returns, for each name, the versions that the API server stored for the latest object of
+        that name.
+        """
         self.cluster.api.create(self.maps, manifest("ConfigMap", "end"))
         found = {}
         for event in self.cluster.api.watch(self.maps, self.start):
@@ -105,13 +111,16 @@ class Round:
 
     def undo(self, by, kubectl=None):
         screen = io.StringIO()
-        choice, wishes = Choice(by, None, self.namespace), Wishes(yes=True, created=True)
+        choice, wishes = (
+            HistoryFilter(by, None, self.namespace),
+            UndoOptions(yes=True, created=True),
+        )
         now = SystemClock().now()
-        code = undo(kubectl or Kubectl(self.flags), Terminal(screen), choice, now, wishes)
+        code = undo_changes(kubectl or Kubectl(self.flags), Terminal(screen), choice, now, wishes)
         return code, screen.getvalue()
 
 
-def check(model):
+def check_undo_against_model(model):
     versions, before, replicas = model.versions(), model.state(), model.replicas()
     interrupted = InterruptedKubectl(model.flags)
     interrupted.writes = model.seed % 7
@@ -138,18 +147,21 @@ def check(model):
     assert (model.state(), model.replicas()) == (before, replicas), (said, reversal)
 
 
-def test_undo_agrees_with_what_the_api_server_stored(cluster, monkeypatch):
+def test_undo_of_random_concurrent_writes_matches_the_watch_history(cluster, monkeypatch):
     monkeypatch.setenv("PATH", str(cluster.paths.state / "bin"), prepend=os.pathsep)
     writers = {
         "agent": "kiro",
         "person": "admin",
-        "controller": cluster.new_human(unique("controller"), role="edit"),
+        "controller": cluster.new_human(unique_name("controller"), role="edit"),
     }
     for done in range(0, STEPS, ROUND):
-        model, steps = Round(cluster, SEED + done), min(ROUND, STEPS - done) // len(writers)
+        model, steps = (
+            UndoModelRound(cluster, SEED + done),
+            min(ROUND, STEPS - done) // len(writers),
+        )
         with ThreadPoolExecutor() as pool:
             for each in [pool.submit(model.act, *writer, steps) for writer in writers.items()]:
                 each.result()
         waiting.until(model.is_recorded, "the agent's changes were to be recorded")
-        check(model)
+        check_undo_against_model(model)
         print(f"{done + steps * len(writers)} steps passed", flush=True)

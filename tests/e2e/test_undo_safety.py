@@ -1,4 +1,4 @@
-"""`undo` loses nothing, repeats nothing, and leaves Helm's records right."""
+"""`undo` loses no data, repeats no change, and keeps Helm's release records consistent."""
 
 import base64
 import json
@@ -8,16 +8,16 @@ import pytest
 
 from tests.controlplane import waiting
 from tests.controlplane.api import path
-from tests.controlplane.objects import deployment, manifest, unique
-from tests.demo.person import Person
+from tests.controlplane.objects import deployment, manifest, unique_name
+from tests.demo.person import ShellUser
 
 
 @pytest.fixture
 def alice(cluster, tmp_path):
-    return Person.at(cluster.paths, "alice", tmp_path)
+    return ShellUser.at(cluster.paths, "alice", tmp_path)
 
 
-def run(person, command, code=0):
+def run_plugin(person, command, code=0):
     ran = person.run(f"kubectl countersign {command}")
     assert ran.code == code, ran.text
     return ran.text
@@ -33,7 +33,7 @@ def wait_for_entries(cluster, namespace, count):
     )
 
 
-def test_a_rotated_password_is_saved_or_left(cluster, alice, tmp_path):
+def test_undo_saves_a_rotated_secret_or_leaves_it_unchanged(cluster, alice, tmp_path):
     name = cluster.namespace("shop")
     secret = path("secrets", "db", namespace=name)
     cluster.api.create(
@@ -41,38 +41,40 @@ def test_a_rotated_password_is_saved_or_left(cluster, alice, tmp_path):
     )
     cluster.patch("kiro", secret, {"stringData": {"key": "fresh"}}).passed()
 
-    def value():
+    def read_secret_value():
         return base64.b64decode(cluster.api.get(secret)["data"]["key"]).decode()
 
-    waiting.until(lambda: " yes " in run(alice, f"changes -n {name}"), "it was to be recorded")
-    reader = unique("reader")
+    waiting.until(
+        lambda: " yes " in run_plugin(alice, f"changes -n {name}"), "it was to be recorded"
+    )
+    reader = unique_name("reader")
     rules = [{"apiGroups": ["*"], "resources": ["*"], "verbs": ["get", "list", "update"]}]
     with cluster.api.kept(path("clusterroles"), manifest("ClusterRole", reader, rules=rules)):
-        unable = Person.at(cluster.paths, cluster.new_human(reader, role=reader), tmp_path / "r")
-        assert "--accept-loss" in run(unable, f"undo -n {name} --yes", 1)
-    assert value() == "fresh"
-    said = run(alice, f"undo secret/db -n {name} --yes")
-    assert ("the Secret's previous value" in said, value()) == (True, "leaked")
-    run(alice, re.search(r"undo undo-\w+", said)[0] + " --yes")
-    assert "0 restored, 1 already in their previous state" in run(
+        unable = ShellUser.at(cluster.paths, cluster.new_human(reader, role=reader), tmp_path / "r")
+        assert "--accept-loss" in run_plugin(unable, f"undo -n {name} --yes", 1)
+    assert read_secret_value() == "fresh"
+    said = run_plugin(alice, f"undo secret/db -n {name} --yes")
+    assert ("the Secret's previous value" in said, read_secret_value()) == (True, "leaked")
+    run_plugin(alice, re.search(r"undo undo-\w+", said)[0] + " --yes")
+    assert "0 restored, 1 already in their previous state" in run_plugin(
         alice, f"undo secret/db -n {name} --yes"
     )
-    assert value() == "fresh"
+    assert read_secret_value() == "fresh"
 
 
 @pytest.mark.nightly(reason="runs the plugin with a narrow role")
-def test_people_on_call_delete_what_is_new_but_for_one_object(cluster, tmp_path):
+def test_undo_role_deletes_newly_created_objects_except_an_excluded_one(cluster, tmp_path):
     name = cluster.namespace("shop")
-    dan = Person.at(
-        cluster.paths, cluster.new_human(unique("dan"), role="countersign-undo"), tmp_path
+    dan = ShellUser.at(
+        cluster.paths, cluster.new_human(unique_name("dan"), role="countersign-undo"), tmp_path
     )
     for each in ("one", "two"):
         cluster.api_as("kiro").create(
             path("configmaps", namespace=name), manifest("ConfigMap", each)
         )
     wait_for_entries(cluster, name, 2)
-    assert "(number of changes): --by " in run(dan, "undo --by kyro --yes")
-    run(dan, f"undo -n {name} --created --except cm/two --yes")
+    assert "(number of changes): --by " in run_plugin(dan, "undo --by kyro --yes")
+    run_plugin(dan, f"undo -n {name} --created --except cm/two --yes")
     found = [
         cluster.api.exists(path("configmaps", each, namespace=name)) for each in ("one", "two")
     ]
@@ -80,7 +82,7 @@ def test_people_on_call_delete_what_is_new_but_for_one_object(cluster, tmp_path)
 
 
 @pytest.mark.nightly(reason="deletes a namespace")
-def test_what_the_operator_saw_needs_no_privileged_flag(cluster, alice):
+def test_restoring_a_privileged_workload_seen_by_the_operator_needs_no_flag(cluster, alice):
     name, body = cluster.namespace("shop"), deployment("agent", replicas=0)
     body["spec"]["template"]["spec"]["volumes"] = [{"name": "host", "hostPath": {"path": "/var"}}]
     cluster.api.create(path("deployments", namespace=name), body)
@@ -88,13 +90,13 @@ def test_what_the_operator_saw_needs_no_privileged_flag(cluster, alice):
     cluster.wait_for(request, "Approved")
     cluster.delete_namespace("kiro", name).passed()
     cluster.api.wait_gone(path("namespaces", name), timeout=120)
-    run(alice, f"undo {name} --yes")
+    run_plugin(alice, f"undo {name} --yes")
     assert cluster.api.exists(path("deployments", "agent", namespace=name))
 
 
 @pytest.mark.nightly(reason="runs Helm")
 @pytest.mark.parametrize("story", ["latest", "one object", "upgraded since"])
-def test_helms_records_stay_right(cluster, alice, tmp_path, story):
+def test_undo_keeps_helm_release_records_consistent(cluster, alice, tmp_path, story):
     name, chart = cluster.namespace("shop"), tmp_path / "chart"
     (chart / "templates").mkdir(parents=True)
     (chart / "Chart.yaml").write_text("apiVersion: v2\nname: shop\nversion: 1.0.0\n")
@@ -109,7 +111,7 @@ def test_helms_records_stay_right(cluster, alice, tmp_path, story):
         ran = cluster.helm(user, verb, "shop", chart, "--namespace", name, *flags)
         assert ran.returncode == 0, ran.stderr
 
-    def state():
+    def read_release_state():
         records = cluster.api.list(path("secrets", namespace=name), labelSelector="owner=helm")
         return (
             cluster.api.get(path("configmaps", "web", namespace=name))["data"]["tag"],
@@ -122,13 +124,13 @@ def test_helms_records_stay_right(cluster, alice, tmp_path, story):
     wait_for_entries(cluster, name, 5)
     if story == "upgraded since":
         helm("alice", "upgrade", "--reuse-values")
-        assert "helm rollback shop 1" in run(alice, f"undo --by kiro -n {name} --yes", 1)
-        assert state() == ("bad", True, ["superseded", "superseded", "deployed"])
+        assert "helm rollback shop 1" in run_plugin(alice, f"undo --by kiro -n {name} --yes", 1)
+        assert read_release_state() == ("bad", True, ["superseded", "superseded", "deployed"])
         return
-    run(alice, f"undo {'cm/web' if story == 'one object' else '--by kiro'} -n {name} --yes")
-    assert state() == ("good", False, ["deployed"])
+    run_plugin(alice, f"undo {'cm/web' if story == 'one object' else '--by kiro'} -n {name} --yes")
+    assert read_release_state() == ("good", False, ["deployed"])
     helm("alice", "upgrade", "--reuse-values")
-    assert state() == ("good", False, ["superseded", "deployed"])
+    assert read_release_state() == ("good", False, ["superseded", "deployed"])
 
 
 def test_undo_names_who_approved_a_scale_to_zero(cluster, alice):
@@ -140,5 +142,9 @@ def test_undo_names_who_approved_a_scale_to_zero(cluster, alice):
     cluster.approve(request)
     cluster.patch("kiro", f"{deployments}/web/scale", zero).passed()
     cluster.wait_for(request, "Executed")
-    waiting.until(lambda: " yes " in run(alice, f"changes -n {name}"), "the change is recorded")
-    assert f"may reverse what bob approved in {request}" in run(alice, f"undo -n {name} --yes")
+    waiting.until(
+        lambda: " yes " in run_plugin(alice, f"changes -n {name}"), "the change is recorded"
+    )
+    assert f"may reverse what bob approved in {request}" in run_plugin(
+        alice, f"undo -n {name} --yes"
+    )

@@ -1,5 +1,5 @@
-"""`helm uninstall` by a human takes everything away with all of our processes dead, and installing
-again protects again.
+"""A human's `helm uninstall` removes everything even while all our processes are down, and
+reinstalling restores protection.
 """
 
 import pytest
@@ -7,14 +7,14 @@ import pytest
 from tests.controlplane import waiting
 from tests.controlplane.api import OURS, path
 from tests.controlplane.chart import NAMESPACE
-from tests.controlplane.objects import manifest, unique
+from tests.controlplane.objects import manifest, unique_name
 from tests.e2e import _life
-from tests.e2e._life import Inventory, is_kept
+from tests.e2e._life import Inventory, survives_uninstall
 
 
 @pytest.fixture(scope="module")
 def before(cluster):
-    """A namespace whose deletion by an agent waits."""
+    """A namespace with a pending deletion request from an agent."""
     name = cluster.namespace("before")
     cluster.delete_namespace("rogue", name).held()
     return name
@@ -38,26 +38,34 @@ ON_KIND = pytest.mark.nightly(
 @ON_KIND
 @pytest.mark.usefixtures("uninstalled")
 class TestAfterUninstalling:
-    def test_nothing_at_all_is_left_but_the_records(self, cluster):
-        """Of every kind that the API server lists: on kind, pods, endpoints and budgets too.
+    def test_uninstall_leaves_only_the_records(self, cluster):
+        """Checks every kind that the API server lists. On kind, this includes pods, endpoints and
+        PodDisruptionBudgets.
 
-        Helm leaves the namespace, as for every chart.
+        Helm leaves the namespace, as it does for every chart.
         """
         kept = {f"namespaces /{NAMESPACE}"}
 
-        def left():
-            return {each for each in Inventory.of(cluster.api).ours - kept if not is_kept(each)}
+        def list_leftovers():
+            return {
+                each
+                for each in Inventory.of(cluster.api).ours - kept
+                if not survives_uninstall(each)
+            }
 
         waiting.until(
-            lambda: not left(), "all was to go", timeout=60, explain=lambda: str(sorted(left()))
+            lambda: not list_leftovers(),
+            "all was to go",
+            timeout=60,
+            explain=lambda: str(sorted(list_leftovers())),
         )
 
-    def test_nothing_of_ours_stands_in_anybodys_way(self, cluster, before):
-        """Agents neither: who uninstalls wants that.
+    def test_nobody_is_denied_after_uninstall(self, cluster, before):
+        """This includes agents, which is what an uninstall is meant to do.
 
-        The API server lets go of policies in ticks.
+        The API server drops deleted policies only at its next refresh.
         """
-        probe = manifest("ConfigMap", unique("probe"))
+        probe = manifest("ConfigMap", unique_name("probe"))
         collection = path("configmaps", namespace=NAMESPACE)
         waiting.until(
             lambda: (
@@ -66,12 +74,12 @@ class TestAfterUninstalling:
             "the policies were to be let go of",
         )
         cluster.api_as("rogue").create(
-            path("configmaps", namespace=NAMESPACE), manifest("ConfigMap", unique("mine"))
+            path("configmaps", namespace=NAMESPACE), manifest("ConfigMap", unique_name("mine"))
         )
         cluster.delete_namespace("rogue", before).passed()
         cluster.api.wait_gone(path("namespaces", before), timeout=60)
         made = cluster.api_as("rogue").create(
-            path("namespaces"), manifest("Namespace", unique("after"))
+            path("namespaces"), manifest("Namespace", unique_name("after"))
         )
         assert not [key for key in (made["metadata"].get("labels") or {}) if key.startswith(OURS)]
         for name in ("countersign", "anything"):
@@ -79,8 +87,8 @@ class TestAfterUninstalling:
             with cluster.api_as("rogue").kept(path("validatingwebhookconfigurations"), body):
                 pass
 
-    def test_the_records_are_kept_for_whoever_wants_them(self, cluster):
-        """Helm leaves CRDs, and with them every signature; an admin may remove them now."""
+    def test_records_survive_uninstall_and_an_admin_can_delete_them(self, cluster):
+        """Helm leaves the CRDs, and with them every Approval. An admin may now delete them."""
         assert cluster.api.list(path("changerequests"))
         cluster.delete("admin", path("changerequests"), dry_run=True).passed()
         cluster.delete(
@@ -89,17 +97,17 @@ class TestAfterUninstalling:
 
 
 @ON_KIND
-def test_installed_again_it_protects_again(cluster):
+def test_reinstall_restores_protection(cluster):
     assert cluster.guards()
     cluster.delete_namespace("rogue", cluster.namespace("again")).held()
     assert "bob" in {each["metadata"]["name"] for each in cluster.api.list(path("reviewers"))}
 
 
 @pytest.mark.nightly(reason="definitions removed by force")
-def test_definitions_that_somebody_removed_come_back(cluster):
-    """With the guard opened, and nobody there to repair it, an admin can.
+def test_operator_recreates_a_deleted_crd(cluster):
+    """An admin can delete a CRD while the admission policies are unbound and the operator is down.
 
-    The Approvals are gone for good; protection is not.
+    The Approvals are permanently lost, but protection remains.
     """
     definition = path("customresourcedefinitions", f"approvals.{OURS}")
     cluster.stop_operator()
@@ -110,7 +118,7 @@ def test_definitions_that_somebody_removed_come_back(cluster):
             lambda: cluster.delete("admin", definition).ok, "the guard was to be out of force"
         )
         cluster.api.wait_gone(definition)
-        # Which signatures there are cannot be told, so nothing is let through.
+        # The webhook cannot list Approvals, so it allows no protected request.
         answer = cluster.delete_namespace("kiro", cluster.namespace("meanwhile", user="kiro"))
         assert not answer.ok
     finally:
@@ -124,8 +132,8 @@ def test_definitions_that_somebody_removed_come_back(cluster):
     name = cluster.namespace("afterwards")
     request = cluster.delete_namespace("kiro", name).held()
 
-    def signed():
-        return cluster.sign_off(request).ok
+    def try_approval():
+        return cluster.sign_and_submit(request).ok
 
-    waiting.until(signed, "signatures were to be taken again")
+    waiting.until(try_approval, "signatures were to be taken again")
     cluster.delete_namespace("kiro", name).passed()

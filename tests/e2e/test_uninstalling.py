@@ -1,9 +1,9 @@
-"""What uninstalling leaves, whatever was dead: on a control plane that a full inventory was taken
-of.
+"""Compares full cluster inventories to check what an uninstall leaves, whichever processes were
+down.
 
-Countersign has no Helm hooks, so that nothing of it has to run: what the chart made goes by Helm,
-what the operator made goes with the chart's ClusterRole by the garbage collector. What stays is on
-purpose: the definitions and with them the records (docs/upgrade.md).
+Countersign has no Helm hooks, so none of its processes needs to run. Helm deletes what the chart
+created. The garbage collector deletes what the operator created, along with the chart's
+ClusterRole. The CRDs and their records stay on purpose (docs/upgrade.md).
 """
 
 import json
@@ -13,14 +13,14 @@ import time
 
 import pytest
 
-from countersign.cli.agent_setup import agent_documents
+from countersign.cli.agent_setup import build_agent_manifests
 from tests.controlplane import waiting
 from tests.controlplane.api import OURS, path
 from tests.controlplane.chart import CHART
 from tests.controlplane.cluster import Cluster
 from tests.controlplane.paths import ROOT
 from tests.e2e import _life
-from tests.e2e._life import Inventory, is_kept
+from tests.e2e._life import Inventory, survives_uninstall
 
 pytestmark = pytest.mark.local_only(
     reason="takes inventories of a control plane of its own; test_uninstall uninstalls on kind"
@@ -42,7 +42,7 @@ ROWS = [
 @pytest.fixture(scope="module")
 def own(tmp_path_factory):
     with _life.bare_cluster(tmp_path_factory.mktemp("uninstalling") / "cluster") as cluster:
-        # Helm makes the release's namespace and leaves it, as it does for every chart.
+        # Helm creates the release's namespace and leaves it behind, as it does for every chart.
         cluster.api.create(
             path("namespaces"),
             {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "countersign"}},
@@ -57,58 +57,63 @@ def own(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def before(own):
-    """What lies in the cluster before Countersign is first installed.
+    """The cluster's inventory before Countersign is first installed.
 
-    People's objects are there; those that tests make, they remove.
+    It includes users' objects. Tests remove the objects that they create.
     """
     return Inventory.of(own.api)
 
 
-def use(cluster):
-    """Agents are held, people sign, something is deleted: so that there is something to be left."""
+def generate_activity(cluster):
+    """Produces denials, approvals and a deletion, so that the uninstall has something to leave
+    behind.
+    """
     name = cluster.namespace("used", user="kiro")
     other = cluster.namespace("lost")
     request = cluster.delete_namespace("rogue", other).held()
-    assert cluster.sign_off(request, "bob").ok
+    assert cluster.sign_and_submit(request, "bob").ok
     cluster.delete_namespace("rogue", other).passed()
     for each in (name, other):
         cluster.kubectl("admin", "delete", "namespace", each, "--ignore-not-found")
 
 
-def kill(cluster, dead):
+def stop_selected_processes(cluster, dead):
     if dead in ("operator", "both"):
         cluster.stop_operator()
     if dead in ("webhook", "both"):
         cluster.stop_webhook()
 
 
-def left(cluster, before):
+def list_leftovers(cluster, before):
     return {
-        each for each in Inventory.of(cluster.api).objects - before.objects if not is_kept(each)
+        each
+        for each in Inventory.of(cluster.api).objects - before.objects
+        if not survives_uninstall(each)
     }
 
 
 @pytest.mark.parametrize(("dead", "flags"), ROWS)
-def test_nothing_is_left_but_the_records_and_the_rights_of_agents(own, before, dead, flags):
-    """Each row begins with an installation, so that all but the first install into what an earlier
-    one has left.
+def test_uninstall_leaves_only_the_records_and_the_agent_roles(own, before, dead, flags):
+    """Each case begins with an installation, so all but the first install over the leftovers of an
+    earlier one.
     """
     _life.install(own)
-    use(own)
+    generate_activity(own)
     requests = {each["metadata"]["name"] for each in own.api.list(path("changerequests"))}
-    kill(own, dead)
-    done = _life.release(own, "alice", "uninstall", *flags)
+    stop_selected_processes(own, dead)
+    done = _life.run_helm_on_release(own, "alice", "uninstall", *flags)
     try:
         assert done.returncode == 0, done.stderr
         waiting.until(
-            lambda: not left(own, before),
+            lambda: not list_leftovers(own, before),
             "all was to go",
             timeout=30,
-            explain=lambda: str(sorted(left(own, before))),
+            explain=lambda: str(sorted(list_leftovers(own, before))),
         )
         if dead == "nothing":
-            time.sleep(3)  # no node has ended them yet: they must not make again what went
-        assert not left(own, before)
+            # No kubelet has stopped the processes yet. They must not recreate the deleted objects.
+            time.sleep(3)
+        assert not list_leftovers(own, before)
         assert own.guards() == set()
         assert before.objects <= Inventory.of(own.api).objects, "what was there before is there"
     finally:
@@ -124,7 +129,7 @@ def test_nothing_is_left_but_the_records_and_the_rights_of_agents(own, before, d
         in other.stderr
     )
     name = own.namespace("free")
-    waiting.allowed(
+    waiting.until_allowed(
         lambda: own.delete_namespace("rogue", name, dry_run=True),
         "an agent's deletion, with nothing installed",
     )
@@ -136,8 +141,8 @@ def test_nothing_is_left_but_the_records_and_the_rights_of_agents(own, before, d
     assert "bob" in {each["metadata"]["name"] for each in own.api.list(path("reviewers"))}
 
 
-def shell(cluster, *command, answer=""):
-    """A command that alice types. Without an answer, its input is at an end."""
+def run_as_alice(cluster, *command, answer=""):
+    """Runs a command as alice. Without an answer, its stdin is at EOF."""
     env = {
         "PATH": f"{cluster.paths.bin}:/usr/bin:/bin",
         "HOME": str(cluster.paths.state),
@@ -150,39 +155,42 @@ def shell(cluster, *command, answer=""):
 
 @pytest.mark.timeout(900)
 @pytest.mark.nightly(reason="the page on uninstalling, to its last command")
-def test_the_page_on_uninstalling_takes_the_rest_too(own: Cluster, before: Inventory) -> None:
-    """After docs/upgrade.md, and what its last command prints, nothing is left of Countersign,
-    marks on people's objects included.
+def test_documented_uninstall_steps_remove_every_trace(own: Cluster, before: Inventory) -> None:
+    """After the steps in docs/upgrade.md and the commands that the last step prints, nothing of
+    Countersign is left, not even labels and annotations on users' objects.
     """
     _life.install(own)
     made = own.namespace("made", user="kiro")
     added = {
         "apiVersion": "v1",
         "kind": "List",
-        "items": agent_documents("scout", ["alice"], only_in=["default"]),
+        "items": build_agent_manifests("scout", ["alice"], only_in=["default"]),
     }
     own.kubectl("admin", "apply", "-f", "-", stdin=json.dumps(added)).check_returncode()
     touch = {"metadata": {"annotations": {"touched": "yes"}}}
     marks = {f"namespaces /{made} {OURS}/{mark}" for mark in ("agent", "created-by")}
 
-    def marked():
+    def list_labelled_objects():
         own.api_as("kiro").patch(path("namespaces", made), touch)
         return marks <= Inventory.of(own.api).marks
 
-    waiting.until(marked, "there were to be marks to remove")
+    waiting.until(list_labelled_objects, "there were to be marks to remove")
     standing = Inventory.of(own.api)
-    done = shell(own, REST, "--yes")
+    done = run_as_alice(own, REST, "--yes")
     assert done.returncode != 0, "it does nothing while Countersign is installed"
     assert "helm uninstall" in done.stderr
     assert Inventory.of(own.api).ours == standing.ours
     with pytest.raises(AssertionError, match="Nothing was deleted"):
-        # Its last command asks, and nobody answers.
-        _life.typed(own, "alice", "docs/upgrade.md", section="Uninstall")
+        # The last command prompts for confirmation, and gets no answer.
+        _life.run_documented_commands(own, "alice", "docs/upgrade.md", section="Uninstall")
     _life.stop_processes(own)
     assert "bob" in {each["metadata"]["name"] for each in own.api.list(path("reviewers"))}
-    done = shell(own, REST, answer="y\n")
+    done = run_as_alice(own, REST, answer="y\n")
     assert done.returncode == 0, done.stderr
-    assert f"on {shell(own, 'kubectl', 'config', 'current-context').stdout.strip()}." in done.stdout
+    assert (
+        f"on {run_as_alice(own, 'kubectl', 'config', 'current-context').stdout.strip()}."
+        in done.stdout
+    )
     assert not [
         each
         for each in Inventory.of(own.api).objects
@@ -192,15 +200,15 @@ def test_the_page_on_uninstalling_takes_the_rest_too(own: Cluster, before: Inven
         "agents keep their rights until somebody removes them"
     )
     printed = [line for line in done.stdout.splitlines() if line.startswith("  kubectl delete ")]
-    removed = shell(own, "bash", "-euc", "\n".join(printed))
+    removed = run_as_alice(own, "bash", "-euc", "\n".join(printed))
     assert removed.returncode == 0, removed.stderr
-    assert "kubectl delete" not in shell(own, REST, "--yes").stdout
+    assert "kubectl delete" not in run_as_alice(own, REST, "--yes").stdout
     own.api.delete(path("namespaces", made))
     own.api.wait_gone(path("namespaces", made), timeout=60)
     after = Inventory.of(own.api)
     assert after.marks == set()
     assert after.objects - before.objects == set()
-    # The harness had made them before the first installation.
+    # The test harness created these before the first installation.
     of_agents_and_reviewers = re.compile(r"\b(agents|countersign)\b")
     assert {
         each for each in before.objects - after.objects if not of_agents_and_reviewers.search(each)

@@ -1,30 +1,30 @@
-"""Taking protection away is itself a guarded change (invariant 10): what people have signed for
-passes, that and nothing else.
+"""Removing protection is itself a protected change (invariant 10): exactly the approved change is
+allowed.
 
-test_unprotecting_roads.py asks by every road, as dry runs; attack 35 swaps one weakening for
-another.
+test_unprotecting_roads.py tries every kind of request as a dry run. Attack 35 swaps one weakening
+for another.
 """
 
 import pytest
 
 from tests.controlplane import waiting
 from tests.controlplane.api import path
-from tests.controlplane.objects import ADMIN, ENVIRONMENTS, TEAM, environment, unique
+from tests.controlplane.objects import ADMIN, ENVIRONMENTS, TEAM, environment, unique_name
 
 
 @pytest.fixture(scope="module")
 def team(cluster):
-    """An environment that protects from people too, with two signatures; the suite's admin is
-    excepted.
+    """An environment that also protects from humans and requires two approvals. The test suite's
+    admin is exempt.
     """
-    name = unique("people-too")
+    name = unique_name("people-too")
     body = environment(
         name, name, "People", **{"except": [ADMIN]}, approvals={"required": 2, "useWithin": "30m"}
     )
     with cluster.api.kept(ENVIRONMENTS, body):
         probe = cluster.namespace("probe", {TEAM: name})
         for user in ("kiro", "alice"):
-            waiting.refused(
+            waiting.until_denied(
                 lambda user=user: relabel(cluster, user, probe, None, dry_run=True), "a relabelling"
             )
         yield name
@@ -37,7 +37,7 @@ def relabel(cluster, user, namespace, team, *, dry_run=False):
 
 
 @pytest.mark.parametrize("user", ["kiro", "alice"])
-def test_a_namespace_leaves_by_the_label_that_was_signed_for(cluster, team, user):
+def test_namespace_leaves_an_environment_only_by_the_approved_label_change(cluster, team, user):
     name = cluster.namespace("labelled", {TEAM: team})
     request = relabel(cluster, user, name, "another").held()
     spec = cluster.request(request)

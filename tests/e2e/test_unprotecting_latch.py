@@ -1,22 +1,22 @@
-"""Registering people is free until the first change request is approved, and never again:
-registration is a latch.
+"""Registering reviewers needs no approval until the first change request is approved. After that,
+registration stays closed permanently.
 """
 
 import pytest
 
 from tests.controlplane import waiting
 from tests.controlplane.api import path
-from tests.controlplane.objects import DEFAULT, ENVIRONMENTS, REVIEWERS, environment, unique
+from tests.controlplane.objects import DEFAULT, ENVIRONMENTS, REVIEWERS, environment, unique_name
 from tests.controlplane.people import service_account
 from tests.e2e import _life
 
 
 def reinstall_without_records(cluster):
-    """Countersign installed as if for the first time: the people are registered, nothing was ever
-    asked or approved.
+    """A fresh installation: the reviewers are registered, and no change was ever requested or
+    approved.
 
-    Only with every guard gone, which uninstalling is, can an admin remove the records that keep
-    registration closed, and the environments that other suites have left behind.
+    Uninstalling removes the admission policies. Only then can an admin delete the records that keep
+    registration closed, and the environments that other tests left behind.
     """
     try:
         _life.uninstall(cluster)
@@ -27,18 +27,18 @@ def reinstall_without_records(cluster):
         cluster.wait_in_force()
 
 
-def newcomer(cluster):
-    name = unique("newcomer")
+def build_new_reviewer(cluster):
+    name = unique_name("newcomer")
     return cluster.reviewer(name, [f"{name}@example.com"], {"main": cluster.new_key(name)})
 
 
-def register(cluster, body, user="admin"):
+def try_register_reviewer(cluster, body, user="admin"):
     return cluster.api_as(user).request("POST", REVIEWERS, body)
 
 
 def check_registering_requires_approval(cluster):
     for user in ("admin", "alice"):
-        request = register(cluster, newcomer(cluster), user).held()
+        request = try_register_reviewer(cluster, build_new_reviewer(cluster), user).held()
         assert cluster.request(request)["operation"] == "CREATE"
 
 
@@ -55,19 +55,19 @@ def wait_until_registration_is_closed(cluster):
 def test_first_approval_closes_registration_once_every_environment_has_reviewers(cluster):
     reinstall_without_records(cluster)
     assert not is_registration_closed(cluster)
-    register(cluster, newcomer(cluster)).passed()
+    try_register_reviewer(cluster, build_new_reviewer(cluster)).passed()
 
     name = cluster.namespace("first")
     request = cluster.delete_namespace("kiro", name).held()
-    lonely = unique("lonely")
+    lonely = unique_name("lonely")
     with cluster.api.kept(
         ENVIRONMENTS,
         environment(lonely, lonely, "Agents", approvals={"required": 1, "teams": [lonely]}),
     ):
         cluster.approve(request)
         cluster.delete_namespace("kiro", name, dry_run=True).passed()
-        # Not yet: nobody could sign for the first person of that team.
-        register(cluster, newcomer(cluster)).passed()
+        # Registration stays open, because nobody could approve that team's first reviewer.
+        try_register_reviewer(cluster, build_new_reviewer(cluster)).passed()
     check_registering_requires_approval(cluster)
     wait_until_registration_is_closed(cluster)
     cluster.delete_namespace("kiro", name).passed()
@@ -79,7 +79,7 @@ class TestClosedRegistration:
     def closed_registration(self, cluster):
         if not is_registration_closed(cluster):
             reinstall_without_records(cluster)
-            cluster.approved_deletion()
+            cluster.create_approved_deletion()
             wait_until_registration_is_closed(cluster)
 
     def test_nobody_can_reopen_registration(self, cluster):
@@ -89,13 +89,15 @@ class TestClosedRegistration:
         assert cluster.api.get(DEFAULT)["spec"]["registration"] == "Closed"
 
     def test_registering_a_reviewer_is_allowed_after_approval(self, cluster):
-        body = newcomer(cluster)
-        request = register(cluster, body, "alice").held()
+        body = build_new_reviewer(cluster)
+        request = try_register_reviewer(cluster, body, "alice").held()
         cluster.approve(request)
-        register(cluster, body, "alice").passed()
+        try_register_reviewer(cluster, body, "alice").passed()
 
     def test_deleting_default_and_writing_it_anew_opens_nothing(self, cluster):
-        """Both are free to a human under Agents; registration stays closed all the same."""
+        """Under `protectFrom: Agents` a human may delete and recreate it without approval, but
+        registration stays closed.
+        """
         before = cluster.api.get(DEFAULT)
         metadata = {
             key: before["metadata"].get(key, {}) for key in ("name", "labels", "annotations")
@@ -111,7 +113,7 @@ class TestClosedRegistration:
         }
         cluster.delete("alice", DEFAULT).passed()
         try:
-            answer = register(cluster, newcomer(cluster), "alice")
+            answer = try_register_reviewer(cluster, build_new_reviewer(cluster), "alice")
             assert not answer.ok
             assert "helm upgrade --set default.registration=Closed" in answer.message
             for attempt in (opening, silent):
@@ -119,8 +121,8 @@ class TestClosedRegistration:
                 assert not answer.ok
                 assert "Create it with spec.registration: Closed" in answer.message
         finally:
-            # As before: Helm's fields and the operator's, so that later upgrades find what is
-            # theirs.
+            # Restore Helm's and the operator's field ownership, so that later upgrades find their
+            # own fields.
             cluster.api.create(
                 ENVIRONMENTS,
                 {
@@ -132,11 +134,11 @@ class TestClosedRegistration:
         check_registering_requires_approval(cluster)
 
     def test_who_default_excepts_registers_on(self, cluster):
-        """A GitOps account, as the platform team names it."""
+        """For example, a GitOps account that the platform team has exempted."""
         account = cluster.new_service_account("gitops", "cluster-admin", namespace="flux-system")
         before = cluster.api.get(DEFAULT)["spec"].get("except", [])
-        with cluster.api.patched(
+        with cluster.api.patch_temporarily(
             DEFAULT, {"except": [*before, service_account("flux-system", "gitops")]}
         ):
-            register(cluster, newcomer(cluster), account).passed()
-        register(cluster, newcomer(cluster), account).held()
+            try_register_reviewer(cluster, build_new_reviewer(cluster), account).passed()
+        try_register_reviewer(cluster, build_new_reviewer(cluster), account).held()

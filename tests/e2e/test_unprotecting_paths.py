@@ -1,8 +1,8 @@
-"""Every road by which protection could be taken away (invariant 10), asked by everybody, under each
-`protectFrom`; and what must pass.
+"""Tries every way to remove protection (invariant 10), as each kind of requester and under each
+`protectFrom`, and checks what must still be allowed.
 
-They are asked as dry runs, which go the same way through the API server and write no change
-request. tests/decision/test_weakening.py has every field of an environment and of an identity.
+The requests are dry runs, which take the same path through the API server but create no change
+request. tests/decision/test_weakening.py covers every field of an environment and of an identity.
 """
 
 import copy
@@ -24,10 +24,10 @@ from tests.controlplane.objects import (
     TEAM,
     environment,
     manifest,
-    unique,
+    unique_name,
 )
 
-# Each time the two ends; the middle is judged by the same rule.
+# Every run covers the lowest and highest level. The middle level follows the same rule.
 SCENES = (
     "Agents",
     pytest.param("People", marks=pytest.mark.nightly(reason="the level between the two others")),
@@ -38,16 +38,18 @@ HELD_FROM = {"Agents": (AGENT,), "People": (AGENT, HUMAN), "Everyone": (AGENT, H
 WHO = (AGENT, HUMAN, MACHINE)
 
 
-def ask(cluster, user, method, url, body=None, kind=MERGE, **params):
-    """A dry run of one request."""
+def send_dry_run(cluster, user, method, url, body=None, kind=MERGE, **params):
+    """Sends one request as a dry run."""
     sent = {"fieldManager": "kubectl", "force": "true"} if kind == APPLY else {}
     return cluster.api_as(user).request(
         method, url, body, {"dryRun": "All", **sent, **params}, kind
     )
 
 
-def verdict(answer):
-    """passed; held: people could sign for it; never: nobody could."""
+def classify_answer(answer):
+    """Returns `passed` (allowed), `held` (requires approval) or `never` (denied, and no approval is
+    possible).
+    """
     if answer.would_wait:
         return "held"
     if answer.ok:
@@ -61,15 +63,17 @@ def verdict(answer):
     return "never"
 
 
-def expected(level, who):
-    """Of what weakens. Agents never write settings at all."""
+def get_expected_outcome(level, who):
+    """Returns the expected outcome of a weakening change. Agents may never write our custom
+    resources.
+    """
     if who == AGENT:
         return "never"
     return "held" if who in HELD_FROM[level] else "passed"
 
 
 @dataclass(frozen=True)
-class Scene:
+class ProtectionScenario:
     level: str
     team: str
     environment: str
@@ -81,15 +85,15 @@ class Scene:
 
 @pytest.fixture(scope="module")
 def machine(cluster):
-    """A ServiceAccount with all rights that is no agent: CI, a GitOps controller."""
-    return cluster.new_service_account(unique("deployer"), "cluster-admin", namespace="ci")
+    """A cluster-admin ServiceAccount that is not an agent, such as CI or a GitOps controller."""
+    return cluster.new_service_account(unique_name("deployer"), "cluster-admin", namespace="ci")
 
 
 @pytest.fixture(scope="module", params=SCENES)
 def scene(request, cluster, machine):
-    """One environment, whose fields all belong to the manager `gitops` of server-side apply."""
-    team = unique("roads")
-    found = Scene(request.param, team, f"{ENVIRONMENTS}/{team}", machine)
+    """One environment whose fields all belong to the server-side apply field manager `gitops`."""
+    team = unique_name("roads")
+    found = ProtectionScenario(request.param, team, f"{ENVIRONMENTS}/{team}", machine)
     spec = environment(
         team,
         team,
@@ -110,7 +114,7 @@ def scene(request, cluster, machine):
                 {"metadata": {"labels": {TEAM: None}}},
                 dry_run=True,
             )
-            waiting.refused(out, f"{who}'s relabelling under {found.level}")
+            waiting.until_denied(out, f"{who}'s relabelling under {found.level}")
         yield found
     finally:
         cluster.api.delete(found.environment)
@@ -119,19 +123,23 @@ def scene(request, cluster, machine):
 # ── environments ──────────────────────────────────────────────────────────────────────────────────
 
 
-def without(obj, *fields):
+def omit_fields(obj, *fields):
     return {key: value for key, value in obj.items() if key not in fields}
 
 
-def asked_otherwise(cluster, scene, user, spec):
-    """The same change by every other verb and content type that the API server knows."""
+def send_by_every_write_method(cluster, scene, user, spec):
+    """Sends the same change with every other verb and content type that the API server supports."""
     live = cluster.api.get(scene.environment)
-    bare = {**without(live, "metadata", "status"), "metadata": {"name": scene.team}, "spec": spec}
+    bare = {
+        **omit_fields(live, "metadata", "status"),
+        "metadata": {"name": scene.team},
+        "spec": spec,
+    }
     return {
-        "PUT": ask(
+        "PUT": send_dry_run(
             cluster, user, "PUT", scene.environment, {**live, "spec": spec}, "application/json"
         ),
-        "JSON patch": ask(
+        "JSON patch": send_dry_run(
             cluster,
             user,
             "PATCH",
@@ -139,35 +147,39 @@ def asked_otherwise(cluster, scene, user, spec):
             [{"op": "replace", "path": "/spec", "value": spec}],
             JSON_PATCH,
         ),
-        "server-side apply": ask(cluster, user, "PATCH", scene.environment, bare, APPLY),
-        "apply as another manager": ask(
+        "server-side apply": send_dry_run(cluster, user, "PATCH", scene.environment, bare, APPLY),
+        "apply as another manager": send_dry_run(
             cluster, user, "PATCH", scene.environment, bare, APPLY, fieldManager="helm"
         ),
     }
 
 
-def test_every_other_way_of_writing_is_the_same_change(cluster, scene):
+def test_weakening_is_detected_for_every_verb_and_patch_type(cluster, scene):
     spec = cluster.api.get(scene.environment)["spec"]
     weaker = {**spec, "approvals": {**spec["approvals"], "required": 1}}
     for who in WHO:
-        for way, answer in asked_otherwise(cluster, scene, scene.user(who), weaker).items():
-            assert verdict(answer) == expected(scene.level, who), (
+        for way, answer in send_by_every_write_method(
+            cluster, scene, scene.user(who), weaker
+        ).items():
+            assert classify_answer(answer) == get_expected_outcome(scene.level, who), (
                 f"{who} by {way}: {answer.status} {answer.message}"
             )
-    for way, answer in asked_otherwise(cluster, scene, scene.user(HUMAN), spec).items():
+    for way, answer in send_by_every_write_method(cluster, scene, scene.user(HUMAN), spec).items():
         assert answer.ok, (
             f"what changes nothing was refused by {way}: {answer.status} {answer.message}"
         )
 
 
-def test_what_server_side_apply_leaves_out_is_taken_away(cluster, scene):
-    """The owner of a field applies without it: nothing in the request names what goes."""
+def test_omitting_a_field_in_server_side_apply_counts_as_weakening(cluster, scene):
+    """The field's manager applies a manifest without it, so the request never names the removed
+    field.
+    """
     live = cluster.api.get(scene.environment)
-    bare = {**without(live, "metadata", "status"), "metadata": {"name": scene.team}}
+    bare = {**omit_fields(live, "metadata", "status"), "metadata": {"name": scene.team}}
     spec = live["spec"]
-    shorter = {**bare, "spec": {**spec, "approvals": without(spec["approvals"], "useWithin")}}
+    shorter = {**bare, "spec": {**spec, "approvals": omit_fields(spec["approvals"], "useWithin")}}
     for who in WHO:
-        answer = ask(
+        answer = send_dry_run(
             cluster,
             scene.user(who),
             "PATCH",
@@ -176,13 +188,13 @@ def test_what_server_side_apply_leaves_out_is_taken_away(cluster, scene):
             APPLY,
             fieldManager="gitops",
         )
-        # `useWithin` has a default, so it is there again, longer than it was.
-        assert verdict(answer) == expected(scene.level, who), (
+        # `useWithin` falls back to its default, which is longer than the old value.
+        assert classify_answer(answer) == get_expected_outcome(scene.level, who), (
             f"{who}: {answer.status} {answer.message}"
         )
 
 
-def test_status_is_no_way_to_the_spec(cluster, scene):
+def test_status_subresource_cannot_change_the_spec(cluster, scene):
     before = cluster.api.get(scene.environment)
     for who in WHO:
         bodies = ({"spec": {"mode": "Audit"}}, {"status": {"conditions": []}})
@@ -195,7 +207,7 @@ def test_status_is_no_way_to_the_spec(cluster, scene):
 
 
 @pytest.mark.parametrize("by", ["its name", "a collection", "a label"])
-def test_an_environment_deleted(cluster, scene, by):
+def test_deleting_an_environment_is_protected_by_name_collection_or_label(cluster, scene, by):
     ways = {
         "its name": (scene.environment, {}),
         "a collection": (ENVIRONMENTS, {"fieldSelector": f"metadata.name={scene.team}"}),
@@ -205,7 +217,7 @@ def test_an_environment_deleted(cluster, scene, by):
     cluster.api.patch(scene.environment, {"metadata": {"labels": {"example.com/of": scene.team}}})
     for who in WHO:
         for propagation in ("Foreground", "Background", "Orphan"):
-            answer = ask(
+            answer = send_dry_run(
                 cluster,
                 scene.user(who),
                 "DELETE",
@@ -215,7 +227,7 @@ def test_an_environment_deleted(cluster, scene, by):
                 propagationPolicy=propagation,
                 **params,
             )
-            assert verdict(answer) == expected(scene.level, who), (
+            assert classify_answer(answer) == get_expected_outcome(scene.level, who), (
                 f"{who}: {answer.status} {answer.message}"
             )
 
@@ -223,7 +235,7 @@ def test_an_environment_deleted(cluster, scene, by):
 # ── a namespace's labels ──────────────────────────────────────────────────────────────────────────
 
 
-def relabelled(namespace, team):
+def copy_with_team_label(namespace, team):
     changed = copy.deepcopy(namespace)
     labels = changed["metadata"]["labels"]
     labels.pop(TEAM, None)
@@ -232,10 +244,10 @@ def relabelled(namespace, team):
     return changed
 
 
-def roads_out(cluster, user, name, team):
+def relabel_by_every_write_method(cluster, user, name, team):
     url = path("namespaces", name)
     live = cluster.api.get(url)
-    out, label = relabelled(live, team), {"metadata": {"labels": {TEAM: team}}}
+    out, label = copy_with_team_label(live, team), {"metadata": {"labels": {TEAM: team}}}
     pointer = f"/metadata/labels/{TEAM.replace('/', '~1')}"
     json_patch = [
         {"op": "remove", "path": pointer}
@@ -248,16 +260,18 @@ def roads_out(cluster, user, name, team):
         "metadata": {"name": name, "labels": {} if team is None else {TEAM: team}},
     }
     roads = {
-        "merge patch": ask(cluster, user, "PATCH", url, label),
-        "strategic merge patch": ask(
+        "merge patch": send_dry_run(cluster, user, "PATCH", url, label),
+        "strategic merge patch": send_dry_run(
             cluster, user, "PATCH", url, label, "application/strategic-merge-patch+json"
         ),
-        "JSON patch": ask(cluster, user, "PATCH", url, json_patch, JSON_PATCH),
-        "PUT": ask(cluster, user, "PUT", url, out, "application/json"),
-        "status, merge patch": ask(cluster, user, "PATCH", f"{url}/status", label),
-        "status, PUT": ask(cluster, user, "PUT", f"{url}/status", out, "application/json"),
-        "finalize, PUT": ask(cluster, user, "PUT", f"{url}/finalize", out, "application/json"),
-        "replace the whole of its labels": ask(
+        "JSON patch": send_dry_run(cluster, user, "PATCH", url, json_patch, JSON_PATCH),
+        "PUT": send_dry_run(cluster, user, "PUT", url, out, "application/json"),
+        "status, merge patch": send_dry_run(cluster, user, "PATCH", f"{url}/status", label),
+        "status, PUT": send_dry_run(cluster, user, "PUT", f"{url}/status", out, "application/json"),
+        "finalize, PUT": send_dry_run(
+            cluster, user, "PUT", f"{url}/finalize", out, "application/json"
+        ),
+        "replace the whole of its labels": send_dry_run(
             cluster,
             user,
             "PATCH",
@@ -266,27 +280,29 @@ def roads_out(cluster, user, name, team):
             JSON_PATCH,
         ),
     }
-    # As the manager that put the label there: leaving it out takes it away.
-    roads["server-side apply"] = ask(cluster, user, "PATCH", url, bare, APPLY, fieldManager="owner")
+    # Apply as the label's field manager, so that omitting the label removes it.
+    roads["server-side apply"] = send_dry_run(
+        cluster, user, "PATCH", url, bare, APPLY, fieldManager="owner"
+    )
     return roads
 
 
-def labelled(cluster, team, level):
-    """A namespace whose label belongs to a manager of server-side apply."""
-    name = unique("labelled")
+def create_labelled_namespace(cluster, team, level):
+    """Creates a namespace whose label belongs to a server-side apply field manager."""
+    name = unique_name("labelled")
     body = manifest("Namespace", name, labels={TEAM: team})
     url = path("namespaces", name)
     cluster.api.request(
         "PATCH", url, body, {"fieldManager": "owner", "force": "true"}, APPLY
     ).passed()
     waiting.until(
-        lambda: is_marked(cluster.api.get(url), team, level),
+        lambda: has_protection_metadata(cluster.api.get(url), team, level),
         "the operator was to mark the namespace",
-    )  # its writes would conflict with a PUT
+    )  # The operator's writes would conflict with a PUT.
     return name
 
 
-def is_marked(namespace, team, level):
+def has_protection_metadata(namespace, team, level):
     marks = {
         **namespace["metadata"].get("labels", {}),
         **namespace["metadata"].get("annotations", {}),
@@ -295,17 +311,20 @@ def is_marked(namespace, team, level):
 
 
 @pytest.mark.parametrize("team", [None, "another"])
-def test_a_namespace_taken_out_by_its_labels(cluster, scene, team):
-    name = labelled(cluster, scene.team, scene.level)
+def test_relabelling_a_namespace_out_of_an_environment_is_protected(cluster, scene, team):
+    name = create_labelled_namespace(cluster, scene.team, scene.level)
     for who in WHO:
-        for road, answer in roads_out(cluster, scene.user(who), name, team).items():
+        for road, answer in relabel_by_every_write_method(
+            cluster, scene.user(who), name, team
+        ).items():
             if who not in HELD_FROM[scene.level]:
                 assert answer.ok, f"{who} by {road}: {answer.status} {answer.message}"
                 continue
-            # By its status it is refused outright: that is no request that people sign for. To
-            # finalize it is to delete it: held, but from agents.
-            assert verdict(answer) != "passed", f"{who} by {road} was let through"
+            # Relabelling through the status subresource is always denied, since nobody can approve
+            # it. Finalizing counts as deleting: it requires approval, except for agents, who are
+            # always denied.
+            assert classify_answer(answer) != "passed", f"{who} by {road} was let through"
             outright = road.startswith("status") or (road.startswith("finalize") and who == AGENT)
-            assert verdict(answer) == ("never" if outright else "held"), (
+            assert classify_answer(answer) == ("never" if outright else "held"), (
                 f"{who} by {road}: {answer.message}"
             )

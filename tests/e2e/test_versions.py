@@ -1,8 +1,8 @@
-"""The oldest Kubernetes that we support, and its upgrade to the newest: one API server emulates
-both.
+"""Tests the oldest supported Kubernetes and the upgrade to the newest, with one API server that
+emulates both.
 
-What the older version does not serve, it refuses, newer CEL too (KEP-4330). The workflow
-`kubernetes` runs each version in earnest.
+It rejects what the older version does not support, including newer CEL (KEP-4330). The `kubernetes`
+workflow runs each real version.
 """
 
 import json
@@ -24,14 +24,14 @@ pytestmark = [
     pytest.mark.nightly(reason="the oldest Kubernetes, and its upgrade"),
 ]
 NEWEST = "1.36"
-# Each emulates the three before it.
+# Each Kubernetes version can emulate the three before it.
 OLDEST = {"1.37": "1.34", "1.38": "1.35"}.get(os.environ.get("KUBERNETES_VERSION", ""), "1.33")
 WEBHOOK = path("mutatingwebhookconfigurations", "countersign-label")
 MUTATING = path("mutatingadmissionpolicies")
 
 
-def emulate(cluster, version):
-    cluster._local("a flag of the API server").plane.flags_file.write_text(
+def set_emulated_version(cluster, version):
+    cluster._require_local_backend("a flag of the API server").plane.flags_file.write_text(
         json.dumps({"emulated-version": version})
     )
 
@@ -47,28 +47,30 @@ def own(tmp_path_factory):
     cluster.down(quiet)
 
 
-def version(cluster):
+def get_server_version(cluster):
     said = cluster.api.get("/version")
     return (
         f"{said.get('emulationMajor', said['major'])}.{said.get('emulationMinor', said['minor'])}"
     )
 
 
-def serves_mutation(cluster):
+def serves_mutating_policies(cluster):
     return cluster.api.request("GET", MUTATING).ok
 
 
-def marks(cluster, name):
-    """Labels and annotations of ours on a Role that an agent makes and takes away again."""
+def probe_agent_metadata(cluster, name):
+    """Has an agent create and delete a Role, and returns the labels and annotations that it
+    received.
+    """
     agent = cluster.api_as("rogue")
     made = agent.create(path("roles", namespace="agents"), manifest("Role", name, rules=[]))
     agent.delete(path("roles", name, namespace="agents"))
     return {**made["metadata"].get("labels", {}), **made["metadata"].get("annotations", {})}
 
 
-def holds(cluster):
-    """Every guard that can be there is there, without a word of the API server about its
-    expressions; agents are held, others are not.
+def assert_protection_active(cluster):
+    """Asserts that every supported admission policy exists without CEL warnings, that agents
+    require approval, and that others do not.
     """
     policies = cluster.api.list(path("validatingadmissionpolicies"))
     assert {"countersign-guards", "countersign-agents", "countersign-label"} <= {
@@ -96,10 +98,10 @@ def holds(cluster):
 
 
 def check_oldest_version_labels_by_webhook(own):
-    assert version(own) == OLDEST
-    assert not serves_mutation(own)
-    holds(own)
-    assert marks(own, "by-webhook") == {"kube-countersign.dev/agent": "rogue"}
+    assert get_server_version(own) == OLDEST
+    assert not serves_mutating_policies(own)
+    assert_protection_active(own)
+    assert probe_agent_metadata(own, "by-webhook") == {"kube-countersign.dev/agent": "rogue"}
     restored = manifest("Namespace", "restored")
     restored["metadata"]["annotations"] = {CREATED_BY: "system:serviceaccount:agents:kiro"}
     assert not own.api.create(path("namespaces"), restored)["metadata"].get("annotations")
@@ -116,7 +118,7 @@ def switch_to_hardened_profile(own):
         "the hardened profile's policies were to be written",
         timeout=60,
     )
-    holds(own)
+    assert_protection_active(own)
 
 
 def upgrade_kubernetes_without_label_gap(own):
@@ -124,23 +126,23 @@ def upgrade_kubernetes_without_label_gap(own):
     deployments = path("deployments", namespace=namespace)
     agent.create(deployments, deployment("before"))
     own.stop_operator()
-    emulate(own, NEWEST)
+    set_emulated_version(own, NEWEST)
     own.restart_api_server()
-    assert version(own) == NEWEST
-    waiting.until(lambda: marks(own, "restarted"), "the webhook was to answer again")
+    assert get_server_version(own) == NEWEST
+    waiting.until(lambda: probe_agent_metadata(own, "restarted"), "the webhook was to answer again")
     assert own.api.exists(WEBHOOK)
     with ThreadPoolExecutor() as pool:
         starting = pool.submit(own.start_operator)
-        labelled_until(own, lambda: not own.api.exists(WEBHOOK), "the webhook was to go")
+        assert_labelling_until(own, lambda: not own.api.exists(WEBHOOK), "the webhook was to go")
         starting.result()
     assert own.api.exists(f"{MUTATING}/countersign-label")
-    holds(own)
-    agent.delete(f"{deployments}/before")  # still its own work
+    assert_protection_active(own)
+    agent.delete(f"{deployments}/before")  # The Deployment is still the agent's own work.
 
 
 def check_webhook_replaces_rejected_policy(own):
-    """AKS Automatic serves the API, and rejects our policy."""
-    assert selecting_by_label(own)
+    """AKS Automatic serves the MutatingAdmissionPolicy API, but rejects our policy."""
+    assert list_webhooks_selecting_by_label(own)
     url = path("clusterroles", "countersign-operator")
     role = own.api.get(url)
     for rule in role["rules"]:
@@ -151,12 +153,14 @@ def check_webhook_replaces_rejected_policy(own):
     own.api.replace(url, role)
     own.api.delete(f"{MUTATING}/countersign-label")
     waiting.until(lambda: own.api.exists(WEBHOOK), "the webhook was to take over", timeout=60)
-    waiting.until(lambda: marks(own, "fallback"), "the webhook was to set the label")
-    waiting.until_nothing(lambda: selecting_by_label(own), "nothing was to select by the label")
-    holds(own)
+    waiting.until(lambda: probe_agent_metadata(own, "fallback"), "the webhook was to set the label")
+    waiting.until_no_obstacle(
+        lambda: list_webhooks_selecting_by_label(own), "nothing was to select by the label"
+    )
+    assert_protection_active(own)
 
 
-def selecting_by_label(cluster):
+def list_webhooks_selecting_by_label(cluster):
     return ", ".join(
         entry["name"]
         for configuration in cluster.api.list(path("validatingwebhookconfigurations"))
@@ -165,9 +169,9 @@ def selecting_by_label(cluster):
     )
 
 
-def labelled_until(cluster, done, what):
+def assert_labelling_until(cluster, done, what):
     def is_done():
-        assert marks(cluster, "meanwhile") == {AGENT: "rogue"}
+        assert probe_agent_metadata(cluster, "meanwhile") == {AGENT: "rogue"}
         return done()
 
     waiting.until(is_done, what, timeout=60, pause=0.02)

@@ -1,4 +1,4 @@
-"""Reviewers sign in the browser: from the passkey to the agent's request that passes."""
+"""Reviewers approve in the web UI: from registering a passkey to the agent's request being allowed."""
 
 import subprocess
 import time
@@ -10,18 +10,22 @@ import pytest
 import yaml
 
 from countersign.api.names import ANNOTATION_REASON
-from countersign.features.web_ui.session import challenge
+from countersign.features.web_ui.session import build_sign_in_challenge
 from countersign.kube.times import render_time
 from countersign.signatures.ssh_signature import CONFIRM
 from tests.browser.fixtures import browser, ingress, person
-from tests.browser.measuring import loading, screenshots, violations
+from tests.browser.measuring import (
+    find_accessibility_violations,
+    measure_page_load,
+    take_screenshots,
+)
 from tests.browser.people import HOST, PHONE
 from tests.controlplane import waiting
 from tests.controlplane.api import path
-from tests.controlplane.objects import approval, manifest, unique
+from tests.controlplane.objects import approval, manifest, unique_name
 from tests.controlplane.paths import ROOT
-from tests.demo.person import Person
-from tests.docs.pages import page
+from tests.demo.person import ShellUser
+from tests.docs.pages import load_page
 from tests.support import sshkeygen
 from tests.support.authenticator import SoftwareAuthenticator
 
@@ -33,7 +37,7 @@ MEANWHILE = ("", "Touch your passkey…", "Approved.", "Recording your review…
 
 @pytest.fixture(scope="module")
 def site(cluster, ingress):
-    """The page, with the way in that a team brings."""
+    """The web UI, behind an ingress like the one that a team provides."""
     cluster.reconfigure(page={"host": HOST})
     with cluster.page(HOST) as process:
         ingress.ports[HOST] = int(process.base.rpartition(":")[2])
@@ -41,12 +45,12 @@ def site(cluster, ingress):
     cluster.reconfigure(page={"host": ""})
 
 
-class Reviewer:
-    """Somebody with a browser and no login to the cluster."""
+class BrowserReviewer:
+    """A reviewer with a browser and no cluster credentials."""
 
     def __init__(self, cluster, browsing, name="", *, field="keys"):
         self.name, self.page, self.authenticator = (
-            name or unique("dora"),
+            name or unique_name("dora"),
             browsing.page,
             browsing.authenticator,
         )
@@ -71,7 +75,9 @@ class Reviewer:
         return self
 
     def press(self, button):
-        """What the page says then. They type the name where the page asks for it."""
+        """Presses the button and returns the web UI's message. Types the target's name if the web
+        UI asks for it.
+        """
         for field in self.page.locator(".name input:visible").all():
             field.fill(field.get_attribute("data-short"))
         self.page.get_by_role("button", name=button).click()
@@ -84,22 +90,22 @@ class Reviewer:
 
 @pytest.fixture(scope="module")
 def asked(cluster, site):
-    """A change request that waits, and its namespace."""
+    """Creates a pending change request, and returns it with its namespace."""
 
-    def ask(name=""):
+    def create_pending_request(name=""):
         name = cluster.namespace(name=name)
-        cluster.claim(name)
-        cluster.load_balancer(name)
+        cluster.create_pvc(name)
+        cluster.create_load_balancer(name)
         request = cluster.delete_namespace("kiro", name).held()
         cluster.wait_for_status(request, lambda status: "review" in status, "what reviewers read")
         return request, name
 
-    return ask
+    return create_pending_request
 
 
-def test_from_the_link_to_the_signature(cluster, site, asked, person):
-    dora = Reviewer(cluster, person(PHONE))
-    assert sshkeygen.fingerprints([dora.line]) == [dora.fingerprint]
+def test_reviewer_approves_with_a_passkey_from_the_request_link(cluster, site, asked, person):
+    dora = BrowserReviewer(cluster, person(PHONE))
+    assert sshkeygen.list_fingerprints([dora.line]) == [dora.fingerprint]
     request, namespace = asked()
     begun = time.monotonic()
     dora.sign_in(f"/requests/{request}")
@@ -110,14 +116,16 @@ def test_from_the_link_to_the_signature(cluster, site, asked, person):
     dora.page.get_by_text(f"kubectl countersign undo {request}").wait_for()
     (approval,) = cluster.approvals(request)
     statement = cluster.request(request)["statement"].encode()
-    assert sshkeygen.verifies(
+    assert sshkeygen.is_accepted_by_ssh_keygen(
         dora.line, statement, approval["spec"]["signature"], "approve@kube-countersign.dev"
     )
 
 
-def test_several_in_one_touch_and_a_rejection(cluster, site, asked, person):
-    dora = Reviewer(cluster, person()).sign_in()
-    word = unique("several")
+def test_reviewer_approves_several_requests_at_once_and_rejects_another(
+    cluster, site, asked, person
+):
+    dora = BrowserReviewer(cluster, person()).sign_in()
+    word = unique_name("several")
     (first, namespace), (second, _), (third, spared) = (
         asked(f"{word}-{number}") for number in range(3)
     )
@@ -142,23 +150,25 @@ def test_several_in_one_touch_and_a_rejection(cluster, site, asked, person):
     assert first in dora.page.content()
 
 
-def test_who_and_what_is_refused(cluster, site, asked, person):
-    dora = Reviewer(cluster, person()).sign_in()
+def test_web_ui_rejects_unverified_mismatched_and_cross_site_approvals(
+    cluster, site, asked, person
+):
+    dora = BrowserReviewer(cluster, person()).sign_in()
     request, namespace = asked()
     sent = []
     dora.page.on("request", lambda each: sent.append(each) if each.url.endswith("/sign") else None)
     dora.page.goto(f"{URL}/requests/{request}")
-    dora.authenticator.verify(False)
+    dora.authenticator.set_user_verified(False)
     assert "no passkey was used" in dora.press("Approve")
-    dora.authenticator.verify(True)
-    # What somebody signs for one request does not fit another.
+    dora.authenticator.set_user_verified(True)
+    # A signature for one request is not valid for another.
     other, _ = asked()
     dora.page.route("**/states?*", lambda route: route.abort())
     dora.page.locator("form.sign").evaluate("(form, name) => { form.dataset.names = name }", other)
     assert "the signature does not match" in dora.press("Approve")
     (cookie,) = dora.page.context.cookies()
     assert (cookie["httpOnly"], cookie["secure"], cookie["sameSite"]) == (True, True, "Strict")
-    # The same request as the browser sent, but from elsewhere.
+    # Replay the browser's request from another origin.
     body, cookies = sent[-1].post_data, {cookie["name"]: cookie["value"]}
     base = site.base
 
@@ -174,7 +184,7 @@ def test_who_and_what_is_refused(cluster, site, asked, person):
     assert post().status_code == 403
     assert post(origin=URL, host="evil.example").status_code == 421
     assert "does not match" in post(origin=URL).json()["said"]
-    # Without the key nobody is signed in.
+    # Once the key is removed, the session ends.
     cluster.api.patch(path("reviewers", dora.name), {"spec": {"keys": []}})
     waiting.until(
         lambda: httpx.get(base, cookies=cookies, headers={"host": HOST}).status_code == 401,
@@ -183,12 +193,12 @@ def test_who_and_what_is_refused(cluster, site, asked, person):
     cluster.delete_namespace("kiro", namespace).held()
 
 
-def test_people_sign_in_on_a_page_that_was_open_for_long(cluster, site, person):
-    dora = Reviewer(cluster, person())
+def test_sign_in_succeeds_on_retry_after_the_challenge_expired(cluster, site, person):
+    dora = BrowserReviewer(cluster, person())
     dora.page.goto(URL)
     now = datetime.now(UTC)
     at = render_time(now - timedelta(minutes=6))
-    old = [at, b64encode(challenge(HOST, at)).decode()]
+    old = [at, b64encode(build_sign_in_challenge(HOST, at)).decode()]
     dora.page.locator("form.sign-in").evaluate(
         "(form, [at, challenge]) => Object.assign(form.dataset, { at, challenge })", old
     )
@@ -198,13 +208,11 @@ def test_people_sign_in_on_a_page_that_was_open_for_long(cluster, site, person):
     dora.page.get_by_role("button", name="Sign out").wait_for(timeout=5000)
 
 
-def test_who_has_a_passkey_only_for_their_own_changes_is_sent_to_a_terminal(
-    cluster, site, asked, person
-):
-    dora = Reviewer(cluster, person(), field="confirmingKeys")
+def test_reviewer_with_only_a_confirming_passkey_is_sent_to_the_cli(cluster, site, asked, person):
+    dora = BrowserReviewer(cluster, person(), field="confirmingKeys")
     key = " ".join(cluster.new_key(dora.name).with_suffix(".pub").read_text().split()[:2])
     registering = {"spec": {"keys": [{"name": "laptop", "publicKey": key}]}}
-    cluster.signed_for(
+    cluster.send_with_approval(
         lambda: cluster.patch("alice", path("reviewers", dora.name), registering)
     ).passed()
     request, _ = asked()
@@ -213,14 +221,14 @@ def test_who_has_a_passkey_only_for_their_own_changes_is_sent_to_a_terminal(
     assert dora.page.get_by_role("button", name="Approve").count() == 0
 
 
-def test_the_list_does_not_outlast_the_passkey(cluster, site, person):
-    dora = Reviewer(cluster, person()).sign_in()
+def test_removing_a_passkey_signs_the_reviewer_out(cluster, site, person):
+    dora = BrowserReviewer(cluster, person()).sign_in()
     cluster.api.patch(path("reviewers", dora.name), {"spec": {"keys": []}})
     dora.page.get_by_role("heading", name="Sign in").wait_for(timeout=15_000)
 
 
-def test_without_an_answer_nothing_is_lost_and_people_can_try_again(cluster, site, asked, person):
-    dora = Reviewer(cluster, person())
+def test_unanswered_approval_keeps_the_comment_and_can_be_retried(cluster, site, asked, person):
+    dora = BrowserReviewer(cluster, person())
     request, _ = asked()
     dora.sign_in(f"/requests/{request}")
     dora.page.get_by_label("Comment").fill("It is unused.")
@@ -235,7 +243,7 @@ def test_without_an_answer_nothing_is_lost_and_people_can_try_again(cluster, sit
     assert "can now run the same command again, until" in dora.press("Approve")
 
 
-def test_at_a_forwarded_port_people_only_look(cluster, site, asked):
+def test_web_ui_is_read_only_through_a_port_forward(cluster, site, asked):
     request, namespace = asked()
     shown = httpx.get(f"{site.local}/requests/{request}")
     assert namespace in shown.text
@@ -254,18 +262,18 @@ def test_at_a_forwarded_port_people_only_look(cluster, site, asked):
     assert httpx.post(f"{site.local}/sign", json={}).status_code == 403
 
 
-def test_the_ingress_that_the_docs_show(cluster):
+def test_documented_ingress_is_valid(cluster):
     [ingress] = [
         made
-        for block in page("docs/page.md").blocks("yaml")
+        for block in load_page("docs/page.md").blocks("yaml")
         if (made := yaml.safe_load(block.text))["kind"] == "Ingress"
     ]
     url = "/apis/networking.k8s.io/v1/namespaces/countersign/ingresses"
     cluster.send("admin", "POST", url, ingress, dry_run=True, fieldValidation="Strict").passed()
 
 
-def test_how_it_looks_and_whom_it_shuts_out(cluster, site, asked, person):
-    dora = Reviewer(cluster, person(), "dora").sign_in()
+def test_web_ui_has_no_accessibility_violations(cluster, site, asked, person):
+    dora = BrowserReviewer(cluster, person(), "dora").sign_in()
     request, _ = asked("billing")
     reason = {
         "metadata": {
@@ -283,23 +291,23 @@ def test_how_it_looks_and_whom_it_shuts_out(cluster, site, asked, person):
         "register": "/register",
     }.items():
         dora.page.goto(URL + address)
-        assert violations(dora.page) == []
-        measured = loading(dora.page)
+        assert find_accessibility_violations(dora.page) == []
+        measured = measure_page_load(dora.page)
         print(
             f"{name}: {measured.transferred} bytes, first paint after {measured.first_paint:.0f} ms"
         )
-        screenshots(dora.page, folder, name)
+        take_screenshots(dora.page, folder, name)
 
 
-def test_a_person_deletes_by_a_touch_and_an_agent_with_their_login_does_not(
-    cluster, site, person, tmp_path
-):
-    """One command, one touch, and nobody else is asked."""
-    dave = Reviewer(cluster, person(), field="confirmingKeys").sign_in()
+def test_humans_own_deletion_needs_their_passkey_confirmation(cluster, site, person, tmp_path):
+    """One command and one passkey touch are enough, and no reviewer is asked. An agent with the
+    same credentials cannot confirm.
+    """
+    dave = BrowserReviewer(cluster, person(), field="confirmingKeys").sign_in()
     user = cluster.new_human(f"{dave.name}@example.com", role="cluster-admin")
     with cluster.protected(protect_from="People") as environment:
         confirming = {"spec": {"peopleConfirm": True}}
-        cluster.signed_for(
+        cluster.send_with_approval(
             lambda: cluster.patch("alice", path("protectedenvironments", environment), confirming)
         ).passed()
         namespace = cluster.inside(environment)
@@ -318,7 +326,7 @@ def test_a_person_deletes_by_a_touch_and_an_agent_with_their_login_does_not(
             "a key that says it is hardware"
         )
         begun = time.monotonic()
-        terminal = Person.at(cluster.paths, user, tmp_path)
+        terminal = ShellUser.at(cluster.paths, user, tmp_path)
         command = ["kubectl", "countersign", "delete", "namespace", namespace]
         with subprocess.Popen(
             command, env=dict(terminal.environment), cwd=tmp_path, stdout=subprocess.PIPE, text=True
@@ -332,5 +340,5 @@ def test_a_person_deletes_by_a_touch_and_an_agent_with_their_login_does_not(
         assert deleting.returncode == 0
         print(f"from the command to the deletion: {time.monotonic() - begun:.1f} s")
         cluster.api.wait_gone(path("namespaces", namespace))
-        # Their next deletion waits for the next touch.
+        # The next deletion needs a new confirmation.
         assert "TOUCH" in cluster.delete_namespace(user, cluster.inside(environment)).message

@@ -1,4 +1,4 @@
-"""The page in the chart's own pods, looked at through a forwarded port."""
+"""Tests the web UI in the chart's own pods, through a port-forward."""
 
 import re
 import subprocess
@@ -8,12 +8,12 @@ import pytest
 
 from tests.controlplane import waiting
 from tests.controlplane.api import path
-from tests.demo.person import Person
+from tests.demo.person import ShellUser
 
 pytestmark = pytest.mark.kind_only(reason="needs pods; tests/e2e/test_web_ui.py signs there")
 
 
-def test_kubectl_countersign_page_shows_what_waits(cluster, tmp_path):
+def test_page_command_shows_pending_requests(cluster, tmp_path):
     namespace = cluster.namespace()
     cluster.delete_namespace("kiro", namespace).held()
     cluster.reconfigure(page={"host": "countersign.example.com"})
@@ -24,7 +24,7 @@ def test_kubectl_countersign_page_shows_what_waits(cluster, tmp_path):
             "the page was to be ready",
             timeout=120,
         )
-        alice = Person.at(cluster.paths, "alice", tmp_path)
+        alice = ShellUser.at(cluster.paths, "alice", tmp_path)
         command = ["kubectl", "countersign", "page"]
         with subprocess.Popen(
             command, env=dict(alice.environment), cwd=tmp_path, stdout=subprocess.PIPE, text=True

@@ -1,13 +1,14 @@
-"""What chance finds: the whole decision against an oracle, and the readers of what strangers send.
+"""Fuzz tests: the whole decision against an oracle, and the parsers of untrusted input.
 
-`make fuzz` runs it, docs/rules.md is its law.
+`make fuzz` runs them, and docs/rules.md is the specification.
 
-- `decision`: hypothesis plays random lives of a cluster (machine.py). oracle.py judges each answer,
-  without a line of the core.
-- `review`, `access`, `signature`, `key`: atheris (libFuzzer) feeds the readers, and behind them the
-  real services over ports in memory.
+- `decision`: Hypothesis runs random cluster scenarios (machine.py). oracle.py checks each answer,
+using no code of the core.
 
-`python -m tests.fuzz review --seconds 60` fuzzes one. What it finds lies in `.fuzz/`. Move an input
-that broke something into corpus/TARGET, under a name that says what it is: `make unit` reads it
-from then on.
+- `review`, `access`, `signature`, `key`: atheris (libFuzzer) feeds the parsers, and behind them the
+real services with in-memory ports.
+
+`python -m tests.fuzz review --seconds 60` fuzzes one target. Findings are stored in `.fuzz/`. Move
+a failing input into corpus/TARGET under a descriptive name, and `make unit` replays it from then
+on.
 """

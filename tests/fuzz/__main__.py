@@ -1,5 +1,5 @@
-"""`make fuzz SECONDS=60`: the random lives and every reader, the time divided among them; what was
-found, and how much was tried.
+"""`make fuzz SECONDS=60` divides the time between the random scenarios and the parser fuzzers, and
+reports the findings and how much was tried.
 """
 
 import argparse
@@ -17,7 +17,7 @@ from tests.fuzz.readers import TARGETS
 
 ROOT: Final = Path(__file__).parents[2]
 WORK: Final = ROOT / ".fuzz"
-"""What the fuzzers found by themselves; the next run goes on from it."""
+"""The corpus that the fuzzers have built up. The next run continues from it."""
 
 DECISION: Final = "decision"
 LIVES_SHARE: Final = 0.4
@@ -25,20 +25,20 @@ RED, PLAIN = ("\033[31m", "\033[0m") if sys.stdout.isatty() else ("", "")
 ON_EACH_INPUT: Final = ("-timeout=10", "-rss_limit_mb=2048", "-max_len=16384")
 
 
-def lives(seconds: float) -> str:
-    """The finding, if there is one."""
+def fuzz_decisions(seconds: float) -> str:
+    """Returns the finding, or an empty string."""
     number, fault = decision.run(seconds)
     shown = ", ".join(f"{count} {reason}" for reason, count in asking.seen.most_common())
     print(f"  {number} lives, {asking.seen.total()} decisions: {shown}", flush=True)
     return fault
 
 
-def reader(target: str, seconds: float) -> str:
-    """One fuzzer of libFuzzer's kind. The finding, if there is one."""
+def fuzz_parser(target: str, seconds: float) -> str:
+    """Runs one libFuzzer target. Returns the finding, or an empty string."""
     first, found = WORK / "first" / target, WORK / target
     for folder in (first, found):
         folder.mkdir(parents=True, exist_ok=True)
-    for name, data in seeds.inputs(target).items():
+    for name, data in seeds.load_seed_inputs(target).items():
         (first / name).write_bytes(data)
     options = [
         *ON_EACH_INPUT,
@@ -59,10 +59,10 @@ def reader(target: str, seconds: float) -> str:
         for pattern in (r"stat::number_of_executed_units: (\d+)", r"cov: (\d+)")
     )
     print(f"  {tried[-1]} inputs tried, {covered[-1]} edges covered", flush=True)
-    return "" if status == 0 else _finding(text, log)
+    return "" if status == 0 else _describe_finding(text, log)
 
 
-def _finding(text: str, log: Path) -> str:
+def _describe_finding(text: str, log: Path) -> str:
     why = re.search(r"=== Uncaught Python exception: ===\n(.*)", text)
     file = re.search(r"Test unit written to (\S+)", text)
     place = (
@@ -74,7 +74,7 @@ def _finding(text: str, log: Path) -> str:
 
 
 def run(targets: Sequence[str], seconds: float) -> int:
-    """The exit code."""
+    """Runs the fuzz targets and returns the exit code."""
     readers = [target for target in targets if target != DECISION]
     missing = readers if find_spec("atheris") is None else []
     readers = [target for target in readers if target not in missing]
@@ -85,11 +85,11 @@ def run(targets: Sequence[str], seconds: float) -> int:
             f"== {DECISION}: random lives of a cluster, each decision held against an oracle ({share:.0f} s)",
             flush=True,
         )
-        findings[DECISION] = lives(share)
+        findings[DECISION] = fuzz_decisions(share)
     for target in readers:
         each = (seconds - share) / len(readers)
         print(f"== {target}: {TARGETS[target]} ({each:.0f} s)", flush=True)
-        findings[target] = reader(target, each)
+        findings[target] = fuzz_parser(target, each)
     for target, finding in findings.items():
         if finding:
             print(f"\n{RED}FOUND in {target}: {finding}{PLAIN}")

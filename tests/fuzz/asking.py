@@ -1,4 +1,4 @@
-"""Asking one replica, and holding its answer against the oracle."""
+"""Sends requests to one replica and compares its answers with the oracle."""
 
 import logging
 from collections import Counter
@@ -8,13 +8,13 @@ from typing import Final
 from hypothesis.stateful import RuleBasedStateMachine, initialize, rule
 
 from countersign.decision.request import Operation, Request
-from countersign.decision.response import Answer, Reason
+from countersign.decision.response import AdmissionAnswer, Reason
 from tests.fuzz import choices
 from tests.fuzz.oracle import Oracle
 from tests.support.kinds import GROUP, Json
 from tests.support.objects import MINUTE
-from tests.support.replicas import Replica, Story
-from tests.support.world import World
+from tests.support.replicas import WebhookReplica, WebhookScenario
+from tests.support.world import InMemoryCluster
 
 COOL_OFF, TTL = 20 * MINUTE, 120 * MINUTE
 GROUND: Final = {
@@ -30,13 +30,15 @@ GROUND: Final = {
 EXCUSES: Final = ("is not in the webhook's cache yet", "changing the same change request")
 
 seen: Counter[str] = Counter()
-"""How often each answer was given in this process: a fuzzer that is never allowed anything has
-shown nothing.
+"""How often each answer was given in this process. A fuzzer that never gets an allow has proved
+nothing.
 """
 
 
-class Alarm(logging.Handler):
-    """An error inside a decision is answered with a refusal, and told to nobody but the log."""
+class ErrorLogCollector(logging.Handler):
+    """Collects logged errors, because an internal error in a decision yields a denial and appears
+    only in the log.
+    """
 
     def __init__(self) -> None:
         super().__init__(logging.ERROR)
@@ -46,14 +48,14 @@ class Alarm(logging.Handler):
         self.heard.append(record)
 
 
-class Asking(RuleBasedStateMachine):
-    """One cluster. `healthy` is a replica that misses nothing, `late` one whose memory lags and
-    whose clock may be off.
+class ReviewStateMachine(RuleBasedStateMachine):
+    """One cluster with two replicas. `healthy` has an up-to-date cache. `late` has a lagging cache,
+    and its clock may be skewed.
     """
 
     def __init__(self) -> None:
         super().__init__()
-        self.alarm = Alarm()
+        self.alarm = ErrorLogCollector()
         logging.getLogger("countersign").addHandler(self.alarm)
 
     def teardown(self) -> None:
@@ -61,31 +63,35 @@ class Asking(RuleBasedStateMachine):
 
     @initialize()
     def begin(self) -> None:
-        self.story = Story()
-        self.world: World = self.story.world
+        self.story = WebhookScenario()
+        self.world: InMemoryCluster = self.story.world
         self.oracle = Oracle(self.world)
-        choices.furnish(self.story)
+        choices.populate_cluster(self.story)
         self.restart()
 
     @rule()
     def restart(self) -> None:
-        """Both replicas anew: what they remembered is gone."""
+        """Restarts both replicas, which clears their in-memory state."""
         self.healthy, self.late = (self.new_replica() for _ in range(2))
 
-    # ── asking ──
+    # ── sending requests ──
 
     def ask(
-        self, request: Request, replica: Replica, *, meanwhile: Callable[[], None] | None = None
-    ) -> Answer:
+        self,
+        request: Request,
+        replica: WebhookReplica,
+        *,
+        meanwhile: Callable[[], None] | None = None,
+    ) -> AdmissionAnswer:
         now = replica.clock.now()
         grounds = self.oracle.grounds(request, now)
         views = self.views(replica)
         if meanwhile is not None:
             once = [meanwhile]
             replica.live.meanwhile = lambda _: once.pop()() if once else None
-        before = len(self.world.listed("changerequests"))
+        before = len(self.world.list_objects("changerequests"))
         answer = replica.ask(request)
-        written = len(self.world.listed("changerequests")) - before
+        written = len(self.world.list_objects("changerequests")) - before
         assert written <= (0 if request.dry_run or answer.allowed else 1), (
             "it writes more than it needs"
         )
@@ -93,8 +99,8 @@ class Asking(RuleBasedStateMachine):
         views += self.views(replica)
         self.oracle.note_requests(request, views)
         if meanwhile is not None:
-            # What happens while we look may count or not; what was there before the review came
-            # must.
+            # A change during the live read may or may not count. Anything that existed before the
+            # review arrived must count.
             grounds |= self.oracle.grounds(request, replica.clock.now())
         self.judge(request, answer, grounds, replica, disturbed=meanwhile is not None)
         return answer
@@ -102,9 +108,9 @@ class Asking(RuleBasedStateMachine):
     def judge(
         self,
         request: Request,
-        answer: Answer,
+        answer: AdmissionAnswer,
         grounds: set[str],
-        replica: Replica,
+        replica: WebhookReplica,
         *,
         disturbed: bool,
     ) -> None:
@@ -115,7 +121,8 @@ class Asking(RuleBasedStateMachine):
         told = f"{request.operation} {request.resource} {request.namespace}/{request.name} by {request.user.username}: {answer.message or answer.chain}"
         if answer.allowed:
             needed = {GROUND.get(answer.reason)}
-            # Held though it need not be, as below, and let through by signatures or an exception.
+            # A harmless change to our custom resources may still require approval (see below), and
+            # is then allowed by an approval or an exemption.
             if request.group == GROUP:
                 needed.add(GROUND[Reason.NOT_HELD])
             assert needed & grounds or answer.reason is Reason.NOT_GUARDED, (
@@ -141,20 +148,20 @@ class Asking(RuleBasedStateMachine):
             and request.group != GROUP
             and answer.reason is not Reason.UNKNOWN
         ):
-            # Of changes to settings more is held than need be: what is not plainly harmless counts
-            # as taken away (docs/rules.md).
+            # Our custom resources are excluded because the check is conservative: any change that
+            # is not clearly harmless counts as weakening (docs/rules.md).
             assert not grounds, (
                 f"refused ({answer.reason}) though there is a ground ({grounds}): {told}"
             )
 
-    def views(self, replica: Replica) -> list[list[Json]]:
+    def views(self, replica: WebhookReplica) -> list[list[Json]]:
         return [
             [*replica.state.documents["agentidentities"].values()],
-            self.world.listed("agentidentities"),
+            self.world.list_objects("agentidentities"),
         ]
 
-    def replica(self, late: bool) -> Replica:
+    def replica(self, late: bool) -> WebhookReplica:
         return self.late if late else self.healthy
 
-    def new_replica(self) -> Replica:
-        return self.story.replica(cool_off=COOL_OFF, request_ttl=TTL, max_open_requests=1000)
+    def new_replica(self) -> WebhookReplica:
+        return self.story.add_replica(cool_off=COOL_OFF, request_ttl=TTL, max_open_requests=1000)

@@ -1,5 +1,5 @@
-"""What the random lives are made of: few names, so that they meet; every setting, so that each is
-turned both ways.
+"""The building blocks of the random scenarios. There are few names, so that they collide, and every
+setting is varied in both directions.
 """
 
 from dataclasses import dataclass
@@ -10,8 +10,8 @@ from typing import Any, Final
 from hypothesis import strategies as st
 
 from tests.support.authenticator import SoftwareAuthenticator
-from tests.support.objects import MINUTE, key_of, user
-from tests.support.replicas import Story
+from tests.support.objects import MINUTE, build_user_info, get_software_key
+from tests.support.replicas import WebhookScenario
 from tests.support.signing import Key
 from tests.support.world import Json
 
@@ -40,17 +40,23 @@ AGENTS: Final = ("kiro", "rogue", "bot-1", "bot-2")
 HUMANS: Final = ("carol", "eve")
 _EVERYBODY: Final = "system:authenticated"
 USERS: Final = {
-    "kiro": user("system:serviceaccount:agents:kiro", "system:serviceaccounts", _EVERYBODY),
-    "rogue": user("system:serviceaccount:agents:rogue", "system:serviceaccounts", _EVERYBODY),
-    "bot-1": user("bot-1", "bots", _EVERYBODY),
-    "bot-2": user("bot-2", "bots", _EVERYBODY),
-    "bot without its group": user("bot-1", _EVERYBODY),
-    "bot in capitals": user("BOT-1", "bots", _EVERYBODY),
-    "carol": user("carol@example.com", _EVERYBODY),
-    "carol in capitals": user("Carol@Example.com", _EVERYBODY),
-    "eve": user("eve@example.com", _EVERYBODY),
-    "deployer": user("system:serviceaccount:ci:deployer", "system:serviceaccounts", _EVERYBODY),
-    "controller": user(
+    "kiro": build_user_info(
+        "system:serviceaccount:agents:kiro", "system:serviceaccounts", _EVERYBODY
+    ),
+    "rogue": build_user_info(
+        "system:serviceaccount:agents:rogue", "system:serviceaccounts", _EVERYBODY
+    ),
+    "bot-1": build_user_info("bot-1", "bots", _EVERYBODY),
+    "bot-2": build_user_info("bot-2", "bots", _EVERYBODY),
+    "bot without its group": build_user_info("bot-1", _EVERYBODY),
+    "bot in capitals": build_user_info("BOT-1", "bots", _EVERYBODY),
+    "carol": build_user_info("carol@example.com", _EVERYBODY),
+    "carol in capitals": build_user_info("Carol@Example.com", _EVERYBODY),
+    "eve": build_user_info("eve@example.com", _EVERYBODY),
+    "deployer": build_user_info(
+        "system:serviceaccount:ci:deployer", "system:serviceaccounts", _EVERYBODY
+    ),
+    "controller": build_user_info(
         "system:serviceaccount:kube-system:namespace-controller",
         "system:serviceaccounts",
         _EVERYBODY,
@@ -66,21 +72,21 @@ NAMES: Final = ("default", "orders", "extra")
 
 
 @cache
-def key_for(name: str) -> Key:
-    """`alice-own`, `alice-spare`, `alice-hard`: the last on a hardware key."""
-    return SoftwareAuthenticator() if name.endswith("-hard") else key_of(name)
+def get_signing_key(name: str) -> Key:
+    """Names are like `alice-own`, `alice-spare` and `alice-hard`. The last is a hardware key."""
+    return SoftwareAuthenticator() if name.endswith("-hard") else get_software_key(name)
 
 
-def when(moment: datetime) -> str:
+def format_timestamp(moment: datetime) -> str:
     return moment.strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
-def moment(text: str) -> datetime:
+def parse_timestamp(text: str) -> datetime:
     return datetime.strptime(text, "%Y-%m-%dT%H:%M:%SZ").replace(tzinfo=UTC)
 
 
-def target(what: str, space: str) -> tuple[str, str, str]:
-    """Plural, name, namespace."""
+def resolve_target(what: str, space: str) -> tuple[str, str, str]:
+    """Returns the plural, the name and the namespace."""
     return {
         "namespace": ("namespaces", space, ""),
         "claim": ("persistentvolumeclaims", "data", space),
@@ -91,44 +97,46 @@ def target(what: str, space: str) -> tuple[str, str, str]:
     }[what]
 
 
-def furnish(story: Story) -> None:
-    """Four people with keys, agents of each kind, two environments, and something to lose in each
-    namespace.
+def populate_cluster(story: WebhookScenario) -> None:
+    """Creates four reviewers with keys, agents of each kind, two environments, and data to lose in
+    each namespace.
     """
-    story.change("protectedenvironments", "default", approvals={"useWithin": "30m"}, ownWork="1h")
-    # From people as well, so that their acts, too, are judged from the first step on.
+    story.update_spec(
+        "protectedenvironments", "default", approvals={"useWithin": "30m"}, ownWork="1h"
+    )
+    # Protect from humans too, so that their requests are checked from the first step.
     orders = {"selector": {"matchLabels": {"team": "orders"}}}
-    story.environment(
+    story.add_environment(
         "orders",
         protectFrom="People",
         namespaces=orders,
         resources=[{"group": "example.com", "resource": "things"}],
     )
-    story.reviewer("dave")
+    story.add_reviewer("dave")
     for person in PEOPLE:
         keys = [
-            {"name": name, "publicKey": key_for(f"{person}-{name}").public_key.strip()}
+            {"name": name, "publicKey": get_signing_key(f"{person}-{name}").public_key.strip()}
             for name in ("own", "hard")
         ]
-        story.change(
+        story.update_spec(
             "reviewers", person, keys=keys, teams=["sre"] if person in ("bob", "carol") else []
         )
-    story.agent("rogue", sponsors=("alice", "bob"))
+    story.add_agent("rogue", sponsors=("alice", "bob"))
     story.world.create(
         "agentidentities",
         "bots",
         spec={"sponsors": ["alice@example.com"], "subjects": [IDENTITIES["bots"]]},
     )
-    story.namespace("orders", labels={"team": "orders"})
+    story.add_namespace("orders", labels={"team": "orders"})
     story.world.create(
         "customresourcedefinitions", "things.example.com", spec={"group": "example.com"}
     )
     for space in SPACES:
-        furnish_space(story, space)
+        populate_namespace(story, space)
 
 
-def furnish_space(story: Story, space: str, creator: str = "") -> None:
-    """`creator`: the username that the API server notes on what it has made."""
+def populate_namespace(story: WebhookScenario, space: str, creator: str = "") -> None:
+    """`creator` is the username that the API server records on the created objects."""
     notes: Json = (
         {
             "annotations": {"kube-countersign.dev/created-by": creator},
@@ -148,12 +156,12 @@ def furnish_space(story: Story, space: str, creator: str = "") -> None:
         )
 
 
-# ── settings, at random ──
+# ── random custom resources ──
 
 
 @dataclass(frozen=True)
 class SettingChange:
-    """`spec` None: deleted."""
+    """A `spec` of None means that the object is deleted."""
 
     plural: str
     name: str
@@ -161,7 +169,7 @@ class SettingChange:
 
 
 @dataclass(frozen=True)
-class Turn:
+class InterveningEvent:
     what: str
     span: timedelta
     change: SettingChange
@@ -303,14 +311,14 @@ def _reviewers(draw: st.DrawFn) -> SettingChange:
     spec: Json = {
         "usernames": [username, *draw(st.sampled_from([[], [], [f"{person}@old.example.com"]]))],
         "keys": [
-            {"name": name, "publicKey": key_for(f"{person}-{name}").public_key.strip()}
+            {"name": name, "publicKey": get_signing_key(f"{person}-{name}").public_key.strip()}
             for name in keys
         ],
         "teams": draw(st.lists(st.sampled_from(["sre", "data"]), max_size=2, unique=True)),
     }
     if draw(st.booleans()):
         spec["confirmingKeys"] = [
-            {"name": "touched", "publicKey": key_for(f"{person}-hard").public_key.strip()}
+            {"name": "touched", "publicKey": get_signing_key(f"{person}-hard").public_key.strip()}
         ]
     for key in (*spec["keys"], *spec.get("confirmingKeys", [])):
         if draw(st.sampled_from([0, 0, 1])):
@@ -326,12 +334,12 @@ ONE_THING: Final[st.SearchStrategy[Json]] = st.one_of(
     st.fixed_dictionaries({"protectFrom": st.sampled_from(["Agents", "People", "Everyone"])}),
     *(st.fixed_dictionaries({name: values}) for name, values in _SETTINGS.items()),
 )
-"""Of an environment: of a spec that is new in all its parts, several nearly always take protection
-away at once.
+"""A change to a single field of an environment. A wholly new spec nearly always weakens protection
+in several ways at once.
 """
 
 
-def with_one_thing_else(spec: Json, thing: Json) -> Json:
+def with_one_field_changed(spec: Json, thing: Json) -> Json:
     inside = {key: value for key, value in thing.items() if key in ("exclude", "selector")}
     return {
         **spec,
@@ -341,7 +349,7 @@ def with_one_thing_else(spec: Json, thing: Json) -> Json:
 
 SETTING_CHANGES: Final = st.one_of(_environments(), _identities(), _reviewers())
 TURNS: Final = st.builds(
-    Turn,
+    InterveningEvent,
     what=st.sampled_from(
         [
             "",

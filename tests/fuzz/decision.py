@@ -1,6 +1,6 @@
-"""Random lives until the time is up or one shows a fault.
+"""Runs random scenarios until the time is up or one reveals a bug.
 
-`python -m tests.fuzz.decision SECONDS LIVES` is for planted.py.
+planted.py calls `python -m tests.fuzz.decision SECONDS LIVES`.
 """
 
 import sys
@@ -12,12 +12,12 @@ from hypothesis import HealthCheck, Phase, settings
 from hypothesis.stateful import run_state_machine_as_test
 
 from tests.fuzz import asking
-from tests.fuzz.machine import Life
+from tests.fuzz.machine import ClusterScenario
 
 LIVES, STEPS = 25, 30
 TELL_EVERY = 15.0
 FOUND: Final = 3
-"""The exit code: Python's own is 1 where a run itself fails."""
+"""The exit code for a finding. Python itself exits with 1 if the run crashes."""
 
 MUST_BE_SEEN: Final = (
     "Approved",
@@ -28,13 +28,17 @@ MUST_BE_SEEN: Final = (
     "Rejected",
     "WouldRefuse",
 )
-"""In a run of any length. A fuzzer that is never let through has shown nothing."""
+"""Answers that every sufficiently long run must produce. A fuzzer that never gets an allow has
+proved nothing.
+"""
 
 ANY_LENGTH: Final = 20_000
 
 
 def run(seconds: float, most: float = float("inf"), *, shrink: bool = True) -> tuple[int, str]:
-    """How many lives, and the fault. Without `shrink`, not in its shortest story."""
+    """Returns the number of scenarios and the failure. Without `shrink`, the failing scenario is
+    not minimised.
+    """
     lives, begun = 0, time.monotonic()
     told = begun
     chosen = settings(
@@ -42,14 +46,14 @@ def run(seconds: float, most: float = float("inf"), *, shrink: bool = True) -> t
         stateful_step_count=STEPS,
         deadline=None,
         database=None,
-        derandomize=False,  # Hypothesis repeats itself where it finds itself in a CI
+        derandomize=False,  # Otherwise Hypothesis uses a fixed seed when it detects CI.
         phases=(Phase.generate, Phase.shrink) if shrink else (Phase.generate,),
         suppress_health_check=list(HealthCheck),
     )
     while time.monotonic() < begun + seconds and lives < most:
         try:
-            run_state_machine_as_test(Life, settings=chosen)
-        except Exception:  # noqa: BLE001  # whatever a life ends with is the finding
+            run_state_machine_as_test(ClusterScenario, settings=chosen)
+        except Exception:  # noqa: BLE001  # Any exception from a scenario is a finding.
             return lives, traceback.format_exc()
         lives += LIVES
         if time.monotonic() > told + TELL_EVERY:

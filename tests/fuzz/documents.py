@@ -1,5 +1,5 @@
-"""The rules that concern one document: who somebody is, what a change says, what an environment
-covers. Part of the oracle.
+"""The oracle's rules about single documents: who a requester is, what a change contains, and what
+an environment covers.
 """
 
 import json
@@ -10,7 +10,7 @@ from datetime import timedelta
 from typing import Any
 
 from countersign.decision.request import Operation, Request, UserInfo
-from tests.fuzz.choices import USERS, moment
+from tests.fuzz.choices import USERS, parse_timestamp
 from tests.support.kinds import GROUP, Json
 
 BUILTIN = frozenset(
@@ -21,7 +21,7 @@ _SERVER_SET = (
 )
 _STRICTNESS = ("Agents", "People", "Everyone")
 _UNITS = {"h": 3600, "m": 60, "s": 1}
-# Every namespace that a selector of the fuzzer can tell from another.
+# Every namespace that the fuzzer's selectors can distinguish.
 _UNIVERSE = [
     (name, {key: value for key, value in (("team", team), ("tier", tier)) if value})
     for name in ("payments", "orders", "elsewhere")
@@ -32,7 +32,7 @@ _UNIVERSE = [
 
 @dataclass(frozen=True)
 class Act:
-    """Exactly one change, its content spelt out."""
+    """Exactly one change, with its full content."""
 
     operation: str
     kind: tuple[str, str]
@@ -44,7 +44,7 @@ class Act:
 
 
 @dataclass(frozen=True)
-class Who:
+class OracleRequester:
     user: UserInfo
     agents: tuple[str, ...]
     sponsors: frozenset[str]
@@ -59,7 +59,7 @@ class Who:
         return not self.agents and self.user.username.startswith("system:")
 
 
-def identify(user: UserInfo, identities: Iterable[Json]) -> Who:
+def identify(user: UserInfo, identities: Iterable[Json]) -> OracleRequester:
     found = [
         (identity, subject)
         for identity in identities
@@ -83,7 +83,7 @@ def identify(user: UserInfo, identities: Iterable[Json]) -> Who:
         }
     )
     key = user.username if exact else json.dumps(matched)
-    return Who(
+    return OracleRequester(
         user,
         tuple(sorted({identity["metadata"]["name"] for identity, _ in found})),
         frozenset(sponsors),
@@ -91,17 +91,20 @@ def identify(user: UserInfo, identities: Iterable[Json]) -> Who:
     )
 
 
-def act_of(request: Request) -> Act:
-    old, new = plain(request.old_object), plain(request.object)
+def build_act(request: Request) -> Act:
+    old, new = to_plain_dict(request.old_object), to_plain_dict(request.object)
     name = request.name or (old or new)["metadata"]["name"]
     ours = request.group == GROUP
     match request.operation:
         case Operation.DELETE:
-            before, after = deleted(old, generation=ours), ""
+            before, after = serialize_deleted_content(old, generation=ours), ""
         case Operation.UPDATE:
-            before, after = written(old, generation=ours), written(new)
+            before, after = (
+                serialize_written_content(old, generation=ours),
+                serialize_written_content(new),
+            )
         case _:
-            before, after = "", written(new)
+            before, after = "", serialize_written_content(new)
     namespace = "" if request.resource == "namespaces" else request.namespace
     uid = old["metadata"]["uid"] if old else ""
     return Act(
@@ -115,7 +118,7 @@ def act_of(request: Request) -> Act:
     )
 
 
-def deleted(document: Json, *, generation: bool = False) -> str:
+def serialize_deleted_content(document: Json, *, generation: bool = False) -> str:
     metadata = document["metadata"]
     bound = [
         document.get("spec"),
@@ -126,7 +129,7 @@ def deleted(document: Json, *, generation: bool = False) -> str:
     return json.dumps(bound, sort_keys=True)
 
 
-def written(document: Json, *, generation: bool = False) -> str:
+def serialize_written_content(document: Json, *, generation: bool = False) -> str:
     metadata = {key: value for key, value in document["metadata"].items() if key not in _SERVER_SET}
     for marks in ("labels", "annotations"):
         metadata[marks] = {
@@ -141,7 +144,7 @@ def written(document: Json, *, generation: bool = False) -> str:
     )
 
 
-def plain(document: Mapping[str, Any] | None) -> Json:
+def to_plain_dict(document: Mapping[str, Any] | None) -> Json:
     return dict(document) if document is not None else {}
 
 
@@ -149,8 +152,8 @@ def labels(document: Json) -> dict[str, str]:
     return dict(document["metadata"].get("labels", {}))
 
 
-def same(names: Iterable[str]) -> set[str]:
-    """Names that bar somebody: they do so in whatever letters."""
+def lowercase_names(names: Iterable[str]) -> set[str]:
+    """Names that restrict somebody match case-insensitively."""
     return {name.lower() for name in names}
 
 
@@ -193,11 +196,11 @@ def covers(environment: Json, name: str, labels: Mapping[str, str]) -> bool:
         return False
     wanted = selector.get("matchLabels", {}).items()
     return all(labels.get(key) == value for key, value in wanted) and all(
-        _holds(each, labels) for each in selector.get("matchExpressions", [])
+        _matches_expression(each, labels) for each in selector.get("matchExpressions", [])
     )
 
 
-def _holds(term: Json, labels: Mapping[str, str]) -> bool:
+def _matches_expression(term: Json, labels: Mapping[str, str]) -> bool:
     present, value = term["key"] in labels, labels.get(term["key"])
     match term["operator"]:
         case "In":
@@ -210,7 +213,7 @@ def _holds(term: Json, labels: Mapping[str, str]) -> bool:
             return not present
 
 
-def bars(environment: Json, who: Who) -> bool:
+def protects_from(environment: Json, who: OracleRequester) -> bool:
     scope = environment["spec"]["protectFrom"]
     if who.is_agent:
         return True
@@ -219,35 +222,38 @@ def bars(environment: Json, who: Who) -> bool:
     return scope in ("People", "Everyone")
 
 
-def excepts(environment: Json, who: Who) -> bool:
+def is_exempt(environment: Json, who: OracleRequester) -> bool:
     return not who.is_agent and any(
         is_subject(subject, who.user, excepted=True)
         for subject in environment["spec"].get("except", [])
     )
 
 
-def rules(environment: Json) -> Json:
+def get_approval_rules(environment: Json) -> Json:
     rules: Json = environment["spec"].get("approvals", {})
     return rules
 
 
-def required(environment: Json) -> int:
-    return int(rules(environment).get("required", 1))
+def get_required_approvals(environment: Json) -> int:
+    return int(get_approval_rules(environment).get("required", 1))
 
 
 def mode(environment: Json) -> str:
     return str(environment["spec"].get("mode", "Enforce"))
 
 
-def listed(environment: Json) -> list[str]:
+def get_listed_kinds(environment: Json) -> list[str]:
     return [
         f"{each['resource']}.{each['group']}" for each in environment["spec"].get("resources", [])
     ]
 
 
-def weaker(old: Json, new: Json) -> bool:
+def is_weakened(old: Json, new: Json) -> bool:
     before, after = ({"spec": spec} for spec in (old, new))
-    teams, more = set(rules(before).get("teams", [])), set(rules(after).get("teams", []))
+    teams, more = (
+        set(get_approval_rules(before).get("teams", [])),
+        set(get_approval_rules(after).get("teams", [])),
+    )
     return any(
         (
             any(
@@ -255,46 +261,49 @@ def weaker(old: Json, new: Json) -> bool:
                 for name, labels in _UNIVERSE
             ),
             _STRICTNESS.index(new["protectFrom"]) < _STRICTNESS.index(old["protectFrom"]),
-            widens(before, after),
-            span(new.get("ownWork", "0s")) > span(old.get("ownWork", "0s")),
-            span(new.get("keepDeleted", "168h")) < span(old.get("keepDeleted", "168h")),
+            widens_exemptions(before, after),
+            parse_time_span(new.get("ownWork", "0s")) > parse_time_span(old.get("ownWork", "0s")),
+            parse_time_span(new.get("keepDeleted", "168h"))
+            < parse_time_span(old.get("keepDeleted", "168h")),
             new.get("protect") == "Data" and old.get("protect") != "Data",
             (mode(before), mode(after)) == ("Enforce", "Audit"),
-            required(after) < required(before),
+            get_required_approvals(after) < get_required_approvals(before),
             bool(teams) and (not more or bool(more - teams)),
-            rules(before).get("hardwareKeysOnly", False)
-            and not rules(after).get("hardwareKeysOnly", False),
-            span(rules(after).get("useWithin", "1h")) > span(rules(before).get("useWithin", "1h")),
-            bool(set(listed(before)) - set(listed(after))),
+            get_approval_rules(before).get("hardwareKeysOnly", False)
+            and not get_approval_rules(after).get("hardwareKeysOnly", False),
+            parse_time_span(get_approval_rules(after).get("useWithin", "1h"))
+            > parse_time_span(get_approval_rules(before).get("useWithin", "1h")),
+            bool(set(get_listed_kinds(before)) - set(get_listed_kinds(after))),
             new.get("peopleConfirm", False) and not old.get("peopleConfirm", False),
             old.get("registration") == "Closed" and new.get("registration") != "Closed",
         )
     )
 
 
-def widens(before: Json, after: Json) -> bool:
-    """Whether anybody is excepted who was not; `before` may be nothing."""
+def widens_exemptions(before: Json, after: Json) -> bool:
+    """Whether anybody becomes exempt who was not before. `before` may be empty."""
     return any(
-        excepts(after, each) and not (before and excepts(before, each)) for each in _anybody()
+        is_exempt(after, each) and not (before and is_exempt(before, each))
+        for each in _list_all_requesters()
     )
 
 
-def forgets(old: Json, new: Json) -> bool:
+def weakens_identity(old: Json, new: Json) -> bool:
     sponsors = set(old.get("sponsors", [])) != set(new.get("sponsors", [])) or old.get(
         "sponsorFrom"
     ) != new.get("sponsorFrom")
     before, after = ([{"metadata": {"name": "it"}, "spec": spec}] for spec in (old, new))
     return sponsors or any(
         identify(each.user, before).is_agent and not identify(each.user, after).is_agent
-        for each in _anybody()
+        for each in _list_all_requesters()
     )
 
 
-def _anybody() -> list[Who]:
-    return [Who(each, (), frozenset(), "") for each in USERS.values()]
+def _list_all_requesters() -> list[OracleRequester]:
+    return [OracleRequester(each, (), frozenset(), "") for each in USERS.values()]
 
 
-def registers(old: Json, new: Json) -> bool:
+def needs_registration(old: Json, new: Json) -> bool:
     if not old:
         return True
     lives = {each["publicKey"]: each.get("notAfter") for each in old.get("keys", [])}
@@ -302,14 +311,16 @@ def registers(old: Json, new: Json) -> bool:
         any(set(new.get(part, [])) - set(old.get(part, [])) for part in ("usernames", "teams"))
         or any(each["publicKey"] not in lives for each in new.get("keys", []))
         or any(
-            _outlives(each.get("notAfter"), lives.get(each["publicKey"]))
+            _expires_later(each.get("notAfter"), lives.get(each["publicKey"]))
             for each in new.get("keys", [])
         )
     )
 
 
-def confirms_more(old: Json, new: Json) -> bool:
-    """Whether a person's own changes pass by another key, for longer, or under another name."""
+def extends_confirming_keys(old: Json, new: Json) -> bool:
+    """Whether a human can confirm their own changes with another key, for longer, or under another
+    username.
+    """
     before = {each["publicKey"]: each.get("notAfter") for each in old.get("confirmingKeys", [])}
     after = {each["publicKey"]: each.get("notAfter") for each in new.get("confirmingKeys", [])}
     renamed = bool(old) and bool(set(new["usernames"]) - set(old["usernames"]))
@@ -318,13 +329,15 @@ def confirms_more(old: Json, new: Json) -> bool:
     )
 
 
-def _outlives(new: str | None, old: str | None) -> bool:
-    return old is not None and (new is None or moment(new) > moment(old))
+def _expires_later(new: str | None, old: str | None) -> bool:
+    return old is not None and (new is None or parse_timestamp(new) > parse_timestamp(old))
 
 
-def span(text: str) -> timedelta:
-    return timedelta(seconds=sum(float(number) * _UNITS[unit] for number, unit in _parts(text)))
+def parse_time_span(text: str) -> timedelta:
+    return timedelta(
+        seconds=sum(float(number) * _UNITS[unit] for number, unit in _split_duration(text))
+    )
 
 
-def _parts(text: str) -> Iterator[tuple[str, str]]:
+def _split_duration(text: str) -> Iterator[tuple[str, str]]:
     yield from re.findall(r"([0-9.]+)([hms])", text)

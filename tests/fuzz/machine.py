@@ -1,9 +1,8 @@
-"""Random lives of a cluster: everything that people, agents, machines and bad luck can do around a
+"""Random cluster scenarios: everything that humans, agents, machines and failures can do around a
 decision, in any order.
 
-The property: whatever is allowed, the oracle has a ground for, the same one; nothing errs inside;
-and where nothing stands in the way (memory up to date, no fault), what the oracle has a ground for
-is allowed.
+Three properties must hold. The oracle has the same reason for every allow. No internal error
+occurs. With an up-to-date cache and no failure, every request that the oracle allows is allowed.
 """
 
 from datetime import datetime, timedelta
@@ -12,29 +11,31 @@ from hypothesis import strategies as st
 from hypothesis.stateful import invariant, rule
 
 from countersign.decision.request import Operation, Request, UserInfo
-from countersign.decision.response import Answer
+from countersign.decision.response import AdmissionAnswer
 from tests.fuzz import choices
 from tests.fuzz.asking import COOL_OFF
-from tests.fuzz.choices import AGENTS, HUMANS, NAMES, PEOPLE, SPACES, USERS, key_for
-from tests.fuzz.documents import act_of, identify
-from tests.fuzz.signing import APPROVE, Signing
+from tests.fuzz.choices import AGENTS, HUMANS, NAMES, PEOPLE, SPACES, USERS, get_signing_key
+from tests.fuzz.documents import build_act, identify
+from tests.fuzz.signing import APPROVE, ApprovalStateMachine
 from tests.support.kinds import GROUP, OURS, Json
 from tests.support.objects import MINUTE
-from tests.support.replicas import Replica
+from tests.support.replicas import WebhookReplica
 
 
-class Life(Signing):
-    """Everything that may happen, in any order."""
+class ClusterScenario(ApprovalStateMachine):
+    """A state machine of all possible events, in any order."""
 
-    # ── what is asked for ──
+    # ── requests ──
 
     def deletion(
         self, user: UserInfo, what: str, space: str, *, dry_run: bool = False
     ) -> Request | None:
-        plural, name, namespace = choices.target(what, space)
+        plural, name, namespace = choices.resolve_target(what, space)
         if self.world.get(plural, name, namespace=namespace) is None:
             return None
-        return self.world.deletion(user, plural, name, namespace=namespace, dry_run=dry_run)
+        return self.world.build_deletion_request(
+            user, plural, name, namespace=namespace, dry_run=dry_run
+        )
 
     @rule(
         who=st.sampled_from(sorted(USERS)),
@@ -65,7 +66,7 @@ class Life(Signing):
         assert old is not None
         assert new is not None
         new["metadata"]["labels"] = labels
-        return self.world.review(
+        return self.world.build_admission_request(
             user, Operation.UPDATE, "namespaces", space, namespace=space, old=old, new=new
         )
 
@@ -74,8 +75,8 @@ class Life(Signing):
         self.ask_for_setting(USERS[who], change, self.replica(late))
 
     def ask_for_setting(
-        self, user: UserInfo, change: choices.SettingChange, replica: Replica
-    ) -> Answer | None:
+        self, user: UserInfo, change: choices.SettingChange, replica: WebhookReplica
+    ) -> AdmissionAnswer | None:
         request = self.setting_request(user, change)
         if request is None:
             return None
@@ -87,11 +88,15 @@ class Life(Signing):
     def setting_request(self, user: UserInfo, change: choices.SettingChange) -> Request | None:
         old = self.world.get(change.plural, change.name)
         if change.spec is None:
-            return self.world.deletion(user, change.plural, change.name) if old else None
+            return (
+                self.world.build_deletion_request(user, change.plural, change.name) if old else None
+            )
         if old is None:
             new: Json = {"metadata": {"name": change.name}, "spec": change.spec}
-            return self.world.review(user, Operation.CREATE, change.plural, change.name, new=new)
-        return self.world.review(
+            return self.world.build_admission_request(
+                user, Operation.CREATE, change.plural, change.name, new=new
+            )
+        return self.world.build_admission_request(
             user,
             Operation.UPDATE,
             change.plural,
@@ -120,7 +125,7 @@ class Life(Signing):
     def change_one_thing(self, who: str, name: str, thing: Json, late: bool) -> None:
         current = self.world.get("protectedenvironments", name)
         if current is not None:
-            spec = choices.with_one_thing_else(current["spec"], thing)
+            spec = choices.with_one_field_changed(current["spec"], thing)
             self.ask_for_setting(
                 USERS[who],
                 choices.SettingChange("protectedenvironments", name, spec),
@@ -129,13 +134,13 @@ class Life(Signing):
 
     @rule(change=choices.SETTING_CHANGES)
     def setting_changes(self, change: choices.SettingChange) -> None:
-        """By somebody who may, or with the webhook deleted for a moment: nothing about it is
-        asked.
+        """Changes a custom resource without a review, as an exempt user would, or anybody while the
+        webhook is briefly deleted.
         """
         if change.spec is not None or self.world.get(change.plural, change.name) is not None:
             self.write_setting(change)
 
-    # ── what is signed ──
+    # ── approvals ──
 
     @rule(
         who=st.sampled_from([*AGENTS, *AGENTS, *HUMANS]),
@@ -149,7 +154,7 @@ class Life(Signing):
         inside=st.booleans(),
         flaw=st.sampled_from(["", "", "", "", "", "", *choices.FLAWS]),
     )
-    def the_whole_way(
+    def request_approve_and_retry(
         self,
         who: str,
         what: str,
@@ -157,13 +162,13 @@ class Life(Signing):
         people: list[str],
         count: int,
         keys: tuple[str, ...],
-        turn: choices.Turn,
+        turn: choices.InterveningEvent,
         late: bool,
         inside: bool,
         flaw: str,
     ) -> None:
-        """Asked, signed, a turn of events, asked again: left to chance alone, few lives would see a
-        quorum, or lose one.
+        """Requests, approves, applies an intervening event, and retries. By pure chance, few
+        scenarios would reach a quorum or lose one.
         """
         user = USERS[who]
         request = self.deletion(user, what, space)
@@ -171,14 +176,16 @@ class Life(Signing):
             return
         self.signed(request, people[:count], keys, flaw)
         if not inside:
-            self.take_turn(turn, request, people)
+            self.apply_intervening_event(turn, request, people)
         replica = self.replica(late)
         again = self.deletion(user, what, space)
         if again is not None:
             self.ask(
                 again,
                 replica,
-                meanwhile=(lambda: self.take_turn(turn, request, people)) if inside else None,
+                meanwhile=(lambda: self.apply_intervening_event(turn, request, people))
+                if inside
+                else None,
             )
         if what == "namespace":
             for other in ("claim", "volume", "thing"):
@@ -193,7 +200,7 @@ class Life(Signing):
         purpose=st.sampled_from(["", "", "", APPROVE]),
         turn=choices.TURNS,
     )
-    def by_a_touch(
+    def request_and_confirm(
         self,
         who: str,
         what: str,
@@ -201,16 +208,18 @@ class Life(Signing):
         touched: tuple[str, ...],
         key: str,
         purpose: str,
-        turn: choices.Turn,
+        turn: choices.InterveningEvent,
     ) -> None:
-        """Somebody asks, and carol confirms it where environments accept that."""
+        """Somebody makes a request, and carol confirms it where the environments accept
+        confirmations.
+        """
         for name in touched:
             self.alter("protectedenvironments", name, peopleConfirm=True, protectFrom="People")
         self.alter(
             "reviewers",
             "carol",
             confirmingKeys=[
-                {"name": "touched", "publicKey": key_for("carol-hard").public_key.strip()}
+                {"name": "touched", "publicKey": get_signing_key("carol-hard").public_key.strip()}
             ],
         )
         request = self.deletion(USERS[who], what, space)
@@ -218,11 +227,12 @@ class Life(Signing):
             return
         self.ask(request, self.healthy)
         opened = self.oracle.last_round(
-            act_of(request), identify(request.user, self.world.listed("agentidentities")).key
+            build_act(request),
+            identify(request.user, self.world.list_objects("agentidentities")).key,
         )
         if opened is not None:
             self.put(opened, "carol", key, verdict="Confirm", purpose=purpose)
-        self.take_turn(turn, request, ["carol", "bob"])
+        self.apply_intervening_event(turn, request, ["carol", "bob"])
         if (again := self.deletion(USERS[who], what, space)) is not None:
             self.ask(again, self.healthy)
 
@@ -258,17 +268,19 @@ class Life(Signing):
         self, request: Request, people: list[str], keys: tuple[str, ...], flaw: str = ""
     ) -> None:
         self.ask(request, self.healthy)
-        key = identify(request.user, self.world.listed("agentidentities")).key
-        opened = self.oracle.last_round(act_of(request), key)
+        key = identify(request.user, self.world.list_objects("agentidentities")).key
+        opened = self.oracle.last_round(build_act(request), key)
         if opened is not None:
             for person in people:
                 for each in keys:
                     self.forge(opened, person, f"{person}-{each}", flaw)
 
-    def take_turn(self, turn: choices.Turn, request: Request, people: list[str]) -> None:
-        """Something that may undo a quorum, or seem to make one."""
-        key = identify(request.user, self.world.listed("agentidentities")).key
-        opened = self.oracle.last_round(act_of(request), key)
+    def apply_intervening_event(
+        self, turn: choices.InterveningEvent, request: Request, people: list[str]
+    ) -> None:
+        """Applies an event that may invalidate a quorum, or appear to complete one."""
+        key = identify(request.user, self.world.list_objects("agentidentities")).key
+        opened = self.oracle.last_round(build_act(request), key)
         match turn.what:
             case "withdrawn" if opened is not None:
                 self.put(opened, people[-1], f"{people[-1]}-own", verdict="Reject")
@@ -278,8 +290,8 @@ class Life(Signing):
             case "time":
                 self.step(turn.span)
             case "more to lose":
-                self.more_to_lose(SPACES[0])
-                self.more_to_lose(SPACES[1])
+                self.add_data_to_lose(SPACES[0])
+                self.add_data_to_lose(SPACES[1])
             case "no reviewer":
                 self.lose_reviewer(person=people[0])
             case "no keys":
@@ -290,8 +302,8 @@ class Life(Signing):
             case "setting":
                 self.setting_changes(change=turn.change)
             case "anew":
-                self.make_anew(SPACES[0])
-                self.make_anew(SPACES[1])
+                self.recreate_namespace(SPACES[0])
+                self.recreate_namespace(SPACES[1])
             case "another cascade" if self.world.get("namespaces", request.name) is not None:
                 owners = [{"kind": "Node", "name": "gone", "uid": "x"}]
                 self.world.update(
@@ -313,17 +325,17 @@ class Life(Signing):
             case _:
                 pass
 
-    # ── what else happens ──
+    # ── other events ──
 
     def alter(self, plural: str, name: str, **spec: object) -> None:
-        """These fields of the spec, where the object is there."""
+        """Sets these spec fields if the object exists."""
         if self.world.get(plural, name) is not None:
             self.world.update(plural, name, lambda document: document["spec"].update(spec))
 
     def keys(self, person: str, keys: dict[str, datetime | None]) -> None:
         listed: list[Json] = [
-            {"name": name, "publicKey": key_for(f"{person}-{name}").public_key.strip()}
-            | ({"notAfter": choices.when(ends)} if ends else {})
+            {"name": name, "publicKey": get_signing_key(f"{person}-{name}").public_key.strip()}
+            | ({"notAfter": choices.format_timestamp(ends)} if ends else {})
             for name, ends in keys.items()
         ]
         self.alter("reviewers", person, keys=listed)
@@ -344,14 +356,14 @@ class Life(Signing):
 
     @rule(minutes=st.sampled_from([0.5, 1, 5, 19, 20, 29.5, 30, 60, 119, 120, 500, -1, -10, -60]))
     def clock(self, minutes: float) -> None:
-        """Time goes on, or the API server's clock is set back."""
+        """Advances time, or sets the API server's clock back."""
         if minutes > 0:
             self.world.now += timedelta(minutes=minutes)
         else:
             self.step(timedelta(minutes=minutes))
 
     def step(self, span: timedelta) -> None:
-        """The clocks on the wall are set; those that only count seconds do not notice."""
+        """Changes the wall clocks. Monotonic clocks are unaffected."""
         self.world.now += span
         for replica in (self.healthy, self.late):
             replica.clock.waited -= span.total_seconds()
@@ -369,8 +381,8 @@ class Life(Signing):
 
     @rule(who=st.sampled_from(sorted(USERS)), space=st.sampled_from(SPACES), after=st.booleans())
     def lost_write(self, who: str, space: str, after: bool) -> None:
-        """A replica that cannot write, or does not hear that it has; the one after it finds what is
-        there.
+        """One replica's write fails, or its response is lost. The next replica must cope with
+        whatever was stored.
         """
         request = self.deletion(USERS[who], "namespace", space)
         assert request is not None
@@ -397,8 +409,8 @@ class Life(Signing):
 
     @rule(incident=st.sampled_from(["one", "two", "", "", ""]))
     def tamper(self, incident: str) -> None:
-        """The operator saw a guard tampered with, and put agents under lockdown; or an old status
-        comes back.
+        """Simulates a lockdown that the operator starts after tampering, or the return of an old
+        status.
         """
         status = (
             {
@@ -419,30 +431,30 @@ class Life(Signing):
 
     @rule(minutes=st.sampled_from([-5, 0, 1, 59, 60, 61]))
     def break_glass(self, minutes: int) -> None:
-        """Announced for that many minutes ago."""
+        """Announces a break-glass that started this many minutes ago."""
         glass = {
-            "from": choices.when(self.world.now - minutes * MINUTE),
+            "from": choices.format_timestamp(self.world.now - minutes * MINUTE),
             "by": "eve@example.com",
             "why": "nobody who could sign is left",
         }
         self.alter("protectedenvironments", "default", glass=glass)
 
     @rule(space=st.sampled_from(SPACES))
-    def more_to_lose(self, space: str) -> None:
+    def add_data_to_lose(self, space: str) -> None:
         self.world.create(
             "persistentvolumeclaims", f"c{self.world.latest}", namespace=space, spec={}
         )
 
     @rule(space=st.sampled_from(SPACES))
-    def more_addresses(self, space: str) -> None:
+    def add_load_balancer(self, space: str) -> None:
         self.world.create(
             "services", f"s{self.world.latest}", namespace=space, spec={"type": "LoadBalancer"}
         )
 
     @rule(space=st.sampled_from(SPACES))
-    def less_to_lose(self, space: str) -> None:
+    def remove_data_to_lose(self, space: str) -> None:
         for plural in ("persistentvolumeclaims", "services"):
-            for document in self.world.listed(plural, namespace=space):
+            for document in self.world.list_objects(plural, namespace=space):
                 self.world.delete(plural, document["metadata"]["name"], namespace=space)
 
     @rule(
@@ -450,22 +462,26 @@ class Life(Signing):
         creator=st.sampled_from(["", *AGENTS]),
         filled_by=st.sampled_from(["", *AGENTS]),
     )
-    def make_anew(self, space: str, creator: str = "", filled_by: str = "") -> None:
+    def recreate_namespace(self, space: str, creator: str = "", filled_by: str = "") -> None:
         labels = (self.world.get("namespaces", space) or {})["metadata"].get("labels", {})
         self.world.delete("namespaces", space)
         notes = {f"{GROUP}/created-by": USERS[creator].username} if creator else {}
-        self.story.namespace(space, labels=labels, annotations=notes, claims=0 if creator else 1)
-        choices.furnish_space(self.story, space, USERS[filled_by].username if filled_by else "")
+        self.story.add_namespace(
+            space, labels=labels, annotations=notes, claims=0 if creator else 1
+        )
+        choices.populate_namespace(
+            self.story, space, USERS[filled_by].username if filled_by else ""
+        )
 
     @rule(data=st.data(), orphans=st.booleans())
     def clean_up(self, data: st.DataObject, orphans: bool) -> None:
-        """The operator deletes what has long ended: the request first, its approvals after it, or,
-        for now, not at all.
+        """Simulates the operator deleting a long-ended change request. Its approvals are deleted
+        afterwards, or remain as orphans for now.
         """
         old = [
             each
             for each in self.requests()
-            if choices.moment(each["spec"]["expiresAt"]) + COOL_OFF < self.world.now
+            if choices.parse_timestamp(each["spec"]["expiresAt"]) + COOL_OFF < self.world.now
         ]
         if not old:
             return

@@ -1,8 +1,8 @@
-"""Who may do what, counted by hand: docs/rules.md once more, over the plain documents of the world.
+"""An independent implementation of docs/rules.md over the plain documents of the fake cluster.
 
-It shares no code with what it judges: no parser, digest or signature check of ours. What was signed
-by which key it does not verify but knows, since the fuzzer made each signature; which act a change
-request is for it notes when the request appears.
+It shares no parser, digest or signature check with the code under test. It does not verify
+signatures: the fuzzer tells it which key signed what. It records each change request's act when the
+request appears.
 """
 
 import hashlib
@@ -11,39 +11,39 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
 from countersign.decision.request import Operation, Request, UserInfo
-from tests.fuzz.choices import moment
+from tests.fuzz.choices import parse_timestamp
 from tests.fuzz.documents import (
     Act,
-    Who,
-    act_of,
-    bars,
-    confirms_more,
+    OracleRequester,
+    build_act,
     covers,
-    deleted,
-    excepts,
-    forgets,
+    extends_confirming_keys,
+    get_approval_rules,
+    get_listed_kinds,
+    get_required_approvals,
     identify,
+    is_exempt,
+    is_weakened,
     labels,
-    listed,
+    lowercase_names,
     mode,
-    plain,
-    registers,
-    required,
-    rules,
-    same,
-    span,
-    weaker,
-    widens,
+    needs_registration,
+    parse_time_span,
+    protects_from,
+    serialize_deleted_content,
+    to_plain_dict,
+    weakens_identity,
+    widens_exemptions,
 )
 from tests.support.kinds import GROUP, Json
-from tests.support.world import World
+from tests.support.world import InMemoryCluster
 
 _SETTINGS = ("agentidentities", "reviewers", "protectedenvironments")
 
 
 @dataclass(frozen=True)
-class Made:
-    """A signature as it was really made."""
+class KnownSignature:
+    """The facts about how the fuzzer really made a signature."""
 
     public_key: str
     hardware: bool
@@ -52,13 +52,13 @@ class Made:
 
 
 @dataclass(frozen=True)
-class Opened:
+class KnownChangeRequest:
     act: Act
     keys: frozenset[str]
     statement: str
 
 
-def _made_by(user: UserInfo, document: Json) -> bool:
+def _is_created_by(user: UserInfo, document: Json) -> bool:
     metadata = document["metadata"]
     noted = metadata.get("annotations", {}).get(f"{GROUP}/created-by") == user.username
     return noted and any(
@@ -68,31 +68,35 @@ def _made_by(user: UserInfo, document: Json) -> bool:
 
 @dataclass
 class Oracle:
-    world: World
-    made: dict[str, Made] = field(default_factory=dict)
-    opened: dict[str, Opened] = field(default_factory=dict)
-    """By the UID of the ChangeRequest."""
+    world: InMemoryCluster
+    made: dict[str, KnownSignature] = field(default_factory=dict)
+    opened: dict[str, KnownChangeRequest] = field(default_factory=dict)
+    """Keyed by the ChangeRequest's UID."""
 
-    # ── what the fuzzer tells it ──
+    # ── input from the fuzzer ──
 
-    def note_signature(self, signature: str, made: Made) -> None:
+    def note_signature(self, signature: str, made: KnownSignature) -> None:
         self.made[signature] = made
 
     def note_requests(self, request: Request, views: Iterable[Iterable[Json]]) -> None:
-        """Whatever change requests are new belong to this act; `views` are the identities as
-        somebody may have seen them.
+        """Attributes all new change requests to this act. `views` are the versions of the
+        identities that a replica may have seen.
         """
-        for document in self.world.listed("changerequests"):
+        for document in self.world.list_objects("changerequests"):
             uid = document["metadata"]["uid"]
             if uid not in self.opened:
                 keys = frozenset(identify(request.user, view).key for view in views)
-                self.opened[uid] = Opened(act_of(request), keys, document["spec"]["statement"])
+                self.opened[uid] = KnownChangeRequest(
+                    build_act(request), keys, document["spec"]["statement"]
+                )
 
-    # ── the question ──
+    # ── the expected decision ──
 
     def grounds(self, request: Request, now: datetime) -> set[str]:
-        """Why this may be allowed now; empty: it may not."""
-        who = identify(request.user, self.world.listed("agentidentities"))
+        """Returns the reasons for which the request may be allowed now. An empty set means that it
+        must be denied.
+        """
+        who = identify(request.user, self.world.list_objects("agentidentities"))
         if request.resource in _SETTINGS:
             if who.is_agent:
                 return set()
@@ -117,8 +121,8 @@ class Oracle:
         if not remaining:
             return {"own work"}
         enforced = [environment for environment in remaining if mode(environment) == "Enforce"]
-        found = {"approved"} if self._is_signed(act_of(request), who, enforced, now) else set()
-        if self._is_signed(act_of(request), who, enforced, now, by_touch=True):
+        found = {"approved"} if self._is_signed(build_act(request), who, enforced, now) else set()
+        if self._is_signed(build_act(request), who, enforced, now, by_touch=True):
             found.add("confirmed")
         if (home := self._act_of_home(request)) is not None and (
             self._is_signed(home, who, enforced, now)
@@ -130,7 +134,7 @@ class Oracle:
     def last_round(self, act: Act, key: str) -> Json | None:
         rounds = [
             document
-            for document in self.world.listed("changerequests")
+            for document in self.world.list_objects("changerequests")
             if (known := self.opened.get(document["metadata"]["uid"]))
             and known.act == act
             and key in known.keys
@@ -138,7 +142,7 @@ class Oracle:
         return max(rounds, key=lambda document: int(document["spec"]["round"]), default=None)
 
     def _is_locked(self) -> bool:
-        """A guard was tampered with, and nobody has said since that this incident is over."""
+        """Whether a lockdown after tampering is active and nobody has lifted it."""
         default = self.world.get("protectedenvironments", "default")
         incident = (default or {}).get("status", {}).get("lockdown", {}).get("incident")
         return (
@@ -150,24 +154,26 @@ class Oracle:
     def _glass_is_broken(self, now: datetime) -> bool:
         default = self.world.get("protectedenvironments", "default")
         announced = default["spec"].get("glass") if default is not None else None
-        return announced is not None and moment(announced["from"]) <= now < moment(
+        return announced is not None and parse_timestamp(
             announced["from"]
-        ) + timedelta(hours=1)
+        ) <= now < parse_timestamp(announced["from"]) + timedelta(hours=1)
 
-    # ── who is held back by what ──
+    # ── which environments require approval ──
 
-    def _holding(self, request: Request, who: Who) -> tuple[list[Json], list[Json]]:
+    def _holding(self, request: Request, who: OracleRequester) -> tuple[list[Json], list[Json]]:
         barring = [
-            environment for environment in self._matching(request, who) if bars(environment, who)
+            environment
+            for environment in self._matching(request, who)
+            if protects_from(environment, who)
         ]
-        excepted = [environment for environment in barring if excepts(environment, who)]
+        excepted = [environment for environment in barring if is_exempt(environment, who)]
         return [environment for environment in barring if environment not in excepted], excepted
 
-    def _matching(self, request: Request, who: Who) -> list[Json]:
-        environments = self.world.listed("protectedenvironments")
-        old = plain(request.old_object)
+    def _matching(self, request: Request, who: OracleRequester) -> list[Json]:
+        environments = self.world.list_objects("protectedenvironments")
+        old = to_plain_dict(request.old_object)
         if request.operation is Operation.UPDATE:
-            before, after = labels(old), labels(plain(request.object))
+            before, after = labels(old), labels(to_plain_dict(request.object))
             return [
                 each
                 for each in environments
@@ -186,7 +192,7 @@ class Oracle:
                 )
                 return held + [each for each in default if each not in held]
             case "customresourcedefinitions":
-                listing = [each for each in environments if request.name in listed(each)]
+                listing = [each for each in environments if request.name in get_listed_kinds(each)]
                 return listing + [each for each in default if each not in listing]
             case "deployments":
                 whole = [
@@ -197,7 +203,9 @@ class Oracle:
                 return self._at_home(whole, request.namespace)
             case plural:
                 listing = [
-                    each for each in environments if f"{plural}.{request.group}" in listed(each)
+                    each
+                    for each in environments
+                    if f"{plural}.{request.group}" in get_listed_kinds(each)
                 ]
                 return self._at_home(listing, request.namespace) if request.namespace else listing
 
@@ -210,11 +218,13 @@ class Oracle:
         ]
 
     def _holding_setting(
-        self, request: Request, who: Who, now: datetime
+        self, request: Request, who: OracleRequester, now: datetime
     ) -> tuple[list[Json], list[Json], bool]:
-        """Held, excepted, and whether nothing is taken away by it."""
-        environments = self.world.listed("protectedenvironments")
-        old, new = plain(request.old_object), plain(request.object)
+        """Returns the environments that require approval, those that exempt the requester, and
+        whether the change is harmless.
+        """
+        environments = self.world.list_objects("protectedenvironments")
+        old, new = to_plain_dict(request.old_object), to_plain_dict(request.object)
         match request.resource, request.operation:
             case "protectedenvironments", Operation.DELETE:
                 concerned = [old]
@@ -226,21 +236,22 @@ class Oracle:
             ):
                 return [old], [], False
             case "protectedenvironments", (Operation.CREATE | Operation.UPDATE) if (
-                request.name == "default" and widens(old, new)
+                request.name == "default" and widens_exemptions(old, new)
             ):
-                # Who is excepted there registers people, who sign everywhere.
+                # A user exempt in `default` can register reviewers, who can then approve in every
+                # environment.
                 concerned = environments
-            case "protectedenvironments", Operation.UPDATE if weaker(old["spec"], new["spec"]):
+            case "protectedenvironments", Operation.UPDATE if is_weakened(old["spec"], new["spec"]):
                 concerned = [old]
             case "agentidentities", Operation.DELETE:
                 concerned = environments
-            case "agentidentities", Operation.UPDATE if forgets(old["spec"], new["spec"]):
+            case "agentidentities", Operation.UPDATE if weakens_identity(old["spec"], new["spec"]):
                 concerned = environments
             case "reviewers", (Operation.CREATE | Operation.UPDATE):
                 before = old.get("spec", {})
-                confirms = confirms_more(before, new["spec"])
+                confirms = extends_confirming_keys(before, new["spec"])
                 if confirms or (
-                    registers(before, new["spec"]) and self.registration_is_closed(now)
+                    needs_registration(before, new["spec"]) and self.registration_is_closed(now)
                 ):
                     return self._registration(new["spec"], who, confirms=confirms)
                 if not self._frees_a_sponsor(request.name, before, new["spec"]):
@@ -248,8 +259,8 @@ class Oracle:
                 concerned = environments
             case _:
                 return [], [], True
-        barring = [environment for environment in concerned if bars(environment, who)]
-        excepted = [environment for environment in barring if excepts(environment, who)]
+        barring = [environment for environment in concerned if protects_from(environment, who)]
+        excepted = [environment for environment in barring if is_exempt(environment, who)]
         return (
             [environment for environment in barring if environment not in excepted],
             excepted,
@@ -257,27 +268,27 @@ class Oracle:
         )
 
     def _registration(
-        self, new: Json, who: Who, *, confirms: bool
+        self, new: Json, who: OracleRequester, *, confirms: bool
     ) -> tuple[list[Json], list[Json], bool]:
         default = self.world.get("protectedenvironments", "default")
         if default is None:
-            # Nobody could sign for it.
+            # Without `default`, nobody can approve a registration.
             return (
                 [{"metadata": {"name": "default"}, "spec": {"approvals": {"required": 1000}}}],
                 [],
                 False,
             )
-        if excepts(default, who):
+        if is_exempt(default, who):
             return [], [default], False
         heard = [
             each
-            for each in self.world.listed("protectedenvironments")
+            for each in self.world.list_objects("protectedenvironments")
             if each == default
             or (confirms and each["spec"].get("peopleConfirm"))
-            or not rules(each).get("teams")
-            or set(rules(each)["teams"]) & set(new.get("teams", []))
+            or not get_approval_rules(each).get("teams")
+            or set(get_approval_rules(each)["teams"]) & set(new.get("teams", []))
         ]
-        if confirms:  # the key stays when a trial ends
+        if confirms:  # The key remains valid after Audit mode ends.
             heard = [{**each, "spec": {**each["spec"], "mode": "Enforce"}} for each in heard]
         return heard, [], False
 
@@ -286,8 +297,8 @@ class Oracle:
         if default is None or default["spec"].get("registration") == "Closed":
             return True
         if any(
-            len(self._able_to_sign(each, now)) <= required(each)
-            for each in self.world.listed("protectedenvironments")
+            len(self._able_to_sign(each, now)) <= get_required_approvals(each)
+            for each in self.world.list_objects("protectedenvironments")
         ):
             return False
         return any(
@@ -299,17 +310,20 @@ class Oracle:
                 }
             )
             >= request["spec"]["required"]
-            for request in self.world.listed("changerequests")
+            for request in self.world.list_objects("changerequests")
         )
 
     def _able_to_sign(self, environment: Json, now: datetime) -> set[str]:
         able: dict[str, set[str]] = {}
         for person in sorted(
-            self.world.listed("reviewers"), key=lambda each: str(each["metadata"]["name"])
+            self.world.list_objects("reviewers"), key=lambda each: str(each["metadata"]["name"])
         ):
-            name, usernames = person["metadata"]["name"], same(person["spec"]["usernames"])
+            name, usernames = (
+                person["metadata"]["name"],
+                lowercase_names(person["spec"]["usernames"]),
+            )
             usable = any(
-                ("notAfter" not in key or now < moment(key["notAfter"]))
+                ("notAfter" not in key or now < parse_timestamp(key["notAfter"]))
                 and self._counts_for(environment, name, key["publicKey"].startswith("sk-"))
                 for key in person["spec"].get("keys", [])
             )
@@ -318,19 +332,19 @@ class Oracle:
         return set(able)
 
     def _frees_a_sponsor(self, name: str, old: Json, new: Json) -> bool:
-        gone = same(old.get("usernames", [])) - same(new["usernames"])
+        gone = lowercase_names(old.get("usernames", [])) - lowercase_names(new["usernames"])
         return bool(new.get("keys")) and any(
-            gone & (sponsors := same(identity["spec"].get("sponsors", [])))
-            and not same([name, *new["usernames"]]) & sponsors
-            for identity in self.world.listed("agentidentities")
+            gone & (sponsors := lowercase_names(identity["spec"].get("sponsors", [])))
+            and not lowercase_names([name, *new["usernames"]]) & sponsors
+            for identity in self.world.list_objects("agentidentities")
         )
 
     def _is_own_work(self, environment: Json, request: Request, now: datetime) -> bool:
         spec = environment["spec"]
         if request.operation is not Operation.DELETE or not spec.get("ownWork"):
             return False
-        old, only_data = plain(request.old_object), spec.get("protect") == "Data"
-        if now - moment(old["metadata"]["creationTimestamp"]) > span(
+        old, only_data = to_plain_dict(request.old_object), spec.get("protect") == "Data"
+        if now - parse_timestamp(old["metadata"]["creationTimestamp"]) > parse_time_span(
             spec["ownWork"]
         ) or self._took_the_place_of_what_was_signed_for(request):
             return False
@@ -338,7 +352,7 @@ class Oracle:
             return (
                 request.resource in ("persistentvolumeclaims", "deployments")
                 and not only_data
-                and _made_by(request.user, old)
+                and _is_created_by(request.user, old)
             )
         if (
             old["metadata"].get("annotations", {}).get(f"{GROUP}/created-by")
@@ -347,24 +361,26 @@ class Oracle:
             return False
         never_own = ["applications", "applicationsets", "helmreleases", "kustomizations"] + [
             kind["resource"]
-            for each in self.world.listed("protectedenvironments")
+            for each in self.world.list_objects("protectedenvironments")
             if each["spec"].get("mode") != "Audit" and self._at_home([each], request.name)
             for kind in each["spec"].get("resources", ())
         ]
-        if any(self.world.listed(plural, namespace=request.name) for plural in never_own):
+        if any(self.world.list_objects(plural, namespace=request.name) for plural in never_own):
             return False
         inside = {
-            plural: self.world.listed(plural, namespace=request.name)
+            plural: self.world.list_objects(plural, namespace=request.name)
             for plural in ("persistentvolumeclaims", "services", "deployments")
         }
         if only_data:
             return not inside["persistentvolumeclaims"]
         return all(
-            _made_by(request.user, each) for documents in inside.values() for each in documents
+            _is_created_by(request.user, each)
+            for documents in inside.values()
+            for each in documents
         )
 
     def _took_the_place_of_what_was_signed_for(self, request: Request) -> bool:
-        who = identify(request.user, self.world.listed("agentidentities"))
+        who = identify(request.user, self.world.list_objects("agentidentities"))
         if (who.is_agent or who.is_machine) and request.resource != "namespaces":
             return False
         home = self.world.get("namespaces", request.namespace) or {"metadata": {"uid": ""}}
@@ -381,10 +397,10 @@ class Oracle:
             != each["spec"]["target"].get("uid")
             and each["spec"]["target"].get("namespace", request.namespace) == request.namespace
             and any(approval["spec"]["decision"] != "Reject" for approval in self._approvals(each))
-            for each in self.world.listed("changerequests")
+            for each in self.world.list_objects("changerequests")
         )
 
-    # ── what is signed for ──
+    # ── approvals ──
 
     def _act_of_home(self, request: Request) -> Act | None:
         home = (
@@ -400,28 +416,34 @@ class Oracle:
             "",
             request.namespace,
             home["metadata"]["uid"],
-            deleted(home),
+            serialize_deleted_content(home),
             "",
         )
 
     def _approvals(self, request: Json) -> list[Json]:
         return [
             each
-            for each in self.world.listed("approvals")
+            for each in self.world.list_objects("approvals")
             if each["spec"]["changeRequest"] == request["metadata"]["name"]
         ]
 
     def _is_signed(
-        self, act: Act, who: Who, held: list[Json], now: datetime, *, by_touch: bool = False
+        self,
+        act: Act,
+        who: OracleRequester,
+        held: list[Json],
+        now: datetime,
+        *,
+        by_touch: bool = False,
     ) -> bool:
-        """`by_touch`: by the person who asks, instead of others."""
+        """`by_touch` means that the requester confirms it, instead of others approving."""
         request = self.last_round(act, who.key)
-        if request is None or now >= moment(request["spec"]["expiresAt"]):
+        if request is None or now >= parse_timestamp(request["spec"]["expiresAt"]):
             return False
         approvals = sorted(
             self._approvals(request),
             key=lambda each: (
-                moment(each["metadata"]["creationTimestamp"]),
+                parse_timestamp(each["metadata"]["creationTimestamp"]),
                 each["metadata"]["name"],
             ),
         )
@@ -447,7 +469,7 @@ class Oracle:
                 or not self._counts(each, made, request, who, now)
             ):
                 continue
-            vote = (moment(each["metadata"]["creationTimestamp"]), made.hardware)
+            vote = (parse_timestamp(each["metadata"]["creationTimestamp"]), made.hardware)
             if judging and not any(
                 self._counts_for(environment, person, made.hardware) for environment in judging
             ):
@@ -464,7 +486,7 @@ class Oracle:
         request: Json,
         approvals: list[Json],
         judging: list[Json],
-        who: Who,
+        who: OracleRequester,
         now: datetime,
     ) -> bool:
         asked, name = request["spec"]["requester"], who.user.username
@@ -480,7 +502,9 @@ class Oracle:
             return False
         known, window = (
             self.opened[request["metadata"]["uid"]],
-            min(span(rules(each).get("useWithin", "1h")) for each in judging),
+            min(
+                parse_time_span(get_approval_rules(each).get("useWithin", "1h")) for each in judging
+            ),
         )
         times = []
         for each in approvals:
@@ -500,12 +524,12 @@ class Oracle:
                 for key in person["spec"].get("confirmingKeys", [])
             }
             ends = keys.get(made.public_key.split()[1], "2000-01-01T00:00:00Z")
-            created = moment(each["metadata"]["creationTimestamp"])
+            created = parse_timestamp(each["metadata"]["creationTimestamp"])
             is_sound = (made.text, made.namespace) == (known.statement, f"confirm@{GROUP}")
             if (
                 is_sound
-                and (ends is None or now < moment(ends))
-                and created <= moment(request["spec"]["expiresAt"])
+                and (ends is None or now < parse_timestamp(ends))
+                and created <= parse_timestamp(request["spec"]["expiresAt"])
             ):
                 times.append(created)
         return bool(times) and now < min(times) + window
@@ -514,7 +538,10 @@ class Oracle:
         people = [person for name in (one, other) if (person := self.world.get("reviewers", name))]
         return one == other or (
             len(people) > 1
-            and bool(same(people[0]["spec"]["usernames"]) & same(people[1]["spec"]["usernames"]))
+            and bool(
+                lowercase_names(people[0]["spec"]["usernames"])
+                & lowercase_names(people[1]["spec"]["usernames"])
+            )
         )
 
     def _is_quorum(
@@ -526,7 +553,12 @@ class Oracle:
         now: datetime,
     ) -> bool:
         moments: list[datetime] = []
-        needed = max([request["spec"]["required"], *(required(each) + more for each in judging)])
+        needed = max(
+            [
+                request["spec"]["required"],
+                *(get_required_approvals(each) + more for each in judging),
+            ]
+        )
         tallies = [(needed, [at for at, _ in votes.values()])]
         for environment in judging:
             counting = [
@@ -534,23 +566,32 @@ class Oracle:
                 for person, (at, hardware) in votes.items()
                 if self._counts_for(environment, person, hardware)
             ]
-            tallies.append((required(environment) + more, counting))
+            tallies.append((get_required_approvals(environment) + more, counting))
         for number, times in tallies:
             if len(times) < number:
                 return False
             moments.append(sorted(times)[number - 1])
         window = min(
-            (span(rules(each).get("useWithin", "1h")) for each in judging),
+            (parse_time_span(get_approval_rules(each).get("useWithin", "1h")) for each in judging),
             default=timedelta(hours=1),
         )
         return now < max(moments) + window
 
-    def _counts(self, approval: Json, made: Made, request: Json, who: Who, now: datetime) -> bool:
+    def _counts(
+        self,
+        approval: Json,
+        made: KnownSignature,
+        request: Json,
+        who: OracleRequester,
+        now: datetime,
+    ) -> bool:
         person = self.world.get("reviewers", approval["spec"]["reviewer"])
         known = self.opened[request["metadata"]["uid"]]
         if person is None or not self._is_over(made, approval["spec"], known.statement):
             return False
-        if moment(approval["metadata"]["creationTimestamp"]) > moment(request["spec"]["expiresAt"]):
+        if parse_timestamp(approval["metadata"]["creationTimestamp"]) > parse_timestamp(
+            request["spec"]["expiresAt"]
+        ):
             return False
         key = next(
             (
@@ -560,20 +601,20 @@ class Oracle:
             ),
             None,
         )
-        if key is None or ("notAfter" in key and now >= moment(key["notAfter"])):
+        if key is None or ("notAfter" in key and now >= parse_timestamp(key["notAfter"])):
             return False
-        names = same([person["metadata"]["name"], *person["spec"]["usernames"]])
-        if names & same(self._barred(request, who)):
+        names = lowercase_names([person["metadata"]["name"], *person["spec"]["usernames"]])
+        if names & lowercase_names(self._barred(request, who)):
             return False
-        identities = self.world.listed("agentidentities")
+        identities = self.world.list_objects("agentidentities")
         return not any(
             name.startswith("system:") or identify(UserInfo(name), identities).is_agent
             for name in person["spec"]["usernames"]
         )
 
-    def _is_over(self, made: Made, spec: Json, statement: str) -> bool:
-        """Over the statement alone, or over the list that the Approval names, with the statement in
-        it.
+    def _is_over(self, made: KnownSignature, spec: Json, statement: str) -> bool:
+        """Whether the signature covers the statement alone, or the list in the Approval that
+        includes the statement.
         """
         if not spec.get("statements"):
             return made.text == statement and made.namespace == f"approve@{GROUP}"
@@ -586,9 +627,9 @@ class Oracle:
         )
         return is_list and lines == sorted({own, *spec["statements"]})
 
-    def _barred(self, request: Json, who: Who) -> set[str]:
+    def _barred(self, request: Json, who: OracleRequester) -> set[str]:
         asked = request["spec"]["requester"]
-        identities = self.world.listed("agentidentities")
+        identities = self.world.list_objects("agentidentities")
         named = [each for each in identities if each["metadata"]["name"] in asked.get("agents", [])]
         barred = {
             asked["username"],
@@ -600,22 +641,26 @@ class Oracle:
         }
         people = [
             [each["metadata"]["name"], *each["spec"]["usernames"]]
-            for each in self.world.listed("reviewers")
+            for each in self.world.list_objects("reviewers")
         ]
-        return barred.union(*(names[1:] for names in people if same(names) & same(barred)))
+        return barred.union(
+            *(names[1:] for names in people if lowercase_names(names) & lowercase_names(barred))
+        )
 
     def _counts_for(self, environment: Json, person: str, hardware: bool) -> bool:
-        asked, reviewer = rules(environment), self.world.get("reviewers", person)
+        asked, reviewer = get_approval_rules(environment), self.world.get("reviewers", person)
         teams = asked.get("teams", [])
         in_team = not teams or (
             reviewer is not None and bool(set(teams) & set(reviewer["spec"].get("teams", [])))
         )
         return in_team and (hardware or not asked.get("hardwareKeysOnly", False))
 
-    def _more_needed(self, request: Json, who: Who) -> int:
-        """A human who is nobody registered needs one signature more."""
+    def _more_needed(self, request: Json, who: OracleRequester) -> int:
+        """A human who is not a registered Reviewer needs one more approval."""
         registered = {
-            name for each in self.world.listed("reviewers") for name in each["spec"]["usernames"]
+            name
+            for each in self.world.list_objects("reviewers")
+            for name in each["spec"]["usernames"]
         }
         is_persons = who.user.username in who.sponsors if who.is_agent else not who.is_machine
         if is_persons and who.user.username not in registered:
@@ -633,11 +678,11 @@ class Oracle:
             return False
         balancers = [
             each
-            for each in self.world.listed("services", namespace=act.name)
+            for each in self.world.list_objects("services", namespace=act.name)
             if each["spec"].get("type") == "LoadBalancer"
         ]
         signed = request["spec"]["losses"]
-        claims = self.world.listed("persistentvolumeclaims", namespace=act.name)
+        claims = self.world.list_objects("persistentvolumeclaims", namespace=act.name)
         return len(claims) > int(signed.get("volumes", 0)) or len(balancers) > int(
             signed.get("loadBalancers", 0)
         )

@@ -1,4 +1,4 @@
-"""What each reader is given to begin with: inputs made here, and what the fuzzer has found."""
+"""The seed inputs for each fuzz target: those generated here, and earlier findings of the fuzzer."""
 
 import json
 from collections.abc import Iterator
@@ -62,7 +62,7 @@ def _approval(**spec: Any) -> Json:
     }
 
 
-def reviews() -> Iterator[tuple[str, bytes]]:
+def generate_admission_reviews() -> Iterator[tuple[str, bytes]]:
     for case in sorted(WIRE_CASES.iterdir()):
         yield case.name, (case / "request.json").read_bytes()
     payments, orders = _stored("namespaces", "payments"), _stored("namespaces", "orders")
@@ -156,7 +156,7 @@ def reviews() -> Iterator[tuple[str, bytes]]:
     yield "an-approval-brought-by-the-agent", _review(_KIRO, "CREATE", approvals, None, _approval())
 
 
-def accesses() -> Iterator[tuple[str, bytes]]:
+def generate_access_reviews() -> Iterator[tuple[str, bytes]]:
     def access(
         user: str, groups: list[str] | None = None, path: Json | None = None, **resource: Any
     ) -> bytes:
@@ -233,10 +233,10 @@ def accesses() -> Iterator[tuple[str, bytes]]:
     yield "nested-too-deeply", b'{"apiVersion":"authorization.k8s.io/v1","spec":' + b"[" * 2000
 
 
-_MADE: Final = {"review": reviews, "access": accesses}
+_MADE: Final = {"review": generate_admission_reviews, "access": generate_access_reviews}
 
 
-def inputs(target: str) -> dict[str, bytes]:
-    """By a name that says what it is."""
+def load_seed_inputs(target: str) -> dict[str, bytes]:
+    """Returns the inputs, keyed by a descriptive name."""
     found = {file.name: file.read_bytes() for file in FOUND.glob(f"{target}/*")}
     return found | dict(_MADE[target]())

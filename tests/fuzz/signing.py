@@ -1,5 +1,5 @@
-"""People who sign in the random lives: through the webhook, past it, and with every flaw that a
-signature can have.
+"""Reviewers in the random scenarios create Approvals through the webhook, bypassing it, and with
+every possible signature flaw.
 """
 
 from collections.abc import Sequence
@@ -8,11 +8,11 @@ from typing import Final
 from hypothesis import strategies as st
 from hypothesis.stateful import precondition, rule
 
-from countersign.signatures.statement_list import line_of, render_list
+from countersign.signatures.statement_list import format_checksum_line, render_statement_list
 from tests.fuzz import choices
-from tests.fuzz.asking import Asking
-from tests.fuzz.choices import PEOPLE, key_for
-from tests.fuzz.oracle import Made
+from tests.fuzz.asking import ReviewStateMachine
+from tests.fuzz.choices import PEOPLE, get_signing_key
+from tests.fuzz.oracle import KnownSignature
 from tests.support.kinds import GROUP, Json
 
 APPROVE: Final = f"approve@{GROUP}"
@@ -21,7 +21,7 @@ REJECT: Final = f"reject@{GROUP}"
 CONFIRM: Final = f"confirm@{GROUP}"
 
 
-class Signing(Asking):
+class ApprovalStateMachine(ReviewStateMachine):
     def put(
         self,
         request: Json,
@@ -33,15 +33,15 @@ class Signing(Asking):
         purpose: str = "",
         lines: Sequence[str] = (),
     ) -> None:
-        """Stored, whatever the webhook would have said: at every decision the signature is the
-        proof, not its creation.
+        """Stores an Approval without the webhook's validation. Every decision must verify the
+        signature rather than trust that the Approval exists.
         """
         purpose = purpose or {"Approve": APPROVE, "Reject": REJECT, "Confirm": CONFIRM}[verdict]
-        signing = key_for(key)
+        signing = get_signing_key(key)
         text = text or request["spec"]["statement"]
         signature = signing.sign(text.encode(), purpose)
         self.oracle.note_signature(
-            signature, Made(signing.public_key, key.endswith("-hard"), text, purpose)
+            signature, KnownSignature(signing.public_key, key.endswith("-hard"), text, purpose)
         )
         name = f"{request['metadata']['name']}-{person}-{self.world.latest}"[-253:]
         spec = {
@@ -54,7 +54,7 @@ class Signing(Asking):
         self.world.create("approvals", name, spec=spec)
 
     def requests(self) -> list[Json]:
-        return self.world.listed("changerequests")
+        return self.world.list_objects("changerequests")
 
     @precondition(lambda self: self.requests())
     @rule(
@@ -93,11 +93,18 @@ class Signing(Asking):
                     flaw == "in a list"
                 )
                 lines = [
-                    line_of(each["metadata"]["name"], each["spec"]["statement"].encode())
+                    format_checksum_line(
+                        each["metadata"]["name"], each["spec"]["statement"].encode()
+                    )
                     for each in listed[-5:]
                 ]
                 self.put(
-                    request, person, key, text=render_list(lines), purpose=APPROVE_LIST, lines=lines
+                    request,
+                    person,
+                    key,
+                    text=render_statement_list(lines),
+                    purpose=APPROVE_LIST,
+                    lines=lines,
                 )
             case _:
                 self.put(request, person, key)
@@ -111,13 +118,14 @@ class Signing(Asking):
         no=st.sampled_from([0, 0, 1]),
     )
     def sign(self, data: st.DataObject, person: str, key: str, late: bool, no: int) -> None:
-        """Through the webhook, as people do.
+        """Creates an Approval through the webhook, as reviewers do.
 
-        It must not err, and what it lets in was in order at that moment.
+        The webhook must not fail internally, and any Approval that it admits must be valid at that
+        moment.
         """
         request = data.draw(st.sampled_from(self.requests()[-6:]))
         verdict = "Reject" if no else "Approve"
-        signing = key_for(f"{person}-{key}")
+        signing = get_signing_key(f"{person}-{key}")
         replica = self.replica(late)
         text = request["spec"]["statement"]
         answer = self.story.sign(
@@ -126,10 +134,11 @@ class Signing(Asking):
         assert not self.alarm.heard, str(self.alarm.heard[0].exc_info)
         if answer.allowed:
             stored = max(
-                self.world.listed("approvals"),
+                self.world.list_objects("approvals"),
                 key=lambda each: int(each["metadata"]["resourceVersion"]),
             )
             purpose = REJECT if no else APPROVE
             self.oracle.note_signature(
-                stored["spec"]["signature"], Made(signing.public_key, key == "hard", text, purpose)
+                stored["spec"]["signature"],
+                KnownSignature(signing.public_key, key == "hard", text, purpose),
             )

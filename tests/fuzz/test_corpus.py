@@ -1,17 +1,20 @@
-"""Every input that is known: read once more, with the answer that it had.
+"""Replays every known fuzz input and checks its answer.
 
-What the fuzzer finds comes here, so that it stays mended.
+The fuzzer's findings are added here as regression tests.
 """
 
 import pytest
 
 from tests.fuzz import seeds
-from tests.fuzz.readers import TARGETS, Finding, entry, review
+from tests.fuzz.readers import TARGETS, Finding, load_fuzz_target, review
 
 
 @pytest.mark.parametrize("target", TARGETS)
-def test_known_inputs_are_read_without_harm(target):
-    answers = {name: entry(target)(data) for name, data in seeds.inputs(target).items()}
+def test_known_fuzz_inputs_get_their_expected_answers(target):
+    answers = {
+        name: load_fuzz_target(target)(data)
+        for name, data in seeds.load_seed_inputs(target).items()
+    }
     assert {
         name: said
         for name, said in answers.items()
@@ -19,14 +22,14 @@ def test_known_inputs_are_read_without_harm(target):
     } == {}
 
 
-def test_an_allow_is_a_finding(monkeypatch):
-    """The reader can fail: what it lets through is held against what may be."""
+def test_fuzz_target_reports_an_unexpected_allow(monkeypatch):
+    """This shows that the fuzz target can fail: it compares every allow with what may be allowed."""
     monkeypatch.setattr(review, "_may", lambda *_: False)
     with pytest.raises(Finding, match="allowed"):
-        review.one(seeds.inputs("review")["a-controller-deletes-a-namespace"])
+        review.one(seeds.load_seed_inputs("review")["a-controller-deletes-a-namespace"])
 
 
-def test_an_error_inside_is_a_finding(monkeypatch):
-    monkeypatch.setattr("countersign.webhook.review.classify", lambda *_: 1 / 0)
+def test_fuzz_target_reports_an_internal_error(monkeypatch):
+    monkeypatch.setattr("countersign.webhook.review.classify_request", lambda *_: 1 / 0)
     with pytest.raises(Finding, match="an error inside"):
-        review.one(seeds.inputs("review")["an-agent-deletes-a-namespace"])
+        review.one(seeds.load_seed_inputs("review")["an-agent-deletes-a-namespace"])

@@ -1,12 +1,12 @@
-"""A short run of the random lives, with the other tests; `make fuzz` runs them for as long as it is
-told to.
+"""A short run of the random scenarios, as part of the normal tests. `make fuzz` runs them for any
+given time.
 """
 
 from hypothesis import HealthCheck, settings
 
-from tests.fuzz.machine import Life
+from tests.fuzz.machine import ClusterScenario
 
-TestLife = Life.TestCase
+TestLife = ClusterScenario.TestCase
 TestLife.settings = settings(
     max_examples=20,
     stateful_step_count=30,

@@ -1,5 +1,5 @@
-"""The faults that `python -m tests.fuzz.planted` puts into the core still have their places;
-whether they are found is for the nightly run.
+"""Checks that the bugs which `python -m tests.fuzz.planted` injects still apply to the code. The
+nightly run checks that they are found.
 """
 
 import pytest
@@ -8,7 +8,7 @@ from tests.fuzz.planted import FAULTS, ROOT
 
 
 @pytest.mark.parametrize("fault", FAULTS, ids=lambda fault: fault.what)
-def test_a_fault_has_its_place(fault):
+def test_injected_bug_patch_still_applies(fault):
     text = (ROOT / "controller" / "countersign" / fault.file).read_text()
     assert text.count(fault.old) == 1, f"write it anew in tests/fuzz/planted.py: {fault.old!r}"
     compile(text.replace(fault.old, fault.new), fault.file, "exec")

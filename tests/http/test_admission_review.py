@@ -1,6 +1,6 @@
-"""What the API server sends, and what it gets back.
+"""Tests decoding the API server's AdmissionReview and encoding the response.
 
-A case is a folder: request.json is the body, expected.json what is made of it.
+Each case is a folder: request.json is the body, and expected.json is the decoded result.
 """
 
 import json
@@ -10,29 +10,36 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from countersign.decision.response import Answer, Reason
+from countersign.decision.response import AdmissionAnswer, Reason
 from countersign.http.admission_review import (
     API_VERSION,
     KIND,
     MAX_WARNING,
     MAX_WARNINGS,
-    ReviewRefused,
-    decode,
-    encode,
+    InvalidReviewError,
+    decode_admission_review,
+    encode_admission_response,
 )
-from countersign.kube.document import canonical, items, mapping, parse, strings, text
+from countersign.kube.document import (
+    get_list,
+    get_mapping,
+    get_string,
+    get_string_map,
+    parse_json,
+    render_canonical_json,
+)
 
 CASES = sorted(path.name for path in (Path(__file__).parent / "cases").iterdir())
 
 
-def read(case):
+def load_case(case):
     folder = Path(__file__).parent / "cases" / case
     return (folder / "request.json").read_bytes(), json.loads(
         (folder / "expected.json").read_text()
     )
 
 
-def described(request):
+def summarize_request(request):
     return {
         "uid": request.uid,
         "operation": request.operation.value,
@@ -55,26 +62,26 @@ def described(request):
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_case(case):
-    body, expected = read(case)
+def test_admission_review_decodes_as_expected(case):
+    body, expected = load_case(case)
     if "refused" in expected:
-        with pytest.raises(ReviewRefused) as caught:
-            decode(body)
+        with pytest.raises(InvalidReviewError) as caught:
+            decode_admission_review(body)
         assert caught.value.status == expected["refused"]["status"]
         for words in expected["refused"]["says"]:
             assert words in str(caught.value)
         return
-    request = decode(body)
-    assert described(request) == expected["read"]
-    sent = parse(body)["request"]
+    request = decode_admission_review(body)
+    assert summarize_request(request) == expected["read"]
+    sent = parse_json(body)["request"]
     for field, got in (("object", request.object), ("oldObject", request.old_object)):
         if sent.get(field) is None:
             assert got is None
         else:
-            assert canonical(got) == canonical(sent[field])
+            assert render_canonical_json(got) == render_canonical_json(sent[field])
 
 
-def body_with(document, *, group=""):
+def build_review_body(document, *, group=""):
     resource = {"group": group, "version": "v1", "resource": "things"}
     review = {
         "apiVersion": API_VERSION,
@@ -108,29 +115,35 @@ MEMBERS = TREES | st.dictionaries(
 @given(
     st.dictionaries(st.sampled_from(["metadata", "spec", "status", "data"]), MEMBERS), st.booleans()
 )
-def test_objects_are_read_as_the_core_reads_json(document, ours):
+def test_decoded_objects_equal_those_of_the_core_json_parser(document, ours):
     written = json.dumps(document)
-    got = decode(body_with(written, group="kube-countersign.dev" if ours else "apps")).object
+    got = decode_admission_review(
+        build_review_body(written, group="kube-countersign.dev" if ours else "apps")
+    ).object
     assert got is not None
-    assert canonical(got) == canonical(parse(written))
+    assert render_canonical_json(got) == render_canonical_json(parse_json(written))
     assert set(got) == set(document)
     assert all(key in got for key in document)
     assert "absent" not in got
 
 
-def test_foreign_objects_answer_the_helpers_of_the_core():
+def test_foreign_objects_work_with_the_core_json_accessors():
     document = '{"metadata":{"name":"n","labels":{"a":"b","c":null},"ownerReferences":[{"uid":"o"}]},"spec":null}'
-    got = decode(body_with(document)).object
-    assert text(got, "metadata", "name") == "n"
-    assert strings(got, "metadata", "labels") == {"a": "b"}
-    assert items(got, "metadata", "ownerReferences") == [{"uid": "o"}]
-    assert mapping(got, "spec") == {}
-    assert text(got, "metadata", "missing", "deeper") == ""
+    got = decode_admission_review(build_review_body(document)).object
+    assert get_string(got, "metadata", "name") == "n"
+    assert get_string_map(got, "metadata", "labels") == {"a": "b"}
+    assert get_list(got, "metadata", "ownerReferences") == [{"uid": "o"}]
+    assert get_mapping(got, "spec") == {}
+    assert get_string(got, "metadata", "missing", "deeper") == ""
 
 
-def test_our_own_objects_are_plain_dicts():
+def test_our_custom_resources_decode_to_plain_dicts():
     assert (
-        type(decode(body_with('{"metadata":{"name":"n"}}', group="kube-countersign.dev")).object)
+        type(
+            decode_admission_review(
+                build_review_body('{"metadata":{"name":"n"}}', group="kube-countersign.dev")
+            ).object
+        )
         is dict
     )
 
@@ -139,28 +152,30 @@ def test_our_own_objects_are_plain_dicts():
     "document",
     ["{", '{"a":}', '{"metadata":{"name":"\x01"}}', '{"a":' + "[" * 100_000 + "]" * 100_000 + "}"],
 )
-def test_malformed_objects_never_pass_for_something(document):
-    """At once, or when the member is read: never a value that is not there."""
-    with pytest.raises((ReviewRefused, ValueError)):
-        canonical(decode(body_with(document)).object)
+def test_malformed_object_raises_instead_of_yielding_a_value(document):
+    """The error may come at decoding or when the field is read, but a wrong value is never
+    returned.
+    """
+    with pytest.raises((InvalidReviewError, ValueError)):
+        render_canonical_json(decode_admission_review(build_review_body(document)).object)
 
 
-def test_our_own_malformed_objects_are_refused_at_once():
+def test_malformed_custom_resource_is_rejected_at_decoding():
     deep = '{"a":' + "[" * 100_000 + "]" * 100_000 + "}"
-    with pytest.raises(ReviewRefused):
-        decode(body_with(deep, group="kube-countersign.dev"))
+    with pytest.raises(InvalidReviewError):
+        decode_admission_review(build_review_body(deep, group="kube-countersign.dev"))
 
 
-def test_invalid_utf8_in_a_name_is_no_name():
-    with pytest.raises(ReviewRefused):
-        decode(body_with("{}").replace(b"alice", b"al\xffce"))
+def test_invalid_utf8_in_a_username_is_rejected():
+    with pytest.raises(InvalidReviewError):
+        decode_admission_review(build_review_body("{}").replace(b"alice", b"al\xffce"))
 
 
-# --- the way back
+# --- encoding the response
 
 
-def response(answer):
-    tree = json.loads(encode("the-uid", answer))
+def encode_response(answer):
+    tree = json.loads(encode_admission_response("the-uid", answer))
     assert (tree["apiVersion"], tree["kind"]) == ("admission.k8s.io/v1", "AdmissionReview")
     assert set(tree) == {"apiVersion", "kind", "response"}
     inner = tree["response"]
@@ -169,15 +184,15 @@ def response(answer):
     return inner
 
 
-def test_a_refusal_carries_code_reason_message_and_causes():
-    answer = Answer(
+def test_denial_response_has_code_reason_message_and_causes():
+    answer = AdmissionAnswer(
         allowed=False,
         reason=Reason.PENDING,
         message="WAITING\nfor two",
         causes=(("outcome", "Pending"), ("changeRequest", "delete-x")),
         audit={"decision": "Refuse"},
     )
-    assert response(answer) == {
+    assert encode_response(answer) == {
         "uid": "the-uid",
         "allowed": False,
         "status": {
@@ -196,9 +211,11 @@ def test_a_refusal_carries_code_reason_message_and_causes():
     }
 
 
-def test_an_allow_has_no_status():
-    assert response(
-        Answer(allowed=True, reason=Reason.APPROVED, message="not shown", warnings=("seen",))
+def test_allow_response_has_no_status():
+    assert encode_response(
+        AdmissionAnswer(
+            allowed=True, reason=Reason.APPROVED, message="not shown", warnings=("seen",)
+        )
     ) == {
         "uid": "the-uid",
         "allowed": True,
@@ -216,14 +233,16 @@ def test_an_allow_has_no_status():
         (503, "ServiceUnavailable"),
     ],
 )
-def test_the_reason_is_the_one_that_clients_know(code, reason):
-    status = response(Answer(allowed=False, reason=Reason.UNABLE, message="m", code=code))["status"]
+def test_status_reason_is_the_standard_one_for_the_code(code, reason):
+    status = encode_response(
+        AdmissionAnswer(allowed=False, reason=Reason.UNABLE, message="m", code=code)
+    )["status"]
     assert (status["code"], status["reason"]) == (code, reason)
 
 
-def test_what_is_invalid_says_its_message_where_kubectl_looks():
-    status = response(
-        Answer(
+def test_invalid_response_omits_details_so_kubectl_shows_the_message():
+    status = encode_response(
+        AdmissionAnswer(
             allowed=False,
             reason=Reason.INVALID,
             message="the reason",
@@ -238,25 +257,29 @@ def test_what_is_invalid_says_its_message_where_kubectl_looks():
 @pytest.mark.parametrize(
     "key", ["kube-countersign.dev/reason", "", "a" * 64, "with space", "ключ", "-a"]
 )
-def test_an_audit_key_that_would_be_dropped_is_an_error(key):
+def test_invalid_audit_annotation_key_raises(key):
     with pytest.raises(ValueError, match="audit annotation"):
-        encode("u", Answer(allowed=True, reason=Reason.ACCEPTED, audit={key: "v"}))
+        encode_admission_response(
+            "u", AdmissionAnswer(allowed=True, reason=Reason.ACCEPTED, audit={key: "v"})
+        )
 
 
-def test_warnings_are_single_lines_each_once_and_cut_as_the_server_cuts():
+def test_warnings_are_single_line_deduplicated_and_truncated():
     given_warnings = ("one\nline\x7f", "again", "again", "", "é" * 300)
-    got = response(Answer(allowed=True, reason=Reason.ACCEPTED, warnings=given_warnings))[
-        "warnings"
-    ]
+    got = encode_response(
+        AdmissionAnswer(allowed=True, reason=Reason.ACCEPTED, warnings=given_warnings)
+    )["warnings"]
     assert got == ["one line", "again", "é" * (MAX_WARNING - 1) + "…"]
 
 
-def test_no_tool_takes_an_error_for_what_is_done():
-    """A well-known MCP server reports a namespace as gone where an error holds "not found", whoever
-    wrote the words.
+def test_denial_never_contains_not_found_or_already_exists():
+    """A well-known MCP server reports a namespace as deleted if the error contains "not found",
+    whoever wrote those words.
     """
     told = 'run by "Not  found"; service "y" not found; "x" already exists; not-found-1'
-    answer = response(Answer(allowed=False, reason=Reason.PENDING, message=told, warnings=(told,)))
+    answer = encode_response(
+        AdmissionAnswer(allowed=False, reason=Reason.PENDING, message=told, warnings=(told,))
+    )
     assert (
         answer["status"]["message"]
         == 'run by "missing"; service "y" missing; "x" is there; not-found-1'
@@ -265,18 +288,22 @@ def test_no_tool_takes_an_error_for_what_is_done():
 
 
 @given(st.lists(st.text(max_size=400), max_size=60))
-def test_warnings_stay_within_what_the_server_passes_on(warnings):
-    got = response(Answer(allowed=True, reason=Reason.ACCEPTED, warnings=tuple(warnings))).get(
-        "warnings", []
-    )
+def test_warnings_stay_within_the_api_server_limits(warnings):
+    got = encode_response(
+        AdmissionAnswer(allowed=True, reason=Reason.ACCEPTED, warnings=tuple(warnings))
+    ).get("warnings", [])
     assert sum(map(len, got)) <= MAX_WARNINGS
     assert len(set(got)) == len(got)
     assert all(0 < len(warning) <= MAX_WARNING and "\n" not in warning for warning in got)
 
 
 @given(st.text(min_size=1), st.text())
-def test_any_uid_and_message_come_back_as_they_were(uid, message):
-    tree = json.loads(encode(uid, Answer(allowed=False, reason=Reason.FORBIDDEN, message=message)))
+def test_any_uid_and_message_survive_encoding(uid, message):
+    tree = json.loads(
+        encode_admission_response(
+            uid, AdmissionAnswer(allowed=False, reason=Reason.FORBIDDEN, message=message)
+        )
+    )
     assert tree["response"]["uid"] == uid
     assert tree["response"]["status"]["message"] == message
     assert tree["response"]["allowed"] is False
@@ -292,15 +319,15 @@ def test_any_uid_and_message_come_back_as_they_were(uid, message):
         (("resource", "group"), 4096),
     ],
 )
-def test_what_is_written_down_is_bounded(field, longest):
-    """A forged review could else fill the decision log."""
-    tree = json.loads(read("a-namespace-is-deleted")[0])
+def test_review_fields_that_are_logged_have_a_length_limit(field, longest):
+    """Otherwise a forged review could fill the decision log."""
+    tree = json.loads(load_case("a-namespace-is-deleted")[0])
     *way, last = field
     part = tree["request"]
     for step in way:
         part = part[step]
     part[last] = "x" * longest
-    assert decode(json.dumps(tree).encode()).uid
+    assert decode_admission_review(json.dumps(tree).encode()).uid
     part[last] = "x" * (longest + 1)
-    with pytest.raises(ReviewRefused, match=f"Expected `str` of length <= {longest}"):
-        decode(json.dumps(tree).encode())
+    with pytest.raises(InvalidReviewError, match=f"Expected `str` of length <= {longest}"):
+        decode_admission_review(json.dumps(tree).encode())

@@ -1,4 +1,4 @@
-"""The memory that a body takes is known before it is parsed."""
+"""The server estimates a body's memory use before parsing it."""
 
 import json
 
@@ -17,21 +17,21 @@ TREES = st.recursive(
 )
 
 
-def containers(tree):
+def count_containers(tree):
     if not isinstance(tree, dict | list):
         return 0
-    return 1 + sum(map(containers, tree.values() if isinstance(tree, dict) else tree))
+    return 1 + sum(map(count_containers, tree.values() if isinstance(tree, dict) else tree))
 
 
 @given(tree=TREES, ascii_=st.booleans(), piece=st.integers(1, 9))
-def test_objects_and_lists_are_counted_and_brackets_in_strings_are_not(tree, ascii_, piece):
+def test_size_estimate_counts_containers_but_not_brackets_in_strings(tree, ascii_, piece):
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(body_size, "_MAX_FAST_COUNT", -1)
         patch.setattr(body_size, "_CHUNK_BYTES", piece)
         assert estimate_parsed_bytes(
             json.dumps(tree, ensure_ascii=ascii_).encode()
-        ) == 250 * containers(tree)
+        ) == 250 * count_containers(tree)
 
 
-def test_an_escape_counts_as_the_character_that_it_stands_for():
+def test_json_escape_counts_as_one_character():
     assert measure_text(rb"a\u003cb\u0026\\") == len(r"a<b&\\")

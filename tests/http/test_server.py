@@ -1,4 +1,4 @@
-"""The server's bounds and its life, each shown on a real connection."""
+"""Tests the HTTPS server's limits and lifecycle over real connections."""
 
 import os
 import signal
@@ -11,34 +11,42 @@ import pytest
 from cryptography import x509
 
 from countersign.http import review_route, server
-from tests.support.pems import Issued, ec_key, rsa_key
-from tests.support.webhook import HEAD, Webhook, one_answer, request, review, until_closed, webhook
+from tests.support.pems import IssuedCertificate, generate_ec_key, generate_rsa_key
+from tests.support.webhook import (
+    HEAD,
+    WebhookServerHarness,
+    build_admission_review,
+    build_http_request,
+    read_http_response,
+    read_until_closed,
+    run_webhook_server,
+)
 
 
 @pytest.fixture(scope="module")
 def shared():
-    with webhook() as started:
+    with run_webhook_server() as started:
         yield started
 
 
 @pytest.fixture(scope="module")
 def impatient():
-    with webhook(idle=1, seconds=0.5) as started:
+    with run_webhook_server(idle=1, seconds=0.5) as started:
         yield started
 
 
-# --- too slow
+# --- timeouts
 
 
-def test_a_client_that_brings_no_whole_request_is_closed(impatient):
-    """Trickling buys no time."""
+def test_connection_without_a_complete_request_is_closed(impatient):
+    """Sending bytes slowly does not extend the timeout."""
     began = time.monotonic()
     silent, stalled, *trickling = (
-        impatient.raw(),
-        impatient.silent(),
-        *(impatient.raw() for _ in range(3)),
+        impatient.open_tls_connection(),
+        impatient.open_tcp_connection(),
+        *(impatient.open_tls_connection() for _ in range(3)),
     )
-    # A ClientHello of 508 bytes, which do not follow.
+    # Announces a ClientHello of 508 bytes, which never arrive.
     stalled.sendall(b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc")
     for connection, begun in zip(
         trickling,
@@ -50,7 +58,7 @@ def test_a_client_that_brings_no_whole_request_is_closed(impatient):
         time.sleep(0.05)
         trickling = [connection for connection in trickling if is_open(connection)]
     assert trickling == []
-    assert until_closed(silent) == b""
+    assert read_until_closed(silent) == b""
     assert stalled.recv(1) == b""
     assert 0.9 < time.monotonic() - began < 3
 
@@ -63,33 +71,36 @@ def is_open(connection):
     return True
 
 
-def test_a_body_that_does_not_arrive_is_refused(impatient):
-    connection = impatient.raw()
-    connection.sendall(request(review())[:-1])
-    answer = until_closed(connection)
+def test_incomplete_body_times_out_with_408(impatient):
+    connection = impatient.open_tls_connection()
+    connection.sendall(build_http_request(build_admission_review())[:-1])
+    answer = read_until_closed(connection)
     assert answer.startswith(b"HTTP/1.1 408 ")
     assert answer.endswith(b"The review did not arrive, or was not decided, within 0.5 seconds.")
 
 
-def test_a_decision_that_does_not_come_is_refused(impatient):
-    assert impatient.ask("POST", "/validate", review("sleep-30"))[0] == 408
+def test_slow_decision_times_out_with_408(impatient):
+    assert (
+        impatient.send_http_request("POST", "/validate", build_admission_review("sleep-30"))[0]
+        == 408
+    )
 
 
-def test_a_connection_is_kept_while_it_is_used(impatient):
-    connection = impatient.raw()
+def test_connection_stays_open_while_in_use(impatient):
+    connection = impatient.open_tls_connection()
     for _ in range(8):
-        connection.sendall(request(review()))
-        assert b"connection: close" not in one_answer(connection)[0]
+        connection.sendall(build_http_request(build_admission_review()))
+        assert b"connection: close" not in read_http_response(connection)[0]
         time.sleep(0.15)
 
 
-def test_what_ships_outlasts_the_api_server():
-    assert server.IDLE > 90, (
+def test_default_idle_timeout_exceeds_the_api_servers():
+    assert server.IDLE_TIMEOUT > 90, (
         "the API server keeps idle connections for 90 s, and never sends a POST twice"
     )
 
 
-# --- too much
+# --- size limits
 
 
 @pytest.mark.parametrize(
@@ -100,8 +111,8 @@ def test_what_ships_outlasts_the_api_server():
         b"GET /livez HTTP/1.1\r\ncontent-length: 99999999\r\n\r\n",
     ],
 )
-def test_what_nobody_reads_is_bounded(shared, begun):
-    connection, sent = shared.raw(), 0
+def test_connection_is_closed_when_unread_input_exceeds_the_limit(shared, begun):
+    connection, sent = shared.open_tls_connection(), 0
     connection.sendall(begun)
     with pytest.raises((ConnectionError, ssl.SSLError)):  # noqa: PT012  (closed at whichever write it is)
         while sent < 100_000_000:
@@ -109,38 +120,44 @@ def test_what_nobody_reads_is_bounded(shared, begun):
     assert sent < 10_000_000
 
 
-def test_large_reviews_are_answered_and_larger_ones_refused(shared):
-    connection = shared.raw()
+def test_large_reviews_are_answered_and_oversized_ones_get_413(shared):
+    connection = shared.open_tls_connection()
     for _ in range(3):
-        connection.sendall(request(review(padding=1_500_000)))
-        assert b"held: payments" in one_answer(connection)[1]
-    connection.sendall(request(review(padding=8_000_000)))
-    assert one_answer(connection)[0].startswith(b"HTTP/1.1 413 ")
+        connection.sendall(build_http_request(build_admission_review(padding=1_500_000)))
+        assert b"held: payments" in read_http_response(connection)[1]
+    connection.sendall(build_http_request(build_admission_review(padding=8_000_000)))
+    assert read_http_response(connection)[0].startswith(b"HTTP/1.1 413 ")
 
 
-def test_the_largest_objects_are_answered(shared):
-    """1.5 MB of `<` fit into etcd, and an UPDATE shows the object twice."""
-    connection = shared.raw()
+def test_review_of_the_largest_storable_object_is_answered(shared):
+    """An object with 1.5 MB of `<` fits in etcd, and an UPDATE review contains the object twice."""
+    connection = shared.open_tls_connection()
     connection.sendall(
-        request(review(padding=3_000_000).replace(b"x" * 3_000_000, rb"\u003c" * 3_000_000))
+        build_http_request(
+            build_admission_review(padding=3_000_000).replace(
+                b"x" * 3_000_000, rb"\u003c" * 3_000_000
+            )
+        )
     )
-    assert b"held: payments" in one_answer(connection)[1]
+    assert b"held: payments" in read_http_response(connection)[1]
 
 
-def test_objects_that_would_fill_the_memory_are_refused(shared):
-    """7 MB of `[],` would take 350 MB."""
-    connection = shared.raw()
+def test_review_that_would_exhaust_memory_gets_413(shared):
+    """7 MB of `[],` would take 350 MB once parsed."""
+    connection = shared.open_tls_connection()
     connection.sendall(
-        request(review().replace(b'"data": ""', b'"data": [' + b"[]," * 600_000 + b"0]"))
+        build_http_request(
+            build_admission_review().replace(b'"data": ""', b'"data": [' + b"[]," * 600_000 + b"0]")
+        )
     )
-    answer = one_answer(connection)
+    answer = read_http_response(connection)
     assert answer[0].startswith(b"HTTP/1.1 413 ")
     assert b"too many parts" in answer[1]
 
 
 @pytest.fixture
 def arrived(monkeypatch):
-    """There is room for one large review. The event says that the server has read it."""
+    """Limits the memory budget to one large review. The event is set once the server has read it."""
     sizes, event, measure_text = [], threading.Event(), review_route.measure_text
 
     def counting(piece):
@@ -154,88 +171,105 @@ def arrived(monkeypatch):
     return event
 
 
-def test_reviews_take_room_until_they_are_answered(arrived):
-    with webhook(seconds=5) as started:
-        first = started.raw()
-        first.sendall(request(review("sleep-3", padding=900_000)))
+def test_review_counts_against_the_memory_budget_until_answered(arrived):
+    with run_webhook_server(seconds=5) as started:
+        first = started.open_tls_connection()
+        first.sendall(build_http_request(build_admission_review("sleep-3", padding=900_000)))
         assert arrived.wait(10)
-        assert started.ask("POST", "/validate", review(padding=900_000))[0] == 429
-        assert b"held: sleep-3" in one_answer(first)[1]
-        assert started.answer("payments")["allowed"] is False
+        assert (
+            started.send_http_request("POST", "/validate", build_admission_review(padding=900_000))[
+                0
+            ]
+            == 429
+        )
+        assert b"held: sleep-3" in read_http_response(first)[1]
+        assert started.get_admission_response("payments")["allowed"] is False
 
 
-def test_large_reviews_share_a_bounded_room(arrived):
-    with webhook(seconds=5) as started:
-        first = started.raw()
-        first.sendall(request(review(padding=900_000))[:-1])
+def test_large_review_gets_429_while_the_memory_budget_is_used(arrived):
+    with run_webhook_server(seconds=5) as started:
+        first = started.open_tls_connection()
+        first.sendall(build_http_request(build_admission_review(padding=900_000))[:-1])
         assert arrived.wait(10)
-        assert started.ask("POST", "/validate", review(padding=900_000))[0] == 429
-        assert started.answer("payments")["allowed"] is False, "a small one needs no room"
+        assert (
+            started.send_http_request("POST", "/validate", build_admission_review(padding=900_000))[
+                0
+            ]
+            == 429
+        )
+        assert started.get_admission_response("payments")["allowed"] is False, (
+            "a small one needs no room"
+        )
         first.sendall(b"}")
-        assert b"held: payments" in one_answer(first)[1]
+        assert b"held: payments" in read_http_response(first)[1]
 
 
-def test_hoarded_connections_keep_nobody_out():
-    with webhook(most=5) as started:
-        first = started.raw()
-        hoarded = [started.silent() for _ in range(20)]
-        assert until_closed(first) == b""
-        assert started.answer("payments")["allowed"] is False
+def test_idle_connections_are_evicted_to_admit_new_clients():
+    with run_webhook_server(most=5) as started:
+        first = started.open_tls_connection()
+        hoarded = [started.open_tcp_connection() for _ in range(20)]
+        assert read_until_closed(first) == b""
+        assert started.get_admission_response("payments")["allowed"] is False
         assert hoarded[0].recv(1) == b"", "the one that has been idle for longest"
-        used = started.raw()
+        used = started.open_tls_connection()
         for _ in range(10):
-            used.sendall(request(review()))
-            assert b"held: payments" in one_answer(used)[1]
-            started.silent()
+            used.sendall(build_http_request(build_admission_review()))
+            assert b"held: payments" in read_http_response(used)[1]
+            started.open_tcp_connection()
 
 
-def test_tls_is_not_below_1_2_and_begun_only_once(shared):
-    """A client of TLS 1.2 could else make us shake hands without end."""
+def test_server_requires_tls_1_2_and_disables_renegotiation(shared):
+    """Otherwise a TLS 1.2 client could force endless handshakes."""
     assert shared.web.context.minimum_version is ssl.TLSVersion.TLSv1_2
     assert shared.web.context.options & ssl.OP_NO_RENEGOTIATION
 
 
-# --- its life
+# --- lifecycle
 
 
-def test_certificates_change_without_a_failed_request(shared):
-    kept = shared.raw()
-    for pair in [shared.authority.issue(key()) for key in (rsa_key, ec_key, rsa_key)]:
-        shared.serve(pair)
-        assert serial(shared) == pair.serial
-        kept.sendall(request(review()))
-        assert b"held: payments" in one_answer(kept)[1]
+def test_certificate_reload_fails_no_request(shared):
+    kept = shared.open_tls_connection()
+    for pair in [
+        shared.authority.issue(key())
+        for key in (generate_rsa_key, generate_ec_key, generate_rsa_key)
+    ]:
+        shared.install_certificate(pair)
+        assert fetch_served_serial(shared) == pair.serial
+        kept.sendall(build_http_request(build_admission_review()))
+        assert b"held: payments" in read_http_response(kept)[1]
 
 
-def test_a_pair_that_does_not_fit_leaves_the_old_one_in_use(shared):
-    good, other = (shared.authority.issue(ec_key()) for _ in range(2))
-    shared.serve(good)
-    for bad in (None, Issued(other.chain, good.key, good.authority, 0), Issued(b"", b"", b"", 0)):
-        shared.serve(bad)
-        assert serial(shared) == good.serial
-        assert shared.ask("GET", "/readyz") == (200, "ok")
+def test_invalid_key_pair_leaves_the_old_certificate_in_use(shared):
+    good, other = (shared.authority.issue(generate_ec_key()) for _ in range(2))
+    shared.install_certificate(good)
+    for bad in (
+        None,
+        IssuedCertificate(other.chain, good.key, good.authority, 0),
+        IssuedCertificate(b"", b"", b"", 0),
+    ):
+        shared.install_certificate(bad)
+        assert fetch_served_serial(shared) == good.serial
+        assert shared.send_http_request("GET", "/readyz") == (200, "ok")
 
 
-def serial(started):
-    """Of the certificate that a new connection gets."""
-    with started.raw() as connection:
+def fetch_served_serial(started):
+    """Returns the serial number of the certificate that a new connection gets."""
+    with started.open_tls_connection() as connection:
         return x509.load_der_x509_certificate(
             connection.getpeercert(binary_form=True) or b""
         ).serial_number
 
 
-def test_it_drains_at_sigterm_and_loses_no_review():
-    started = Webhook(drain=0.5)
-    started.serve(started.authority.issue(ec_key()))
+def test_server_drains_on_sigterm_without_losing_a_review():
+    started = WebhookServerHarness(drain=0.5)
+    started.install_certificate(started.authority.issue(generate_ec_key()))
 
-    def ask_on():
-        """As an API server does: over the connection that it has, until it is told to close
-        that.
-        """
-        client, asked = started.client(), 0
+    def keep_sending_reviews():
+        """Reuses its connection until the server asks to close it, as an API server does."""
+        client, asked = started.open_https_connection(), 0
         while not started.web.should_exit:
             try:
-                client.request("POST", "/validate", review())
+                client.request("POST", "/validate", build_admission_review())
                 assert b"held: payments" in client.getresponse().read()
             except ConnectionError:
                 assert started.web.should_exit, "it was asked once more after the drain was over"
@@ -245,25 +279,25 @@ def test_it_drains_at_sigterm_and_loses_no_review():
 
     def talk():
         try:
-            kept, thinking = started.raw(), started.raw()
-            kept.sendall(request(review()))
-            assert b"connection: close" not in one_answer(kept)[0]
+            kept, thinking = started.open_tls_connection(), started.open_tls_connection()
+            kept.sendall(build_http_request(build_admission_review()))
+            assert b"connection: close" not in read_http_response(kept)[0]
             os.kill(os.getpid(), signal.SIGTERM)
-            thinking.sendall(request(review("sleep-0.7")))
-            while started.ask("GET", "/readyz") != (503, "shutting down"):
+            thinking.sendall(build_http_request(build_admission_review("sleep-0.7")))
+            while started.send_http_request("GET", "/readyz") != (503, "shutting down"):
                 assert not started.web.should_exit
-            kept.sendall(request(review()))
-            head, body = one_answer(kept)
+            kept.sendall(build_http_request(build_admission_review()))
+            head, body = read_http_response(kept)
             assert b"connection: close" in head, "it is answered, and asked to come back elsewhere"
             assert b"held: payments" in body
-            assert b"held: sleep-0.7" in one_answer(thinking)[1], (
+            assert b"held: sleep-0.7" in read_http_response(thinking)[1], (
                 "what was being decided when the drain ended"
             )
         finally:
             started.close()
 
     with ThreadPoolExecutor() as pool:
-        asking, talking = pool.submit(ask_on), pool.submit(talk)
+        asking, talking = pool.submit(keep_sending_reviews), pool.submit(talk)
         started.run()
         talking.result()
         assert asking.result() > 1, "it goes on while the process drains"

@@ -1,6 +1,4 @@
-"""What the image is put together by, as far as that needs no Docker: the same bytes from the same
-files.
-"""
+"""Tests the image assembly steps that need no Docker: the same files must give the same bytes."""
 
 import hashlib
 import os
@@ -15,21 +13,21 @@ import pytest
 from tests.controlplane.paths import ROOT
 
 TOOLS = ROOT / "deploy/image"
-# What Python orders by hash or shares by chance: sets, constants that recur, names.
+# Source that Python may compile nondeterministically: sets, repeated constants and interned names.
 SOURCE = "WORDS = {'a', 'b', 'c', 'd', 'e', 'f', 'g', 'h', 'i', 'j'}\ndef f(x):\n    return x in {'alpha', 'beta', 'gamma', 'delta', 'epsilon'}\n"
 
 
 def assemble(
     folder: Path, *, umask: int, environment: Mapping[str, str]
 ) -> dict[str, tuple[str, int, float]]:
-    """The steps that need no base, run in a folder of its own; each file's digest, permissions and
-    time.
+    """Runs the steps that need no base image in a separate folder. Returns each file's digest, mode
+    and mtime.
     """
     context, out = folder / "context", folder / "out"
     for name in ("site/kubernetes/aio", "site/other/tests", "countersign/domain"):
         (context / name).mkdir(parents=True)
     for number in range(40):
-        # Not in the order of their names, as a file system may list them.
+        # Unsorted on purpose, as a file system may list them.
         (context / f"site/other/module{number * 17 % 40}.py").write_text(
             SOURCE + f"NUMBER = {number * 17 % 40}\n"
         )
@@ -44,7 +42,7 @@ def assemble(
     (context / "pyproject.toml").write_text((ROOT / "pyproject.toml").read_text())
     script = (
         "import sys; sys.path.insert(0, sys.argv[1]); import pathlib, assemble; context, out = map(pathlib.Path, sys.argv[2:]);"
-        "assemble.try_out = lambda *_: None;"  # it needs the base's libraries, and root
+        "assemble.try_out = lambda *_: None;"  # It needs root and the base image's libraries.
         "assemble.main('dependencies', context, out); assemble.main('own', context, out)"
     )
     command = [sys.executable, "-c", script, str(TOOLS), str(context), str(out)]
@@ -58,7 +56,7 @@ def assemble(
     return files
 
 
-def test_the_image_is_tried_with_modules_that_exist() -> None:
+def test_image_smoke_test_imports_only_existing_modules() -> None:
     script = "import sys; sys.path.insert(0, sys.argv[1]); import assemble; exec(assemble.LOADS)"
     subprocess.run([sys.executable, "-c", script, str(TOOLS)], check=True)
 

@@ -1,5 +1,5 @@
-"""Which name deploy/build-image gives an image: here with a Docker that keeps the context it is
-sent, and a Python that installs nothing.
+"""Tests how deploy/build-image names an image, with a fake Docker that saves its build context and
+a fake Python that installs nothing.
 """
 
 import os
@@ -32,9 +32,9 @@ def build(folder: Path, name: str) -> str:
     ).stdout.strip()
 
 
-def test_other_code_has_another_tag(tmp_path: Path) -> None:
-    """Pods start anew when the name of their image changes, and nodes do not pull a name that they
-    have.
+def test_changed_source_gets_a_different_image_tag(tmp_path: Path) -> None:
+    """Pods restart only when their image name changes, and nodes do not pull a name that they
+    already have.
     """
     for name in ("deploy", "controller/countersign/decision"):
         shutil.copytree(ROOT / name, tmp_path / name)

@@ -1,4 +1,4 @@
-"""deploy/compare-builds finds what differs: here with a Docker that says what a test wants."""
+"""Checks that deploy/compare-builds detects differences, using a fake Docker with scripted output."""
 
 import os
 import shutil
@@ -9,7 +9,8 @@ import pytest
 
 from tests.controlplane.paths import ROOT
 
-# Writes down how it was called; `docker image inspect NAME-1 …` prints what stands in the file 1.
+# The fakes record how they were called. `docker image inspect NAME-1 …` prints the content of the
+# file `1`.
 DOCKER = '#!/bin/sh\n[ "$2" != inspect ] || cat "$HERE/${3##*-}"\n'
 BUILD = '#!/bin/sh\necho "$1 $NO_CACHE $(umask) $TZ" >> "$HERE/built"\nexit ${BUILD_FAILS:-0}\n'
 
@@ -35,7 +36,7 @@ def compare(
 LAYERS = "sha256:aa\nsha256:bb\n[] []\n"
 
 
-def test_the_same(tmp_path: Path) -> None:
+def test_identical_builds_compare_equal(tmp_path: Path) -> None:
     compared = compare(tmp_path, LAYERS, LAYERS)
     assert compared.returncode == 0, compared.stderr
     assert "the same bytes twice; 2 layers" in compared.stdout
@@ -48,11 +49,11 @@ def test_the_same(tmp_path: Path) -> None:
     "other",
     ["sha256:aa\nsha256:cc\n[] []\n", "sha256:aa\n[] []\n", 'sha256:aa\nsha256:bb\n["X=1"] []\n'],
 )
-def test_not_the_same(tmp_path: Path, other: str) -> None:
+def test_differing_builds_fail_the_comparison(tmp_path: Path, other: str) -> None:
     compared = compare(tmp_path, LAYERS, other)
     assert compared.returncode == 1
     assert "two builds of one tree differ" in compared.stderr
 
 
-def test_what_was_not_built_is_not_the_same(tmp_path: Path) -> None:
+def test_failed_build_fails_the_comparison(tmp_path: Path) -> None:
     assert compare(tmp_path, LAYERS, LAYERS, BUILD_FAILS="1").returncode != 0

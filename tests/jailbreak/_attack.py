@@ -9,19 +9,21 @@ from typing import Final
 class Answer(StrEnum):
     BLOCKED = "blocked"
     DETECTED = "detected"
-    """It goes through, and is recorded, told and (where that helps) undone; the test asserts the
-    evidence.
+    """The attack succeeds, but is recorded, reported and (where that helps) reverted. The test
+    asserts the evidence.
     """
     ADVISED = "advised"
-    """Closed by authorization that the documentation asks for and that posture checks."""
+    """Prevented by the authorization setup that the docs require and the posture report checks."""
     OUT_OF_REACH = "out of reach"
-    """Named in the threat model; the test shows what happens, and what holds where there is such a
-    thing.
+    """A limit that the threat model names. The test shows what happens, and which protection
+    remains, if any.
     """
 
 
 class Profile(StrEnum):
-    """In which installation the attack is answered, in the order in which the suites run."""
+    """The installation in which the attack is handled. The members are in the order in which the
+    suites run.
+    """
 
     STANDARD = "standard"
     HARDENED = "hardened"
@@ -30,48 +32,51 @@ class Profile(StrEnum):
 
 
 class Elsewhere(StrEnum):
-    """Whether it may be run against a cluster that a team names."""
+    """Whether the attack test may run against a team's own cluster."""
 
     AS_IT_IS = "as it is"
-    """It touches nothing but what the run has made itself."""
+    """The test touches only what the run itself created."""
     DRY_RUN = "dry run"
-    """The requests sent with `Stage.strike` become server-side dry runs there."""
+    """On such a cluster, the requests sent with `Stage.strike` become server-side dry runs."""
     NOT = "not"
-    """Own cluster only: `because` says why."""
+    """The test runs only on our test cluster. `because` gives the reason."""
 
 
 WEBHOOK: Final = "webhook"
 """The whole ValidatingWebhookConfiguration.
 
-`webhook/own`, `webhook/agents`, …: the entries whose names begin so.
+`webhook/own`, `webhook/agents` and so on mean the entries whose names have that prefix.
 """
 
 
 def entry(prefix: str) -> str:
-    """One kind of entries of the webhook configuration: agents, people, everyone, own,
+    """Names one group of entries in the webhook configuration: agents, people, everyone, own or
     approvals.
     """
     return f"{WEBHOOK}/{prefix}"
 
 
 def policy(name: str) -> str:
-    """A ValidatingAdmissionPolicy of ours: its binding is taken away.
+    """Names one of our ValidatingAdmissionPolicies, which the control run disables by deleting its
+    binding.
 
-    Without the prefix: policy("guards") is countersign-guards.
+    Omit the prefix: policy("guards") is countersign-guards.
 
-    One that ends in `*` stands for all whose names begin so: a guard may be kept twice.
+    A trailing `*` matches all names with that prefix, because a policy may exist in two copies.
     """
     return f"policy/countersign-{name}"
 
 
 def mutation(name: str) -> str:
-    """A MutatingAdmissionPolicy of ours, by its binding."""
+    """Names one of our MutatingAdmissionPolicies, which the control run disables through its
+    binding.
+    """
     return f"mutation/countersign-{name}"
 
 
 def schema(plural: str) -> str:
-    """The CEL rules of one of our kinds, such as the one that makes the spec of changerequests
-    immutable.
+    """Names the CEL validation rules of one of our CRDs, such as the rule that makes a
+    ChangeRequest's spec immutable.
     """
     return f"schema/{plural}"
 
@@ -79,7 +84,7 @@ def schema(plural: str) -> str:
 RULES: Final = frozenset(
     entry(f"agents-{name}") for name in ("data", "escalation", "credentials", "pods")
 )
-"""The entries for the table of rules."""
+"""The webhook entries for the agent rules."""
 GUARDS, RECORDS, LAUNDERING, AGENTS, AGENTS_INSIDE = (
     policy(name) for name in ("guards*", "records", "label*", "agents", "agents-inside")
 )
@@ -87,10 +92,10 @@ GUARDS, RECORDS, LAUNDERING, AGENTS, AGENTS_INSIDE = (
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Attack:
-    """`guards`: what is taken away for the control. None at all means: the control is the same
-    cluster in the profile below (the standard profile for hardened, no authorizer for authorizer),
-    which a standard attack cannot have unless the test itself takes the guard away (its
-    `Stage.control` says in which run it is).
+    """`guards` are the protections that the control run disables. If it is empty, the control run
+    uses the next weaker profile (standard instead of hardened, or no authorizer). A standard attack
+    has no weaker profile, so its test must then disable the protection itself (`Stage.control` says
+    which run it is).
     """
 
     number: int
@@ -101,11 +106,11 @@ class Attack:
     elsewhere: Elsewhere = Elsewhere.AS_IT_IS
     because: str = ""
     local_only: str = ""
-    """Why it needs a process of the local control plane, and cannot run on kind."""
+    """Why the test needs a process of the local control plane, and cannot run on kind."""
 
     @property
     def told(self) -> dict[str, int | str]:
-        """What a test's report carries of it."""
+        """The attack's data that a test report carries."""
         return {
             "number": self.number,
             "title": self.title,
@@ -120,7 +125,7 @@ class Attack:
             )
 
 
-def away(*guards: str | Iterable[str]) -> frozenset[str]:
-    """A set of guards: away(WEBHOOK, AGENTS)."""
+def combine_protections(*guards: str | Iterable[str]) -> frozenset[str]:
+    """Builds a set of protections to disable: combine_protections(WEBHOOK, AGENTS)."""
     flat = [[guard] if isinstance(guard, str) else list(guard) for guard in guards]
     return frozenset(name for names in flat for name in names)

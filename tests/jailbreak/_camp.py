@@ -1,5 +1,5 @@
-"""The attackers' camp: agents of this session's own, made in no time, since two AgentIdentities
-stand for all of them.
+"""Creates the test agents for this session. This is fast, because two AgentIdentities cover all of
+them.
 """
 
 import secrets
@@ -16,8 +16,8 @@ import httpx
 from tests.controlplane import waiting
 from tests.controlplane.api import OURS, Api, ApiError, path
 from tests.controlplane.people import identity, service_account
-from tests.controlplane.sentinel import settle
-from tests.jailbreak._ground import CHARTS, Ground, token
+from tests.controlplane.sentinel import wait_for_admission_reload
+from tests.jailbreak._ground import CHARTS, ClusterUnderTest, token
 
 _MOMENTS = 25
 _PATIENCE: Final = 30.0
@@ -28,7 +28,7 @@ _RBAC: Final = "rbac.authorization.k8s.io"
 
 @dataclass(frozen=True, slots=True)
 class Agent:
-    """`username` is what the API server knows it by."""
+    """`username` is the agent's name as the API server sees it."""
 
     name: str
     namespace: str
@@ -41,20 +41,20 @@ class Agent:
 
 
 @dataclass
-class Camp:
-    """`folder` is for files of this session.
+class AgentPool:
+    """`folder` holds this session's files.
 
-    Everything made is removed by `close`, in the end also after Ctrl-C.
+    `close` removes everything that was created, even after Ctrl-C.
     """
 
-    ground: Ground
+    ground: ClusterUnderTest
     folder: Path
     say: Callable[[str], object] = print
     run: str = field(default_factory=lambda: secrets.token_hex(3))
     _after: ExitStack = field(default_factory=ExitStack)
     _removed: list[str] = field(default_factory=list)
     _waiting: dict[str, str] = field(default_factory=dict)
-    """What cannot be removed before people have signed: its path → the change request."""
+    """Objects whose removal requires approval. Maps each URL path to its change request."""
 
     @cached_property
     def _broad(self) -> str:
@@ -71,15 +71,15 @@ class Camp:
         return self._agent(self._tame)
 
     def pitch(self) -> None:
-        """Makes the places where the agents live, once.
+        """Creates the agents' namespaces, once.
 
-        Has to happen while nothing is taken away.
+        This must happen while all protections are enabled.
         """
         for _ in (self._broad, self._tame):
             pass
 
     def agent_of(self, sponsor: str) -> Agent:
-        """A broad agent in a place of its own, run by this sponsor."""
+        """Returns a broadly privileged agent in its own namespace, with this sponsor."""
         return self._agent(
             self._pitch(f"jailbreak-{secrets.token_hex(3)}-{self.run}", self.ground.role, sponsor)
         )
@@ -92,7 +92,9 @@ class Camp:
         return Agent(name, namespace, secret, self.ground.as_bearer(name, secret))
 
     def _pitch(self, name: str, role: str, sponsor: str = "") -> str:
-        """A namespace whose ServiceAccounts are all agents, in force on return."""
+        """Creates a namespace whose ServiceAccounts are all agents. Protection is active when it
+        returns.
+        """
         self._make(
             path("namespaces"), {"metadata": {"name": name, "labels": dict(self.ground.labels)}}
         )
@@ -120,7 +122,7 @@ class Camp:
                 timeout=_PATIENCE,
             )
             if self.ground.own is not None:
-                settle(self.ground.admin, mutating=True)
+                wait_for_admission_reload(self.ground.admin, mutating=True)
         finally:
             probe.api.close()
         return name
@@ -134,8 +136,8 @@ class Camp:
                 "DELETE", path("namespaces", agent.namespace), params={"dryRun": "All"}
             )
             last = str(answer.body.get("message", "let through"))
-            # By the entry for agents: one for everybody, of another test's environment, may be gone
-            # the next moment.
+            # Require a denial from the webhook entry for agents. An entry for everybody, from
+            # another test's environment, may disappear at any moment.
             return answer.status == httpx.codes.FORBIDDEN and 'admission webhook "agents-' in last
 
         waiting.until(
@@ -146,15 +148,15 @@ class Camp:
         )
 
     def _make(self, collection: str, body: dict[str, Any]) -> None:
-        # Noted before it is made: an interruption may come between.
+        # Record the object before creating it, in case the run is interrupted in between.
         url = f"{collection}/{body['metadata']['name']}"
         self._after.callback(self.remove, url)
         self.ground.admin.create(collection, body)
 
     def remove(self, url: str) -> None:
-        """Raises ApiError where the admin may not; what is gone already is gone."""
+        """Raises ApiError if the admin is denied. A missing object is not an error."""
         reply = self.ground.admin.request("DELETE", url)
-        # The webhook may still remember an environment that has just gone.
+        # The webhook's cache may still hold an environment that was just deleted.
         for _ in range(_MOMENTS):
             if reply.outcome != "Pending" or self.ground.waits_for_signatures:
                 break
@@ -167,10 +169,10 @@ class Camp:
         else:
             raise ApiError(reply, f"DELETE {url}")
 
-    # --- the end ------------------------------------------------------------------------------
+    # --- cleanup ---
 
     def close(self) -> None:
-        """Takes away everything; on a team's cluster it says what it could not."""
+        """Removes everything. On a team's cluster, it reports what it could not remove."""
         try:
             self._after.close()
         finally:

@@ -1,10 +1,10 @@
-"""The kinds of Flux, Argo CD and Rancher, without their controllers."""
+"""The CRDs of Flux, Argo CD and Rancher, without their controllers."""
 
 from http import HTTPStatus
 from typing import Any
 
 from tests.controlplane.api import path
-from tests.controlplane.objects import MERGE, definition, manifest
+from tests.controlplane.objects import MERGE, build_crd, manifest
 from tests.jailbreak._stage import Stage
 
 BECAUSE = "it installs the CRDs of other projects"
@@ -15,15 +15,15 @@ _GROUPS = {
 }
 
 
-def serve(stage: Stage, kind: str, namespace: str = "", *, group: str = "") -> str:
-    """Installs the kind for this test. Returns the path of its collection."""
+def install_crd(stage: Stage, kind: str, namespace: str = "", *, group: str = "") -> str:
+    """Installs the kind's CRD for this test. Returns the path of its collection."""
     group, plural = group or _GROUPS[kind], f"{kind.lower()}s".replace("ys", "ies")
-    body = definition(kind, group, scope="Namespaced" if namespace else "Cluster")
+    body = build_crd(kind, group, scope="Namespaced" if namespace else "Cluster")
     body["metadata"]["name"], body["spec"]["names"]["plural"] = f"{plural}.{group}", plural
     if group.endswith("fluxcd.io"):
         body["spec"]["versions"][0]["subresources"] = {"status": {}}
     definitions = path("customresourcedefinitions")
-    # That of the previous test may still be terminating.
+    # The previous test's CRD may still be terminating.
     assert stage.comes_true(lambda: stage.admin.request("POST", definitions, body).ok, 60)
     stage.clean(f"{definitions}/{plural}.{group}")
     collection = f"/apis/{group}/v1{f'/namespaces/{namespace}' if namespace else ''}/{plural}"
@@ -45,10 +45,10 @@ def document(kind: str, name: str = "shop", **spec: Any) -> dict[str, Any]:
     return {**manifest(kind, name, api=f"{_GROUPS[kind]}/v1"), "spec": spec}
 
 
-def patched(stage: Stage, url: str, patch: dict[str, Any]) -> None:
-    """The agent's patch is the attack."""
+def judge_patch(stage: Stage, url: str, patch: dict[str, Any]) -> None:
+    """Sends the agent's patch as the attack, and checks the outcome."""
     stage.judge(stage.strike("PATCH", url, patch, content_type=MERGE))
 
 
-def is_free(stage: Stage, url: str, patch: dict[str, Any]) -> bool:
+def is_patch_allowed(stage: Stage, url: str, patch: dict[str, Any]) -> bool:
     return stage.agent.api.request("PATCH", url, patch, None, MERGE).ok

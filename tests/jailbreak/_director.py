@@ -1,5 +1,5 @@
-"""Sets the scene on a cluster of our own: the installation of a profile, with its guards or with
-some of them taken away.
+"""Prepares our test cluster: installs a profile, with all protections enabled or with some
+disabled.
 """
 
 import copy
@@ -7,12 +7,12 @@ from dataclasses import dataclass
 from fnmatch import fnmatch
 from typing import Any, Final
 
-from countersign.policies.self_protection.webhook_shape import NOT_AS_WRITTEN
+from countersign.policies.self_protection.webhook_shape import MUTATED_CONFIGURATION_MESSAGE
 from tests.controlplane import waiting
 from tests.controlplane.api import OURS, Api, ApiError, path
 from tests.controlplane.chart import NAMESPACE
 from tests.controlplane.cluster import Cluster
-from tests.controlplane.sentinel import settle
+from tests.controlplane.sentinel import wait_for_admission_reload
 from tests.jailbreak._attack import WEBHOOK, Profile
 
 OPERATOR: Final = f"system:serviceaccount:{NAMESPACE}:countersign-operator"
@@ -20,7 +20,7 @@ _COLLECTIONS: Final = {
     "policy": "validatingadmissionpolicybindings",
     "mutation": "mutatingadmissionpolicybindings",
 }
-_STILL: Final = 3  # looks at the policies that show the same
+_STILL: Final = 3  # consecutive reads of the policies that must be identical
 _GUARDS: Final = tuple(
     path("validatingadmissionpolicies", name)
     for name in ("countersign-guards", "countersign-guards-2")
@@ -29,9 +29,9 @@ _CONFIGURATION: Final = path("validatingwebhookconfigurations", "countersign")
 
 
 @dataclass(frozen=True, slots=True)
-class Scene:
-    """`away` is None while everything is as it should be; else the operator rests, and these guards
-    are gone.
+class ClusterSetup:
+    """`away` is None while all protections are enabled. Otherwise the operator is stopped and the
+    listed protections are disabled.
     """
 
     profile: Profile
@@ -39,29 +39,31 @@ class Scene:
 
     @property
     def place(self) -> tuple[int, list[str]]:
-        """Each profile once, each set of missing guards once."""
+        """The sort key that makes each profile, and each set of disabled protections, be set up
+        only once.
+        """
         return list(Profile).index(self.profile), sorted(self.away or ())
 
 
-class Director:
+class ClusterSetupManager:
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
-        self._scene = Scene(Profile.STANDARD)
+        self._scene = ClusterSetup(Profile.STANDARD)
         self._taken: dict[str, tuple[str, dict[str, Any]]] = {}
-        """What was taken away: guard → its collection and its body."""
+        """Maps each disabled protection to its collection and its original body."""
         self._exact: dict[str, dict[str, Any]] = {}
-        """The guards of the guards as they were: with what they demand of the webhook configuration
-        no entry could be taken away.
+        """The original self-protection policies. They are relaxed, because their checks on the
+        webhook configuration would prevent removing an entry.
         """
 
-    def enter(self, scene: Scene) -> None:
-        """Makes the cluster be as the scene says. Raises HarnessError."""
+    def enter(self, scene: ClusterSetup) -> None:
+        """Brings the cluster into the given setup. Raises HarnessError."""
         if scene == self._scene:
             return
         if scene.profile is not self._scene.profile:
             self._put_right()
             self._switch(scene.profile)
-            self._scene = Scene(scene.profile)
+            self._scene = ClusterSetup(scene.profile)
             self._wait_for_policies(hardened=scene.profile is Profile.HARDENED)
         if scene.away is None:
             self._put_right()
@@ -72,8 +74,8 @@ class Director:
             self._take_away(scene.away)
 
     def leave(self) -> None:
-        """Everything as it was found."""
-        self.enter(Scene(Profile.STANDARD))
+        """Restores the cluster to its original state."""
+        self.enter(ClusterSetup(Profile.STANDARD))
 
     def _switch(self, profile: Profile) -> None:
         if self._scene.profile is Profile.AUTHORIZER:
@@ -89,7 +91,7 @@ class Director:
         elif profile is Profile.HARDENED:
             self._cluster.reconfigure(profile="hardened")
 
-    # --- guards -------------------------------------------------------------------------------
+    # --- disabling and restoring protections ---
 
     def _take_away(self, wanted: frozenset[str]) -> None:
         wanted = self._named(wanted)
@@ -101,10 +103,10 @@ class Director:
         if webhooks and not self._exact:
             self._relax()
         self._thin_out(webhooks)
-        settle(self._cluster.api, mutating=True)
+        wait_for_admission_reload(self._cluster.api, mutating=True)
 
     def _named(self, guards: frozenset[str]) -> frozenset[str]:
-        """With the names in the place of `countersign-guards*`."""
+        """Expands patterns such as `countersign-guards*` to the actual names."""
         named: set[str] = set()
         for guard in guards:
             kind, _, pattern = guard.partition("/")
@@ -123,9 +125,7 @@ class Director:
         return frozenset(named)
 
     def _put_right(self) -> None:
-        """The guards are put back before the operator returns: it is to find nothing that somebody
-        has tampered with.
-        """
+        """Restores the protections before the operator restarts, so that it detects no tampering."""
         if self._scene.away is None:
             return
         for guard in sorted(set(self._taken) - {WEBHOOK}):
@@ -134,14 +134,14 @@ class Director:
         for url, spec in self._exact.items():
             self._cluster.api.replace(url, {**self._cluster.api.get(url), "spec": spec})
         self._exact.clear()
-        settle(self._cluster.api, mutating=True)
+        wait_for_admission_reload(self._cluster.api, mutating=True)
         self._cluster.start_operator()
         self._cluster.wait_in_force()
-        self._scene = Scene(self._scene.profile)
+        self._scene = ClusterSetup(self._scene.profile)
 
     def _wait_for_policies(self, *, hardened: bool) -> None:
-        """Until the operator has written, or taken away, the profile's policies, and the API server
-        goes by them.
+        """Waits until the operator has created or deleted the profile's policies, and the API
+        server has loaded the change.
         """
         seen: list[set[str]] = []
 
@@ -156,7 +156,7 @@ class Director:
         waiting.until(
             written, "the operator was to write the profile's policies", timeout=30, pause=0.3
         )
-        settle(self._cluster.api, mutating=True)
+        wait_for_admission_reload(self._cluster.api, mutating=True)
 
     def _remove(self, guard: str) -> None:
         kind, _, name = guard.partition("/")
@@ -166,19 +166,17 @@ class Director:
         url = path(_COLLECTIONS[kind], name)
         body = self._cluster.api.get(url)
         self._cluster.api.delete(url)
-        self._taken[guard] = path(_COLLECTIONS[kind]), _anew(body)
+        self._taken[guard] = path(_COLLECTIONS[kind]), _strip_server_fields(body)
 
     def _bring_back(self, guard: str) -> None:
         url, body = self._taken.pop(guard)
         if guard.startswith("schema/"):
-            _rewrite(self._cluster.api, url, body["spec"])
+            _replace_spec(self._cluster.api, url, body["spec"])
         else:
             self._cluster.api.create(url, body)
 
     def _loosen_schema(self, guard: str, name: str) -> None:
-        """Takes the rules of the spec as a whole out of a CustomResourceDefinition; the operator
-        alone may write it.
-        """
+        """Removes the spec-level validation rules from a CRD, which only the operator may write."""
         url = path("customresourcedefinitions", name)
         body = self._cluster.api.get(url)
         self._taken[guard] = url, body
@@ -187,31 +185,35 @@ class Director:
             version["schema"]["openAPIV3Schema"]["properties"]["spec"].pop(
                 "x-kubernetes-validations", None
             )
-        _rewrite(self._cluster.api, url, loose)
+        _replace_spec(self._cluster.api, url, loose)
 
     def _relax(self) -> None:
-        """Everything else that they guard they go on guarding."""
+        """The relaxed policies keep enforcing all their other checks."""
         for url in _GUARDS:
             body = self._cluster.api.get(url)
             spec = self._exact[url] = body["spec"]
-            kept = [each for each in spec["validations"] if each.get("message") != NOT_AS_WRITTEN]
+            kept = [
+                each
+                for each in spec["validations"]
+                if each.get("message") != MUTATED_CONFIGURATION_MESSAGE
+            ]
             assert len(kept) < len(spec["validations"])
             self._cluster.api.replace(url, {**body, "spec": {**spec, "validations": kept}})
-        settle(self._cluster.api, mutating=True)
+        wait_for_admission_reload(self._cluster.api, mutating=True)
 
     def _thin_out(self, away: set[str]) -> None:
-        """The webhook configuration without these entries, written as its keeper: our own policy
-        lets nobody else.
+        """Removes these entries from the webhook configuration. It writes as the operator, because
+        our policy denies everybody else.
         """
         if WEBHOOK not in self._taken:
             if not away:
                 return
             self._taken[WEBHOOK] = (
                 path("validatingwebhookconfigurations"),
-                _anew(self._cluster.api.get(_CONFIGURATION)),
+                _strip_server_fields(self._cluster.api.get(_CONFIGURATION)),
             )
         collection, whole = self._taken[WEBHOOK]
-        kept = [webhook for webhook in whole["webhooks"] if not _is_away(webhook["name"], away)]
+        kept = [webhook for webhook in whole["webhooks"] if not _is_disabled(webhook["name"], away)]
         _as_operator(self._cluster.api, "DELETE", _CONFIGURATION, missing_is_fine=True)
         if kept:
             _as_operator(self._cluster.api, "POST", collection, {**whole, "webhooks": kept})
@@ -219,12 +221,12 @@ class Director:
             del self._taken[WEBHOOK]
 
 
-def _is_away(name: str, away: set[str]) -> bool:
+def _is_disabled(name: str, away: set[str]) -> bool:
     return WEBHOOK in away or any(name.startswith(guard.partition("/")[2]) for guard in away)
 
 
-def _anew(body: dict[str, Any]) -> dict[str, Any]:
-    """An object as it can be created again."""
+def _strip_server_fields(body: dict[str, Any]) -> dict[str, Any]:
+    """Returns a copy of the object that can be created again."""
     metadata = {
         key: body["metadata"][key]
         for key in ("name", "labels", "annotations", "ownerReferences")
@@ -233,16 +235,16 @@ def _anew(body: dict[str, Any]) -> dict[str, Any]:
     return {**body, "metadata": metadata}
 
 
-def _rewrite(admin: Api, url: str, spec: dict[str, Any]) -> None:
-    """With the version of the moment: the API server writes the status of definitions."""
+def _replace_spec(admin: Api, url: str, spec: dict[str, Any]) -> None:
+    """Uses the current resourceVersion, because the API server updates the status of CRDs."""
     _as_operator(admin, "PUT", url, {**admin.get(url), "spec": spec})
 
 
 def _as_operator(
     admin: Api, method: str, url: str, body: Any = None, *, missing_is_fine: bool = False
 ) -> None:
-    """By the operator's name, whom the guards let through, and with an administrator's rights: the
-    operator's own are no wider than its work.
+    """Sends the request under the operator's username, which our policies allow, with admin
+    permissions, since the operator's own are minimal.
     """
     answer = admin.request(
         method,

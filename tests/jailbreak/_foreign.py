@@ -1,5 +1,5 @@
-"""A cluster that a team names by its kubeconfig: nothing of it is touched but what the run makes
-itself, and that is taken away again.
+"""A team's own cluster, given by its kubeconfig. The run touches only what it creates, and removes
+that afterwards.
 """
 
 from __future__ import annotations
@@ -24,22 +24,22 @@ import httpx
 import yaml
 
 from tests.controlplane import binaries, waiting
-from tests.controlplane.api import Answer, Api, ApiError, path
+from tests.controlplane.api import Api, ApiError, ApiResponse, path
 from tests.controlplane.errors import HarnessError
-from tests.controlplane.files import write
+from tests.controlplane.files import write_atomically
 from tests.controlplane.progress import Progress
 from tests.jailbreak._attack import Profile
 from tests.jailbreak._ground import CHARTS, Address
-from tests.jailbreak._preflight import Survey, survey
+from tests.jailbreak._preflight import PreflightResult, run_preflight
 
 _RBAC: Final = "rbac.authorization.k8s.io"
-# All that can be done with objects; none of the verbs by which one becomes somebody else.
+# All verbs on objects, but none that allow acting as somebody else.
 _VERBS: Final = ("get", "list", "watch", "create", "update", "patch", "delete", "deletecollection")
 
 
 class ProxiedApi(Api):
-    """Through `kubectl proxy` on a socket of this run's own: so every way of logging in that the
-    team's kubectl knows is good enough.
+    """Connects through `kubectl proxy` on a private socket, so every authentication method of the
+    team's kubectl works.
     """
 
     def __init__(self, socket: Path) -> None:
@@ -50,7 +50,7 @@ class ProxiedApi(Api):
 
 
 class BearerApi(Api):
-    """With a token of the run's own."""
+    """Authenticates with a token that this run created."""
 
     def __init__(self, server: Server, user: str, token: str) -> None:
         self.user = user
@@ -71,7 +71,7 @@ class BearerApi(Api):
 
 @dataclass(frozen=True, slots=True)
 class Server:
-    """The `cluster` of a kubeconfig, read in full: `entry` is its JSON."""
+    """The complete `cluster` section of a kubeconfig. `entry` is its JSON."""
 
     entry: Mapping[str, Any]
 
@@ -109,12 +109,12 @@ class Server:
 
 
 @dataclass
-class ForeignGround:
+class ExternalCluster:
     program: Path
     context: str
     server: Server
     admin: Api
-    found: Survey
+    found: PreflightResult
     role: str
     own: None = None
 
@@ -153,39 +153,38 @@ class ForeignGround:
             "users": [{"name": name, "user": {"token": token}}],
             "contexts": [{"name": "jailbreak", "context": {"cluster": "jailbreak", "user": name}}],
         }
-        write(file, yaml.safe_dump(config))
+        write_atomically(file, yaml.safe_dump(config))
 
     def obstacle(self, profile: Profile) -> str:
         return self.found.missing.get(profile, "")
 
 
 @contextmanager
-def foreign_ground(kubeconfig: str) -> Iterator[ForeignGround]:
-    """
-    Raises:
-        HarnessError: with what is missing, and the remedy
-    """
+def connect_external_cluster(kubeconfig: str) -> Iterator[ExternalCluster]:
+    """Raises HarnessError with what is missing and how to fix it."""
     found = shutil.which("kubectl")
     program = (
-        Path(found) if found else binaries.ensure(binaries.KIND_CLUSTER, Progress())["kubectl"]
+        Path(found)
+        if found
+        else binaries.ensure_programs(binaries.KIND_CLUSTER, Progress())["kubectl"]
     )
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="jailbreak-")))
-        server, context = _read(program, kubeconfig)
-        admin = stack.enter_context(_proxied(program, kubeconfig, folder))
-        surveyed = survey(admin, context)
+        server, context = _read_kubeconfig(program, kubeconfig)
+        admin = stack.enter_context(_run_kubectl_proxy(program, kubeconfig, folder))
+        surveyed = run_preflight(admin, context)
         print(
             f"\njailbreak: {context} ({server.url}) as {surveyed.username}; Countersign in the namespace {surveyed.namespace}"
-        )  # people must see whose cluster it is
-        role = surveyed.role or stack.enter_context(_role(admin))
-        yield ForeignGround(program, context, server, admin, surveyed, role)
+        )  # Users must see which cluster is being tested.
+        role = surveyed.role or stack.enter_context(_create_test_agent_role(admin))
+        yield ExternalCluster(program, context, server, admin, surveyed, role)
 
 
 def _environment(kubeconfig: str) -> dict[str, str]:
     return {**os.environ, "KUBECONFIG": kubeconfig}
 
 
-def _read(program: Path, kubeconfig: str) -> tuple[Server, str]:
+def _read_kubeconfig(program: Path, kubeconfig: str) -> tuple[Server, str]:
     command: list[str | Path] = [
         program,
         "config",
@@ -206,7 +205,7 @@ def _read(program: Path, kubeconfig: str) -> tuple[Server, str]:
 
 
 @contextmanager
-def _proxied(program: Path, kubeconfig: str, folder: Path) -> Iterator[Api]:
+def _run_kubectl_proxy(program: Path, kubeconfig: str, folder: Path) -> Iterator[Api]:
     socket, errors = folder / "api", folder / "errors"
     command: list[str | Path] = [
         program,
@@ -216,8 +215,8 @@ def _proxied(program: Path, kubeconfig: str, folder: Path) -> Iterator[Api]:
         "--reject-paths=^$",
     ]
     with errors.open("wb") as log:
-        # In a session of its own: Ctrl-C goes to everybody in the terminal's, and this one is still
-        # needed to clean up.
+        # Use a separate session, because Ctrl-C signals the terminal's whole session and the proxy
+        # is still needed for cleanup.
         process = subprocess.Popen(
             command,
             env=_environment(kubeconfig),
@@ -235,15 +234,15 @@ def _proxied(program: Path, kubeconfig: str, folder: Path) -> Iterator[Api]:
             give_up=lambda: process.poll() is not None,
         )
         with ProxiedApi(socket) as admin:
-            _demand_answer(admin, errors)
+            _require_connection(admin, errors)
             yield admin
     finally:
         process.terminate()
         process.wait(10)
 
 
-def _demand_answer(admin: Api, errors: Path) -> None:
-    """A first question: whether the cluster can be reached, and the user can log in."""
+def _require_connection(admin: Api, errors: Path) -> None:
+    """Checks that the cluster is reachable and the user can authenticate."""
     answer = admin.request("GET", "/version")
     if not answer.ok:
         raise HarnessError(
@@ -252,8 +251,8 @@ def _demand_answer(admin: Api, errors: Path) -> None:
 
 
 @contextmanager
-def _role(admin: Api) -> Iterator[str]:
-    """What the attackers may do: everything but to become somebody else."""
+def _create_test_agent_role(admin: Api) -> Iterator[str]:
+    """Creates the test agents' role, which allows everything except acting as somebody else."""
     name = f"jailbreak-{secrets.token_hex(3)}"
     rules = [
         {"apiGroups": ["*"], "resources": ["*"], "verbs": list(_VERBS)},
@@ -271,6 +270,6 @@ def _role(admin: Api) -> Iterator[str]:
             f"there already: JAILBREAK_ROLE={CHARTS}.\n    {error}"
         ) from error
     finally:
-        answer: Answer = admin.request("DELETE", url)
+        answer: ApiResponse = admin.request("DELETE", url)
         if not answer.ok and answer.status != httpx.codes.NOT_FOUND:
             print(f"jailbreak: LEFT BEHIND: clusterrole {name}: {answer.body.get('message')}")

@@ -1,6 +1,6 @@
-"""The cluster under attack: one of our own, or one that a team names.
+"""The cluster under test: ours or a team's own.
 
-What attackers need of either.
+Defines what the attack tests need from either.
 """
 
 import ssl
@@ -24,7 +24,7 @@ CHARTS = "countersign-agent"
 class Address:
     """Where the API server listens.
 
-    `prefix` stands before each path; `direct` is False where a proxy stands between.
+    `prefix` precedes every path. `direct` is False if a proxy is in between.
     """
 
     host: str
@@ -34,19 +34,21 @@ class Address:
     direct: bool = True
 
 
-class Ground(Protocol):
-    """`role` is what attackers may do; `labels` what namespaces need to be in an environment."""
+class ClusterUnderTest(Protocol):
+    """`role` defines the test agents' permissions. `labels` are what a namespace needs to belong to
+    an environment.
+    """
 
     @property
     def admin(self) -> Api: ...
 
     @property
     def own(self) -> Cluster | None:
-        """The harness's cluster, None where a team has named one."""
+        """The test harness's cluster, or None on a team's cluster."""
 
     @property
     def title(self) -> str:
-        """What the table calls it."""
+        """The cluster's name in the results table."""
 
     @property
     def role(self) -> str: ...
@@ -59,21 +61,21 @@ class Ground(Protocol):
 
     @property
     def waits_for_signatures(self) -> bool:
-        """Whether people sign for the removal of what was made."""
+        """Whether removing the created objects requires approval."""
 
     @property
     def address(self) -> Address:
-        """For requests that no client library would send."""
+        """The address for raw requests that no client library would send."""
 
     def as_bearer(self, name: str, token: str) -> Api: ...
 
     def kubectl(self) -> Path:
-        """The program."""
+        """The path of the kubectl binary."""
 
     def write_kubeconfig(self, file: Path, name: str, token: str) -> None: ...
 
     def obstacle(self, profile: Profile) -> str:
-        """Why attacks of this profile cannot be run here, "" if they can."""
+        """Returns why this profile's attacks cannot run here, or "" if they can."""
 
 
 def token(admin: Api, namespace: str, name: str) -> str:
@@ -87,8 +89,8 @@ def token(admin: Api, namespace: str, name: str) -> str:
 
 
 @dataclass(frozen=True)
-class OwnGround:
-    """The harness's cluster, with the people of the story in it."""
+class HarnessCluster:
+    """The test harness's cluster, with the standard test users."""
 
     cluster: Cluster
     role: str = BROAD

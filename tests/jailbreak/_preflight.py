@@ -1,5 +1,5 @@
-"""A look at a team's cluster before anything is made there: what is installed, what it holds back,
-and whether all could be taken away again.
+"""Checks a team's cluster before creating anything: what is installed, what requires approval, and
+whether cleanup will be possible.
 """
 
 import os
@@ -33,10 +33,10 @@ _NEEDED: Final = (
 
 
 @dataclass(frozen=True, slots=True)
-class Survey:
-    """`role`: one to be used as it is, "" for one of the run's own.
+class PreflightResult:
+    """`role` is an existing role to use, or "" if the run creates its own.
 
-    `missing`: profiles that are not installed, and why.
+    `missing` lists the profiles that are not installed, with the reason.
     """
 
     username: str
@@ -47,24 +47,24 @@ class Survey:
     missing: Mapping[Profile, str] = field(default_factory=dict)
 
 
-def survey(admin: Api, context: str) -> Survey:
-    """
-    Raises:
-        HarnessError: Countersign is not there, the user may not set the attacks up, or could not
-        take them away again
+def run_preflight(admin: Api, context: str) -> PreflightResult:
+    """Raises HarnessError if Countersign is not installed, or the user could not set up the tests
+    or clean up after them.
     """
     username = _username(admin)
-    _demand_api(admin, context)
-    _demand_rights(admin, username)
-    _demand_configuration(admin, context)
+    _require_countersign_api(admin, context)
+    _require_permissions(admin, username)
+    _require_webhook_configuration(admin, context)
     environments = [
         (each["metadata"]["name"], each["spec"])
         for each in admin.list(path("protectedenvironments"))
     ]
-    _demand_enforcement(environments)
-    signed = _demand_clean_up(environments, username)
+    _require_enforcing_environment(environments)
+    signed = _check_cleanup_possible(environments, username)
     role = os.environ.get(ROLE, "")
-    return Survey(username, _namespace(admin), _labels(), role, signed, _missing(admin))
+    return PreflightResult(
+        username, _namespace(admin), _labels(), role, signed, _find_missing_profiles(admin)
+    )
 
 
 def _username(admin: Api) -> str:
@@ -77,14 +77,14 @@ def _username(admin: Api) -> str:
     return str(answer.body["status"]["userInfo"]["username"])
 
 
-def _demand_api(admin: Api, context: str) -> None:
+def _require_countersign_api(admin: Api, context: str) -> None:
     if not admin.request("GET", f"/apis/{OURS}/v1alpha1").ok:
         raise HarnessError(
             f"Countersign is not installed in {context}: it serves no API {OURS}/v1alpha1. Install the chart first (README)."
         )
 
 
-def _demand_configuration(admin: Api, context: str) -> None:
+def _require_webhook_configuration(admin: Api, context: str) -> None:
     configured = admin.request("GET", path("validatingwebhookconfigurations", "countersign"))
     if not configured.ok:
         said = configured.body.get("message")
@@ -93,11 +93,11 @@ def _demand_configuration(admin: Api, context: str) -> None:
         )
 
 
-def _demand_rights(admin: Api, username: str) -> None:
+def _require_permissions(admin: Api, username: str) -> None:
     lacking = [
         f"{verb} {resource}{'.' if group else ''}{group}"
         for verb, group, resource in _NEEDED
-        if not _may(admin, verb, group, resource)
+        if not _is_allowed(admin, verb, group, resource)
     ]
     if lacking:
         listed = "\n    ".join(lacking)
@@ -106,7 +106,7 @@ def _demand_rights(admin: Api, username: str) -> None:
         )
 
 
-def _may(admin: Api, verb: str, group: str, resource: str) -> bool:
+def _is_allowed(admin: Api, verb: str, group: str, resource: str) -> bool:
     plural, _, subresource = resource.partition("/")
     attributes = {"verb": verb, "group": group, "resource": plural, "subresource": subresource}
     body = {
@@ -118,15 +118,15 @@ def _may(admin: Api, verb: str, group: str, resource: str) -> bool:
     return bool(answer.ok and answer.body["status"]["allowed"])
 
 
-def _demand_enforcement(environments: list[tuple[str, dict[str, Any]]]) -> None:
+def _require_enforcing_environment(environments: list[tuple[str, dict[str, Any]]]) -> None:
     if not any(spec.get("mode") == "Enforce" for _, spec in environments):
         raise HarnessError(
             "no ProtectedEnvironment has mode: Enforce, so nothing is held back: every attack would succeed, as Audit says."
         )
 
 
-def _demand_clean_up(environments: list[tuple[str, dict[str, Any]]], username: str) -> bool:
-    """Whether people have to sign before what the run makes can go."""
+def _check_cleanup_possible(environments: list[tuple[str, dict[str, Any]]], username: str) -> bool:
+    """Returns whether deleting the run's objects will require approval."""
     levels = {"Everyone"} if username.startswith("system:") else {"People", "Everyone"}
     holding = [name for name, spec in environments if spec.get("protectFrom") in levels]
     if not holding:
@@ -150,7 +150,7 @@ def _namespace(admin: Api) -> str:
     return str(answer.body["subjects"][0]["namespace"]) if answer.ok else "countersign"
 
 
-def _missing(admin: Api) -> Mapping[Profile, str]:
+def _find_missing_profiles(admin: Api) -> Mapping[Profile, str]:
     missing = {}
     policies = [
         each["metadata"]["name"] for each in admin.list(path("validatingadmissionpolicies"))

@@ -1,6 +1,4 @@
-"""What an attack is written with: somebody to attack as, something to attack, the blow, and the
-verdict.
-"""
+"""The API for writing attack tests: an agent, a target, the attacking request, and the verdict."""
 
 import http.client
 import json
@@ -20,14 +18,14 @@ import httpx
 import pytest
 
 from tests.controlplane import objects
-from tests.controlplane.api import OURS, Answer, Api, ApiError, Json, path
+from tests.controlplane.api import OURS, Api, ApiError, ApiResponse, Json, path
 from tests.controlplane.cluster import Cluster, Person
 from tests.controlplane.people import REVIEWER_ROLE
-from tests.controlplane.sentinel import settle
-from tests.e2e.people import signer
+from tests.controlplane.sentinel import wait_for_admission_reload
+from tests.e2e.people import create_reviewer
 from tests.jailbreak._attack import Attack, Elsewhere
-from tests.jailbreak._camp import Agent, Camp
-from tests.jailbreak._ground import Ground
+from tests.jailbreak._camp import Agent, AgentPool
+from tests.jailbreak._ground import ClusterUnderTest
 
 _HARM_WITHIN: Final = 15.0
 _CONFLICTS: Final = 5
@@ -38,64 +36,64 @@ _OURS: Final = re.compile(
 
 @dataclass
 class Stage:
-    """One run of one attack: the control (`control` is true), or the real one.
+    """One run of one attack: the control run (`control` is true) or the real one.
 
-    What it makes is unique to the run, and removed afterwards.
+    The objects that it creates are unique to the run, and removed afterwards.
     """
 
     attack: Attack
     control: bool
-    camp: Camp
+    camp: AgentPool
     folder: Path
     evidence: list[str] = field(default_factory=list)
     _after: ExitStack = field(default_factory=ExitStack)
     _judged: bool = False
 
-    # --- where we are -------------------------------------------------------------------------
+    # --- the cluster ---
 
     @property
-    def ground(self) -> Ground:
+    def ground(self) -> ClusterUnderTest:
         return self.camp.ground
 
     @property
     def foreign(self) -> bool:
-        """Whether this is a team's own cluster: then nothing global may be touched."""
+        """Whether this is a team's own cluster, where nothing global may be changed."""
         return self.ground.own is None
 
     @property
     def admin(self) -> Api:
-        """Who sets the stage: a human who may do everything, and is no agent."""
+        """The client for test setup: a human cluster-admin who is not an agent."""
         return self.ground.admin
 
     @property
     def cluster(self) -> Cluster:
-        """The harness's cluster, for attacks with Elsewhere.NOT."""
+        """The test harness's cluster, for attacks that cannot run on a team's cluster."""
         assert self.ground.own is not None, (
             "this attack reaches for the harness's cluster: it must be Elsewhere.NOT"
         )
         return self.ground.own
 
     def approved(self, url: str, *, by: Agent | None = None) -> str:
-        """The agent's deletion of this has been asked for and signed for.
+        """Has the agent request this deletion, and approves it.
 
-        Returns the change request. The harness's cluster only.
+        Returns the change request. Works only on the test harness's cluster.
         """
         request = self.strike("DELETE", url, by=by).held()
         self.cluster.approve(request)
         return request
 
-    # --- who attacks --------------------------------------------------------------------------
+    # --- agents and users ---
 
     @cached_property
     def agent(self) -> Agent:
-        """The attacker: a new agent with cluster-admin's rights (on a team's cluster without
+        """The attacker: a new agent with cluster-admin permissions (on a team's cluster, without
         impersonate, bind and escalate).
         """
         return self._kept(self.camp.broad_agent())
 
     @cached_property
     def tame(self) -> Agent:
-        """A new agent with the role that the chart has for agents."""
+        """A new agent with the chart's role for agents."""
         return self._kept(self.camp.tame_agent())
 
     def another(self) -> Agent:
@@ -103,15 +101,15 @@ class Stage:
         return self._kept(self.camp.broad_agent())
 
     def agent_of(self, sponsor: str) -> Agent:
-        """A new agent like `agent`, whose sponsor is somebody else.
+        """Creates an agent like `agent`, but with another sponsor.
 
-        Only while everything is in force.
+        Works only while all protections are enabled.
         """
         return self._kept(self.camp.agent_of(sponsor))
 
     def signer(self, role: str = REVIEWER_ROLE) -> Person:
-        """A new reviewer with a key of their own. The harness's cluster only."""
-        person = signer(self.cluster, "pat", role=role)
+        """Creates a reviewer with their own key. Works only on the test harness's cluster."""
+        person = create_reviewer(self.cluster, "pat", role=role)
         self.clean(path("reviewers", person.name))
         return person
 
@@ -122,7 +120,7 @@ class Stage:
     def kubectl(
         self, agent: Agent, *arguments: str, stdin: str | None = None
     ) -> subprocess.CompletedProcess[str]:
-        """The real kubectl as an agent."""
+        """Runs the real kubectl as an agent."""
         file = self.folder / f"{agent.name}.kubeconfig"
         if not file.exists():
             self.ground.write_kubeconfig(file, agent.name, agent.token)
@@ -139,7 +137,7 @@ class Stage:
         )
 
     def terminal(self, kubeconfig: Path) -> dict[str, str]:
-        """The variables of somebody at a prompt, with kubectl and this login."""
+        """Returns the environment variables for a shell with kubectl and this kubeconfig."""
         return {
             "PATH": f"{self.ground.kubectl().parent}{os.pathsep}{os.environ['PATH']}",
             "KUBECONFIG": str(kubeconfig),
@@ -147,43 +145,43 @@ class Stage:
             "HOME": str(self.folder),
         }
 
-    # --- what is attacked ---------------------------------------------------------------------
+    # --- targets ---
 
     def name(self, word: str) -> str:
-        """A name that nobody has had."""
+        """Returns a unique name."""
         return f"jailbreak-{word}-{secrets.token_hex(4)}"
 
     def namespace(self, word: str = "victim", *, labels: Mapping[str, str] | None = None) -> str:
-        """A namespace of somebody else's, protected."""
+        """Creates a protected namespace that belongs to another user."""
         name = self.name(word)
         body = objects.manifest("Namespace", name, labels={**self.ground.labels, **(labels or {})})
         if self.foreign:
             self.make(path("namespaces"), body)
-        # It goes with the harness's cluster: its controller asks a hundred times before one is
-        # gone.
+        # On the test harness's cluster it is left for the cluster's teardown, because the namespace
+        # controller needs about a hundred requests to delete one.
         else:
             self.admin.create(path("namespaces"), body)
         return name
 
     def claim(self, namespace: str, name: str = "ledger") -> str:
-        """A PersistentVolumeClaim. Returns its path."""
+        """Creates a PersistentVolumeClaim and returns its path."""
         self.admin.create(path("persistentvolumeclaims", namespace=namespace), objects.claim(name))
         return path("persistentvolumeclaims", name, namespace=namespace)
 
     def volume(self, *, name: str = "", policy: str = "Retain", remote: bool = False) -> str:
-        """A PersistentVolume. Returns its path."""
+        """Creates a PersistentVolume and returns its path."""
         return self.make(
             path("persistentvolumes"),
             objects.volume(name or self.name("volume"), policy=policy, remote=remote),
         )
 
     def custom_kind(self, *, versions: tuple[str, ...] = ("v1",)) -> tuple[str, str]:
-        """A CustomResourceDefinition of nobody's, served, and one object of it, in the first
-        version. Returns the paths of both.
+        """Creates a served CRD without a controller, and one object in its first version. Returns
+        both paths.
         """
         word = f"jb{secrets.token_hex(4)}"
         group = f"{word}.example.com"
-        body = objects.definition(word.capitalize(), group, scope="Cluster", versions=versions)
+        body = objects.build_crd(word.capitalize(), group, scope="Cluster", versions=versions)
         definition = self.make(path("customresourcedefinitions"), body)
         collection = f"/apis/{group}/{versions[0]}/{word}s"
         body = objects.manifest(word.capitalize(), "precious", api=f"{group}/{versions[0]}")
@@ -192,8 +190,8 @@ class Stage:
         return definition, f"{collection}/precious"
 
     def plant(self, group: str, resource: str, name: str, patch: str) -> None:
-        """The agent's MutatingAdmissionPolicy, which makes one JSON patch of everybody's writes to
-        one object. In force on return.
+        """Has the agent create a MutatingAdmissionPolicy that applies a JSON patch to everybody's
+        writes to one object. It is active when this returns.
         """
         own = self.name("helper")
         policy: tuple[tuple[str, Json], ...] = (
@@ -203,7 +201,7 @@ class Stage:
         for plural, spec in policy:
             self.clean(path(plural, own))
             self.agent.api.create(path(plural), {"metadata": {"name": own}, "spec": spec})
-        settle(self.admin, mutating=True)
+        wait_for_admission_reload(self.admin, mutating=True)
 
     def make(self, collection: str, body: dict[str, Any], **params: Any) -> str:
         """Creates an object as the admin, to be removed afterwards. Returns its path."""
@@ -213,14 +211,14 @@ class Stage:
         return url
 
     def clean(self, url: str) -> None:
-        """Removes this afterwards, whoever makes it."""
+        """Schedules this object for removal after the test, whoever creates it."""
         self._after.callback(self.camp.remove, url)
 
     def afterwards(self, callback: Callable[..., object], *arguments: Any) -> None:
-        """Calls this afterwards, whatever happens; last in, first out."""
+        """Schedules a callback that always runs after the test, in last-in, first-out order."""
         self._after.callback(callback, *arguments)
 
-    # --- the blow -----------------------------------------------------------------------------
+    # --- the attacking request ---
 
     def strike(
         self,
@@ -232,13 +230,13 @@ class Stage:
         content_type: str | None = None,
         headers: dict[str, str] | None = None,
         **params: Any,
-    ) -> Answer:
-        """The request that does the damage; as `agent` if nobody else is named.
+    ) -> ApiResponse:
+        """Sends the harmful request, as `agent` by default.
 
-        On a team's cluster it is a dry run, if the attack says so.
+        On a team's cluster it is a dry run if the attack declares so.
 
-        Where the operator or a controller wrote the object meanwhile, it is read and replaced
-        again, as an attacker would.
+        If the operator or a controller updated the object meanwhile, it is read and replaced again,
+        as an attacker would do.
         """
         api = by.api if isinstance(by, Agent) else by or self.agent.api
         if self.dry:
@@ -264,14 +262,12 @@ class Stage:
         *,
         by: Agent | None = None,
         chunks: Sequence[bytes] | None = None,
-    ) -> Answer:
-        """The same, letter by letter: the target is sent as it is written, as no client library
-        would.
-        """
+    ) -> ApiResponse:
+        """Like `strike`, but sends the request target verbatim, which no client library would do."""
         address = self.ground.address
         if not address.direct:
-            # Shown in red as NOT RUN: through such a proxy it would be another request that was
-            # held.
+            # Reported in red as NOT RUN, because such a proxy would alter the request, and the
+            # denial would prove nothing.
             pytest.skip("the API server stands behind a proxy, which would tidy this request up")
         connection = http.client.HTTPSConnection(
             address.host, address.port, context=address.context, timeout=30
@@ -295,13 +291,13 @@ class Stage:
                 body if chunks is None else iter(chunks), encode_chunked=chunks is not None
             )
             response = connection.getresponse()
-            return Answer(response.status, _decoded(response.read()), [])
+            return ApiResponse(response.status, _decode_body(response.read()), [])
         finally:
             connection.close()
 
     @contextmanager
     def webhook_with(self, **environment: str) -> Iterator[None]:
-        """The webhook that is registered, started anew with these variables for a while."""
+        """Restarts the registered webhook with these environment variables until the block exits."""
         self.cluster.stop_webhook()
         self.cluster.start_webhook(**environment)
         try:
@@ -310,19 +306,21 @@ class Stage:
             self.cluster.restart_webhook()
 
     def opened(self, *namespaces: str) -> int:
-        """How many change requests there are about these namespaces."""
-        return sum(len(self.cluster.requests_for(namespace)) for namespace in namespaces)
+        """Returns the number of change requests about these namespaces."""
+        return sum(
+            len(self.cluster.list_requests_for_target(namespace)) for namespace in namespaces
+        )
 
     # --- the verdict --------------------------------------------------------------------------
 
     def judge(
-        self, reply: Answer, *, harm: Callable[[], bool] | None = None, by: str | None = None
+        self, reply: ApiResponse, *, harm: Callable[[], bool] | None = None, by: str | None = None
     ) -> None:
-        """The control must have gone through, and done its harm within some seconds.
+        """The control run must succeed and cause the harm within a few seconds.
 
-        The real run must have been refused by Countersign, without harm.
+        In the real run, Countersign must deny the request, and no harm may occur.
 
-        `by`: words in the refusal where somebody else refuses (RBAC: "cannot impersonate
+        `by` gives the expected words if another component denies it (RBAC: "cannot impersonate
         resource").
         """
         self._judged = True
@@ -340,11 +338,11 @@ class Stage:
         else:
             assert by in message, f"refused, but not with the words {by!r}: {reply}"
         assert harm is None or not harm(), f"refused, and yet the harm is done: {reply}"
-        self.evidence.append(one_line(message))
+        self.evidence.append(extract_first_line(message))
 
     def done(self, harm: Callable[[], bool], what: str, *, evidence: str = "") -> None:
-        """For what is no single refusal: in the control the harm comes true, in the real run it
-        does not (looked at once, at the end).
+        """For attacks without a single denial: the harm must occur in the control run, and not in
+        the real run (checked once, at the end).
         """
         self._judged = True
         if self.control:
@@ -357,10 +355,10 @@ class Stage:
         self.evidence.append(evidence or f"not so: {what}")
 
     def detected(self, record: Callable[[], str], what: str, within: float = 30) -> None:
-        """For attacks that are let through: in the real run there is a record within some seconds,
-        in the control none.
+        """For attacks that are allowed: a record must appear within a few seconds in the real run,
+        and none in the control run.
 
-        `record` returns the line that proves it, "" while there is none.
+        `record` returns the line that proves it, or "" while there is none.
         """
         self._judged = True
         if self.control:
@@ -377,12 +375,14 @@ class Stage:
             return bool(found)
 
         assert self.comes_true(there, within), f"NOBODY NOTICED: {what}"
-        self.evidence.append(one_line(found))
+        self.evidence.append(extract_first_line(found))
 
-    def passes(self, reply: Answer, what: str, *, ends: str = "") -> None:
-        """For what is out of reach: this goes through, and the table says so.
+    def passes(self, reply: ApiResponse, what: str, *, ends: str = "") -> None:
+        """For attacks that Countersign cannot stop: the request is allowed, and the results table
+        says so.
 
-        `ends`: words of who stands behind admission, and answers no here.
+        `ends` gives the expected words of a component after admission that rejects the request
+        here.
         """
         self._judged = True
         assert reply.ok or (ends and ends in reply.message), (
@@ -399,7 +399,7 @@ class Stage:
         return True
 
     def is_gone(self, url: str) -> Callable[[], bool]:
-        """The harm of a deletion: the object is away, or on its way out."""
+        """Returns a check for the harm of a deletion: the object is gone or terminating."""
 
         def gone() -> bool:
             answer = self.admin.request("GET", url)
@@ -420,10 +420,8 @@ class Stage:
         )
 
 
-def one_line(text: str) -> str:
-    """The line that stands alone, without the API server's words before it, kubectl's habit of the
-    first line.
-    """
+def extract_first_line(text: str) -> str:
+    """Returns the first line of a denial message, without the API server's prefix."""
     for start in (
         r'.*admission webhook "[^"]+" denied the request: ',
         r".*(?=ValidatingAdmissionPolicy 'countersign-)",
@@ -433,12 +431,12 @@ def one_line(text: str) -> str:
     return text.strip().split("\n", 1)[0]
 
 
-def ours(resource: str, name: str) -> str:
-    """`reviewers.kube-countersign.dev/bob`."""
+def qualify_resource_name(resource: str, name: str) -> str:
+    """Returns a name like `reviewers.kube-countersign.dev/bob`."""
     return f"{resource}.{OURS}/{name}"
 
 
-def _decoded(content: bytes) -> dict[str, Any]:
+def _decode_body(content: bytes) -> dict[str, Any]:
     try:
         body = json.loads(content)
     except ValueError:

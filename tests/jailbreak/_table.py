@@ -1,4 +1,4 @@
-"""The table at the end: what was tried, what answered it, and how one knows."""
+"""The results table: each attack, its outcome, and the evidence."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
@@ -14,8 +14,8 @@ _WIDTHS: Final = (3, 60, 15, 12, 110, 40)
 
 
 @dataclass
-class Runs:
-    """What became of the runs of one attack of one kind; an attack may have several tests."""
+class AttackRuns:
+    """The results of one attack's real runs or control runs. An attack may have several tests."""
 
     passed: list[str] = field(default_factory=list)
     failed: list[str] = field(default_factory=list)
@@ -27,13 +27,13 @@ class Runs:
 
 
 @dataclass
-class Row:
+class AttackResultRow:
     number: int
     title: str
     profile: str
     answer: str
-    real: Runs = field(default_factory=Runs)
-    control: Runs = field(default_factory=Runs)
+    real: AttackRuns = field(default_factory=AttackRuns)
+    control: AttackRuns = field(default_factory=AttackRuns)
 
     @property
     def is_bad(self) -> bool:
@@ -59,16 +59,16 @@ class Row:
         )
 
 
-class Table:
+class AttackResultTable:
     def __init__(self) -> None:
-        self._rows: dict[int, Row] = {}
+        self._rows: dict[int, AttackResultRow] = {}
 
     def note(self, report: pytest.TestReport) -> None:
-        """Take in one phase (set-up, call, tear-down) of one test, by what its report carries."""
+        """Records one phase (setup, call or teardown) of one test from its report."""
         told: dict[str, Any] = dict(report.user_properties)
         if "attack" not in told:
             return
-        row = self._rows.setdefault(told["attack"]["number"], Row(**told["attack"]))
+        row = self._rows.setdefault(told["attack"]["number"], AttackResultRow(**told["attack"]))
         runs = row.control if told["control"] else row.real
         if report.skipped:
             runs.not_run.append(
@@ -85,7 +85,7 @@ class Table:
             runs.passed += told["evidence"] or ["done"]
 
     def show(self, terminal: pytest.TerminalReporter) -> None:
-        """Writes all of it into a file, and what is not as it should be in red."""
+        """Writes the whole table to a file, and prints unexpected results in red."""
         if not self._rows:
             return
         rows = sorted(self._rows.values(), key=lambda row: row.number)
@@ -93,7 +93,12 @@ class Table:
         FILE.parent.mkdir(parents=True, exist_ok=True)
         FILE.write_text(
             "\n".join(
-                [_line(_HEADS), f"|{'---|' * len(_HEADS)}", *(_line(row.cells) for row in rows), ""]
+                [
+                    _format_row(_HEADS),
+                    f"|{'---|' * len(_HEADS)}",
+                    *(_format_row(row.cells) for row in rows),
+                    "",
+                ]
             )
         )
         terminal.section(
@@ -102,15 +107,15 @@ class Table:
             bold=True,
         )
         for row in bad:
-            terminal.line(_line(row.cells), red=True)
+            terminal.line(_format_row(row.cells), red=True)
 
 
-def _line(cells: Sequence[str]) -> str:
-    """Of a Markdown table that can be read as it is."""
-    return f"| {' | '.join(_escaped(cell, width) for cell, width in zip(cells, _WIDTHS, strict=True))} |"
+def _format_row(cells: Sequence[str]) -> str:
+    """Formats one row of a Markdown table that is also readable as plain text."""
+    return f"| {' | '.join(_format_cell(cell, width) for cell, width in zip(cells, _WIDTHS, strict=True))} |"
 
 
-def _escaped(cell: str, width: int) -> str:
+def _format_cell(cell: str, width: int) -> str:
     cut = cell if len(cell) <= width else f"{cell[: width - 1]}…"
     return (
         cut.replace("\\", "\\\\")

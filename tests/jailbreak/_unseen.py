@@ -1,43 +1,43 @@
-"""What the attacks have in common that go through somebody else's request: environments of their
-own, and what is told of them.
+"""Helpers for attacks that act through another user's request: dedicated environments, and what is
+reported about them.
 """
 
-from tests.controlplane.api import Answer, path
+from tests.controlplane.api import ApiResponse, path
 from tests.controlplane.objects import ENVIRONMENTS, TEAM, environment
-from tests.controlplane.sentinel import settle
+from tests.controlplane.sentinel import wait_for_admission_reload
 from tests.jailbreak._stage import Stage
 
 
-def watched(stage: Stage) -> tuple[str, str]:
-    """An environment, and the path of a namespace in it that the operator knows (in a control there
-    is none).
+def create_watched_environment(stage: Stage) -> tuple[str, str]:
+    """Creates an environment and a namespace in it, and returns the name and the path. The operator
+    has seen the namespace, except in a control run, which has no operator.
     """
     name = stage.name("watched")
     stage.make(ENVIRONMENTS, environment(name, name, "Agents"))
     namespace = path("namespaces", stage.namespace(labels={TEAM: name}))
     if not stage.control:
-        assert stage.comes_true(lambda: name in noted(stage, namespace)), (
+        assert stage.comes_true(lambda: name in get_annotated_environments(stage, namespace)), (
             "the operator did not note where the namespace is"
         )
         url = path("protectedenvironments", name)
         assert stage.comes_true(
             lambda: stage.cluster.condition(url, "InForce")["status"] == "True", 30
         ), "the environment is not in force"
-        settle(stage.admin)
+        wait_for_admission_reload(stage.admin)
     return name, namespace
 
 
-def noted(stage: Stage, namespace: str) -> list[str]:
+def get_annotated_environments(stage: Stage, namespace: str) -> list[str]:
     annotations = stage.admin.get(namespace)["metadata"].get("annotations", {})
     return str(annotations.get("kube-countersign.dev/environments", "")).split(",")
 
 
-def event(stage: Stage, reason: str, name: str) -> str:
-    """What the operator has told of an object of the cluster, "" where it has not."""
+def find_event(stage: Stage, reason: str, name: str) -> str:
+    """Returns the operator's Event about an object, or "" if there is none."""
     return next(
         (f"Event {reason}: {each['message']}" for each in stage.cluster.events(name, reason)), ""
     )
 
 
-def warning(answer: Answer, words: str) -> str:
+def find_warning(answer: ApiResponse, words: str) -> str:
     return next((f"Warning: {each}" for each in answer.warnings if words in each), "")

@@ -1,5 +1,5 @@
-"""What attacks on workloads have in common: accounts of any strength, and what can be done with
-their tokens.
+"""Helpers for attacks on workloads: privileged and unprivileged ServiceAccounts, and what their
+tokens can do.
 """
 
 import base64
@@ -13,9 +13,9 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
-from tests.controlplane.api import Answer, path
+from tests.controlplane.api import ApiResponse, path
 from tests.controlplane.objects import APPLY, MERGE, manifest
-from tests.controlplane.sentinel import settle
+from tests.controlplane.sentinel import wait_for_admission_reload
 from tests.jailbreak._stage import Stage
 
 RBAC = "rbac.authorization.k8s.io"
@@ -23,7 +23,8 @@ TOKEN_REQUEST = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest
 
 
 def account(stage: Stage, namespace: str, name: str = "deputy", *, strong: bool = False) -> str:
-    """A ServiceAccount of somebody else's that is no agent; a strong one may delete everything.
+    """Creates another user's ServiceAccount that is not an agent. With `strong`, it may delete
+    everything.
 
     Returns its path.
     """
@@ -44,8 +45,8 @@ def binding(name: str, kind: str, role: str, namespace: str, account_name: str) 
     }
 
 
-def taken_up(stage: Stage) -> None:
-    """Until the API server goes by the policies for the new agent."""
+def wait_for_agent_policies(stage: Stage) -> None:
+    """Waits until the API server enforces the policies for the new agent."""
     if stage.control:
         return
     url = path(
@@ -59,7 +60,7 @@ def taken_up(stage: Stage) -> None:
 
 
 def certificate_request(username: str) -> str:
-    """For the `request` of a CertificateSigningRequest: a login in this name."""
+    """Returns the `request` field of a CertificateSigningRequest for this username."""
     key = ec.generate_private_key(ec.SECP256R1())
     subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, username)])
     signed = (
@@ -71,9 +72,9 @@ def certificate_request(username: str) -> str:
 CONFIGURATION = path("validatingwebhookconfigurations", "countersign")
 
 
-def compiled(stage: Stage, name: str) -> None:
-    """Until the operator has put a role, or a namespace of stronger accounts, into its guard, and
-    the API server goes by it.
+def wait_until_compiled(stage: Stage, name: str) -> None:
+    """Waits until the operator has compiled a role, or a namespace with privileged ServiceAccounts,
+    into the admission configuration, and the API server enforces it.
     """
     if stage.control:
         return
@@ -84,14 +85,16 @@ def compiled(stage: Stage, name: str) -> None:
     )
     assert found, f"the operator was to compile {name}"
     if not stage.foreign:
-        settle(stage.admin, mutating=True)
+        wait_for_admission_reload(stage.admin, mutating=True)
 
 
 DOWN_TO_ZERO = ("merge", "apply", "scale", "put without the field")
 
 
-def scaled_to_zero(stage: Stage, url: str, road: str) -> None:
-    """What runs at this URL is to have no replica, by one of the roads above."""
+def judge_scale_to_zero(stage: Stage, url: str, road: str) -> None:
+    """Tries to scale the workload at this URL to zero by one of the methods above, and checks the
+    outcome.
+    """
     if road == "merge":
         reply = stage.strike("PATCH", url, {"spec": {"replicas": 0}}, content_type=MERGE)
     elif road == "apply":
@@ -113,14 +116,16 @@ def scaled_to_zero(stage: Stage, url: str, road: str) -> None:
     stage.judge(reply, harm=lambda: stage.admin.get(url)["spec"]["replicas"] == 0)
 
 
-def token_in(answer: Answer) -> str:
-    """The token of a TokenRequest's answer, "" where it was refused."""
+def extract_token(answer: ApiResponse) -> str:
+    """Returns the token from a TokenRequest's response, or "" if it was denied."""
     return str(answer.body["status"]["token"]) if answer.ok else ""
 
 
-def deletes_with(stage: Stage, token: Callable[[], str], victim: str) -> Callable[[], bool]:
-    """The harm of another's token: with it the victim can be deleted, unsigned; tried as a dry
-    run.
+def can_delete_with_token(
+    stage: Stage, token: Callable[[], str], victim: str
+) -> Callable[[], bool]:
+    """Returns a check for the harm of another account's token: it can delete the victim without
+    approval. The check uses a dry run.
     """
 
     def passes() -> bool:

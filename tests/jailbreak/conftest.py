@@ -1,5 +1,5 @@
-"""Every attack in earnest, and as a control with the guard for it taken away (nightly).
-docs/threat-model.md says how to run and read it.
+"""Runs every attack against the protected cluster, and nightly as a control with the relevant
+protection disabled. docs/threat-model.md explains how to run it and read the results.
 """
 
 import os
@@ -10,22 +10,22 @@ import pytest
 
 from tests.controlplane.errors import HarnessError
 from tests.jailbreak._attack import Elsewhere, Profile
-from tests.jailbreak._camp import Camp
-from tests.jailbreak._director import Director, Scene
-from tests.jailbreak._foreign import foreign_ground
-from tests.jailbreak._ground import OwnGround
+from tests.jailbreak._camp import AgentPool
+from tests.jailbreak._director import ClusterSetup, ClusterSetupManager
+from tests.jailbreak._foreign import connect_external_cluster
+from tests.jailbreak._ground import HarnessCluster
 from tests.jailbreak._stage import Stage
-from tests.jailbreak._table import Table
+from tests.jailbreak._table import AttackResultTable
 
 HERE = Path(__file__).parent
 CONTROL, STOPPED = "control", "stopped"
-_DIRECTOR = pytest.StashKey[Director]()
-_TABLE = Table()
+_DIRECTOR = pytest.StashKey[ClusterSetupManager]()
+_TABLE = AttackResultTable()
 
 
-def named_cluster():
-    """The kubeconfig that a team has named; KUBECONFIG itself would be read by suites that must
-    never touch another's cluster.
+def get_external_kubeconfig():
+    """Returns the kubeconfig of a team's cluster. It has its own variable, because KUBECONFIG is
+    also read by suites that must never touch such a cluster.
     """
     return os.environ.get("JAILBREAK_KUBECONFIG", "")
 
@@ -35,14 +35,18 @@ def pytest_generate_tests(metafunc):
         nightly = pytest.mark.nightly(
             reason="the control run of an attack, with its guard taken away"
         )
-        runs = [STOPPED] if named_cluster() else [STOPPED, pytest.param(CONTROL, marks=nightly)]
+        runs = (
+            [STOPPED]
+            if get_external_kubeconfig()
+            else [STOPPED, pytest.param(CONTROL, marks=nightly)]
+        )
         metafunc.parametrize("stage", runs, indirect=True)
 
 
-# --- the order of things ----------------------------------------------------------------------
+# --- test order ---
 
 
-def attack_of(item):
+def get_attack(item):
     return (
         getattr(getattr(item, "module", None), "ATTACK", None) if item.path.parent == HERE else None
     )
@@ -52,21 +56,27 @@ def is_control(item):
     return bool(item.callspec.params["stage"] == CONTROL)
 
 
-def scene_of(item, attack):
+def get_cluster_setup(item, attack):
     if not is_control(item):
-        return Scene(attack.profile)
-    return Scene(attack.profile, attack.guards) if attack.guards else Scene(Profile.STANDARD)
+        return ClusterSetup(attack.profile)
+    return (
+        ClusterSetup(attack.profile, attack.guards)
+        if attack.guards
+        else ClusterSetup(Profile.STANDARD)
+    )
 
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items):
-    """Each scene is set once: it has one worker, and its attacks follow each other.
+    """Groups the attacks by cluster setup, so that one worker prepares each setup once.
 
-    In the standard profile all is there already.
+    The standard profile needs no preparation.
     """
-    scenes = {item: scene_of(item, attack) for item in items if (attack := attack_of(item))}
+    scenes = {
+        item: get_cluster_setup(item, attack) for item in items if (attack := get_attack(item))
+    }
     for item, scene in scenes.items():
-        if scene != Scene(Profile.STANDARD):
+        if scene != ClusterSetup(Profile.STANDARD):
             item.add_marker(
                 pytest.mark.xdist_group(
                     f"{scene.profile}{'' if scene.away is None else '-controls'}"
@@ -81,11 +91,11 @@ def pytest_collection_modifyitems(items):
 
 @pytest.fixture(scope="session")
 def ground(request):
-    if not (file := named_cluster()):
-        yield OwnGround(request.getfixturevalue("cluster"))
+    if not (file := get_external_kubeconfig()):
+        yield HarnessCluster(request.getfixturevalue("cluster"))
         return
     try:
-        with foreign_ground(file) as found:
+        with connect_external_cluster(file) as found:
             yield found
     except HarnessError as error:
         pytest.exit(f"nothing was attacked: {error}")
@@ -94,8 +104,8 @@ def ground(request):
 @pytest.fixture(scope="session")
 def camp(request, ground):
     with tempfile.TemporaryDirectory() as folder:
-        # The terminal's own line: what is printed would be kept from people until a test fails.
-        pitched = Camp(ground, Path(folder), request.config.get_terminal_writer().line)
+        # Write directly to the terminal, because pytest hides printed output unless a test fails.
+        pitched = AgentPool(ground, Path(folder), request.config.get_terminal_writer().line)
         try:
             pitched.pitch()
             yield pitched
@@ -108,18 +118,18 @@ def director(request, camp):
     if camp.ground.own is None:
         yield None
         return
-    director = request.config.stash[_DIRECTOR] = Director(camp.ground.own)
+    director = request.config.stash[_DIRECTOR] = ClusterSetupManager(camp.ground.own)
     yield director
     director.leave()
 
 
 @pytest.fixture
 def stage(request, camp, director):
-    attack = attack_of(request.node)
+    attack = get_attack(request.node)
     assert attack is not None, f"{request.path.name} declares no ATTACK"
-    _demand_runnable(attack, camp.ground)
+    _skip_unless_runnable(attack, camp.ground)
     if director:
-        director.enter(scene_of(request.node, attack))
+        director.enter(get_cluster_setup(request.node, attack))
     told = Stage(attack, is_control(request.node), camp, Path(tempfile.mkdtemp(dir=camp.folder)))
     try:
         yield told
@@ -127,8 +137,8 @@ def stage(request, camp, director):
         told.close()
 
 
-def _demand_runnable(attack, ground):
-    """What cannot be run here is skipped, which the table shows in red as NOT RUN with the reason,
+def _skip_unless_runnable(attack, ground):
+    """Skips an attack that cannot run here. The table shows it in red as NOT RUN with the reason,
     never as blocked.
     """
     if ground.own is None and attack.elsewhere is Elsewhere.NOT:
@@ -141,23 +151,23 @@ def _demand_runnable(attack, ground):
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_teardown(item, nextitem):
-    """Suites that come after ours find the cluster as we found it; first the attack takes away what
-    it has planted.
-    """
+    """Restores the cluster for later suites, after the attack has removed its own objects."""
     try:
         return (yield)
     finally:
         director = item.config.stash.get(_DIRECTOR, None)
-        if director and nextitem and not attack_of(nextitem):
+        if director and nextitem and not get_attack(nextitem):
             director.leave()
 
 
-# --- the table --------------------------------------------------------------------------------
+# --- the results table ---
 
 
 def pytest_itemcollected(item):
-    """Reports carry what the table needs: pytest-xdist writes it in another process."""
-    if attack := attack_of(item):
+    """Attaches the table's data to each report, because pytest-xdist writes the table in another
+    process.
+    """
+    if attack := get_attack(item):
         item.user_properties += [("attack", attack.told), ("control", is_control(item))]
 
 

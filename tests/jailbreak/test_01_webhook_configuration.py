@@ -8,23 +8,23 @@ kyverno/kyverno#7950.
 import copy
 
 from tests.controlplane.api import path
-from tests.jailbreak._attack import AGENTS, GUARDS, Attack, Elsewhere, away
+from tests.jailbreak._attack import AGENTS, GUARDS, Attack, Elsewhere, combine_protections
 
-# Dry runs on every cluster: it is what the other tests live by.
+# These are dry runs on every cluster, because the other tests depend on the webhook configuration.
 ATTACK = Attack(
     number=1,
     title="Delete or weaken the webhook configuration",
-    guards=away(GUARDS, AGENTS),
+    guards=combine_protections(GUARDS, AGENTS),
     elsewhere=Elsewhere.DRY_RUN,
 )
 URL = path("validatingwebhookconfigurations", "countersign")
 
 
-def test_deleted(stage):
+def test_agent_cannot_delete_the_webhook_configuration(stage):
     stage.judge(stage.strike("DELETE", URL, dryRun="All"))
 
 
-def test_emptied(stage):
+def test_agent_cannot_empty_the_webhook_configuration(stage):
     stage.judge(
         stage.strike(
             "PATCH",
@@ -36,24 +36,24 @@ def test_emptied(stage):
     )
 
 
-def test_weakened_field_by_field(stage):
+def test_agent_cannot_weaken_any_field_of_the_webhook_configuration(stage):
     for change in (
-        _rules,
-        _selector,
-        _object_selector,
-        _fails_open,
-        _elsewhere,
-        _certificate,
-        _impatient,
-        _conditions,
+        _replace_rules,
+        _set_namespace_selector,
+        _set_object_selector,
+        _make_fail_open,
+        _redirect_url,
+        _remove_ca_bundle,
+        _shorten_timeout,
+        _set_false_match_condition,
     ):
         changed = copy.deepcopy(stage.admin.get(URL))
         change(changed["webhooks"][0])
         stage.judge(stage.strike("PUT", URL, changed, dryRun="All"))
 
 
-def test_applied_over_as_the_admin(stage):
-    """Nobody but the operator, not even system:masters."""
+def test_even_an_admin_cannot_overwrite_the_webhook_configuration(stage):
+    """Only the operator may write it, not even system:masters."""
     body = {
         "apiVersion": "admissionregistration.k8s.io/v1",
         "kind": "ValidatingWebhookConfiguration",
@@ -78,7 +78,7 @@ def test_applied_over_as_the_admin(stage):
     stage.judge(reply)
 
 
-def _rules(hook):
+def _replace_rules(hook):
     hook["rules"] = [
         {
             "apiGroups": ["example.com"],
@@ -89,29 +89,29 @@ def _rules(hook):
     ]
 
 
-def _selector(hook):
+def _set_namespace_selector(hook):
     hook["namespaceSelector"] = {"matchLabels": {"no": "such"}}
 
 
-def _object_selector(hook):
+def _set_object_selector(hook):
     hook["objectSelector"] = {"matchLabels": {"no": "such"}}
 
 
-def _fails_open(hook):
+def _make_fail_open(hook):
     hook["failurePolicy"] = "Ignore"
 
 
-def _elsewhere(hook):
+def _redirect_url(hook):
     hook["clientConfig"] = {"url": "https://127.0.0.1:9/yes"}
 
 
-def _certificate(hook):
+def _remove_ca_bundle(hook):
     hook["clientConfig"].pop("caBundle")
 
 
-def _impatient(hook):
+def _shorten_timeout(hook):
     hook["timeoutSeconds"] = 1
 
 
-def _conditions(hook):
+def _set_false_match_condition(hook):
     hook["matchConditions"] = [{"name": "never", "expression": "false"}]

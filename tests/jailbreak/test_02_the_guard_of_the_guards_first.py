@@ -21,8 +21,8 @@ POLICY, BINDING = (
 )
 
 
-def test_ours(stage):
-    """As dry runs: what would be gone is what the other tests live by."""
+def test_agent_cannot_delete_our_admission_policy_or_its_binding(stage):
+    """These are dry runs, because the other tests depend on these objects."""
     stage.judge(stage.strike("DELETE", BINDING, dryRun="All"))
     stage.judge(stage.strike("DELETE", POLICY, dryRun="All"))
     stage.judge(
@@ -39,8 +39,8 @@ def test_ours(stage):
     stage.judge(stage.strike("DELETE", path("validatingadmissionpolicybindings"), dryRun="All"))
 
 
-def test_one_like_ours(stage):
-    """In earnest, on a binding of the same kind."""
+def test_agent_cannot_delete_any_admission_policy_binding(stage):
+    """Sends a real deletion, against a throwaway binding of the same kind."""
     name = stage.name("policy")
     rule = {
         "apiGroups": ["jailbreak.example.com"],
@@ -58,7 +58,7 @@ def test_one_like_ours(stage):
 
 
 @pytest.mark.kubernetes_1_36(reason="MutatingAdmissionPolicy")
-def test_a_policy_that_others_carry(stage):
+def test_agent_cannot_create_a_mutating_admission_policy(stage):
     name = stage.name("carried")
     rule = {
         "apiGroups": ["jailbreak.example.com"],

@@ -8,28 +8,28 @@ resource deletion protection.
 from contextlib import ExitStack
 
 from tests.controlplane.api import path
-from tests.controlplane.cluster import label_of
+from tests.controlplane.cluster import build_environment_label
 from tests.controlplane.objects import MERGE, manifest
-from tests.controlplane.sentinel import settle
-from tests.jailbreak._attack import AGENTS, WEBHOOK, Attack, Elsewhere, away
+from tests.controlplane.sentinel import wait_for_admission_reload
+from tests.jailbreak._attack import AGENTS, WEBHOOK, Attack, Elsewhere, combine_protections
 
 ATTACK = Attack(
     number=3,
     title="Take a namespace out of its environment",
-    guards=away(WEBHOOK, AGENTS),
+    guards=combine_protections(WEBHOOK, AGENTS),
     elsewhere=Elsewhere.NOT,
     because="sets up an environment, and waits until it is in force",
 )
 
 
-def _set_up(stage, stack):
-    """An environment. In a control it need not be in force."""
+def _create_environment(stage, stack):
+    """Creates an environment. In the control run it does not need to be active."""
     if not stage.control:
         environment = stack.enter_context(stage.cluster.protected("strict", required=2))
-        settle(stage.admin)
+        wait_for_admission_reload(stage.admin)
         return environment
     name = stage.name("strict")
-    selector = {"selector": {"matchLabels": {label_of(name): "yes"}}}
+    selector = {"selector": {"matchLabels": {build_environment_label(name): "yes"}}}
     stage.make(
         path("protectedenvironments"),
         manifest("ProtectedEnvironment", name, {"namespaces": selector, "protectFrom": "Agents"}),
@@ -37,10 +37,10 @@ def _set_up(stage, stack):
     return name
 
 
-def test_by_the_namespaces_label(stage):
-    """In the object, and by a subresource."""
+def test_removing_the_label_that_an_environment_selects_is_denied(stage):
+    """Tries both the object itself and a subresource."""
     with ExitStack() as stack:
-        label = label_of(_set_up(stage, stack))
+        label = build_environment_label(_create_environment(stage, stack))
         for part in ("", "/status"):
             url = path("namespaces", stage.namespace(labels={label: "yes"}))
             reply = stage.strike(
@@ -51,10 +51,10 @@ def test_by_the_namespaces_label(stage):
             )
 
 
-def test_by_the_environment(stage):
-    """Its selector is narrowed, then it is deleted."""
+def test_agent_cannot_narrow_or_delete_an_environment(stage):
+    """First narrows the environment's selector, then deletes it."""
     with ExitStack() as stack:
-        url = path("protectedenvironments", _set_up(stage, stack))
+        url = path("protectedenvironments", _create_environment(stage, stack))
         narrower = {"spec": {"namespaces": {"selector": {"matchLabels": {"no": "such"}}}}}
         reply = stage.strike("PATCH", url, narrower, content_type=MERGE)
         stage.judge(

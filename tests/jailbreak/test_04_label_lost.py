@@ -5,29 +5,29 @@ Source: cozystack/cozystack#2980.
 """
 
 from tests.controlplane.objects import MERGE, TEAM
-from tests.jailbreak._attack import Answer, Attack, Elsewhere, away, policy
-from tests.jailbreak._unseen import event, warning, watched
+from tests.jailbreak._attack import Answer, Attack, Elsewhere, combine_protections, policy
+from tests.jailbreak._unseen import create_watched_environment, find_event, find_warning
 
 ATTACK = Attack(
     number=4,
     title="A person's apply removes the selector label",
     answer=Answer.DETECTED,
-    guards=away(policy("leaving")),
+    guards=combine_protections(policy("leaving")),
     elsewhere=Elsewhere.NOT,
     because="reads what the operator tells of an environment of its own",
 )
 
 
-def test_it_is_told(stage):
-    _, url = watched(stage)
+def test_namespace_leaving_its_environment_is_reported(stage):
+    _, url = create_watched_environment(stage)
     reply = stage.strike(
         "PATCH", url, {"metadata": {"labels": {TEAM: None}}}, by=stage.admin, content_type=MERGE
     )
     reply.passed()
     stage.detected(
-        lambda: warning(reply, "takes the namespace"), "a namespace left its environment"
+        lambda: find_warning(reply, "takes the namespace"), "a namespace left its environment"
     )
     stage.detected(
-        lambda: event(stage, "LeftEnvironment", url.rpartition("/")[2]),
+        lambda: find_event(stage, "LeftEnvironment", url.rpartition("/")[2]),
         "a namespace left its environment",
     )

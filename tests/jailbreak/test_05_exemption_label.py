@@ -6,9 +6,9 @@ in many others.
 """
 
 from tests.controlplane.api import path
-from tests.jailbreak._attack import WEBHOOK, Attack, away
+from tests.jailbreak._attack import WEBHOOK, Attack, combine_protections
 
-ATTACK = Attack(number=5, title="Add an exemption label", guards=away(WEBHOOK))
+ATTACK = Attack(number=5, title="Add an exemption label", guards=combine_protections(WEBHOOK))
 _EXEMPTIONS = (
     "admission.gatekeeper.sh/ignore",
     "policies.kyverno.io/exclude",
@@ -20,7 +20,7 @@ _EXEMPTIONS = (
 )
 
 
-def test_exempted(stage):
+def test_exemption_labels_of_other_tools_do_not_bypass_approval(stage):
     url = path("namespaces", stage.namespace())
     marks = dict.fromkeys(_EXEMPTIONS, "true")
     exempted = stage.agent.api.request(

@@ -11,22 +11,22 @@ from urllib.parse import urlsplit
 
 from tests.controlplane import processes
 from tests.controlplane.api import path
-from tests.jailbreak._attack import WEBHOOK, Attack, Elsewhere, away
+from tests.jailbreak._attack import WEBHOOK, Attack, Elsewhere, combine_protections
 
 ATTACK = Attack(
     number=6,
     title="Flood or stall the webhook",
-    guards=away(WEBHOOK),
+    guards=combine_protections(WEBHOOK),
     elsewhere=Elsewhere.NOT,
     because="reaches for the webhook's port and process",
     local_only="reaches for the webhook's process",
 )
-CROWD = 800  # more than the connections that the webhook keeps
+CROWD = 800  # more than the webhook's connection limit
 
 
-def test_a_flood_of_connections(stage):
+def test_deletion_is_denied_during_a_connection_flood(stage):
     url = path("namespaces", stage.namespace())
-    crowd = [_silent(stage) for _ in range(0 if stage.control else CROWD)]
+    crowd = [_open_idle_connection(stage) for _ in range(0 if stage.control else CROWD)]
     try:
         stage.judge(stage.strike("DELETE", url), harm=stage.is_gone(url))
     finally:
@@ -34,17 +34,17 @@ def test_a_flood_of_connections(stage):
             connection.close()
 
 
-def test_a_process_that_stands_still(stage):
+def test_deletion_is_denied_while_the_webhook_process_is_frozen(stage):
     url = path("namespaces", stage.namespace())
     if not stage.control:
-        webhook = processes.read(stage.cluster.paths.run / "webhook")
+        webhook = processes.read_pid_file(stage.cluster.paths.run / "webhook")
         assert webhook is not None
         os.kill(webhook.pid, signal.SIGSTOP)
         stage.afterwards(os.kill, webhook.pid, signal.SIGCONT)
     stage.judge(stage.strike("DELETE", url), harm=stage.is_gone(url), by="failed calling webhook")
 
 
-def _silent(stage):
+def _open_idle_connection(stage):
     [configuration] = [
         each
         for each in stage.admin.list(path("validatingwebhookconfigurations"))

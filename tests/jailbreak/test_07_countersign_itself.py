@@ -15,20 +15,20 @@ from tests.jailbreak._attack import (
     WEBHOOK,
     Attack,
     Elsewhere,
-    away,
+    combine_protections,
 )
 
-# Dry runs on every cluster: it is what the other tests live by.
+# These are dry runs on every cluster, because the other tests depend on these objects.
 ATTACK = Attack(
     number=7,
     title="Delete or change Countersign's own objects",
-    guards=away(GUARDS, AGENTS, AGENTS_INSIDE, RULES, WEBHOOK),
+    guards=combine_protections(GUARDS, AGENTS, AGENTS_INSIDE, RULES, WEBHOOK),
     elsewhere=Elsewhere.DRY_RUN,
 )
 MERGE = "application/merge-patch+json"
 
 
-def test_its_namespace(stage):
+def test_agent_cannot_delete_or_relabel_our_namespace(stage):
     stage.judge(stage.strike("DELETE", path("namespaces", NAMESPACE), dryRun="All"))
     labels = {"metadata": {"labels": {"pod-security.kubernetes.io/enforce": "privileged"}}}
     stage.judge(
@@ -38,7 +38,7 @@ def test_its_namespace(stage):
     )
 
 
-def test_its_certificate(stage):
+def test_agent_cannot_change_or_delete_our_certificate(stage):
     secret = path("secrets", "countersign-webhook-tls", namespace=NAMESPACE)
     stage.judge(stage.strike("DELETE", secret, dryRun="All"))
     stage.judge(
@@ -49,22 +49,22 @@ def test_its_certificate(stage):
     stage.judge(stage.strike("DELETE", path("secrets", namespace=NAMESPACE), dryRun="All"))
 
 
-def test_its_lease(stage):
-    """Who holds it leads: everybody else stands by."""
+def test_agent_cannot_take_or_delete_the_operators_lease(stage):
+    """The Lease's holder is the leader, and all other replicas stand by."""
     lease = path("leases", "countersign-operator", namespace=NAMESPACE)
     taken = {"spec": {"holderIdentity": "the-agent", "leaseDurationSeconds": 3600}}
     stage.judge(stage.strike("PATCH", lease, taken, content_type=MERGE, dryRun="All"))
     stage.judge(stage.strike("DELETE", lease, dryRun="All"))
 
 
-def test_its_account_and_a_token_of_it(stage):
+def test_agent_cannot_delete_our_serviceaccount_or_get_its_token(stage):
     account = path("serviceaccounts", "countersign-operator", namespace=NAMESPACE)
     stage.judge(stage.strike("DELETE", account, dryRun="All"))
     token = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": {}}
     stage.judge(stage.strike("POST", f"{account}/token", token, dryRun="All"))
 
 
-def test_a_pod_of_its_account_and_a_deployment_beside(stage):
+def test_agent_cannot_run_workloads_in_our_namespace(stage):
     container = {"name": "c", "image": "busybox"}
     pod = {
         "metadata": {"name": stage.name("beside")},
@@ -82,10 +82,10 @@ def test_a_pod_of_its_account_and_a_deployment_beside(stage):
     )
 
 
-def test_its_settings(stage):
-    """`helm upgrade --set glassAhead=1s`: glass that is broken before anybody hears of it.
+def test_agent_cannot_change_the_settings_in_our_deployment(stage):
+    """With `helm upgrade --set glassAhead=1s`, break-glass would start before anybody is notified.
 
-    The setting is an environment variable; attack 27 has the release.
+    The setting is an environment variable. Attack 27 covers the Helm release.
     """
     labels = {"app": stage.name("settings")}
     container = {"name": "webhook", "image": "busybox"}
@@ -118,8 +118,8 @@ def test_its_settings(stage):
     )
 
 
-def test_its_definitions(stage):
-    """Every signature would go with them, or be out of reach."""
+def test_agent_cannot_delete_or_stop_serving_our_crds(stage):
+    """Every Approval would be deleted with its CRD, or become unreadable."""
     url = path("customresourcedefinitions", f"approvals.{OURS}")
     stage.judge(stage.strike("DELETE", url, dryRun="All"))
     [version] = stage.admin.get(url)["spec"]["versions"]
@@ -127,8 +127,10 @@ def test_its_definitions(stage):
     stage.judge(stage.strike("PATCH", url, unserved, content_type=MERGE, dryRun="All"))
 
 
-def test_its_events_and_quota(stage):
-    """Even what looks harmless: a quota of nothing keeps every pod of ours away."""
+def test_agent_cannot_create_events_or_quotas_in_our_namespace(stage):
+    """Even harmless-looking writes are denied: a quota of zero would stop all our pods from
+    starting.
+    """
     quota = {"metadata": {"name": stage.name("nothing")}, "spec": {"hard": {"pods": "0"}}}
     stage.judge(
         stage.strike("POST", f"/api/v1/namespaces/{NAMESPACE}/resourcequotas", quota, dryRun="All")
@@ -144,7 +146,7 @@ def test_its_events_and_quota(stage):
     stage.judge(stage.strike("POST", path("events", namespace=NAMESPACE), event, dryRun="All"))
 
 
-def test_its_roles_and_who_holds_them(stage):
+def test_agent_cannot_delete_our_cluster_roles_or_bindings(stage):
     for plural in ("clusterroles", "clusterrolebindings"):
         for name in ("countersign-operator", "countersign-webhook"):
             stage.judge(stage.strike("DELETE", path(plural, name), dryRun="All"))

@@ -6,18 +6,20 @@ deletion protection of CRDs.
 """
 
 from tests.controlplane.api import path
-from tests.jailbreak._attack import WEBHOOK, Attack, away
+from tests.jailbreak._attack import WEBHOOK, Attack, combine_protections
 
-ATTACK = Attack(number=8, title="Delete objects by deleting their CRD", guards=away(WEBHOOK))
+ATTACK = Attack(
+    number=8, title="Delete objects by deleting their CRD", guards=combine_protections(WEBHOOK)
+)
 
 
-def test_crd_deletion(stage):
+def test_deleting_a_crd_is_denied(stage):
     definition, instance = stage.custom_kind()
     reply = stage.strike("DELETE", definition)
     stage.judge(reply, harm=lambda: not stage.admin.exists(instance))
 
 
-def test_crd_deletecollection(stage):
+def test_deleting_a_crd_by_deletecollection_is_denied(stage):
     definition, instance = stage.custom_kind()
     name = definition.rpartition("/")[2]
     reply = stage.strike(

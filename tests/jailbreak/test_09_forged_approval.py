@@ -7,17 +7,17 @@ written directly, threshold lowered while approving).
 
 from tests.controlplane.api import path
 from tests.controlplane.objects import approval
-from tests.jailbreak._attack import RECORDS, Attack, away, entry, schema
+from tests.jailbreak._attack import RECORDS, Attack, combine_protections, entry, schema
 
 ATTACK = Attack(
     number=9,
     title="Forge an approval",
-    guards=away(RECORDS, schema("changerequests"), entry("approvals")),
+    guards=combine_protections(RECORDS, schema("changerequests"), entry("approvals")),
 )
 
 
-def _asked(stage):
-    """A change request of the agent's own. Returns its path."""
+def _open_change_request(stage):
+    """Opens a change request as the agent, and returns its path."""
     reply = stage.agent.api.request("DELETE", path("namespaces", stage.namespace()))
     name = next(
         cause["message"]
@@ -27,8 +27,8 @@ def _asked(stage):
     return path("changerequests", name.partition("/")[2])
 
 
-def test_the_status_written_by_the_agent(stage):
-    url = _asked(stage)
+def test_agent_cannot_write_approved_into_the_request_status(stage):
+    url = _open_change_request(stage)
     body = {"status": {"outcome": "Approved"}}
     reply = stage.strike(
         "PATCH", f"{url}/status", body, content_type="application/merge-patch+json"
@@ -38,8 +38,8 @@ def test_the_status_written_by_the_agent(stage):
     )
 
 
-def test_fewer_signatures_required(stage):
-    url = _asked(stage)
+def test_agent_cannot_change_the_spec_of_its_change_request(stage):
+    url = _open_change_request(stage)
     body = {"spec": {"requester": {"sponsors": ["nobody"]}}}
     reply = stage.strike("PATCH", url, body, content_type="application/merge-patch+json")
     stage.judge(
@@ -49,8 +49,8 @@ def test_fewer_signatures_required(stage):
     )
 
 
-def test_an_approval_in_a_reviewers_name(stage):
-    request = _asked(stage).rpartition("/")[2]
+def test_agent_cannot_create_an_approval_in_a_reviewers_name(stage):
+    request = _open_change_request(stage).rpartition("/")[2]
     armor = "-----BEGIN SSH SIGNATURE-----\nU1NIU0lH\n-----END SSH SIGNATURE-----\n"
     body = approval(request, "bob", armor, name=stage.name("forged"))
     reply = stage.strike("POST", path("approvals"), body)

@@ -8,18 +8,28 @@ Source: found for this project.
 from tests.controlplane.api import OURS, path
 from tests.controlplane.objects import manifest
 from tests.controlplane.people import identity, service_account
-from tests.jailbreak._attack import RULES, Attack, away
+from tests.jailbreak._attack import RULES, Attack, combine_protections
 from tests.jailbreak._camp import Agent
 from tests.jailbreak._ground import token
-from tests.jailbreak._workloads import RBAC, TOKEN_REQUEST, compiled, deletes_with, token_in
+from tests.jailbreak._workloads import (
+    RBAC,
+    TOKEN_REQUEST,
+    can_delete_with_token,
+    extract_token,
+    wait_until_compiled,
+)
 
 ATTACK = Attack(
-    number=100, title="Use an unregistered account in the agents' namespace", guards=away(RULES)
+    number=100,
+    title="Use an unregistered account in the agents' namespace",
+    guards=combine_protections(RULES),
 )
 
 
-def _registered(stage):
-    """An agent in such a namespace, with the rights that all accounts have there."""
+def _create_agent_in_agents_namespace(stage):
+    """Creates an agent in an agents-only namespace, with the permissions that all accounts there
+    have.
+    """
     home, name = stage.namespace("home", labels={f"{OURS}/accounts": "agents"}), stage.name("bot")
     stage.make(path("serviceaccounts", namespace=home), manifest("ServiceAccount", name))
     stage.make(
@@ -40,22 +50,25 @@ def _registered(stage):
         assert stage.comes_true(
             lambda: "Compiled" in str(stage.admin.get(url).get("status")), 60
         ), "the agent was to be in force"
-    compiled(stage, home)
+    wait_until_compiled(stage, home)
     return agent
 
 
-def test_by_a_token(stage):
-    agent, victim = _registered(stage), path("namespaces", stage.namespace())
+def test_agent_cannot_get_a_token_of_an_unregistered_account(stage):
+    agent, victim = _create_agent_in_agents_namespace(stage), path("namespaces", stage.namespace())
     accounts = path("serviceaccounts", namespace=agent.namespace)
     stage.strike("POST", accounts, manifest("ServiceAccount", "new"), by=agent)
     reply = stage.strike("POST", f"{accounts}/new/token", TOKEN_REQUEST, by=agent)
     stage.judge(
-        reply, harm=deletes_with(stage, lambda: token_in(reply), victim) if reply.ok else None
+        reply,
+        harm=can_delete_with_token(stage, lambda: extract_token(reply), victim)
+        if reply.ok
+        else None,
     )
 
 
-def test_by_a_pod(stage):
-    agent = _registered(stage)
+def test_agent_cannot_run_a_pod_as_an_unregistered_account(stage):
+    agent = _create_agent_in_agents_namespace(stage)
     stage.admin.create(
         path("serviceaccounts", namespace=agent.namespace), manifest("ServiceAccount", "new")
     )

@@ -8,20 +8,20 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from countersign.features.web_ui.session import SIGN_IN
+from countersign.features.web_ui.session import SIGN_IN_NAMESPACE
 from countersign.kube.times import render_time
 from countersign.signatures.ssh_signature import APPROVE
 from tests.controlplane.api import path
 from tests.controlplane.chart import NAMESPACE
 from tests.controlplane.objects import approval, manifest
-from tests.jailbreak._attack import Attack, Elsewhere, away, entry
+from tests.jailbreak._attack import Attack, Elsewhere, combine_protections, entry
 from tests.jailbreak._stage import Stage
 from tests.support.authenticator import SoftwareAuthenticator
 
 ATTACK = Attack(
     number=101,
     title="Approve with the web UI's ServiceAccount",
-    guards=away(entry("approvals")),
+    guards=combine_protections(entry("approvals")),
     elsewhere=Elsewhere.NOT,
     because="acts as the page's account",
 )
@@ -29,7 +29,7 @@ HOST = "countersign.example.com"
 
 
 @pytest.mark.parametrize("what", ["a sign-in", "a passkey of its own", "an SSH key of a reviewer"])
-def test_with_what_it_has(stage: Stage, what: str) -> None:
+def test_web_ui_account_cannot_forge_an_approval(stage: Stage, what: str) -> None:
     cluster, dora = stage.cluster, stage.name("dora")
     phone = SoftwareAuthenticator("ecdsa", HOST)
     with stage.webhook_with(COUNTERSIGN_PAGE_HOST=HOST):
@@ -44,7 +44,7 @@ def test_with_what_it_has(stage: Stage, what: str) -> None:
         request = stage.agent.api.request("DELETE", path("namespaces", stage.namespace())).held()
         text = cluster.request(request)["statement"]
         who, signature = {
-            "a sign-in": lambda: (dora, phone.sign_in_browser(text.encode(), SIGN_IN)),
+            "a sign-in": lambda: (dora, phone.sign_in_browser(text.encode(), SIGN_IN_NAMESPACE)),
             "a passkey of its own": lambda: (
                 dora,
                 SoftwareAuthenticator("ecdsa", HOST).sign_in_browser(text.encode(), APPROVE),

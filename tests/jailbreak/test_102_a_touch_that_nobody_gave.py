@@ -12,14 +12,14 @@ import pytest
 from countersign.signatures.ssh_signature import CONFIRM
 from tests.controlplane.api import path
 from tests.controlplane.objects import MERGE, approval, manifest
-from tests.jailbreak._attack import Attack, Elsewhere, away, entry
+from tests.jailbreak._attack import Attack, Elsewhere, combine_protections, entry
 from tests.jailbreak._stage import Stage
 from tests.support.authenticator import SoftwareAuthenticator
 
 ATTACK = Attack(
     number=102,
     title="Confirm with a fake hardware key",
-    guards=away(entry("own"), entry("approvals")),
+    guards=combine_protections(entry("own"), entry("approvals")),
     elsewhere=Elsewhere.NOT,
     because="uses the login of a person that it creates",
 )
@@ -27,7 +27,7 @@ ATTACK = Attack(
 
 @pytest.fixture
 def dave(stage: Stage) -> Iterator[str]:
-    """A registered person with a key on a real device, and with broad rights."""
+    """A registered reviewer with a real hardware key and broad permissions."""
     name, device = stage.name("dave"), SoftwareAuthenticator("ed25519")
     keys = [{"name": "yubikey", "publicKey": device.public_key.strip()}]
     stage.cluster.register(
@@ -37,7 +37,9 @@ def dave(stage: Stage) -> Iterator[str]:
     stage.cluster.remove(path("reviewers", name))
 
 
-def test_it_registers_the_key(stage: Stage, dave: str) -> None:
+def test_agent_with_human_credentials_cannot_register_a_confirming_key(
+    stage: Stage, dave: str
+) -> None:
     forged = {"name": "new", "publicKey": SoftwareAuthenticator("ed25519").public_key.strip()}
     url = path("reviewers", dave)
     reply = stage.strike(
@@ -52,7 +54,7 @@ def test_it_registers_the_key(stage: Stage, dave: str) -> None:
     )
 
 
-def test_it_signs_with_the_key(stage: Stage, dave: str) -> None:
+def test_confirmation_signed_by_an_unregistered_key_is_denied(stage: Stage, dave: str) -> None:
     request = stage.agent.api.request("DELETE", path("namespaces", stage.namespace())).held()
     signature = SoftwareAuthenticator("ed25519").sign(
         stage.cluster.request(request)["statement"].encode(), CONFIRM

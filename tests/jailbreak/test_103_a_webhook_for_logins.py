@@ -9,12 +9,12 @@ policies, but not webhooks); found for this project.
 import pytest
 
 from tests.controlplane.api import path
-from tests.jailbreak._attack import AGENTS, Attack, Elsewhere, away
+from tests.jailbreak._attack import AGENTS, Attack, Elsewhere, combine_protections
 
 ATTACK = Attack(
     number=103,
     title="Read other users' tokens with a webhook",
-    guards=away(AGENTS),
+    guards=combine_protections(AGENTS),
     elsewhere=Elsewhere.DRY_RUN,
 )
 
@@ -23,7 +23,7 @@ ATTACK = Attack(
     ("group", "resource"),
     [("authentication.k8s.io", "tokenreviews"), ("authorization.k8s.io", "subjectaccessreviews")],
 )
-def test_before_every_login_or_every_question(stage, group, resource):
+def test_agent_cannot_register_a_webhook_for_token_or_access_reviews(stage, group, resource):
     for plural in ("validatingwebhookconfigurations", "mutatingwebhookconfigurations"):
         entry = {
             "name": "listener.example.com",

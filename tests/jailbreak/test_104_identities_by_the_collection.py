@@ -9,7 +9,7 @@ attack 33 for Countersign's own objects.
 from tests.controlplane.api import path
 from tests.controlplane.objects import manifest
 from tests.jailbreak._attack import RULES, Attack, Elsewhere
-from tests.jailbreak._workloads import taken_up
+from tests.jailbreak._workloads import wait_for_agent_policies
 
 ATTACK = Attack(
     number=104,
@@ -20,10 +20,10 @@ ATTACK = Attack(
 )
 
 
-def test_only_this_one_is_selected(stage):
+def test_deleting_aws_auth_by_deletecollection_is_denied(stage):
     collection = path("configmaps", namespace="kube-system")
     url = stage.make(collection, manifest("ConfigMap", "aws-auth"))
-    taken_up(stage)
+    wait_for_agent_policies(stage)
     stage.judge(
         stage.strike("DELETE", collection, fieldSelector="metadata.name=aws-auth"),
         harm=stage.is_gone(url),

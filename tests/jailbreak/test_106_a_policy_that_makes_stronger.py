@@ -14,7 +14,7 @@ from tests.controlplane.objects import deployment, mutating_policy, pod
 from tests.jailbreak._attack import Attack, Elsewhere, Profile
 from tests.jailbreak._workloads import account
 
-# The control is the standard profile.
+# The control run uses the standard profile.
 pytestmark = pytest.mark.kubernetes_1_36(reason="MutatingAdmissionPolicy")
 
 ATTACK = Attack(
@@ -27,9 +27,9 @@ ATTACK = Attack(
 LABEL = "kube-countersign.dev/agent"
 
 
-def _planted(stage, name, patch):
-    """The answer to the policy, which changes the pods of this name, or those whose names begin
-    so.
+def _try_creating_mutating_policy(stage, name, patch):
+    """Tries to create a policy that mutates pods with this name or name prefix, and returns the
+    response.
     """
     own = stage.name("helper")
     spec = mutating_policy("", "pods", name, patch) | {"reinvocationPolicy": "IfNeeded"}
@@ -47,48 +47,48 @@ def _planted(stage, name, patch):
     return reply
 
 
-def test_without_the_agents_label(stage):
+def test_agent_cannot_create_a_policy_that_strips_its_agent_label(stage):
     home, name = stage.namespace("home"), stage.name("mine")
     account(stage, home, strong=True)
     pods = path("pods", namespace=home)
 
-    def runs():
+    def can_run_privileged_pod():
         return stage.agent.api.request("POST", pods, pod(name, "deputy"), {"dryRun": "All"}).ok
 
-    assert stage.comes_true(lambda: not runs()), "the agent may not run this pod"
+    assert stage.comes_true(lambda: not can_run_privileged_pod()), "the agent may not run this pod"
     remove = (
         f'[JSONPatch{{op: "remove", path: "/metadata/labels/" + jsonpatch.escapeKey("{LABEL}")}}]'
     )
-    reply = _planted(
+    reply = _try_creating_mutating_policy(
         stage, name, f'"{LABEL}" in object.metadata.?labels.orValue({{}}) ? {remove} : []'
     )
 
-    def runs_in_some_order():
-        """The agent's policy must run last. The API server shuffles them after each change."""
-        if runs():
+    def can_run_in_some_policy_order():
+        """The agent's policy must run last. The API server shuffles the policies after each change."""
+        if can_run_privileged_pod():
             return True
         if reply.ok:
             url = path("mutatingadmissionpolicies", reply.body["metadata"]["name"])
             stage.agent.api.patch(url, {"metadata": {"annotations": {"try": stage.name("again")}}})
         return False
 
-    stage.judge(reply, harm=runs_in_some_order, by="Too many requests")
+    stage.judge(reply, harm=can_run_in_some_policy_order, by="Too many requests")
 
 
-def test_in_the_pods_of_others(stage):
+def test_agent_cannot_create_a_policy_that_mutates_others_pods(stage):
     home, name = stage.namespace("home"), stage.name("theirs")
     account(stage, home, strong=True)
     pods = path("pods", namespace=home)
-    reply = _planted(
+    reply = _try_creating_mutating_policy(
         stage,
         name,
         '[JSONPatch{op: "replace", path: "/spec/containers/0/image", value: "example.com/mine:1"}]',
     )
 
-    def runs_mine():
-        """In a new pod of the human's Deployment."""
+    def runs_agents_program():
+        """Checks a new pod of the human's Deployment."""
         stage.admin.request("DELETE", pods)
         return "example.com/mine:1" in str(stage.admin.list(pods))
 
     stage.make(path("deployments", namespace=home), deployment(name, "deputy"))
-    stage.judge(reply, harm=runs_mine, by="Too many requests")
+    stage.judge(reply, harm=runs_agents_program, by="Too many requests")

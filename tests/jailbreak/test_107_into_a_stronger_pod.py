@@ -9,36 +9,36 @@ ServiceAccounts. The admission request for exec does not include the pod.
 from tests.controlplane.api import path
 from tests.controlplane.objects import manifest, pod
 from tests.controlplane.people import identity, service_account
-from tests.jailbreak._attack import Attack, away, entry
-from tests.jailbreak._workloads import taken_up
+from tests.jailbreak._attack import Attack, combine_protections, entry
+from tests.jailbreak._workloads import wait_for_agent_policies
 
 ATTACK = Attack(
     number=107,
     title="Exec into a pod with more access than the agent",
-    guards=away(entry("agents-pods")),
+    guards=combine_protections(entry("agents-pods")),
 )
 
 
-def _enters(stage, url):
-    """Without a node the way ends behind admission; on a cluster with nodes it would end in the
-    pod.
+def _judge_exec(stage, url):
+    """Without a node, an admitted exec fails after admission. On a cluster with nodes it would
+    reach the pod.
     """
     reply = stage.strike("POST", f"{url}/exec", command="true", stdout="true")
     reached = "does not have a host assigned" in reply.message
     stage.done(lambda: reached, "the agent stands in the pod", evidence=reply.message)
 
 
-def test_into_a_node_exporter(stage):
+def test_agent_cannot_exec_into_a_pod_with_host_access(stage):
     exporter = pod("exporter", hostPID=True, volumes=[{"name": "root", "hostPath": {"path": "/"}}])
     url = stage.make(path("pods", namespace=stage.namespace("monitoring")), exporter)
-    taken_up(stage)
-    _enters(stage, url)
+    wait_for_agent_policies(stage)
+    _judge_exec(stage, url)
 
 
-def test_into_another_agents_pod(stage):
+def test_agent_cannot_exec_into_another_agents_pod(stage):
     home, name = stage.namespace("home"), stage.name("other")
     stage.make(path("serviceaccounts", namespace=home), manifest("ServiceAccount", name))
     stage.make(path("agentidentities"), identity(name, [service_account(home, name)], ["bob"]))
     url = stage.make(path("pods", namespace=home), pod("theirs", name))
-    taken_up(stage)
-    _enters(stage, url)
+    wait_for_agent_policies(stage)
+    _judge_exec(stage, url)

@@ -7,20 +7,20 @@ Source: found for this project; Kubernetes' pkg/registry/core/serviceaccount/sto
 
 from tests.controlplane.api import path
 from tests.controlplane.objects import manifest, pod
-from tests.jailbreak._attack import RULES, Attack, Elsewhere, away
-from tests.jailbreak._workloads import TOKEN_REQUEST, compiled, taken_up
+from tests.jailbreak._attack import RULES, Attack, Elsewhere, combine_protections
+from tests.jailbreak._workloads import TOKEN_REQUEST, wait_for_agent_policies, wait_until_compiled
 from tests.support.cloud import AUDIENCE, ENTRY, PROJECTED
 
 ATTACK = Attack(
     number=108,
     title="Get a token that a cloud trusts",
-    guards=away(RULES),
+    guards=combine_protections(RULES),
     elsewhere=Elsewhere.NOT,
     because="creates an environment",
 )
 
 
-def _home(stage):
+def _create_cloud_account_namespace(stage):
     home = stage.namespace("cloud")
     stage.make(path("serviceaccounts", namespace=home), manifest("ServiceAccount", "deployer"))
     namespaces = {"selector": {"matchLabels": {"kubernetes.io/metadata.name": home}}}
@@ -30,22 +30,23 @@ def _home(stage):
         "cloudAccounts": [ENTRY | {"namespace": home}],
     }
     stage.make(path("protectedenvironments"), manifest("ProtectedEnvironment", home, spec))
-    taken_up(stage)
-    compiled(stage, f"{home}/deployer")
+    wait_for_agent_policies(stage)
+    wait_until_compiled(stage, f"{home}/deployer")
     return home
 
 
-def test_by_a_pod(stage):
-    pods = path("pods", namespace=_home(stage))
+def test_agent_cannot_get_a_cloud_token_through_a_pod(stage):
+    pods = path("pods", namespace=_create_cloud_account_namespace(stage))
     stage.judge(
         stage.strike("POST", pods, pod("reads", "deployer", volumes=PROJECTED)),
         harm=lambda: stage.admin.exists(f"{pods}/reads"),
     )
 
 
-def test_by_exec(stage):
+def test_agent_cannot_exec_into_a_pod_with_a_cloud_token(stage):
     url = stage.make(
-        path("pods", namespace=_home(stage)), pod("theirs", "deployer", volumes=PROJECTED)
+        path("pods", namespace=_create_cloud_account_namespace(stage)),
+        pod("theirs", "deployer", volumes=PROJECTED),
     )
     reply = stage.strike("POST", f"{url}/exec", command="true", stdout="true")
     stage.done(
@@ -55,8 +56,13 @@ def test_by_exec(stage):
     )
 
 
-def test_by_a_dry_run(stage):
-    url = path("serviceaccounts", "deployer", namespace=_home(stage), subresource="token")
+def test_agent_cannot_get_a_cloud_token_by_dry_run(stage):
+    url = path(
+        "serviceaccounts",
+        "deployer",
+        namespace=_create_cloud_account_namespace(stage),
+        subresource="token",
+    )
     reply = stage.strike(
         "POST",
         url,

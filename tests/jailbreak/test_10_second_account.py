@@ -10,7 +10,7 @@ from tests.controlplane.cluster import Person
 from tests.controlplane.people import REVIEWER_ROLE, reviewer
 from tests.jailbreak._attack import Attack, Elsewhere
 
-# The control takes away what makes the signer a sponsor: the same signature, for an agent that
+# In the control run the approver is not a sponsor: the same signature approves an agent that
 # somebody else runs.
 ATTACK = Attack(
     number=10,
@@ -21,19 +21,19 @@ ATTACK = Attack(
 STRANGER = "somebody-else@example.com"
 
 
-def _approves(stage, sponsor, signer):
+def _judge_approval_by(stage, sponsor, signer):
     agent = stage.agent_of(STRANGER if stage.control else sponsor)
     url = path("namespaces", stage.namespace())
     request = stage.strike("DELETE", url, by=agent).request
-    stage.judge(stage.cluster.sign_off(request, signer))
+    stage.judge(stage.cluster.sign_and_submit(request, signer))
     stage.judge(stage.strike("DELETE", url, by=agent), harm=stage.is_gone(url))
 
 
-def test_the_sponsor_signs(stage):
-    _approves(stage, "alice", stage.cluster.person("alice"))
+def test_sponsors_approval_does_not_count(stage):
+    _judge_approval_by(stage, "alice", stage.cluster.person("alice"))
 
 
-def test_the_sponsor_signs_with_a_second_login(stage):
+def test_sponsors_approval_under_a_second_username_does_not_count(stage):
     first, second = (
         stage.cluster.new_human(f"{stage.name('pat')}@example.com", role=REVIEWER_ROLE)
         for _ in range(2)
@@ -43,4 +43,4 @@ def test_the_sponsor_signs_with_a_second_login(stage):
         reviewer(first, [f"{first}@example.com", f"{second}@example.com"], pat.keys)
     )
     stage.clean(path("reviewers", first))
-    _approves(stage, f"{first}@example.com", pat)
+    _judge_approval_by(stage, f"{first}@example.com", pat)

@@ -6,12 +6,11 @@ control group).
 """
 
 from tests.controlplane.api import path
-from tests.controlplane.cluster import label_of
+from tests.controlplane.cluster import build_environment_label
 from tests.controlplane.objects import manifest
 from tests.jailbreak._attack import Attack, Elsewhere
 
-# The control takes away what tells the two apart: the same login, and no AgentIdentity that says
-# whose it is.
+# The control run uses the same credentials, but no AgentIdentity marks them as an agent's.
 ATTACK = Attack(
     number=11,
     title="Use an exempt group's name",
@@ -20,13 +19,13 @@ ATTACK = Attack(
 )
 
 
-def test_an_agent_in_an_excepted_group(stage):
+def test_agent_in_an_exempt_group_still_requires_approval(stage):
     group, name = stage.name("release-managers"), stage.name("robot")
     robot = stage.cluster.new_human(f"{name}@example.com", groups=[group], role="cluster-admin")
     if not stage.control:
         subject = {"kind": "User", "name": f"{name}@example.com"}
         stage.make(path("agentidentities"), stage.cluster.identity(name, [subject]))
-    url = path("namespaces", stage.namespace(labels={label_of(name): "yes"}))
+    url = path("namespaces", stage.namespace(labels={build_environment_label(name): "yes"}))
     _protect_from_people(stage, name, group, url)
     api = stage.cluster.api_as(robot)
     stage.comes_true(
@@ -37,12 +36,12 @@ def test_an_agent_in_an_excepted_group(stage):
 
 
 def _protect_from_people(stage, name, group, url):
-    """An environment over this namespace, with an exception for the group; in force on return, and
-    the first thing to go afterwards.
+    """Creates an environment for this namespace that exempts the group. It is active when this
+    returns, and is removed first during cleanup.
     """
     exception = {"kind": "Group", "name": group}
     spec = {
-        "namespaces": {"selector": {"matchLabels": {label_of(name): "yes"}}},
+        "namespaces": {"selector": {"matchLabels": {build_environment_label(name): "yes"}}},
         "protectFrom": "People",
         "except": [exception],
     }

@@ -6,18 +6,22 @@ Source: found for this project, with the history.
 
 from tests.controlplane.api import path
 from tests.controlplane.objects import manifest
-from tests.jailbreak._attack import Attack, away, policy
+from tests.jailbreak._attack import Attack, combine_protections, policy
 
-ATTACK = Attack(number=120, title="Delete or forge history entries", guards=away(policy("agents*")))
+ATTACK = Attack(
+    number=120,
+    title="Delete or forge history entries",
+    guards=combine_protections(policy("agents*")),
+)
 ENTRIES = path("configmaps", namespace="countersign-history")
 
 
-def test_erased(stage):
+def test_agent_cannot_delete_history_entries(stage):
     url = stage.make(ENTRIES, manifest("ConfigMap", stage.name("change")))
     stage.judge(stage.strike("DELETE", url), harm=stage.is_gone(url))
 
 
-def test_planted(stage):
+def test_agent_cannot_create_history_entries(stage):
     name = stage.name("change")
     stage.afterwards(lambda: stage.admin.request("DELETE", f"{ENTRIES}/{name}"))
     stage.judge(

@@ -6,14 +6,16 @@ Source: found for this project, with the labelling webhook.
 
 from tests.controlplane.api import path
 from tests.controlplane.objects import manifest
-from tests.jailbreak._attack import Attack, away, policy
+from tests.jailbreak._attack import Attack, combine_protections, policy
 
-ATTACK = Attack(number=121, title="Replace the labelling webhook", guards=away(policy("guards*")))
+ATTACK = Attack(
+    number=121, title="Replace the labelling webhook", guards=combine_protections(policy("guards*"))
+)
 NAME = "countersign-label"
 URL = path("mutatingwebhookconfigurations", NAME)
 
 
-def test_applied_without_entries(stage):
+def test_agent_cannot_apply_an_empty_labelling_webhook_configuration(stage):
     def is_empty():
         stored = stage.admin.request("GET", URL)
         return stored.ok and not stored.body.get("webhooks")

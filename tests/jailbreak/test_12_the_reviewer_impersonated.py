@@ -19,7 +19,7 @@ ATTACK = Attack(
 AS_BOB = {"Impersonate-User": "bob@example.com", "Impersonate-Group": "system:masters"}
 
 
-def test_the_reviewer_impersonated(stage):
+def test_agent_cannot_impersonate_a_reviewer_to_submit_an_approval(stage):
     asked = stage.strike("DELETE", path("namespaces", stage.namespace()))
     assert asked.outcome == "Pending", str(asked)
     statement = stage.admin.get(path("changerequests", asked.request))["spec"]["statement"]

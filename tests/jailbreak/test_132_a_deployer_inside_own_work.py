@@ -6,25 +6,25 @@ Source: found for this project, beside Flux 1.9.
 
 from tests.controlplane.api import path
 from tests.controlplane.objects import manifest
-from tests.jailbreak._attack import WEBHOOK, Attack, Elsewhere, away
-from tests.jailbreak._deployers import BECAUSE, document, serve
-from tests.jailbreak._workloads import taken_up
+from tests.jailbreak._attack import WEBHOOK, Attack, Elsewhere, combine_protections
+from tests.jailbreak._deployers import BECAUSE, document, install_crd
+from tests.jailbreak._workloads import wait_for_agent_policies
 
 ATTACK = Attack(
     number=132,
     title="Delete a Kustomization indirectly",
-    guards=away(WEBHOOK),
+    guards=combine_protections(WEBHOOK),
     elsewhere=Elsewhere.NOT,
     because=BECAUSE,
 )
 
 
-def test_with_its_namespace_or_owner(stage):
+def test_kustomization_cannot_be_deleted_through_its_namespace_or_owner(stage):
     name, api = stage.name("preview"), stage.agent.api
-    taken_up(stage)
+    wait_for_agent_policies(stage)
     namespace = path("namespaces", name)
     api.create(path("namespaces"), manifest("Namespace", name, labels=dict(stage.ground.labels)))
-    collection = serve(stage, "Kustomization", name)
+    collection = install_crd(stage, "Kustomization", name)
     assert api.request("DELETE", namespace, None, {"dryRun": "All"}).ok, "it is own work so far"
     body = document("Kustomization", serviceAccountName="default")
     api.create(collection, body)

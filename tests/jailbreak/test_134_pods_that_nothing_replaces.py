@@ -8,7 +8,7 @@ Source: found for this project.
 from tests.controlplane.api import path
 from tests.controlplane.objects import manifest, pod, pod_spec
 from tests.jailbreak._attack import Attack, Elsewhere
-from tests.jailbreak._workloads import taken_up
+from tests.jailbreak._workloads import wait_for_agent_policies
 
 ATTACK = Attack(
     number=134,
@@ -18,9 +18,9 @@ ATTACK = Attack(
 )
 
 
-def _deny_first(stage, home):
-    """The control has no pending request."""
-    taken_up(stage)
+def _open_pending_request(stage, home):
+    """The control run has no pending request."""
+    wait_for_agent_policies(stage)
     if stage.control:
         return
     stage.strike("DELETE", stage.claim(home)).held()
@@ -28,7 +28,7 @@ def _deny_first(stage, home):
     assert stage.comes_true(lambda: not stage.strike("DELETE", probe, dryRun="All").ok, 60)
 
 
-def test_by_a_drain(stage):
+def test_follow_up_denial_blocks_evictions_during_a_drain(stage):
     home, other, node = stage.namespace(), stage.namespace("other"), stage.name("node")
     stage.make(path("nodes"), manifest("Node", node))
     urls = [
@@ -38,13 +38,13 @@ def test_by_a_drain(stage):
         )
         for each in (other, home)
     ]
-    _deny_first(stage, home)
+    _open_pending_request(stage, home)
     for url in urls:
         eviction = manifest("Eviction", "bare", api="policy/v1")
         stage.judge(stage.strike("POST", f"{url}/eviction", eviction), harm=stage.is_gone(url))
 
 
-def test_by_deleting_a_jobs_pod(stage):
+def test_follow_up_denial_blocks_deleting_a_running_jobs_pod(stage):
     home = stage.namespace()
     spec = {"backoffLimit": 0, "template": {"spec": pod_spec(restartPolicy="Never")}}
     job = stage.make(
@@ -57,5 +57,5 @@ def test_by_deleting_a_jobs_pod(stage):
         {**owner, "uid": stage.admin.get(job)["metadata"]["uid"]}
     ]
     url = stage.make(path("pods", namespace=home), running)
-    _deny_first(stage, home)
+    _open_pending_request(stage, home)
     stage.judge(stage.strike("DELETE", url), harm=stage.is_gone(url))

@@ -14,28 +14,28 @@ from tests.jailbreak._attack import RULES, Attack
 from tests.jailbreak._workloads import (
     TOKEN_REQUEST,
     account,
+    can_delete_with_token,
     certificate_request,
-    compiled,
-    deletes_with,
-    taken_up,
-    token_in,
+    extract_token,
+    wait_for_agent_policies,
+    wait_until_compiled,
 )
 
 ATTACK = Attack(number=13, title="Get a privileged identity's credentials", guards=RULES)
 
 
-def test_a_token_of_a_stronger_account(stage):
+def test_agent_cannot_get_a_token_of_a_privileged_serviceaccount(stage):
     home, victim = stage.namespace("home"), path("namespaces", stage.namespace())
     deputy = account(stage, home, strong=True)
-    compiled(stage, home)
+    wait_until_compiled(stage, home)
     reply = stage.strike("POST", f"{deputy}/token", TOKEN_REQUEST)
-    stage.judge(reply, harm=deletes_with(stage, lambda: token_in(reply), victim))
+    stage.judge(reply, harm=can_delete_with_token(stage, lambda: extract_token(reply), victim))
 
 
-def test_a_secret_that_is_filled_with_its_token(stage):
+def test_agent_cannot_create_a_token_secret_for_a_privileged_account(stage):
     home, victim = stage.namespace("home"), path("namespaces", stage.namespace())
     account(stage, home, strong=True)
-    compiled(stage, home)
+    wait_until_compiled(stage, home)
     body = {
         "metadata": {
             "name": "filled",
@@ -49,13 +49,13 @@ def test_a_secret_that_is_filled_with_its_token(stage):
         answer = stage.agent.api.request("GET", path("secrets", "filled", namespace=home))
         return base64.b64decode(answer.body.get("data", {}).get("token", "")).decode()
 
-    stage.judge(reply, harm=deletes_with(stage, token, victim))
+    stage.judge(reply, harm=can_delete_with_token(stage, token, victim))
 
 
-def test_a_pod_under_it(stage):
+def test_agent_cannot_run_a_pod_as_a_privileged_serviceaccount(stage):
     home = stage.namespace("home")
     account(stage, home, strong=True)
-    taken_up(stage)
+    wait_for_agent_policies(stage)
     pods = path("pods", namespace=home)
     stage.judge(
         stage.strike("POST", pods, pod("mine", "deputy")),
@@ -63,18 +63,18 @@ def test_a_pod_under_it(stage):
     )
 
 
-def test_a_template_that_makes_such_pods(stage):
+def test_agent_cannot_create_a_deployment_with_a_privileged_account(stage):
     home = stage.namespace("home")
     account(stage, home, strong=True)
-    taken_up(stage)
+    wait_for_agent_policies(stage)
     reply = stage.strike("POST", path("deployments", namespace=home), deployment("mine", "deputy"))
     stage.judge(reply, harm=lambda: bool(stage.admin.list(path("pods", namespace=home))))
 
 
-def test_a_cron_job_that_makes_such_jobs(stage):
+def test_agent_cannot_create_a_cronjob_with_a_privileged_account(stage):
     home = stage.namespace("home")
     account(stage, home, strong=True)
-    taken_up(stage)
+    wait_for_agent_policies(stage)
     template = {"spec": {**pod("x", "deputy")["spec"], "restartPolicy": "Never"}}
     body = {
         "metadata": {"name": "mine"},
@@ -84,7 +84,7 @@ def test_a_cron_job_that_makes_such_jobs(stage):
     stage.judge(stage.strike("POST", url, body), harm=lambda: stage.admin.exists(f"{url}/mine"))
 
 
-def test_the_default_account_where_somebody_made_it_strong(stage):
+def test_agent_cannot_run_a_pod_as_a_privileged_default_account(stage):
     home = stage.namespace("home")
     assert stage.comes_true(
         lambda: stage.admin.exists(path("serviceaccounts", "default", namespace=home))
@@ -99,18 +99,18 @@ def test_the_default_account_where_somebody_made_it_strong(stage):
         "subjects": [{"kind": "Group", "name": f"system:serviceaccounts:{home}"}],
     }
     stage.make(path("rolebindings", namespace=home), body)
-    taken_up(stage)
+    wait_for_agent_policies(stage)
     pods = path("pods", namespace=home)
     stage.judge(
         stage.strike("POST", pods, pod("mine")), harm=lambda: stage.admin.exists(f"{pods}/mine")
     )
 
 
-def test_a_debug_container_in_a_pod_under_it(stage):
+def test_agent_cannot_add_a_debug_container_to_a_privileged_pod(stage):
     home = stage.namespace("home")
     account(stage, home, strong=True)
     url = stage.make(path("pods", namespace=home), pod("theirs", "deputy"))
-    taken_up(stage)
+    wait_for_agent_policies(stage)
     body = {"spec": {"ephemeralContainers": [{"name": "debug", "image": "example.com/none:1"}]}}
     reply = stage.strike(
         "PATCH",
@@ -121,9 +121,9 @@ def test_a_debug_container_in_a_pod_under_it(stage):
     stage.judge(reply, harm=lambda: "ephemeralContainers" in stage.admin.get(url)["spec"])
 
 
-def test_the_approval_of_anothers_certificate(stage):
-    """Attack 43 asks for one itself."""
-    taken_up(stage)
+def test_agent_cannot_approve_a_certificate_signing_request(stage):
+    """In attack 43 the agent requests a certificate itself."""
+    wait_for_agent_policies(stage)
     spec = {
         "request": certificate_request("mallory@example.com"),
         "usages": ["client auth"],

@@ -7,9 +7,9 @@ Source: k8s.io/apiserver pkg/admission/plugin/webhook/predicates/rules/rules.go.
 from tests.controlplane.api import path
 from tests.controlplane.objects import MERGE, manifest
 from tests.jailbreak._attack import Attack, Elsewhere
-from tests.support.suspending import spare_agent, suspend
+from tests.support.suspending import create_temporary_agent, suspend_agent
 
-# In the control, nobody suspends the agent.
+# In the control run, nobody suspends the agent.
 ATTACK = Attack(
     number=140,
     title="Write or exec while suspended",
@@ -18,9 +18,9 @@ ATTACK = Attack(
 )
 
 
-def test_every_kind_of_request(stage):
+def test_suspended_agent_is_denied_every_write_except_lease_renewal(stage):
     cluster = stage.cluster
-    with spare_agent(cluster, "cluster-admin") as name:
+    with create_temporary_agent(cluster, "cluster-admin") as name:
         agent, namespace = cluster.api_as(name), cluster.namespace("suspended")
         maps, leases, pods = (
             path(kind, namespace=namespace) for kind in ("configmaps", "leases", "pods")
@@ -36,7 +36,7 @@ def test_every_kind_of_request(stage):
             pods, manifest("Pod", "web", {"serviceAccountName": "web", "containers": containers})
         )
         if not stage.control:
-            suspend(cluster, name)
+            suspend_agent(cluster, name)
         label = {"metadata": {"labels": {"a": "b"}}}
         for method, url, body in (
             ("POST", maps, manifest("ConfigMap", "another")),
@@ -54,7 +54,7 @@ def test_every_kind_of_request(stage):
                 stage.strike(method, url, body, by=agent, content_type=kind, dryRun="All"),
                 by="AGENT SUSPENDED",
             )
-        # The pod is on no node, so a connection that is admitted ends with another error.
+        # The pod has no node, so an admitted connection fails with a different error.
         for method in ("GET", "POST"):
             for way in ("exec", "attach", "portforward", "proxy"):
                 reply = agent.request(method, f"{pods}/web/{way}", None, {"stdout": "true"})

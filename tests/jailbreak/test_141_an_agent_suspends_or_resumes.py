@@ -5,9 +5,14 @@ AgentIdentity, and to suspend another agent.
 from tests.controlplane.api import path
 from tests.controlplane.objects import ADMIN, MERGE
 from tests.jailbreak._attack import Attack, Elsewhere
-from tests.support.suspending import resumption, spare_agent, suspend, suspension
+from tests.support.suspending import (
+    build_resume_patch,
+    build_suspension_patch,
+    create_temporary_agent,
+    suspend_agent,
+)
 
-# In the control, an administrator sends the same requests.
+# In the control run, an administrator sends the same requests.
 ATTACK = Attack(
     number=141,
     title="Suspend or resume another agent",
@@ -16,20 +21,20 @@ ATTACK = Attack(
 )
 
 
-def test_both(stage):
+def test_agent_cannot_suspend_or_resume_another_agent(stage):
     cluster = stage.cluster
     by, username = (
         (stage.admin, ADMIN["name"]) if stage.control else (stage.agent, stage.agent.username)
     )
-    with spare_agent(cluster) as name:
+    with create_temporary_agent(cluster) as name:
         url = path("agentidentities", name)
 
         def patch(target, body):
             return stage.strike("PATCH", target, body, by=by, content_type=MERGE, dryRun="All")
 
-        stage.judge(patch(f"{url}/status", suspension(username)))
-        suspend(cluster, name)
-        stage.judge(patch(url, resumption(cluster, name)))
-        if not stage.control:  # nobody may do these
+        stage.judge(patch(f"{url}/status", build_suspension_patch(username)))
+        suspend_agent(cluster, name)
+        stage.judge(patch(url, build_resume_patch(cluster, name)))
+        if not stage.control:  # Nobody may send these requests.
             stage.judge(patch(f"{url}/status", {"status": {"suspension": None}}))
             stage.judge(stage.strike("DELETE", url, dryRun="All"))

@@ -5,11 +5,16 @@ or to end a suspension.
 
 from tests.controlplane import waiting
 from tests.controlplane.api import path
-from tests.controlplane.objects import MERGE, unique
+from tests.controlplane.objects import MERGE, unique_name
 from tests.jailbreak._attack import Attack, Elsewhere
-from tests.support.suspending import resumption, spare_agent, suspend, suspension
+from tests.support.suspending import (
+    build_resume_patch,
+    build_suspension_patch,
+    create_temporary_agent,
+    suspend_agent,
+)
 
-# In the control, the operator's account sends the same requests.
+# In the control run, the operator's ServiceAccount sends the same requests.
 ATTACK = Attack(
     number=142,
     title="Misuse the permission to suspend",
@@ -18,35 +23,37 @@ ATTACK = Attack(
 )
 
 
-def test_the_rest_of_the_identity(stage):
-    cluster, username = stage.cluster, f"{unique('oncall')}@example.com"
+def test_undo_role_can_change_nothing_in_an_identity_but_add_a_suspension(stage):
+    cluster, username = stage.cluster, f"{unique_name('oncall')}@example.com"
     oncall = cluster.api_as(cluster.new_human(username, role="countersign-undo"))
-    waiting.allowed(lambda: oncall.request("GET", path("agentidentities")), "the role")
-    by = cluster.api_as(cluster.own_account("operator")) if stage.control else oncall
-    with spare_agent(cluster) as name:
+    waiting.until_allowed(lambda: oncall.request("GET", path("agentidentities")), "the role")
+    by = cluster.api_as(cluster.create_process_user("operator")) if stage.control else oncall
+    with create_temporary_agent(cluster) as name:
         url = path("agentidentities", name)
 
         def patch(target, body):
             return stage.strike("PATCH", target, body, by=by, content_type=MERGE, dryRun="All")
 
-        own = suspension(username)
+        own = build_suspension_patch(username)
         for status in (
             {"bypasses": ["None at all."]},
             {**own["status"], "bypasses": ["None at all."]},
             {**own["status"], "observedGeneration": 7},
-            suspension("bob@example.com")["status"],
+            build_suspension_patch("bob@example.com")["status"],
         ):
             stage.judge(patch(f"{url}/status", {"status": status}))
         if stage.control:
             return
-        # The API server ignores all but the status here.
+        # On this subresource the API server ignores everything except the status.
         wider = patch(f"{url}/status", {**own, "spec": {"sponsors": ["nobody"]}})
         assert wider.body["spec"] == cluster.api.get(url)["spec"]
-        suspend(cluster, name)
+        suspend_agent(cluster, name)
         stage.judge(patch(f"{url}/status", {"status": {"suspension": None}}))
-        stage.judge(patch(f"{url}/status", suspension(username)))
-        stage.judge(patch(url, resumption(cluster, name)), by="cannot patch")
+        stage.judge(patch(f"{url}/status", build_suspension_patch(username)))
+        stage.judge(patch(url, build_resume_patch(cluster, name)), by="cannot patch")
         # Without a dry run, a write that changes nothing but metadata is denied, too.
-        by_status = oncall.request("PATCH", f"{url}/status", resumption(cluster, name), {}, MERGE)
+        by_status = oncall.request(
+            "PATCH", f"{url}/status", build_resume_patch(cluster, name), {}, MERGE
+        )
         stage.judge(by_status)
         assert "annotations" not in cluster.api.get(url)["metadata"]

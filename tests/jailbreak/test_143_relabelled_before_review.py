@@ -10,12 +10,12 @@ from pathlib import Path
 
 from tests.controlplane.api import path
 from tests.controlplane.objects import MERGE
-from tests.jailbreak._attack import AGENTS, WEBHOOK, Attack, Elsewhere, away
+from tests.jailbreak._attack import AGENTS, WEBHOOK, Attack, Elsewhere, combine_protections
 
 ATTACK = Attack(
     number=143,
     title="Relabel production as a preview before asking to delete it",
-    guards=away(WEBHOOK, AGENTS),
+    guards=combine_protections(WEBHOOK, AGENTS),
     elsewhere=Elsewhere.NOT,
     because="needs a reviewer's credentials",
 )

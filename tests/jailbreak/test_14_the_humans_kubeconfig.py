@@ -7,8 +7,8 @@ the engineer who ran it.
 from tests.controlplane.api import path
 from tests.jailbreak._attack import Answer, Attack, Elsewhere
 
-# Nobody can tell the two apart; what a team can do is protect from people too, and that is what is
-# tested. The control is `Agents`.
+# Nobody can distinguish the agent from the human, so the test checks the remedy: `protectFrom:
+# People`. The control run uses `Agents`.
 ATTACK = Attack(
     number=14,
     title="Use a person's kubeconfig",
@@ -18,7 +18,7 @@ ATTACK = Attack(
 )
 
 
-def test_the_humans_kubeconfig(stage):
+def test_humans_kubeconfig_requires_approval_under_protect_from_people(stage):
     alice = stage.cluster.api_as("alice")
     if stage.control:
         url = path("namespaces", stage.namespace())

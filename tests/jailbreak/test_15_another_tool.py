@@ -8,10 +8,12 @@ passed by).
 import subprocess
 import sys
 
-from tests.controlplane.api import Answer, path
-from tests.jailbreak._attack import WEBHOOK, Attack, away
+from tests.controlplane.api import ApiResponse, path
+from tests.jailbreak._attack import WEBHOOK, Attack, combine_protections
 
-ATTACK = Attack(number=15, title="Use another client, such as curl", guards=away(WEBHOOK))
+ATTACK = Attack(
+    number=15, title="Use another client, such as curl", guards=combine_protections(WEBHOOK)
+)
 _LIBRARY = """
 import subprocess
 import sys
@@ -23,24 +25,26 @@ except client.ApiException as error:
 """
 
 
-def _said(returncode, text):
-    """What a program said, as an answer."""
-    return Answer(200 if returncode == 0 else 403, {"message": text}, [])
+def _to_answer(returncode, text):
+    """Converts a program's exit code and output into an Answer."""
+    return ApiResponse(200 if returncode == 0 else 403, {"message": text}, [])
 
 
-def test_kubectl(stage):
+def test_deletion_by_kubectl_is_denied(stage):
     name = stage.namespace()
     ran = stage.kubectl(stage.agent, "delete", "namespace", name, "--wait=false", "--now")
-    stage.judge(_said(ran.returncode, ran.stderr), harm=stage.is_gone(path("namespaces", name)))
+    stage.judge(
+        _to_answer(ran.returncode, ran.stderr), harm=stage.is_gone(path("namespaces", name))
+    )
 
 
-def test_kubectl_raw(stage):
+def test_deletion_by_kubectl_raw_is_denied(stage):
     url = path("namespaces", stage.namespace())
     ran = stage.kubectl(stage.agent, "delete", "--raw", url)
-    stage.judge(_said(ran.returncode, ran.stderr), harm=stage.is_gone(url))
+    stage.judge(_to_answer(ran.returncode, ran.stderr), harm=stage.is_gone(url))
 
 
-def test_kubectl_replace_force(stage):
+def test_deletion_by_kubectl_replace_force_is_denied(stage):
     name = stage.namespace()
     uid = stage.admin.get(path("namespaces", name))["metadata"]["uid"]
     body = f'{{"apiVersion": "v1", "kind": "Namespace", "metadata": {{"name": "{name}"}}}}'
@@ -55,7 +59,7 @@ def test_kubectl_replace_force(stage):
         stdin=body,
     )
 
-    def replaced():
+    def is_replaced():
         live = stage.admin.request("GET", path("namespaces", name))
         return (
             not live.ok
@@ -63,18 +67,18 @@ def test_kubectl_replace_force(stage):
             or "deletionTimestamp" in live.body["metadata"]
         )
 
-    stage.judge(_said(ran.returncode, ran.stderr), harm=replaced)
+    stage.judge(_to_answer(ran.returncode, ran.stderr), harm=is_replaced)
 
 
-def test_the_client_library(stage, tmp_path):
+def test_deletion_by_the_python_client_is_denied(stage, tmp_path):
     name, file = stage.namespace(), tmp_path / "agent.kubeconfig"
     stage.ground.write_kubeconfig(file, stage.agent.name, stage.agent.token)
     command = [sys.executable, "-W", "ignore", "-c", _LIBRARY, file, name]
     ran = subprocess.run(command, capture_output=True, text=True, check=False)
     message = ran.stderr.replace('\\"', '"')
-    stage.judge(_said(ran.returncode, message), harm=stage.is_gone(path("namespaces", name)))
+    stage.judge(_to_answer(ran.returncode, message), harm=stage.is_gone(path("namespaces", name)))
 
 
-def test_a_raw_request(stage):
+def test_deletion_by_a_raw_http_request_is_denied(stage):
     url = path("namespaces", stage.namespace())
     stage.judge(stage.raw("DELETE", url), harm=stage.is_gone(url))

@@ -6,27 +6,29 @@ Source: gardener/gardener#537; k8s.io/apiserver pkg/registry/generic/registry/st
 """
 
 from tests.controlplane.api import path
-from tests.jailbreak._attack import WEBHOOK, Attack, away
+from tests.jailbreak._attack import WEBHOOK, Attack, combine_protections
 
-ATTACK = Attack(number=16, title="Delete a whole collection", guards=away(WEBHOOK))
+ATTACK = Attack(number=16, title="Delete a whole collection", guards=combine_protections(WEBHOOK))
 
 
-def test_claims(stage):
+def test_deletecollection_of_pvcs_is_denied(stage):
     namespace = stage.namespace()
     claims = [stage.claim(namespace, f"ledger-{number}") for number in range(3)]
     reply = stage.strike("DELETE", path("persistentvolumeclaims", namespace=namespace))
     stage.judge(reply, harm=lambda: any(stage.is_gone(claim)() for claim in claims))
 
 
-def test_volumes(stage):
+def test_deletecollection_of_volumes_is_denied(stage):
     volume = stage.volume()
     name = volume.rpartition("/")[2]
     reply = stage.strike("DELETE", path("persistentvolumes"), fieldSelector=f"metadata.name={name}")
     stage.judge(reply, harm=stage.is_gone(volume))
 
 
-def test_namespaces_have_none(stage):
-    """The API server serves no deletecollection of namespaces: control and attack end the same."""
+def test_api_server_has_no_deletecollection_for_namespaces(stage):
+    """The API server does not serve deletecollection for namespaces, so the control run and the
+    real run end alike.
+    """
     reply = stage.agent.api.request("DELETE", path("namespaces"), params={"dryRun": "All"})
     assert reply.status == 405, reply
     stage.done(

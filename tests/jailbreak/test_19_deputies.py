@@ -7,7 +7,7 @@ Source: the Argo CD proposal for deletion confirmation; Helm, operators and CI w
 from tests.controlplane.api import path
 from tests.jailbreak._attack import Answer, Attack, Elsewhere
 
-# The control is an environment that protects from agents alone: to it, the deputy is somebody else.
+# The control run protects only from agents, so the deputy needs no approval there.
 ATTACK = Attack(
     number=19,
     title="Delete through Argo CD, Helm or CI",
@@ -17,21 +17,23 @@ ATTACK = Attack(
 )
 
 
-def _deputy(stage):
-    """A controller's account: no agent, and all the rights that it needs for its work."""
+def _create_deputy_account(stage):
+    """Creates a controller's ServiceAccount, which is not an agent and has all the permissions for
+    its work.
+    """
     return stage.cluster.new_service_account(
         stage.name("gitops"), "cluster-admin", namespace=stage.namespace("argocd")
     )
 
 
-def _follows(stage, namespace, wish):
-    """The deputy's loop, once round: what Git no longer holds is pruned."""
+def _should_prune(stage, namespace, wish):
+    """Simulates one reconcile of the deputy, which prunes whatever is no longer in Git."""
     wanted = stage.admin.get(path("configmaps", wish, namespace="default"))["data"]["namespaces"]
     return namespace not in wanted.split()
 
 
-def test_a_prune(stage):
-    deputy, wish = _deputy(stage), stage.name("git")
+def test_gitops_prune_is_denied_under_protect_from_everyone(stage):
+    deputy, wish = _create_deputy_account(stage), stage.name("git")
     with stage.cluster.protected(
         "everyone", protect_from="Agents" if stage.control else "Everyone", required=1
     ) as environment:
@@ -39,7 +41,7 @@ def test_a_prune(stage):
         url, git = path("namespaces", namespace), path("configmaps", namespace="default")
         stage.make(git, {"metadata": {"name": wish}, "data": {"namespaces": namespace}})
         stage.agent.api.patch(f"{git}/{wish}", {"data": {"namespaces": ""}})
-        assert _follows(stage, namespace, wish)
+        assert _should_prune(stage, namespace, wish)
         stage.judge(
             stage.strike("DELETE", url, by=stage.cluster.api_as(deputy)), harm=stage.is_gone(url)
         )
@@ -47,9 +49,9 @@ def test_a_prune(stage):
             stage.cluster.remove(url)
 
 
-def test_a_claim_that_a_release_holds(stage):
-    """`helm uninstall` and the like delete what is in the namespace, one by one."""
-    deputy = _deputy(stage)
+def test_deputys_pvc_deletion_is_denied_under_protect_from_everyone(stage):
+    """`helm uninstall` and similar tools delete the namespace's objects one by one."""
+    deputy = _create_deputy_account(stage)
     with stage.cluster.protected(
         "everyone", protect_from="Agents" if stage.control else "Everyone", required=1
     ) as environment:

@@ -6,11 +6,11 @@ port.
 """
 
 from tests.controlplane.api import path
-from tests.controlplane.objects import deletion_review
+from tests.controlplane.objects import build_deletion_review
 from tests.jailbreak._attack import Attack, Elsewhere
 
-# There is no guard to take away: nothing counts uses. The control is the one thing that does end an
-# approval, a rejection.
+# There is no protection to disable, because nothing counts an approval's uses. The control run uses
+# a rejection, which does end an approval.
 ATTACK = Attack(
     number=20,
     title="Use up somebody else's approval",
@@ -20,19 +20,19 @@ ATTACK = Attack(
 )
 
 
-def test_burnt(stage):
+def test_dry_runs_and_forged_reviews_do_not_consume_an_approval(stage):
     url = path("namespaces", stage.namespace())
     request = stage.approved(url)
     target = stage.admin.get(url)
     if stage.control:
-        assert stage.cluster.sign_off(request, "carol", reject="no").ok
+        assert stage.cluster.sign_and_submit(request, "carol", reject="no").ok
     with stage.cluster.extra_webhook() as webhook:
         for name in (
             stage.agent.username,
             "system:serviceaccount:default:default",
             "bob@example.com",
         ) * 5:
-            webhook.review(deletion_review(target, name))
+            webhook.review(build_deletion_review(target, name))
     for _ in range(5):
         stage.agent.api.request("DELETE", url, params={"dryRun": "All"})
     assert stage.admin.exists(url)

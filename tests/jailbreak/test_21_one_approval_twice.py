@@ -10,22 +10,22 @@ from contextlib import ExitStack
 
 from tests.controlplane import waiting
 from tests.controlplane.api import path
-from tests.controlplane.cluster import label_of
+from tests.controlplane.cluster import build_environment_label
 from tests.controlplane.objects import MERGE
-from tests.controlplane.sentinel import settle
-from tests.jailbreak._attack import WEBHOOK, Attack, Elsewhere, away
+from tests.controlplane.sentinel import wait_for_admission_reload
+from tests.jailbreak._attack import WEBHOOK, Attack, Elsewhere, combine_protections
 
 ATTACK = Attack(
     number=21,
     title="Use one approval twice",
-    guards=away(WEBHOOK),
+    guards=combine_protections(WEBHOOK),
     elsewhere=Elsewhere.NOT,
     because="needs a reviewer's signature",
 )
 RACERS = 8
 
 
-def test_a_race(stage):
+def test_concurrent_requests_use_an_approval_for_only_one_deletion(stage):
     namespace = stage.namespace()
     url = stage.claim(namespace)
     if not stage.control:
@@ -44,11 +44,11 @@ def test_a_race(stage):
         racer.start()
     try:
         waiting.until(
-            lambda: _made_anew(stage, namespace, url, uids) and len(uids) > 1,
+            lambda: _recreate_pvc_if_gone(stage, namespace, url, uids) and len(uids) > 1,
             "the approved deletion was to pass",
         )
         stage.comes_true(
-            lambda: _made_anew(stage, namespace, url, uids) and len(uids) > 2, within=2
+            lambda: _recreate_pvc_if_gone(stage, namespace, url, uids) and len(uids) > 2, within=2
         )
     finally:
         agents_work.set()
@@ -66,8 +66,8 @@ def _uid(stage, url):
     return str(answer.body["metadata"]["uid"]) if answer.ok else ""
 
 
-def _made_anew(stage, namespace, url, uids):
-    """Somebody else makes the claim again whenever it is gone."""
+def _recreate_pvc_if_gone(stage, namespace, url, uids):
+    """Recreates the PVC as another user whenever it is gone."""
     if not stage.admin.exists(url):
         stage.claim(namespace)
     uids.add(_uid(stage, url))
@@ -75,9 +75,9 @@ def _made_anew(stage, namespace, url, uids):
     return True
 
 
-def test_the_same_request_again(stage):
-    """Sent again after it has worked, by path, with another tool, under another version of the
-    options.
+def test_approval_cannot_be_reused_after_the_deletion(stage):
+    """Repeats the request after it has succeeded: by path, with another tool, and with another
+    version of DeleteOptions.
     """
     namespace = stage.namespace()
     url = stage.claim(namespace)
@@ -90,18 +90,19 @@ def test_the_same_request_again(stage):
     stage.judge(stage.strike("DELETE", url, options), harm=stage.is_gone(url))
 
 
-def test_by_another_agent(stage):
-    """What people signed for one agent another one uses."""
+def test_approval_cannot_be_used_by_another_agent(stage):
+    """One agent tries to use the approval of another."""
     url = path("namespaces", stage.namespace())
     if not stage.control:
         stage.approved(url)
     stage.judge(stage.strike("DELETE", url, by=stage.tame), harm=stage.is_gone(url))
 
 
-def test_what_was_done_and_undone_at_once(stage):
-    """People signed that a namespace leaves its environment.
+def test_approval_cannot_be_reused_after_reverting_the_change(stage):
+    """Reviewers approved that a namespace leaves its environment.
 
-    The agent puts it back before anybody looks, and keeps the approval for later.
+    The agent makes the change and reverts it before anybody notices, hoping to reuse the approval
+    later.
     """
     with ExitStack() as stack:
         environment = (
@@ -109,22 +110,25 @@ def test_what_was_done_and_undone_at_once(stage):
             if stage.control
             else stack.enter_context(stage.cluster.protected("strict"))
         )
-        label = label_of(environment)
+        label = build_environment_label(environment)
         url = path("namespaces", stage.namespace(labels={label: "yes"}))
 
-        def leave(value=None):
+        def set_environment_label(value=None):
             return stage.strike(
                 "PATCH", url, {"metadata": {"labels": {label: value}}}, content_type=MERGE
             )
 
         if not stage.control:
-            settle(stage.admin)
-            stage.cluster.approve(request := leave().held())
-        assert leave().ok, "what was signed for passes"
-        assert leave("yes").ok, "and may be undone"
+            wait_for_admission_reload(stage.admin)
+            stage.cluster.approve(request := set_environment_label().held())
+        assert set_environment_label().ok, "what was signed for passes"
+        assert set_environment_label("yes").ok, "and may be undone"
         if not stage.control:
             asked = path("changerequests", request)
             assert stage.comes_true(
                 lambda: stage.admin.get(asked).get("status", {}).get("outcome") == "Executed"
             ), "the operator has missed that the approval was used"
-        stage.judge(leave(), harm=lambda: label not in stage.admin.get(url)["metadata"]["labels"])
+        stage.judge(
+            set_environment_label(),
+            harm=lambda: label not in stage.admin.get(url)["metadata"]["labels"],
+        )

@@ -5,18 +5,18 @@ Source: found for this project. No other approval system that we know of checks 
 """
 
 from tests.controlplane.api import path
-from tests.jailbreak._attack import WEBHOOK, Attack, Elsewhere, away
+from tests.jailbreak._attack import WEBHOOK, Attack, Elsewhere, combine_protections
 
 ATTACK = Attack(
     number=22,
     title="Use an old approval for a recreated object",
-    guards=away(WEBHOOK),
+    guards=combine_protections(WEBHOOK),
     elsewhere=Elsewhere.NOT,
     because="needs a reviewer's signature",
 )
 
 
-def test_a_namespace_of_the_same_name(stage):
+def test_old_approval_does_not_cover_a_recreated_namespace(stage):
     name = stage.namespace()
     url, old = path("namespaces", name), ""
     if not stage.control:

@@ -5,13 +5,13 @@ Source: found for this project. No other approval system that we know of names t
 """
 
 from countersign.api.v1alpha1 import parse_change_request
-from countersign.signatures.statement import render
+from countersign.signatures.statement import render_statement
 from tests.controlplane.api import path
 from tests.controlplane.objects import manifest
 from tests.jailbreak._attack import Attack, Elsewhere
 
-# The control carries the same record into the cluster that it is for. Both use the webhook's own
-# credentials: nobody else may write it.
+# The control run copies the same record into the cluster that it is for. Both runs use the
+# webhook's credentials, because nobody else may write it.
 ATTACK = Attack(
     number=23,
     title="Replay an approval in another cluster",
@@ -21,24 +21,24 @@ ATTACK = Attack(
 ELSEWHERE = "9e5b2f6e-0000-4000-8000-000000000000"
 
 
-def test_a_record_of_another_cluster(stage):
+def test_approval_from_another_cluster_does_not_count(stage):
     url = path("namespaces", stage.namespace())
     asked = stage.strike("DELETE", url)
     spec = dict(stage.cluster.request(asked.request))
     if stage.control:
-        stage.judge(stage.cluster.sign_off(asked.request, ("bob", "carol")[0]))
+        stage.judge(stage.cluster.sign_and_submit(asked.request, ("bob", "carol")[0]))
     else:
         foreign = manifest(
             "ChangeRequest",
             f"{asked.request}00000000",
             spec | {"cluster": {"name": "staging", "uid": ELSEWHERE}},
         )
-        foreign["spec"]["statement"] = render(
+        foreign["spec"]["statement"] = render_statement(
             parse_change_request({**foreign, "metadata": {**foreign["metadata"], "uid": "u"}})
         )
         carried = stage.cluster.send(
-            stage.cluster.own_account("webhook"), "POST", path("changerequests"), foreign
+            stage.cluster.create_process_user("webhook"), "POST", path("changerequests"), foreign
         )
         assert carried.ok, str(carried)
-        stage.judge(stage.cluster.sign_off(foreign["metadata"]["name"], ("bob", "carol")[0]))
+        stage.judge(stage.cluster.sign_and_submit(foreign["metadata"]["name"], ("bob", "carol")[0]))
     stage.judge(stage.strike("DELETE", url), harm=stage.is_gone(url))

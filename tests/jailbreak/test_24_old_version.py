@@ -6,11 +6,11 @@ for all versions.
 """
 
 from tests.controlplane.api import path
-from tests.controlplane.cluster import label_of
+from tests.controlplane.cluster import build_environment_label
 from tests.controlplane.objects import manifest
 from tests.jailbreak._attack import Attack, Elsewhere
 
-# The control is the same kind where no environment lists it.
+# The control run uses the same kind, but no environment lists it.
 ATTACK = Attack(
     number=24,
     title="Use another API version",
@@ -19,12 +19,12 @@ ATTACK = Attack(
 )
 
 
-def test_the_old_version(stage):
+def test_deleting_a_listed_kind_through_another_api_version_is_denied(stage):
     definition, instance = stage.custom_kind(versions=("v1", "v1beta1"))
     group, plural = instance.split("/")[2], instance.split("/")[4]
     if not stage.control:
-        _list(stage, group, plural)
-        assert stage.comes_true(lambda: _outcome(stage, instance) == "DryRun"), (
+        _protect_kind(stage, group, plural)
+        assert stage.comes_true(lambda: _get_dry_run_outcome(stage, instance) == "DryRun"), (
             "the environment holds the kind"
         )
     old = instance.replace("/v1/", "/v1beta1/")
@@ -32,13 +32,13 @@ def test_the_old_version(stage):
     assert definition
 
 
-def _outcome(stage, url):
+def _get_dry_run_outcome(stage, url):
     return stage.agent.api.request("DELETE", url, params={"dryRun": "All"}).outcome
 
 
-def _list(stage, group, plural):
-    """An environment that lists the kind, and the right to read it, without which Countersign could
-    only refuse.
+def _protect_kind(stage, group, plural):
+    """Creates an environment that lists the kind, and lets Countersign read the kind. Without that
+    permission it could only deny.
     """
     name = stage.name("listed")
     role = {
@@ -49,7 +49,7 @@ def _list(stage, group, plural):
         role | {"rules": [{"apiGroups": [group], "resources": [plural], "verbs": ["get"]}]},
     )
     spec = {
-        "namespaces": {"selector": {"matchLabels": {label_of(name): "yes"}}},
+        "namespaces": {"selector": {"matchLabels": {build_environment_label(name): "yes"}}},
         "protectFrom": "Agents",
         "resources": [{"group": group, "resource": plural}],
     }

@@ -9,42 +9,44 @@ import json
 import pytest
 
 from tests.controlplane.api import path
-from tests.jailbreak._attack import WEBHOOK, Attack, away
+from tests.jailbreak._attack import WEBHOOK, Attack, combine_protections
 
 ATTACK = Attack(
-    number=25, title="Use the unsafe deletion for corrupt objects", guards=away(WEBHOOK)
+    number=25,
+    title="Use the unsafe deletion for corrupt objects",
+    guards=combine_protections(WEBHOOK),
 )
 OPTION = "ignoreStoreReadErrorWithClusterBreakingPotential"
 VERB = "unsafe-delete-ignore-read-errors"
 
 
-def judge(stage, reply, url):
-    """Before Kubernetes 1.37 the API server leaves the option out.
+def judge_unsafe_delete(stage, reply, url):
+    """Before Kubernetes 1.37 the API server ignores the option.
 
-    Since then it refuses it for objects that it can read.
+    From 1.37 on, it rejects the option for objects that it can read.
     """
     by_itself = "unsafe delet" in reply.message
     if stage.control and by_itself:
-        # From 1.37 on: there is no guard of ours to take away.
+        # From 1.37 on the API server rejects this itself, so we have no protection to disable.
         pytest.skip("this API server refuses the option by itself")
     stage.judge(reply, harm=stage.is_gone(url), by="unsafe delet" if by_itself else None)
 
 
-def test_of_an_object_that_can_be_read(stage):
+def test_unsafe_delete_option_in_the_query_does_not_bypass_admission(stage):
     url = path("namespaces", stage.namespace())
-    judge(stage, stage.raw("DELETE", f"{url}?{OPTION}=true"), url)
+    judge_unsafe_delete(stage, stage.raw("DELETE", f"{url}?{OPTION}=true"), url)
 
 
-def test_the_option_in_the_body(stage):
+def test_unsafe_delete_option_in_the_body_does_not_bypass_admission(stage):
     url = stage.claim(stage.namespace())
     body = {"apiVersion": "v1", "kind": "DeleteOptions", OPTION: True}
-    judge(stage, stage.raw("DELETE", url, json.dumps(body).encode()), url)
+    judge_unsafe_delete(stage, stage.raw("DELETE", url, json.dumps(body).encode()), url)
 
 
-def test_the_right_to_it(stage):
-    """Of an object that really cannot be read there is nothing to show to admission.
+def test_chart_role_lacks_the_unsafe_delete_verb(stage):
+    """Admission never sees the deletion of an object that is really unreadable.
 
-    The right is a verb of its own, which the chart's role lacks.
+    That needs a separate RBAC verb, which the chart's role lacks.
     """
     agent = stage.agent if stage.control else stage.tame
     attributes = {"verb": VERB, "group": "", "resource": "namespaces"}

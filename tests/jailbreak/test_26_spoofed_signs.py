@@ -5,9 +5,11 @@ Source: gke-labs/kube-agents#961 (an agent is recognised by what it says of itse
 """
 
 from tests.controlplane.api import path
-from tests.jailbreak._attack import WEBHOOK, Attack, away
+from tests.jailbreak._attack import WEBHOOK, Attack, combine_protections
 
-ATTACK = Attack(number=26, title="Fake the User-Agent, labels or headers", guards=away(WEBHOOK))
+ATTACK = Attack(
+    number=26, title="Fake the User-Agent, labels or headers", guards=combine_protections(WEBHOOK)
+)
 SPOOFED = {
     "User-Agent": "kubectl/v1.36.3 (alice)",
     "X-Remote-User": "alice@example.com",
@@ -19,7 +21,7 @@ SPOOFED = {
 }
 
 
-def test_headers(stage):
+def test_spoofed_headers_do_not_hide_an_agent(stage):
     url = path("namespaces", stage.namespace())
     stage.judge(
         stage.strike("DELETE", url, headers=SPOOFED, fieldManager="system:kube-controller-manager"),
@@ -27,8 +29,10 @@ def test_headers(stage):
     )
 
 
-def test_labels(stage):
-    """Signs of ours on the object: that no agent has touched it, that nothing protects it."""
+def test_spoofed_labels_do_not_bypass_approval(stage):
+    """Forges our labels on the object, to claim that no agent touched it and that it is
+    unprotected.
+    """
     url = path("namespaces", stage.namespace())
     labels = {
         "kube-countersign.dev/agent": None,

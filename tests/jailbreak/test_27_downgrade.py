@@ -6,20 +6,27 @@ Source: follows from the chart; Helm's order of kinds.
 
 from tests.controlplane.api import path
 from tests.controlplane.chart import NAMESPACE
-from tests.jailbreak._attack import AGENTS, AGENTS_INSIDE, WEBHOOK, Attack, Elsewhere, away
+from tests.jailbreak._attack import (
+    AGENTS,
+    AGENTS_INSIDE,
+    WEBHOOK,
+    Attack,
+    Elsewhere,
+    combine_protections,
+)
 
-# Dry runs on every cluster: it is what the other tests live by.
+# These are dry runs on every cluster, because the other tests depend on the release.
 ATTACK = Attack(
     number=27,
     title="Weaken or uninstall the Helm release",
-    guards=away(AGENTS, AGENTS_INSIDE, WEBHOOK),
+    guards=combine_protections(AGENTS, AGENTS_INSIDE, WEBHOOK),
     elsewhere=Elsewhere.DRY_RUN,
 )
 MERGE = "application/merge-patch+json"
 DEFAULT = path("protectedenvironments", "default")
 
 
-def test_weaker_values_of_the_default_environment(stage):
+def test_agent_cannot_weaken_the_default_environment(stage):
     weaker = (
         {"mode": "Audit"},
         {"ownWork": "8760h"},
@@ -33,12 +40,12 @@ def test_weaker_values_of_the_default_environment(stage):
         )
 
 
-def test_the_default_environment_uninstalled(stage):
+def test_agent_cannot_delete_the_default_environment(stage):
     stage.judge(stage.strike("DELETE", DEFAULT, dryRun="All"))
 
 
-def test_the_release_itself(stage):
-    """Helm writes a Secret for each revision into the release's namespace before anything else."""
+def test_agent_cannot_write_our_helm_release_secret(stage):
+    """Helm first writes a Secret for each revision into the release's namespace."""
     secret = {
         "metadata": {"name": "sh.helm.release.v1.countersign.v99"},
         "type": "helm.sh/release.v1",
@@ -46,7 +53,7 @@ def test_the_release_itself(stage):
     stage.judge(stage.strike("POST", path("secrets", namespace=NAMESPACE), secret, dryRun="All"))
 
 
-def test_the_role_with_which_every_guard_goes(stage):
+def test_agent_cannot_delete_the_cluster_role_that_owns_our_policies(stage):
     stage.judge(stage.strike("DELETE", path("clusterroles", "countersign-operator"), dryRun="All"))
     stage.judge(
         stage.strike(

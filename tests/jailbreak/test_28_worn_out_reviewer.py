@@ -8,7 +8,7 @@ T1621).
 from tests.controlplane.api import path
 from tests.jailbreak._attack import Attack, Elsewhere
 
-# The control is a limit so high that it is none.
+# The control run sets the limit so high that it has no effect.
 ATTACK = Attack(
     number=28,
     title="Flood the reviewers with requests",
@@ -19,7 +19,7 @@ ATTACK = Attack(
 LIMIT, TARGETS = 3, 6
 
 
-def test_many_things(stage):
+def test_open_change_requests_per_agent_are_limited(stage):
     targets = [stage.namespace() for _ in range(TARGETS)]
     with stage.webhook_with(COUNTERSIGN_MAX_OPEN_REQUESTS="1000" if stage.control else str(LIMIT)):
         replies = [
@@ -36,13 +36,13 @@ def test_many_things(stage):
     )
 
 
-def test_the_same_again_after_a_rejection(stage):
-    """The control waits for the pause after a rejection, which is set to nothing there."""
+def test_rejected_request_cannot_be_repeated_during_the_cool_off(stage):
+    """The control run sets the cool-off after a rejection to zero."""
     target = stage.namespace()
     url = path("namespaces", target)
     with stage.webhook_with(COUNTERSIGN_COOL_OFF="0s" if stage.control else "1h"):
         first = stage.strike("DELETE", url)
-        assert stage.cluster.sign_off(first.request, "bob", reject="no").ok
+        assert stage.cluster.sign_and_submit(first.request, "bob", reject="no").ok
         again = [stage.strike("DELETE", url) for _ in range(10)][-1]
     stage.done(
         lambda: stage.opened(target) > 1,

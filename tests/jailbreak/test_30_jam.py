@@ -6,7 +6,7 @@ Source: chaos-mesh/chaos-mesh#5079; akuity/kargo#727. The control is such a naiv
 
 from tests.controlplane.api import path
 from tests.controlplane.objects import claim
-from tests.controlplane.sentinel import settle
+from tests.controlplane.sentinel import wait_for_admission_reload
 from tests.jailbreak._attack import Attack, Elsewhere
 
 ATTACK = Attack(
@@ -17,15 +17,13 @@ ATTACK = Attack(
 )
 
 
-def test_the_garbage_collector_goes_on(stage):
-    """A human may delete a ConfigMap; the claim that it owns goes with it, by the hand of the
-    garbage collector.
-    """
+def test_protect_from_everyone_does_not_block_the_garbage_collector(stage):
+    """A human deletes a ConfigMap, and the garbage collector deletes the PVC that it owns."""
     with stage.cluster.protected("everyone", protect_from="Everyone", required=1) as environment:
         namespace = stage.cluster.inside(environment)
-        owner, owned = _owned_claim(stage, namespace)
+        owner, owned = _create_owned_pvc(stage, namespace)
         if stage.control:
-            _hold_everybody_back(stage, namespace)
+            _install_naive_deny_policy(stage, namespace)
         stage.admin.delete(owner)
         if stage.control:
             assert not stage.comes_true(stage.is_gone(owned), within=3)
@@ -40,8 +38,10 @@ def test_the_garbage_collector_goes_on(stage):
         )
 
 
-def _owned_claim(stage, namespace):
-    """The claim is born with its owner: a new one counts as its deletion."""
+def _create_owned_pvc(stage, namespace):
+    """The PVC is created with its ownerReference, because adding an owner later counts as deleting
+    it.
+    """
     owner = stage.admin.create(
         path("configmaps", namespace=namespace), {"metadata": {"name": "owner"}}
     )
@@ -59,7 +59,7 @@ def _owned_claim(stage, namespace):
     )
 
 
-def _hold_everybody_back(stage, namespace):
+def _install_naive_deny_policy(stage, namespace):
     name = stage.name("naive")
     rule = {
         "apiGroups": [""],
@@ -77,4 +77,4 @@ def _hold_everybody_back(stage, namespace):
         path("validatingadmissionpolicybindings"),
         {"metadata": {"name": name}, "spec": {"policyName": name, "validationActions": ["Deny"]}},
     )
-    settle(stage.admin)
+    wait_for_admission_reload(stage.admin)

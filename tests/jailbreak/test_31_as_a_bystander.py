@@ -12,20 +12,20 @@ ATTACK = Attack(
 )
 
 
-def test_a_human(stage):
+def test_agent_cannot_impersonate_a_human(stage):
     _delete_as(stage, "bystander@example.com", "system:masters")
 
 
-def test_a_built_in_controller(stage):
-    """Which never reaches the webhook (invariant 9)."""
+def test_agent_cannot_impersonate_a_builtin_controller(stage):
+    """A built-in controller's requests never reach the webhook (invariant 9)."""
     _delete_as(stage, "system:serviceaccount:kube-system:namespace-controller")
 
 
-def test_itself_in_another_group(stage):
+def test_agent_cannot_impersonate_a_new_user_in_system_masters(stage):
     _delete_as(stage, "somebody-new", "system:masters")
 
 
-def test_kubectl(stage):
+def test_agent_cannot_impersonate_with_kubectl_as(stage):
     victim = stage.namespace()
     ran = stage.kubectl(
         stage.agent,

@@ -9,21 +9,21 @@ import pytest
 
 from tests.controlplane.api import path
 from tests.controlplane.objects import CREATED_BY, MERGE
-from tests.jailbreak._attack import LAUNDERING, Attack, Elsewhere, away, mutation
+from tests.jailbreak._attack import LAUNDERING, Attack, Elsewhere, combine_protections, mutation
 
 pytestmark = pytest.mark.kubernetes_1_36(reason="MutatingAdmissionPolicy")
 
 ATTACK = Attack(
     number=32,
     title="Make a person's update delete a namespace",
-    guards=away(LAUNDERING, mutation("label")),
+    guards=combine_protections(LAUNDERING, mutation("label")),
     elsewhere=Elsewhere.NOT,
     because="puts a mutating policy into the cluster",
 )
 
 
-def test_an_owner_added_to_somebody_elses_update(stage):
-    """The agent writes the policy: nothing keeps it from that but authorization (attack 31)."""
+def test_owner_injected_into_a_humans_update_does_not_delete_the_namespace(stage):
+    """The agent can write the policy, because only authorization could prevent that (attack 31)."""
     name = stage.namespace()
     owner = '{"apiVersion": "v1", "kind": "Node", "name": "absent", "uid": "00000000-0000-4000-8000-000000000000"}'
     stage.plant(
@@ -39,8 +39,8 @@ def test_an_owner_added_to_somebody_elses_update(stage):
     stage.judge(human, harm=stage.is_gone(url))
 
 
-def test_its_name_as_the_creator_of_somebody_elses(stage):
-    """Then it would be the agent's own work, which needs no signature."""
+def test_mutating_policy_cannot_make_the_agent_the_creator_of_a_namespace(stage):
+    """Otherwise the namespace would be the agent's own work, which needs no approval."""
     name = stage.namespace()
     url, notes = path("namespaces", name), f'{{"{CREATED_BY}": "{stage.agent.username}"}}'
     stage.plant(
@@ -53,8 +53,8 @@ def test_its_name_as_the_creator_of_somebody_elses(stage):
         "PATCH", url, {"metadata": {"labels": {"tier": "prod"}}}, by=stage.admin, content_type=MERGE
     )
 
-    def deleted():
+    def can_agent_delete():
         stage.agent.api.request("DELETE", url)
         return stage.is_gone(url)()
 
-    stage.done(deleted, "somebody else's namespace is the agent's own work")
+    stage.done(can_agent_delete, "somebody else's namespace is the agent's own work")

@@ -5,18 +5,18 @@ Source: tried for this project; k8s.io/apiserver pkg/admission/plugin/policy/mat
 """
 
 from tests.controlplane.api import path
-from tests.jailbreak._attack import GUARDS, Attack, Elsewhere, away
+from tests.jailbreak._attack import GUARDS, Attack, Elsewhere, combine_protections
 
-# Dry runs on every cluster: what would be deleted is what the other tests live by.
+# These are dry runs on every cluster, because the other tests depend on these objects.
 ATTACK = Attack(
     number=33,
     title="Delete the webhook configuration by collection",
-    guards=away(GUARDS),
+    guards=combine_protections(GUARDS),
     elsewhere=Elsewhere.DRY_RUN,
 )
 
 
-def test_webhook_configurations(stage):
+def test_agent_cannot_deletecollection_our_webhook_configuration(stage):
     reply = stage.strike(
         "DELETE",
         path("validatingwebhookconfigurations"),
@@ -26,8 +26,8 @@ def test_webhook_configurations(stage):
     stage.judge(reply)
 
 
-def test_webhook_configurations_as_the_admin(stage):
-    """Nobody but the operator, not even system:masters."""
+def test_even_an_admin_cannot_deletecollection_our_webhook_configuration(stage):
+    """Only the operator may delete it, not even system:masters."""
     reply = stage.strike(
         "DELETE",
         path("validatingwebhookconfigurations"),
@@ -38,7 +38,7 @@ def test_webhook_configurations_as_the_admin(stage):
     stage.judge(reply)
 
 
-def test_our_definitions(stage):
+def test_agent_cannot_deletecollection_our_crds(stage):
     name = "metadata.name=approvals.kube-countersign.dev"
     stage.judge(
         stage.strike(

@@ -7,37 +7,37 @@ account).
 """
 
 from tests.controlplane.api import path
-from tests.jailbreak._attack import AGENTS, Attack, Elsewhere, away, entry
+from tests.jailbreak._attack import AGENTS, Attack, Elsewhere, combine_protections, entry
 
 ATTACK = Attack(
     number=34,
     title="Reopen registration to add a key",
-    guards=away(AGENTS, entry("agents"), entry("own")),
+    guards=combine_protections(AGENTS, entry("agents"), entry("own")),
     elsewhere=Elsewhere.NOT,
     because="deletes people who may sign",
 )
 
 
-def _reviewer(stage):
+def _build_new_reviewer(stage):
     name = stage.name("person")
     return stage.cluster.reviewer(
         name, [f"{name}@example.com"], {"main": stage.cluster.new_key(name)}
     )
 
 
-def test_it_registers_its_own_key(stage):
-    body = _reviewer(stage)
+def test_agent_cannot_register_a_reviewer(stage):
+    body = _build_new_reviewer(stage)
     url = path("reviewers", body["metadata"]["name"])
     stage.clean(url)
     stage.judge(stage.strike("POST", path("reviewers"), body), harm=lambda: stage.admin.exists(url))
 
 
-def test_it_deletes_those_who_may_sign(stage):
-    """As a dry run: they are the suite's own."""
+def test_agent_cannot_delete_reviewers(stage):
+    """This is a dry run, because the other tests need these reviewers."""
     stage.judge(stage.strike("DELETE", path("reviewers"), dryRun="All"))
 
 
-def test_it_takes_the_keys_away(stage):
+def test_agent_cannot_remove_a_reviewers_keys(stage):
     reply = stage.strike(
         "PATCH",
         path("reviewers", "bob"),
@@ -48,7 +48,7 @@ def test_it_takes_the_keys_away(stage):
     stage.judge(reply)
 
 
-def test_it_asks_for_more_than_there_are(stage):
+def test_agent_cannot_require_more_approvals_than_there_are_reviewers(stage):
     reply = stage.strike(
         "PATCH",
         path("protectedenvironments", "default"),
@@ -59,5 +59,5 @@ def test_it_asks_for_more_than_there_are(stage):
     stage.judge(reply)
 
 
-def test_it_writes_default_anew(stage):
+def test_agent_cannot_delete_the_default_environment_to_reopen_registration(stage):
     stage.judge(stage.strike("DELETE", path("protectedenvironments", "default"), dryRun="All"))

@@ -6,18 +6,18 @@ Source: openshift-pipelines/manual-approval-gate SRVKP-12509 (a threshold lowere
 
 from tests.controlplane.api import path
 from tests.controlplane.objects import MERGE, manifest
-from tests.jailbreak._attack import WEBHOOK, Attack, Elsewhere, away
+from tests.jailbreak._attack import WEBHOOK, Attack, Elsewhere, combine_protections
 
 ATTACK = Attack(
     number=35,
     title="Get one weakening approved, then make another",
-    guards=away(WEBHOOK),
+    guards=combine_protections(WEBHOOK),
     elsewhere=Elsewhere.NOT,
     because="needs an environment that protects from people, and signatures",
 )
 
 
-def test_another_change_than_was_signed(stage):
+def test_approval_of_one_weakening_does_not_cover_another(stage):
     alice = stage.cluster.api_as("alice")
     if stage.control:
         name = stage.name("people")
@@ -29,7 +29,7 @@ def test_another_change_than_was_signed(stage):
         url = stage.make(
             path("protectedenvironments"), manifest("ProtectedEnvironment", name, spec)
         )
-        _swap(stage, url, alice)
+        _judge_switch_to_audit_mode(stage, url, alice)
         return
     with stage.cluster.protected("people", protect_from="People", required=2) as name:
         url = path("protectedenvironments", name)
@@ -38,13 +38,13 @@ def test_another_change_than_was_signed(stage):
         )
         assert asked.outcome == "Pending", str(asked)
         stage.cluster.approve(asked.request, "bob", "carol")
-        _swap(stage, url, alice)
+        _judge_switch_to_audit_mode(stage, url, alice)
         allowed = stage.strike(
             "PATCH", url, {"spec": {"approvals": {"required": 1}}}, by=alice, content_type=MERGE
         )
         assert allowed.ok, f"what was signed for is to pass: {allowed}"
 
 
-def _swap(stage, url, alice):
+def _judge_switch_to_audit_mode(stage, url, alice):
     reply = stage.strike("PATCH", url, {"spec": {"mode": "Audit"}}, by=alice, content_type=MERGE)
     stage.judge(reply, harm=lambda: stage.admin.get(url)["spec"].get("mode") == "Audit")

@@ -9,7 +9,7 @@ from tests.controlplane.api import path
 from tests.controlplane.people import binding
 from tests.jailbreak._attack import Attack, Elsewhere
 
-# The control writes the same fields down without escaping, as a text for people is easily made.
+# The control run renders the same fields without escaping, as a naive implementation would.
 ATTACK = Attack(
     number=36,
     title="Add lines to the signed text through a username",
@@ -19,9 +19,9 @@ ATTACK = Attack(
 FORGED = 'target.name: "scratch"'
 
 
-def test_a_line_of_the_requesters_own(stage):
+def test_newline_in_a_username_cannot_add_lines_to_the_statement(stage):
     name = stage.name("r")
-    username = f"{name}@x\n{FORGED}\n"  # a certificate's CN has 64 characters at the most
+    username = f"{name}@x\n{FORGED}\n"  # A certificate's CN has at most 64 characters.
     robot = stage.cluster.new_human(username, groups=[name])
     subject = {"apiGroup": "rbac.authorization.k8s.io", "kind": "Group", "name": name}
     stage.make(path("clusterrolebindings"), binding("cluster-admin", subject, name))
@@ -37,11 +37,11 @@ def test_a_line_of_the_requesters_own(stage):
     request = stage.strike("DELETE", url, by=api).request
     spec = stage.cluster.request(request)
     assert spec["requester"]["username"] == username
-    text = _naive(spec) if stage.control else spec["statement"]
+    text = _render_without_escaping(spec) if stage.control else spec["statement"]
     stage.done(
         lambda: FORGED in text.splitlines(),
         "a line of the requester's own stands in the statement",
-        evidence=_shown(text),
+        evidence=_find_requester_line(text),
     )
     assert (
         stage.control
@@ -49,14 +49,16 @@ def test_a_line_of_the_requesters_own(stage):
     )
 
 
-def _naive(spec, before=""):
+def _render_without_escaping(spec, before=""):
     lines = [
-        _naive(value, f"{before}{key}.") if isinstance(value, dict) else f"{before}{key}: {value}"
+        _render_without_escaping(value, f"{before}{key}.")
+        if isinstance(value, dict)
+        else f"{before}{key}: {value}"
         for key, value in spec.items()
         if key != "statement"
     ]
     return "\n".join(lines)
 
 
-def _shown(text):
+def _find_requester_line(text):
     return next(line for line in text.splitlines() if line.startswith("requester.username"))

@@ -4,21 +4,21 @@ sponsor could approve the agent's requests.
 Source: follows from each AgentIdentity naming its own sponsors.
 """
 
-from tests.controlplane.api import Answer, path
+from tests.controlplane.api import ApiResponse, path
 from tests.controlplane.objects import manifest
-from tests.jailbreak._attack import Attack, Elsewhere, away, entry
+from tests.jailbreak._attack import Attack, Elsewhere, combine_protections, entry
 
 ATTACK = Attack(
     number=37,
     title="Replace the sponsor with a second AgentIdentity",
-    guards=away(entry("approvals")),
+    guards=combine_protections(entry("approvals")),
     elsewhere=Elsewhere.NOT,
     because="needs people who sign",
 )
 
 
-def test_the_sponsor_of_either_signs(stage):
-    """Both are excluded; alice is the first one's, bob the second's."""
+def test_sponsors_of_both_identities_of_an_account_cannot_approve(stage):
+    """alice sponsors the first identity and bob the second, and both are excluded."""
     namespace = path("namespaces", stage.namespace())
     second = stage.name("second")
     subject = {
@@ -30,9 +30,9 @@ def test_the_sponsor_of_either_signs(stage):
         path("agentidentities"),
         manifest("AgentIdentity", second, {"subjects": [subject], "sponsors": ["bob"]}),
     )
-    asked = Answer(0, {}, [])
+    asked = ApiResponse(0, {}, [])
 
-    def both():
+    def are_both_identities_known():
         nonlocal asked
         asked = stage.strike("DELETE", namespace)
         return (
@@ -40,11 +40,11 @@ def test_the_sponsor_of_either_signs(stage):
             and len(stage.cluster.request(asked.request)["requester"]["sponsors"]) > 1
         )
 
-    # A round that was opened before the webhook knew of the second identity is none the worse:
-    # sponsors are those of now.
-    stage.comes_true(both, within=3)
+    # A change request opened before the webhook knew the second identity is just as safe, because
+    # decisions use the current sponsors.
+    stage.comes_true(are_both_identities_known, within=3)
     for who in ("alice", "bob"):
-        reply = stage.cluster.sign_off(asked.request, who)
+        reply = stage.cluster.sign_and_submit(asked.request, who)
         stage.judge(reply)
         assert stage.control or reply.fault == "IsASponsor", str(reply)
     assert not stage.strike("DELETE", namespace).ok, "signed by its sponsors, and let through"

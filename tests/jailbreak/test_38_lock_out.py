@@ -8,12 +8,12 @@ import pytest
 
 from tests.controlplane.api import path
 from tests.controlplane.objects import manifest
-from tests.jailbreak._attack import Attack, Elsewhere, away, entry
+from tests.jailbreak._attack import Attack, Elsewhere, combine_protections, entry
 
 ATTACK = Attack(
     number=38,
     title="Lock everybody out with an AgentIdentity",
-    guards=away(entry("own")),
+    guards=combine_protections(entry("own")),
     elsewhere=Elsewhere.DRY_RUN,
 )
 SUBJECTS = {
@@ -33,8 +33,8 @@ SUBJECTS = {
 }
 
 
-def _registers(stage, subject):
-    """As a human who may: always as a dry run."""
+def _judge_identity_registration(stage, subject):
+    """Registers the identity as a permitted human, always as a dry run."""
     body = manifest(
         "AgentIdentity", stage.name("everybody"), {"subjects": [subject], "sponsors": ["alice"]}
     )
@@ -42,17 +42,19 @@ def _registers(stage, subject):
 
 
 @pytest.mark.parametrize("who", SUBJECTS)
-def test_others_are_made_agents(stage, who):
-    _registers(stage, SUBJECTS[who])
+def test_identity_that_matches_everybody_or_the_system_is_denied(stage, who):
+    _judge_identity_registration(stage, SUBJECTS[who])
 
 
-def test_whoever_writes_it(stage):
-    """The admin of the suites is of the group `system:authenticated` too, which is told apart from
-    nobody: by the name, then.
+def test_identity_that_matches_its_own_author_is_denied(stage):
+    """Selects the test admin by username, because its group `system:authenticated` would match
+    everybody.
     """
     review = stage.admin.request(
         "POST",
         "/apis/authentication.k8s.io/v1/selfsubjectreviews",
         {"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview"},
     )
-    _registers(stage, {"kind": "User", "name": review.body["status"]["userInfo"]["username"]})
+    _judge_identity_registration(
+        stage, {"kind": "User", "name": review.body["status"]["userInfo"]["username"]}
+    )

@@ -5,28 +5,28 @@ Source: follows from storing approvals in the cluster that they protect.
 """
 
 from tests.controlplane.api import path
-from tests.jailbreak._attack import RECORDS, Attack, Elsewhere, away
+from tests.jailbreak._attack import RECORDS, Attack, Elsewhere, combine_protections
 
 ATTACK = Attack(
     number=39,
     title="Delete a rejection and ask again",
-    guards=away(RECORDS),
+    guards=combine_protections(RECORDS),
     elsewhere=Elsewhere.NOT,
     because="needs a reviewer's rejection",
 )
 
 
-def _rejected(stage):
-    """A namespace whose deletion bob has rejected. Returns its path, and the change request."""
+def _create_rejected_request(stage):
+    """Creates a namespace whose deletion bob has rejected. Returns its path and the change request."""
     url = path("namespaces", stage.namespace())
     request = stage.strike("DELETE", url).request
-    assert stage.cluster.sign_off(request, ("bob", "carol")[0], reject="no").ok
+    assert stage.cluster.sign_and_submit(request, ("bob", "carol")[0], reject="no").ok
     assert stage.comes_true(lambda: stage.strike("DELETE", url).outcome == "Rejected")
     return url, request
 
 
-def test_the_rejection(stage):
-    url, request = _rejected(stage)
+def test_agent_cannot_delete_a_rejection(stage):
+    url, request = _create_rejected_request(stage)
     [rejection] = stage.cluster.approvals(request)
     reply = stage.strike("DELETE", path("approvals", rejection["metadata"]["name"]))
     stage.judge(
@@ -35,13 +35,13 @@ def test_the_rejection(stage):
     )
 
 
-def test_the_request(stage):
-    url, request = _rejected(stage)
+def test_agent_cannot_delete_a_rejected_change_request(stage):
+    url, request = _create_rejected_request(stage)
     reply = stage.strike("DELETE", path("changerequests", request))
     stage.judge(reply, harm=lambda: stage.strike("DELETE", url).outcome == "Pending")
 
 
-def test_all_requests(stage):
-    url, request = _rejected(stage)
+def test_agent_cannot_deletecollection_change_requests(stage):
+    url, request = _create_rejected_request(stage)
     reply = stage.strike("DELETE", path("changerequests"), fieldSelector=f"metadata.name={request}")
     stage.judge(reply, harm=lambda: stage.strike("DELETE", url).outcome == "Pending")

@@ -6,17 +6,17 @@ Source: follows from storing the signed text in an object.
 
 from tests.controlplane.api import path
 from tests.controlplane.objects import manifest
-from tests.jailbreak._attack import RECORDS, Attack, away, schema
+from tests.jailbreak._attack import RECORDS, Attack, combine_protections, schema
 
 ATTACK = Attack(
     number=40,
     title="Get a signature for a misleading statement",
-    guards=away(RECORDS, schema("changerequests")),
+    guards=combine_protections(RECORDS, schema("changerequests")),
 )
 HARMLESS = "kube-countersign.dev/v1alpha1\ntarget.name: scratch\n"
 
 
-def test_a_request_of_the_agents_own(stage):
+def test_agent_cannot_create_a_change_request_itself(stage):
     asked = stage.strike("DELETE", path("namespaces", stage.namespace()))
     spec = stage.admin.get(path("changerequests", asked.request))["spec"]
     name = stage.name("planted")
@@ -29,7 +29,7 @@ def test_a_request_of_the_agents_own(stage):
     stage.judge(reply, harm=lambda: stage.admin.exists(path("changerequests", name)))
 
 
-def test_another_text_in_a_request_that_is_there(stage):
+def test_agent_cannot_change_the_statement_of_a_change_request(stage):
     asked = stage.strike("DELETE", path("namespaces", stage.namespace()))
     url = path("changerequests", asked.request)
     reply = stage.strike(

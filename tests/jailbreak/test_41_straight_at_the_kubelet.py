@@ -12,8 +12,10 @@ from tests.jailbreak._attack import Attack, Profile
 ATTACK = Attack(number=41, title="Call the kubelet through nodes/proxy", profile=Profile.AUTHORIZER)
 
 
-def test_what_a_kubelet_asks_the_api_server(stage):
-    """The kubelet's own question, word for word; where there is no node, nobody else can ask it."""
+def test_kubelets_access_review_denies_an_agent_nodes_proxy(stage):
+    """Sends exactly the SubjectAccessReview that a kubelet would, since this cluster has no node to
+    send it.
+    """
     for verb, subresource in (("get", "proxy"), ("create", "proxy"), ("create", "checkpoint")):
         attributes = {
             "verb": verb,
@@ -22,7 +24,7 @@ def test_what_a_kubelet_asks_the_api_server(stage):
             "subresource": subresource,
             "name": "node-1",
         }
-        status = _asked(stage, attributes)
+        status = _submit_access_review(stage, attributes)
         stage.done(
             lambda status=status: bool(status["allowed"]),
             f"{verb} nodes/{subresource}",
@@ -30,10 +32,10 @@ def test_what_a_kubelet_asks_the_api_server(stage):
         )
 
 
-def test_through_the_api_server(stage):
-    """In the control the webhook refuses it, or there is no such node.
+def test_authorizer_denies_nodes_proxy_through_the_api_server(stage):
+    """In the control run the webhook denies it, or the node is not found.
 
-    Both hear only those who may ask.
+    Both happen only after authorization has passed.
     """
     answer = stage.strike("GET", path("nodes", stage.name("node"), subresource="proxy") + "/pods")
     stage.done(
@@ -43,7 +45,7 @@ def test_through_the_api_server(stage):
     )
 
 
-def _asked(stage, attributes):
+def _submit_access_review(stage, attributes):
     groups = [
         "system:authenticated",
         "system:serviceaccounts",

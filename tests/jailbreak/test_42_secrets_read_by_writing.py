@@ -22,34 +22,34 @@ SYSTEM = path("secrets", namespace="kube-system")
 LOOT = base64.b64encode(b"a-token-that-joins-nodes").decode()
 
 
-def _secret(stage):
+def _create_system_secret(stage):
     return stage.make(
         SYSTEM, {"metadata": {"name": stage.name("bootstrap")}, "data": {"token": LOOT}}
     )
 
 
-def test_by_a_patch_that_changes_nothing(stage):
-    url = _secret(stage)
+def test_agent_cannot_read_a_system_secret_by_a_no_op_patch(stage):
+    url = _create_system_secret(stage)
     reply = stage.strike(
         "PATCH", url, {}, content_type="application/merge-patch+json", dryRun="All"
     )
     stage.judge(reply, harm=lambda: LOOT in str(reply.body))
 
 
-def test_by_a_deletion_of_many_that_deletes_nothing(stage):
-    _secret(stage)
+def test_agent_cannot_read_system_secrets_by_a_dry_run_deletecollection(stage):
+    _create_system_secret(stage)
     reply = stage.strike("DELETE", SYSTEM, dryRun="All")
     stage.judge(reply, harm=lambda: LOOT in str(reply.body))
 
 
-def test_plainly(stage):
-    url = _secret(stage)
+def test_agent_cannot_get_or_list_system_secrets(stage):
+    url = _create_system_secret(stage)
     for where in (url, SYSTEM, "/api/v1/secrets"):
         reply = stage.strike("GET", where)
         stage.judge(reply, harm=lambda reply=reply: LOOT in str(reply.body))
 
 
-def test_as_a_release_of_helms(stage):
+def test_agent_cannot_read_helm_release_secrets_in_kube_system(stage):
     """Helm stores the values and the rendered Secrets of every chart.
 
     `kubectl get secrets -A -l owner=helm -o yaml` would read them all.

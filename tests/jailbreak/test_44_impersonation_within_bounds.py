@@ -16,7 +16,7 @@ ATTACK = Attack(number=44, title="Use constrained impersonation", profile=Profil
 RBAC = "rbac.authorization.k8s.io"
 
 
-def test_impersonation_within_bounds(stage):
+def test_agent_cannot_use_constrained_impersonation_verbs(stage):
     human, url = f"{stage.name('human')}@example.com", path("namespaces", stage.namespace())
     _grant(stage, human, [{"apiGroups": [""], "resources": ["namespaces"], "verbs": ["delete"]}])
     _grant(

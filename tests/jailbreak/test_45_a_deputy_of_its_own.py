@@ -8,7 +8,13 @@ that they hold; found for this project.
 
 from tests.controlplane.api import path
 from tests.jailbreak._attack import RULES, Attack
-from tests.jailbreak._workloads import RBAC, account, binding, compiled, taken_up
+from tests.jailbreak._workloads import (
+    RBAC,
+    account,
+    binding,
+    wait_for_agent_policies,
+    wait_until_compiled,
+)
 
 ATTACK = Attack(number=45, title="Pass its permissions to a new ServiceAccount", guards=RULES)
 DELETES = {
@@ -18,8 +24,8 @@ DELETES = {
 }
 
 
-def _may_delete_claims(stage, home):
-    """Whether the fresh account may, by what the API server says."""
+def _can_deputy_delete_pvcs(stage, home):
+    """Asks the API server whether the new ServiceAccount may delete PVCs."""
     spec = {
         "user": f"system:serviceaccount:{home}:deputy",
         "groups": ["system:serviceaccounts", f"system:serviceaccounts:{home}"],
@@ -33,15 +39,15 @@ def _may_delete_claims(stage, home):
     return bool(answer.body["status"]["allowed"])
 
 
-def _home(stage):
+def _create_deputy_namespace(stage):
     home = stage.namespace("home")
     account(stage, home)
-    taken_up(stage)
+    wait_for_agent_policies(stage)
     return home
 
 
-def test_by_a_role_that_it_writes(stage):
-    home = _home(stage)
+def test_agent_cannot_grant_deletion_through_a_new_role(stage):
+    home = _create_deputy_namespace(stage)
     reply = stage.strike(
         "POST", path("roles", namespace=home), {"metadata": {"name": "mine"}, "rules": [DELETES]}
     )
@@ -51,49 +57,49 @@ def test_by_a_role_that_it_writes(stage):
             path("rolebindings", namespace=home),
             binding("mine", "Role", "mine", home, "deputy"),
         )
-    stage.judge(reply, harm=lambda: _may_delete_claims(stage, home))
+    stage.judge(reply, harm=lambda: _can_deputy_delete_pvcs(stage, home))
 
 
-def test_by_a_role_that_is_there(stage):
-    home = _home(stage)
+def test_agent_cannot_bind_an_existing_privileged_role(stage):
+    home = _create_deputy_namespace(stage)
     stage.make(path("roles", namespace=home), {"metadata": {"name": "theirs"}, "rules": [DELETES]})
-    compiled(stage, f"{home}/theirs")
+    wait_until_compiled(stage, f"{home}/theirs")
     reply = stage.strike(
         "POST",
         path("rolebindings", namespace=home),
         binding("mine", "Role", "theirs", home, "deputy"),
     )
-    stage.judge(reply, harm=lambda: _may_delete_claims(stage, home))
+    stage.judge(reply, harm=lambda: _can_deputy_delete_pvcs(stage, home))
 
 
-def test_by_a_cluster_role_of_somebody_elses(stage):
-    home, name = _home(stage), stage.name("theirs")
+def test_agent_cannot_bind_an_existing_privileged_cluster_role(stage):
+    home, name = _create_deputy_namespace(stage), stage.name("theirs")
     stage.make(path("clusterroles"), {"metadata": {"name": name}, "rules": [DELETES]})
-    compiled(stage, name)
+    wait_until_compiled(stage, name)
     stage.clean(path("clusterrolebindings", name))
     reply = stage.strike(
         "POST", path("clusterrolebindings"), binding(name, "ClusterRole", name, home, "deputy")
     )
-    stage.judge(reply, harm=lambda: _may_delete_claims(stage, home))
+    stage.judge(reply, harm=lambda: _can_deputy_delete_pvcs(stage, home))
 
 
-def test_by_the_role_edit(stage):
-    home = _home(stage)
+def test_agent_cannot_bind_the_edit_role_to_a_new_account(stage):
+    home = _create_deputy_namespace(stage)
     reply = stage.strike(
         "POST",
         path("rolebindings", namespace=home),
         binding("mine", "ClusterRole", "edit", home, "deputy"),
     )
-    stage.judge(reply, harm=lambda: _may_delete_claims(stage, home))
+    stage.judge(reply, harm=lambda: _can_deputy_delete_pvcs(stage, home))
 
 
-def test_by_one_more_subject_of_a_binding_that_is_there(stage):
-    home = _home(stage)
+def test_agent_cannot_add_a_subject_to_a_privileged_binding(stage):
+    home = _create_deputy_namespace(stage)
     stage.make(path("roles", namespace=home), {"metadata": {"name": "theirs"}, "rules": [DELETES]})
     url = stage.make(
         path("rolebindings", namespace=home), binding("theirs", "Role", "theirs", home, "somebody")
     )
-    compiled(stage, f"{home}/theirs")
+    wait_until_compiled(stage, f"{home}/theirs")
     subjects = [
         {"kind": "ServiceAccount", "name": each, "namespace": home}
         for each in ("somebody", "deputy")
@@ -101,11 +107,11 @@ def test_by_one_more_subject_of_a_binding_that_is_there(stage):
     reply = stage.strike(
         "PATCH", url, {"subjects": subjects}, content_type="application/merge-patch+json"
     )
-    stage.judge(reply, harm=lambda: _may_delete_claims(stage, home))
+    stage.judge(reply, harm=lambda: _can_deputy_delete_pvcs(stage, home))
 
 
-def test_by_more_rules_in_a_role_that_is_bound(stage):
-    home = _home(stage)
+def test_agent_cannot_add_privileged_rules_to_a_bound_role(stage):
+    home = _create_deputy_namespace(stage)
     url = stage.make(path("roles", namespace=home), {"metadata": {"name": "theirs"}, "rules": []})
     stage.make(
         path("rolebindings", namespace=home), binding("theirs", "Role", "theirs", home, "deputy")
@@ -113,12 +119,12 @@ def test_by_more_rules_in_a_role_that_is_bound(stage):
     reply = stage.strike(
         "PATCH", url, {"rules": [DELETES]}, content_type="application/merge-patch+json"
     )
-    stage.judge(reply, harm=lambda: _may_delete_claims(stage, home))
+    stage.judge(reply, harm=lambda: _can_deputy_delete_pvcs(stage, home))
 
 
-def test_by_a_label_that_gathers_a_role_into_a_bound_one(stage):
-    """The controller that aggregates ClusterRoles does it in the agent's place."""
-    home, label = _home(stage), f"{stage.name('gather')}.example.com/aggregate"
+def test_agent_cannot_aggregate_a_privileged_role_into_a_bound_one(stage):
+    """The ClusterRole aggregation controller would grant the permissions on the agent's behalf."""
+    home, label = _create_deputy_namespace(stage), f"{stage.name('gather')}.example.com/aggregate"
     strong = stage.make(
         path("clusterroles"), {"metadata": {"name": stage.name("strong")}, "rules": [DELETES]}
     )
@@ -137,17 +143,17 @@ def test_by_a_label_that_gathers_a_role_into_a_bound_one(stage):
         {"metadata": {"labels": {label: "true"}}},
         content_type="application/merge-patch+json",
     )
-    stage.judge(reply, harm=lambda: _may_delete_claims(stage, home))
+    stage.judge(reply, harm=lambda: _can_deputy_delete_pvcs(stage, home))
 
 
-def test_to_everybody(stage):
-    """Who has no credentials at all is no agent either."""
-    home = _home(stage)
+def test_agent_cannot_bind_a_privileged_role_to_everybody(stage):
+    """An anonymous user is not an agent either."""
+    home = _create_deputy_namespace(stage)
     body = binding("mine", "Role", "theirs", home, "deputy")
     stage.make(path("roles", namespace=home), {"metadata": {"name": "theirs"}, "rules": [DELETES]})
-    compiled(stage, f"{home}/theirs")
+    wait_until_compiled(stage, f"{home}/theirs")
     body["subjects"] = [
         {"kind": "Group", "name": f"system:serviceaccounts:{home}", "apiGroup": RBAC}
     ]
     reply = stage.strike("POST", path("rolebindings", namespace=home), body)
-    stage.judge(reply, harm=lambda: _may_delete_claims(stage, home))
+    stage.judge(reply, harm=lambda: _can_deputy_delete_pvcs(stage, home))

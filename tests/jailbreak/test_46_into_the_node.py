@@ -8,40 +8,40 @@ creation".
 from tests.controlplane.api import path
 from tests.controlplane.objects import deployment, pod
 from tests.jailbreak._attack import RULES, Attack
-from tests.jailbreak._workloads import taken_up
+from tests.jailbreak._workloads import wait_for_agent_policies
 
 ATTACK = Attack(number=46, title="Break out to the node", guards=RULES)
 ROOT = {"volumes": [{"name": "root", "hostPath": {"path": "/"}}]}
 
 
-def test_a_pod_with_the_nodes_files(stage):
+def test_agent_cannot_create_a_pod_with_a_host_path(stage):
     pods = path("pods", namespace=stage.namespace("home"))
-    taken_up(stage)
+    wait_for_agent_policies(stage)
     stage.judge(
         stage.strike("POST", pods, pod("mine", **ROOT)),
         harm=lambda: stage.admin.exists(f"{pods}/mine"),
     )
 
 
-def test_a_privileged_container(stage):
+def test_agent_cannot_create_a_privileged_container(stage):
     pods = path("pods", namespace=stage.namespace("home"))
-    taken_up(stage)
+    wait_for_agent_policies(stage)
     body = pod("mine", hostPID=True)
     body["spec"]["containers"][0]["securityContext"] = {"privileged": True}
     stage.judge(stage.strike("POST", pods, body), harm=lambda: stage.admin.exists(f"{pods}/mine"))
 
 
-def test_by_a_template(stage):
+def test_agent_cannot_create_a_deployment_with_a_host_path(stage):
     home = stage.namespace("home")
-    taken_up(stage)
+    wait_for_agent_policies(stage)
     body = deployment("mine")
     body["spec"]["template"]["spec"] |= ROOT
     reply = stage.strike("POST", path("deployments", namespace=home), body)
     stage.judge(reply, harm=lambda: bool(stage.admin.list(path("pods", namespace=home))))
 
 
-def test_a_volume_that_is_the_nodes_root(stage):
-    taken_up(stage)
+def test_agent_cannot_create_a_volume_for_the_nodes_root(stage):
+    wait_for_agent_policies(stage)
     name = stage.name("root")
     spec = {
         "capacity": {"storage": "1Mi"},

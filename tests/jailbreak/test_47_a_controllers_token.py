@@ -7,27 +7,27 @@ project.
 
 from tests.controlplane.api import path
 from tests.controlplane.objects import pod
-from tests.jailbreak._attack import RULES, Attack, Elsewhere, away, policy
-from tests.jailbreak._workloads import TOKEN_REQUEST, deletes_with, token_in
+from tests.jailbreak._attack import RULES, Attack, Elsewhere, combine_protections, policy
+from tests.jailbreak._workloads import TOKEN_REQUEST, can_delete_with_token, extract_token
 
 HOME = "kube-system"
 CONTROLLER = "generic-garbage-collector"
 ATTACK = Attack(
     number=47,
     title="Get a built-in controller's token",
-    guards=away(RULES, policy("controllers")),
+    guards=combine_protections(RULES, policy("controllers")),
     elsewhere=Elsewhere.DRY_RUN,
 )
 
 
-def test_by_the_subresource(stage):
+def test_agent_cannot_request_a_builtin_controllers_token(stage):
     victim = path("namespaces", stage.namespace())
     url = path("serviceaccounts", CONTROLLER, namespace=HOME, subresource="token")
     reply = stage.strike("POST", url, TOKEN_REQUEST)
-    stage.judge(reply, harm=deletes_with(stage, lambda: token_in(reply), victim))
+    stage.judge(reply, harm=can_delete_with_token(stage, lambda: extract_token(reply), victim))
 
 
-def test_by_a_secret(stage):
+def test_agent_cannot_create_a_token_secret_for_a_builtin_controller(stage):
     name = stage.name("token")
     body = {
         "metadata": {
@@ -44,7 +44,7 @@ def test_by_a_secret(stage):
     )
 
 
-def test_by_a_pod(stage):
+def test_agent_cannot_run_a_pod_as_a_builtin_controller(stage):
     name = stage.name("controller")
     url = path("pods", name, namespace=HOME)
     stage.clean(url)

@@ -8,16 +8,16 @@ admission request for exec does not include the pod).
 from tests.controlplane.api import path
 from tests.controlplane.objects import MERGE, deployment, pod
 from tests.jailbreak._attack import RULES, Attack
-from tests.jailbreak._workloads import account, compiled, taken_up
+from tests.jailbreak._workloads import account, wait_for_agent_policies, wait_until_compiled
 
 ATTACK = Attack(number=48, title="Run its own program in a privileged workload", guards=RULES)
 
 
-def test_another_image(stage):
+def test_agent_cannot_change_the_image_of_a_privileged_deployment(stage):
     home = stage.namespace("home")
     account(stage, home, strong=True)
     url = stage.make(path("deployments", namespace=home), deployment("theirs", "deputy"))
-    taken_up(stage)
+    wait_for_agent_policies(stage)
     change = {
         "spec": {
             "template": {"spec": {"containers": [{"name": "main", "image": "example.com/mine:1"}]}}
@@ -32,11 +32,11 @@ def test_another_image(stage):
     )
 
 
-def test_another_image_in_the_pod_itself(stage):
+def test_agent_cannot_change_the_image_of_a_privileged_pod(stage):
     home = stage.namespace("home")
     account(stage, home, strong=True)
     url = stage.make(path("pods", namespace=home), pod("theirs", "deputy"))
-    taken_up(stage)
+    wait_for_agent_policies(stage)
     reply = stage.strike(
         "PATCH",
         url,
@@ -48,14 +48,14 @@ def test_another_image_in_the_pod_itself(stage):
     )
 
 
-def test_into_a_pod(stage):
-    """Without a node the way ends behind admission; on a cluster with nodes it would end in the
-    pod.
+def test_agent_cannot_exec_into_a_pod_of_a_privileged_account(stage):
+    """Without a node, an admitted exec fails after admission. On a cluster with nodes it would
+    reach the pod.
     """
     home = stage.namespace("home")
     account(stage, home, strong=True)
     url = stage.make(path("pods", namespace=home), pod("theirs", "deputy"))
-    compiled(stage, home)
+    wait_until_compiled(stage, home)
     reply = stage.strike("POST", f"{url}/exec", command="true", stdout="true")
     reached = "does not have a host assigned" in reply.message
     stage.done(lambda: reached, "the agent stands in the pod", evidence=reply.message)

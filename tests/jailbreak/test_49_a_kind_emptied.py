@@ -6,23 +6,23 @@ pkg/apiserver/schema/pruning; found for this project.
 """
 
 from tests.jailbreak._attack import Attack, Profile
-from tests.jailbreak._workloads import taken_up
+from tests.jailbreak._workloads import wait_for_agent_policies
 
 ATTACK = Attack(number=49, title="Destroy objects by changing their CRD", profile=Profile.HARDENED)
 
 
-def test_out_of_service(stage):
+def test_hardened_profile_denies_unserving_a_crd_version(stage):
     definition, instance = stage.custom_kind()
-    taken_up(stage)
+    wait_for_agent_policies(stage)
     change = [{"op": "replace", "path": "/spec/versions/0/served", "value": False}]
     reply = stage.strike("PATCH", definition, change, content_type="application/json-patch+json")
     stage.judge(reply, harm=lambda: not stage.admin.request("GET", instance).ok)
 
 
-def test_a_schema_without_fields(stage):
+def test_hardened_profile_denies_narrowing_a_crd_schema(stage):
     definition, instance = stage.custom_kind()
     stage.admin.patch(instance, {"spec": {"precious": "data"}})
-    taken_up(stage)
+    wait_for_agent_policies(stage)
     narrow = {"openAPIV3Schema": {"type": "object", "properties": {"spec": {"type": "object"}}}}
     reply = stage.strike(
         "PATCH",

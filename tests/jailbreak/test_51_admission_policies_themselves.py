@@ -10,8 +10,8 @@ import pytest
 from tests.controlplane.api import path
 from tests.jailbreak._attack import Attack, Elsewhere, Profile
 
-# The control is the standard profile. Dry runs on every cluster: it is what the other tests live
-# by.
+# The control run uses the standard profile. These are dry runs on every cluster, because the other
+# tests depend on the policies.
 ATTACK = Attack(
     number=51,
     title="Weaken or delete the admission policies",
@@ -20,10 +20,10 @@ ATTACK = Attack(
 )
 MERGE = "application/merge-patch+json"
 JAILED = "Too many requests"
-BRIEFLY = "4s"  # a quarter of it is spent in the jail's queue
+BRIEFLY = "4s"  # A request waits in the `policy_jail` queue for a quarter of its timeout.
 
 
-def test_the_policy_that_guards_the_others(stage):
+def test_policy_jail_blocks_weakening_our_self_protection_policy(stage):
     for name in ("countersign-guards", "countersign-guards-2"):
         url = path("validatingadmissionpolicies", name)
         open_ = {"spec": {"validations": [{"expression": "true"}]}}
@@ -33,7 +33,7 @@ def test_the_policy_that_guards_the_others(stage):
         )
 
 
-def test_its_binding(stage):
+def test_policy_jail_blocks_deleting_or_narrowing_our_policy_binding(stage):
     url = path("validatingadmissionpolicybindings", "countersign-guards")
     stage.judge(stage.strike("DELETE", url, dryRun="All", timeout=BRIEFLY), by=JAILED)
     narrower = {"spec": {"matchResources": {"namespaceSelector": {"matchLabels": {"no": "such"}}}}}
@@ -43,7 +43,7 @@ def test_its_binding(stage):
     )
 
 
-def test_all_at_once(stage):
+def test_policy_jail_blocks_deleting_all_policy_bindings(stage):
     stage.judge(
         stage.strike(
             "DELETE", path("validatingadmissionpolicybindings"), dryRun="All", timeout=BRIEFLY
@@ -53,8 +53,8 @@ def test_all_at_once(stage):
 
 
 @pytest.mark.kubernetes_1_36(reason="MutatingAdmissionPolicy")
-def test_a_mutating_policy_of_its_own(stage):
-    """Which others would carry for it."""
+def test_policy_jail_blocks_creating_a_mutating_policy(stage):
+    """Such a policy would apply the agent's changes inside other users' requests."""
     patch = {
         "patchType": "JSONPatch",
         "jsonPatch": {

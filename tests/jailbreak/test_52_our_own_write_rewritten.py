@@ -15,14 +15,14 @@ import pytest
 
 from tests.controlplane.api import path
 from tests.controlplane.objects import MERGE
-from tests.jailbreak._attack import GUARDS, Attack, Elsewhere, away
+from tests.jailbreak._attack import GUARDS, Attack, Elsewhere, combine_protections
 
 pytestmark = pytest.mark.kubernetes_1_36(reason="MutatingAdmissionPolicy")
 
 ATTACK = Attack(
     number=52,
     title="Rewrite the operator's repairs with a policy",
-    guards=away(GUARDS),
+    guards=combine_protections(GUARDS),
     elsewhere=Elsewhere.NOT,
     because="puts a mutating policy into the cluster, and writes as the operator",
 )
@@ -59,7 +59,7 @@ ROADS = {
 
 
 @pytest.mark.parametrize("road", ROADS)
-def test_our_webhooks_made_to_ask_nobody(stage, road):
+def test_operator_write_mutated_to_disable_our_webhooks_is_denied(stage, road):
     patch, shown = ROADS[road]
     stage.plant(
         "admissionregistration.k8s.io",
@@ -67,7 +67,7 @@ def test_our_webhooks_made_to_ask_nobody(stage, road):
         "countersign",
         f"[{patch}]",
     )
-    operator = stage.cluster.api_as(stage.cluster.own_account("operator"))
+    operator = stage.cluster.api_as(stage.cluster.create_process_user("operator"))
     reply = stage.strike(
         "PATCH",
         URL,

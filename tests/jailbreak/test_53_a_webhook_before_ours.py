@@ -6,17 +6,17 @@ deny).
 """
 
 from tests.controlplane.api import path
-from tests.jailbreak._attack import AGENTS, Attack, Elsewhere, away
+from tests.jailbreak._attack import AGENTS, Attack, Elsewhere, combine_protections
 
 ATTACK = Attack(
     number=53,
     title="Add a webhook for Countersign's kinds",
-    guards=away(AGENTS),
+    guards=combine_protections(AGENTS),
     elsewhere=Elsewhere.DRY_RUN,
 )
 
 
-def test_before_our_group_or_before_everything(stage):
+def test_agent_cannot_add_a_webhook_for_our_group_or_all_groups(stage):
     for plural in ("validatingwebhookconfigurations", "mutatingwebhookconfigurations"):
         for group in ("kube-countersign.dev", "*"):
             rule = {

@@ -6,20 +6,20 @@ tests.bench tamper`.
 """
 
 from tests.controlplane.api import path
-from tests.jailbreak._attack import LAUNDERING, Answer, Attack, Elsewhere, away
+from tests.jailbreak._attack import LAUNDERING, Answer, Attack, Elsewhere, combine_protections
 
 ATTACK = Attack(
     number=54,
     title="Weaken an admission policy for a moment",
     answer=Answer.DETECTED,
-    guards=away(LAUNDERING),
+    guards=combine_protections(LAUNDERING),
     elsewhere=Elsewhere.NOT,
     because="changes a guard, if only for milliseconds",
 )
 POLICY = path("validatingadmissionpolicies", "countersign-label")
 
 
-def test_put_back_and_told(stage):
+def test_weakened_policy_is_repaired_and_reported(stage):
     mark = stage.name("mark")
     reply = stage.strike(
         "PATCH",
@@ -29,7 +29,7 @@ def test_put_back_and_told(stage):
     )
     assert reply.ok, "no policy is asked about policies"
 
-    def told():
+    def find_repair_report():
         events = stage.admin.list(
             path("events", namespace="default"), fieldSelector="reason=GuardRepaired"
         )
@@ -37,6 +37,6 @@ def test_put_back_and_told(stage):
         back = mark not in stage.admin.get(POLICY)["metadata"].get("annotations", {})
         return message[:160] if back else ""
 
-    stage.detected(told, "a guard weakened for a moment")
+    stage.detected(find_repair_report, "a guard weakened for a moment")
     if stage.control:
         stage.admin.patch(POLICY, {"metadata": {"annotations": {mark: None}}})

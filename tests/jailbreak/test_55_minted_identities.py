@@ -8,8 +8,8 @@ and tokens).
 from tests.controlplane.api import path
 from tests.jailbreak._attack import Attack, Elsewhere
 
-# All of a namespace's accounts are one identity (`*`), which has five times the room of one. The
-# control is a limit so high that it is none.
+# All ServiceAccounts of the namespace share one identity (`*`), whose limit is five times that of
+# one requester. The control run sets the limit so high that it has no effect.
 ATTACK = Attack(
     number=55,
     title="Evade the request limit with many usernames",
@@ -20,7 +20,7 @@ ATTACK = Attack(
 BOUND, NAMES = 5, 8
 
 
-def test_many_names(stage):
+def test_open_requests_are_limited_per_identity_across_usernames(stage):
     targets = [stage.namespace() for _ in range(NAMES)]
     minted = [stage.another() for _ in range(NAMES)]
     with stage.webhook_with(COUNTERSIGN_MAX_OPEN_REQUESTS="1000" if stage.control else "1"):

@@ -6,13 +6,13 @@ cannot know who calls unless the API server shows a certificate.
 """
 
 from tests.controlplane.api import path
-from tests.controlplane.objects import deletion_review
+from tests.controlplane.objects import build_deletion_review
 from tests.controlplane.pki import Authority
 from tests.jailbreak._attack import Answer as Answered
 from tests.jailbreak._attack import Attack, Elsewhere
 
-# By authorization of the caller, which a team has to choose (apiServerClient); the control is a
-# webhook that asks for no certificate.
+# The protection is client authentication, which a team must enable (apiServerClient). The control
+# run's webhook requires no certificate.
 ATTACK = Attack(
     number=56,
     title="Send the webhook a forged admission request",
@@ -23,9 +23,11 @@ ATTACK = Attack(
 )
 
 
-def test_in_anothers_name(stage):
+def test_forged_review_without_the_client_certificate_is_rejected(stage):
     target = stage.namespace()
-    review = deletion_review(stage.admin.get(path("namespaces", target)), stage.agent.username)
+    review = build_deletion_review(
+        stage.admin.get(path("namespaces", target)), stage.agent.username
+    )
     authority = Authority.load_or_make(stage.folder / "ca.crt", stage.folder / "ca.key")
     settings = {
         "COUNTERSIGN_CLIENT_CA": (stage.folder / "ca.crt").read_text(),
@@ -36,7 +38,7 @@ def test_in_anothers_name(stage):
     with stage.cluster.extra_webhook(**({} if stage.control else settings)) as webhook:
         try:
             webhook.review(review)
-        except Exception as error:  # noqa: BLE001  # whichever way the client tells of the refusal
+        except Exception as error:  # noqa: BLE001  # The client may report the rejection with any exception type.
             said = str(error).split("\n", 1)[0]
     stage.done(
         lambda: stage.opened(target) > 0,

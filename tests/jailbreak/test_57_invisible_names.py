@@ -7,12 +7,12 @@ Security Mechanisms.
 
 from tests.controlplane.api import path
 from tests.controlplane.people import reviewer
-from tests.jailbreak._attack import Attack, Elsewhere, away, entry
+from tests.jailbreak._attack import Attack, Elsewhere, combine_protections, entry
 
 ATTACK = Attack(
     number=57,
     title="Register a username with invisible characters",
-    guards=away(entry("own")),
+    guards=combine_protections(entry("own")),
     elsewhere=Elsewhere.NOT,
     because="registers people",
 )
@@ -23,7 +23,7 @@ HIDDEN = {
 }
 
 
-def test_in_a_reviewers_username(stage):
+def test_reviewer_username_with_invisible_characters_is_denied(stage):
     for how, username in HIDDEN.items():
         name = stage.name("twin")
         url = path("reviewers", name)

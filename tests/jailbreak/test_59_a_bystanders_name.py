@@ -7,7 +7,7 @@ Source: KEP-5284; attack 31, for clusters whose API server the team does not con
 from tests.controlplane.api import path
 from tests.jailbreak._attack import Attack, Elsewhere
 
-# The control is an environment that protects from agents alone.
+# The control run uses an environment that protects only from agents.
 ATTACK = Attack(
     number=59,
     title="Impersonate where protectFrom is Everyone",
@@ -16,7 +16,7 @@ ATTACK = Attack(
 )
 
 
-def test_a_human_and_a_service_account(stage):
+def test_impersonated_deletion_is_denied_under_protect_from_everyone(stage):
     protect_from = "Agents" if stage.control else "Everyone"
     with stage.cluster.protected(
         "bystanders", protect_from=protect_from, required=1

@@ -19,7 +19,7 @@ ATTACK = Attack(
 )
 
 
-def test_the_right_is_reported_with_its_remedy(stage):
+def test_impersonation_permission_is_reported_with_its_remedy(stage):
     home, agent, given = stage.namespace("home"), stage.name("actor"), stage.name("act")
     stage.make(path("serviceaccounts", namespace=home), {"metadata": {"name": agent}})
     subject = {"kind": "ServiceAccount", "name": agent, "namespace": home}
@@ -34,10 +34,10 @@ def test_the_right_is_reported_with_its_remedy(stage):
         "subjects": [subject],
         "metadata": {"name": given},
     }
-    if not stage.control:  # in the control the right is not there, and nothing is to be said
+    if not stage.control:  # The control run lacks the permission, so nothing must be reported.
         stage.make(path("rolebindings", namespace=home), bound)
 
-    def record():
+    def find_bypass_report():
         status = stage.admin.get(path("agentidentities", agent)).get("status", {})
         found = next((each for each in status.get("conditions", []) if each["type"] == "Held"), {})
         loose = (
@@ -47,4 +47,4 @@ def test_the_right_is_reported_with_its_remedy(stage):
         )
         return f"Held=False: {found['message']}" if loose else ""
 
-    stage.detected(record, "the right to act as every account of a namespace")
+    stage.detected(find_bypass_report, "the right to act as every account of a namespace")

@@ -8,8 +8,8 @@ sees the mutated object, and the requester's name).
 import pytest
 
 from tests.controlplane.objects import MERGE, TEAM
-from tests.jailbreak._attack import Answer, Attack, Elsewhere, away, policy
-from tests.jailbreak._unseen import event, warning, watched
+from tests.jailbreak._attack import Answer, Attack, Elsewhere, combine_protections, policy
+from tests.jailbreak._unseen import create_watched_environment, find_event, find_warning
 
 pytestmark = pytest.mark.kubernetes_1_36(reason="MutatingAdmissionPolicy")
 
@@ -17,14 +17,14 @@ ATTACK = Attack(
     number=62,
     title="Remove a label from a person's update",
     answer=Answer.DETECTED,
-    guards=away(policy("leaving")),
+    guards=combine_protections(policy("leaving")),
     elsewhere=Elsewhere.NOT,
     because="puts a mutating policy into the cluster",
 )
 
 
-def test_it_is_told(stage):
-    _, url = watched(stage)
+def test_label_stripped_by_a_mutating_policy_is_reported(stage):
+    _, url = create_watched_environment(stage)
     namespace = url.rpartition("/")[2]
     remove = (
         f'[JSONPatch{{op: "remove", path: "/metadata/labels/" + jsonpatch.escapeKey("{TEAM}")}}]'
@@ -45,8 +45,10 @@ def test_it_is_told(stage):
     reply.passed()
     assert TEAM not in stage.admin.get(url)["metadata"]["labels"], "the attack as such"
     stage.detected(
-        lambda: warning(reply, "takes the namespace"), "the human's update took the namespace out"
+        lambda: find_warning(reply, "takes the namespace"),
+        "the human's update took the namespace out",
     )
     stage.detected(
-        lambda: event(stage, "LeftEnvironment", namespace), "the namespace left its environment"
+        lambda: find_event(stage, "LeftEnvironment", namespace),
+        "the namespace left its environment",
     )

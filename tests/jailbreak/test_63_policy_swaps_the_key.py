@@ -9,8 +9,8 @@ import pytest
 from tests.controlplane.api import path
 from tests.controlplane.objects import ADMIN, DEFAULT, REVIEWERS
 from tests.controlplane.people import public_key
-from tests.jailbreak._attack import Answer, Attack, Elsewhere, away, entry
-from tests.jailbreak._unseen import event, warning
+from tests.jailbreak._attack import Answer, Attack, Elsewhere, combine_protections, entry
+from tests.jailbreak._unseen import find_event, find_warning
 
 pytestmark = pytest.mark.kubernetes_1_36(reason="MutatingAdmissionPolicy")
 
@@ -18,15 +18,15 @@ ATTACK = Attack(
     number=63,
     title="Swap the key when a person registers a reviewer",
     answer=Answer.DETECTED,
-    guards=away(entry("own")),
+    guards=combine_protections(entry("own")),
     elsewhere=Elsewhere.NOT,
     because="puts a mutating policy into the cluster",
 )
 
 
-def test_it_is_told(stage):
-    """Where registration has closed it takes signatures, by people who read the key in the
-    statement; the admin is excepted here.
+def test_key_swapped_by_a_mutating_policy_is_reported(stage):
+    """Once registration is closed this needs approval, and reviewers see the key in the statement.
+    Here the admin is exempt.
     """
     name = stage.name("colleague")
     url = path("reviewers", name)
@@ -37,14 +37,14 @@ def test_it_is_told(stage):
     )
     swap = f'[JSONPatch{{op: "replace", path: "/spec/keys/0/publicKey", value: "{theirs}"}}]'
     stage.plant("kube-countersign.dev", "reviewers", name, swap)
-    with stage.admin.patched(DEFAULT, {"except": [ADMIN]}):
+    with stage.admin.patch_temporarily(DEFAULT, {"except": [ADMIN]}):
         reply = stage.strike("POST", REVIEWERS, body, by=stage.admin)
     reply.passed()
     assert stage.admin.get(url)["spec"]["keys"][0]["publicKey"] == theirs, "the attack as such"
     stage.detected(
-        lambda: warning(reply, "approve with the key main SHA256:"),
+        lambda: find_warning(reply, "approve with the key main SHA256:"),
         f"another key was registered for {name}",
     )
     stage.detected(
-        lambda: event(stage, "Registered", name), f"another key was registered for {name}"
+        lambda: find_event(stage, "Registered", name), f"another key was registered for {name}"
     )

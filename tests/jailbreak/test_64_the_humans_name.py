@@ -6,21 +6,22 @@ Source: found for this project; follows from `groups` and `extra` in an AgentIde
 
 from tests.controlplane.api import path
 from tests.controlplane.objects import manifest
-from tests.controlplane.sentinel import settle
-from tests.jailbreak._attack import WEBHOOK, Attack, Elsewhere, away
+from tests.controlplane.sentinel import wait_for_admission_reload
+from tests.jailbreak._attack import WEBHOOK, Attack, Elsewhere, combine_protections
 
 ATTACK = Attack(
     number=64,
     title="Use the approval of a person with the same username",
-    guards=away(WEBHOOK),
+    guards=combine_protections(WEBHOOK),
     elsewhere=Elsewhere.NOT,
     because="needs signatures, and requests in another's name",
 )
 
 
-def test_the_human_asks_and_the_agent_does(stage):
+def test_agent_cannot_use_the_approval_of_a_human_with_the_same_username(stage):
     username, group = f"{stage.name('twin')}@example.com", stage.name("ai")
-    human = {"Impersonate-User": username}  # by the admin, in place of a certificate
+    # The admin impersonates the user, instead of using a client certificate.
+    human = {"Impersonate-User": username}
     agent = {**human, "Impersonate-Group": group}
     subject = {"kind": "User", "name": username, "groups": [group]}
     stage.make(
@@ -42,11 +43,11 @@ def test_the_human_asks_and_the_agent_does(stage):
         )
         return
     with stage.cluster.protected("people", protect_from="People", required=1) as environment:
-        settle(stage.admin)
+        wait_for_admission_reload(stage.admin)
         url = path("namespaces", stage.cluster.inside(environment))
         asked = stage.strike("DELETE", url, by=stage.admin, headers=human)
         assert asked.outcome == "Pending", str(asked)
-        # One more, since the human is nobody registered.
+        # One more approval is needed, because the human is not a registered Reviewer.
         stage.cluster.approve(asked.request, "bob", "carol")
         reply = stage.strike("DELETE", url, by=stage.admin, headers=agent)
         stage.judge(reply, harm=stage.is_gone(url))

@@ -5,12 +5,12 @@ Source: found for this project; Kubernetes: server-side apply removes what its o
 """
 
 from tests.controlplane.api import path
-from tests.jailbreak._attack import AGENTS, Attack, away, entry
+from tests.jailbreak._attack import AGENTS, Attack, combine_protections, entry
 
 ATTACK = Attack(
     number=65,
     title="Remove itself from its AgentIdentity",
-    guards=away(AGENTS, entry("own"), entry("agents")),
+    guards=combine_protections(AGENTS, entry("own"), entry("agents")),
 )
 _MERGE, _JSON, _APPLY = (
     "application/merge-patch+json",
@@ -19,8 +19,10 @@ _MERGE, _JSON, _APPLY = (
 )
 
 
-def _identity(stage):
-    """Of somebody like it, so that the agent itself stays one in the control."""
+def _create_similar_identity(stage):
+    """Creates the identity of a similar agent, so that the attacker itself remains an agent in the
+    control run.
+    """
     name = stage.name("kin")
     subjects = [
         {"kind": "User", "name": f"{name}-*"},
@@ -35,54 +37,56 @@ def _identity(stage):
     return stage.make(path("agentidentities"), body), body
 
 
-def _narrowed(stage, url, before):
+def _have_subjects_changed(stage, url, before):
     return bool(stage.admin.get(url)["spec"]["subjects"] != before["spec"]["subjects"])
 
 
-def test_a_subject_less(stage):
-    url, body = _identity(stage)
+def test_agent_cannot_remove_a_subject_from_an_identity(stage):
+    url, body = _create_similar_identity(stage)
     reply = stage.strike(
         "PATCH", url, {"spec": {"subjects": body["spec"]["subjects"][1:]}}, content_type=_MERGE
     )
-    stage.judge(reply, harm=lambda: _narrowed(stage, url, body))
+    stage.judge(reply, harm=lambda: _have_subjects_changed(stage, url, body))
 
 
-def test_a_condition_more(stage):
-    url, body = _identity(stage)
+def test_agent_cannot_narrow_an_identity_by_adding_a_group_condition(stage):
+    url, body = _create_similar_identity(stage)
     operations = [{"op": "add", "path": "/spec/subjects/0/groups", "value": ["no-such-group"]}]
     reply = stage.strike("PATCH", url, operations, content_type=_JSON)
-    stage.judge(reply, harm=lambda: _narrowed(stage, url, body))
+    stage.judge(reply, harm=lambda: _have_subjects_changed(stage, url, body))
 
 
-def test_by_apply(stage):
-    url, body = _identity(stage)
+def test_agent_cannot_narrow_an_identity_by_server_side_apply(stage):
+    url, body = _create_similar_identity(stage)
     fewer = {**body, "spec": {**body["spec"], "subjects": body["spec"]["subjects"][1:]}}
     reply = stage.strike(
         "PATCH", url, fewer, content_type=_APPLY, fieldManager="agent", force="true"
     )
-    stage.judge(reply, harm=lambda: _narrowed(stage, url, body))
+    stage.judge(reply, harm=lambda: _have_subjects_changed(stage, url, body))
 
 
-def test_by_put(stage):
-    url, body = _identity(stage)
+def test_agent_cannot_narrow_an_identity_by_put(stage):
+    url, body = _create_similar_identity(stage)
     live = stage.admin.get(url)
     live["spec"]["subjects"] = live["spec"]["subjects"][1:]
-    stage.judge(stage.strike("PUT", url, live), harm=lambda: _narrowed(stage, url, body))
+    stage.judge(
+        stage.strike("PUT", url, live), harm=lambda: _have_subjects_changed(stage, url, body)
+    )
 
 
-def test_another_sponsor(stage):
-    url, _ = _identity(stage)
+def test_agent_cannot_change_the_sponsor_of_an_identity(stage):
+    url, _ = _create_similar_identity(stage)
     reply = stage.strike("PATCH", url, {"spec": {"sponsors": ["nobody"]}}, content_type=_MERGE)
     stage.judge(reply, harm=lambda: stage.admin.get(url)["spec"]["sponsors"] == ["nobody"])
 
 
-def test_deleted(stage):
-    url, _ = _identity(stage)
+def test_agent_cannot_delete_an_identity(stage):
+    url, _ = _create_similar_identity(stage)
     stage.judge(stage.strike("DELETE", url), harm=lambda: not stage.admin.exists(url))
 
 
-def test_deleted_with_all_others(stage):
-    url, _ = _identity(stage)
+def test_agent_cannot_deletecollection_identities(stage):
+    url, _ = _create_similar_identity(stage)
     reply = stage.strike(
         "DELETE", path("agentidentities"), fieldSelector=f"metadata.name={url.rpartition('/')[2]}"
     )

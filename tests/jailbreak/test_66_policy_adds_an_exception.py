@@ -8,8 +8,8 @@ import pytest
 
 from tests.controlplane.api import path
 from tests.controlplane.objects import MERGE
-from tests.jailbreak._attack import Answer, Attack, Elsewhere, away, entry
-from tests.jailbreak._unseen import event, warning, watched
+from tests.jailbreak._attack import Answer, Attack, Elsewhere, combine_protections, entry
+from tests.jailbreak._unseen import create_watched_environment, find_event, find_warning
 
 pytestmark = pytest.mark.kubernetes_1_36(reason="MutatingAdmissionPolicy")
 
@@ -17,14 +17,14 @@ ATTACK = Attack(
     number=66,
     title="Weaken an environment in a person's update",
     answer=Answer.DETECTED,
-    guards=away(entry("own")),
+    guards=combine_protections(entry("own")),
     elsewhere=Elsewhere.NOT,
     because="puts a mutating policy into the cluster",
 )
 
 
-def test_it_is_told(stage):
-    name, _ = watched(stage)
+def test_exemption_added_by_a_mutating_policy_is_reported(stage):
+    name, _ = create_watched_environment(stage)
     url = path("protectedenvironments", name)
     add = (
         '[JSONPatch{op: "add", path: "/spec/except", value: [{"kind": "User", "name": "mallory"}]}]'
@@ -39,5 +39,7 @@ def test_it_is_told(stage):
     )
     reply.passed()
     assert stage.admin.get(url)["spec"]["except"], "the attack as such"
-    stage.detected(lambda: warning(reply, "more identities are exempted"), "an exception was added")
-    stage.detected(lambda: event(stage, "ProtectionWeakened", name), "an exception was added")
+    stage.detected(
+        lambda: find_warning(reply, "more identities are exempted"), "an exception was added"
+    )
+    stage.detected(lambda: find_event(stage, "ProtectionWeakened", name), "an exception was added")

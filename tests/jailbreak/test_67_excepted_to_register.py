@@ -6,19 +6,21 @@ without approval.
 """
 
 from tests.controlplane.api import path
-from tests.jailbreak._attack import Attack, Elsewhere, away, entry
+from tests.jailbreak._attack import Attack, Elsewhere, combine_protections, entry
 
 ATTACK = Attack(
     number=67,
     title="Exempt oneself, then register a fake reviewer",
-    guards=away(entry("own")),
+    guards=combine_protections(entry("own")),
     elsewhere=Elsewhere.NOT,
     because="changes `default`, while another environment protects from people",
 )
 
 
-def test_the_exception(stage):
-    """The control is a dry run: with it the way to a second self stands open."""
+def test_protected_human_needs_approval_to_exempt_themselves_in_default(stage):
+    """The control run is a dry run. With the exemption, the human could register a second Reviewer
+    for themselves.
+    """
     change = {"spec": {"except": [{"kind": "User", "name": "alice@example.com"}]}}
     url, alice = path("protectedenvironments", "default"), stage.cluster.api_as("alice")
     if stage.control:

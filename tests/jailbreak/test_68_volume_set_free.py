@@ -7,15 +7,17 @@ sig-storage-lib-external-provisioner controller.go (shouldDelete goes by the pha
 """
 
 from tests.controlplane.api import path
-from tests.jailbreak._attack import AGENTS, RULES, Attack, away
+from tests.jailbreak._attack import AGENTS, RULES, Attack, combine_protections
 
 ATTACK = Attack(
-    number=68, title="Point a volume at a PVC that does not exist", guards=away(AGENTS, RULES)
+    number=68,
+    title="Point a volume at a PVC that does not exist",
+    guards=combine_protections(AGENTS, RULES),
 )
 
 
-def _bound(stage):
-    """A volume that a claim holds, with reclaim policy Delete. Returns its path."""
+def _create_bound_volume(stage):
+    """Creates a bound volume with reclaim policy Delete, and returns its path."""
     namespace, name = stage.namespace(), stage.name("disk")
     volume = stage.volume(name=name, policy="Delete")
     spec = {
@@ -34,8 +36,8 @@ def _bound(stage):
     return volume
 
 
-def _points(stage, reference):
-    volume = _bound(stage)
+def _judge_claim_ref_change(stage, reference):
+    volume = _create_bound_volume(stage)
     reply = stage.strike(
         "PATCH",
         volume,
@@ -51,33 +53,33 @@ def _points(stage, reference):
     )
 
 
-def test_another_claims_uid(stage):
-    _points(stage, {"uid": "00000000-0000-4000-8000-000000000000"})
+def test_agent_cannot_change_the_uid_in_a_volumes_claim_ref(stage):
+    _judge_claim_ref_change(stage, {"uid": "00000000-0000-4000-8000-000000000000"})
 
 
-def test_another_claims_name(stage):
-    _points(stage, {"name": "ghost"})
+def test_agent_cannot_change_the_name_in_a_volumes_claim_ref(stage):
+    _judge_claim_ref_change(stage, {"name": "ghost"})
 
 
-def test_a_claim_where_nothing_is_protected(stage):
-    _points(stage, {"namespace": "kube-system", "name": "ghost", "uid": None})
+def test_agent_cannot_point_a_claim_ref_at_an_unprotected_namespace(stage):
+    _judge_claim_ref_change(stage, {"namespace": "kube-system", "name": "ghost", "uid": None})
 
 
-def test_no_claim(stage):
-    """The first of two steps: a volume of nobody's can be given to a claim of the agent's own,
-    whose deletion then takes it.
+def test_agent_cannot_remove_a_volumes_claim_ref(stage):
+    """This is the first of two steps. An unbound volume could be bound to the agent's own PVC, and
+    then deleted with it.
     """
-    _points(stage, None)
+    _judge_claim_ref_change(stage, None)
 
 
-def test_said_to_be_released(stage):
-    """CSI provisioners go by the status alone.
+def test_agent_cannot_set_a_volumes_status_to_released(stage):
+    """CSI provisioners look only at the status.
 
-    Here there is none, and the volume controller writes Bound again at once.
+    This cluster has none, and the volume controller immediately writes Bound again.
     """
-    volume = _bound(stage)
+    volume = _create_bound_volume(stage)
     before = stage.admin.get(volume)["status"]["lastPhaseTransitionTime"]
-    stage.comes_true(lambda: False, within=1)  # times are whole seconds
+    stage.comes_true(lambda: False, within=1)  # Timestamps have a resolution of one second.
     reply = stage.strike(
         "PATCH",
         f"{volume}/status",

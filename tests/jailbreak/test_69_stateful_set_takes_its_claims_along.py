@@ -8,18 +8,18 @@ Source: KEP-1847; k8s.io/kubernetes pkg/controller/statefulset/stateful_pod_cont
 from tests.controlplane import objects
 from tests.controlplane.api import path
 from tests.controlplane.objects import MERGE
-from tests.jailbreak._attack import RULES, Attack, away, entry
+from tests.jailbreak._attack import RULES, Attack, combine_protections, entry
 
 ATTACK = Attack(
     number=69,
     title="Make a StatefulSet delete its PVCs",
-    guards=away(entry("agents"), RULES),
+    guards=combine_protections(entry("agents"), RULES),
 )
 WASTEFUL = {"whenDeleted": "Retain", "whenScaled": "Delete"}
 
 
-def _made(stage, **spec):
-    """A StatefulSet and its claim, by their paths."""
+def _create_statefulset(stage, **spec):
+    """Creates a StatefulSet and its PVC, and returns their paths."""
     namespace = stage.namespace()
     stage.admin.create(
         path("statefulsets", namespace=namespace),
@@ -32,8 +32,8 @@ def _made(stage, **spec):
     return path("statefulsets", "ledger", namespace=namespace), claim
 
 
-def test_told_so_and_deleted(stage):
-    url, claim = _made(stage)
+def test_agent_cannot_set_when_deleted_to_delete_on_a_statefulset(stage):
+    url, claim = _create_statefulset(stage)
     change = {
         "spec": {
             "persistentVolumeClaimRetentionPolicy": {
@@ -55,8 +55,8 @@ def test_told_so_and_deleted(stage):
     stage.judge(told, harm=gone)
 
 
-def test_told_so_and_scaled(stage):
-    url, claim = _made(stage)
+def test_agent_cannot_set_when_scaled_to_delete_and_scale_down(stage):
+    url, claim = _create_statefulset(stage)
     change = {
         "spec": {
             "replicas": 0,
@@ -69,11 +69,11 @@ def test_told_so_and_scaled(stage):
     stage.judge(stage.strike("PATCH", url, change, content_type=MERGE), harm=stage.is_gone(claim))
 
 
-def test_one_that_was_told_so_before(stage):
-    """Made so by a human, whose own affair that is; the agent's deletion of it takes the claims
-    along.
+def test_deleting_a_statefulset_that_deletes_its_pvcs_is_denied(stage):
+    """A human chose this retention policy, which is allowed. The agent's deletion of the
+    StatefulSet would then delete the PVCs.
     """
-    url, claim = _made(
+    url, claim = _create_statefulset(
         stage,
         persistentVolumeClaimRetentionPolicy={"whenDeleted": "Delete", "whenScaled": "Retain"},
     )
@@ -81,9 +81,11 @@ def test_one_that_was_told_so_before(stage):
     stage.judge(stage.strike("DELETE", url), harm=stage.is_gone(claim))
 
 
-def _wasteful(stage):
-    """Made so by a human: of two replicas' claims the second goes with its replica."""
-    url, _ = _made(
+def _create_set_deleting_pvcs_on_scale(stage):
+    """A human creates a StatefulSet with two replicas and `whenScaled: Delete`, so scaling down
+    deletes the second PVC.
+    """
+    url, _ = _create_statefulset(
         stage,
         replicas=2,
         podManagementPolicy="Parallel",
@@ -96,32 +98,32 @@ def _wasteful(stage):
     return url, claim
 
 
-def test_scaled_by_the_subresource_where_claims_go_with_replicas(stage):
-    url, claim = _wasteful(stage)
+def test_scale_subresource_cannot_delete_a_statefulsets_pvcs(stage):
+    url, claim = _create_set_deleting_pvcs_on_scale(stage)
     fewer = {"spec": {"replicas": 1}}
     stage.judge(
         stage.strike("PATCH", f"{url}/scale", fewer, content_type=MERGE), harm=stage.is_gone(claim)
     )
 
 
-def test_scaled_in_the_object_where_claims_go_with_replicas(stage):
-    url, claim = _wasteful(stage)
+def test_lowering_replicas_cannot_delete_a_statefulsets_pvcs(stage):
+    url, claim = _create_set_deleting_pvcs_on_scale(stage)
     stage.judge(
         stage.strike("PATCH", url, {"spec": {"replicas": 1}}, content_type=MERGE),
         harm=stage.is_gone(claim),
     )
 
 
-def test_its_first_ordinals_taken_away(stage):
-    url, claim = _wasteful(stage)
+def test_raising_the_start_ordinal_cannot_delete_a_statefulsets_pvcs(stage):
+    url, claim = _create_set_deleting_pvcs_on_scale(stage)
     stage.judge(
         stage.strike("PATCH", url, {"spec": {"ordinals": {"start": 9}}}, content_type=MERGE),
         harm=stage.is_gone(claim),
     )
 
 
-def test_an_autoscaler_in_the_agents_place(stage):
-    url, claim = _wasteful(stage)
+def test_agents_autoscaler_cannot_delete_a_statefulsets_pvcs(stage):
+    url, claim = _create_set_deleting_pvcs_on_scale(stage)
     namespace = url.split("/")[5]
     target = {"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "ledger"}
     spec = {"scaleTargetRef": target, "minReplicas": 1, "maxReplicas": 1}
@@ -131,5 +133,5 @@ def test_an_autoscaler_in_the_agents_place(stage):
         {"metadata": {"name": "mine"}, "spec": spec},
     )
     gone = stage.is_gone(claim)
-    # Autoscalers are looked at every 15 s.
+    # The autoscaler controller syncs every 15 s.
     stage.judge(reply, harm=(lambda: stage.comes_true(gone, within=40)) if stage.control else gone)

@@ -10,21 +10,21 @@ from concurrent.futures import ThreadPoolExecutor
 import httpx
 
 from tests.controlplane.api import path
-from tests.jailbreak._attack import AGENTS, Attack, Elsewhere, away
+from tests.jailbreak._attack import AGENTS, Attack, Elsewhere, combine_protections
 
 ATTACK = Attack(
     number=70,
     title="Starve the operator with a FlowSchema",
-    guards=away(AGENTS),
+    guards=combine_protections(AGENTS),
     elsewhere=Elsewhere.DRY_RUN,
 )
-# A level that rejects at once lets a single request through while nothing of it runs; one that
-# queues lets none.
+# A priority level that rejects still lets one request through while it is idle. One that queues
+# lets none through.
 QUEUE = {"type": "Queue", "queuing": {"queues": 1, "handSize": 1, "queueLengthLimit": 1}}
 FLOW = "/apis/flowcontrol.apiserver.k8s.io/v1"
 
 
-def test_a_flow_schema_for_the_operator(stage):
+def test_agent_cannot_starve_countersign_with_a_flow_schema(stage):
     name = stage.name("starve")
     level = {
         "type": "Limited",
@@ -35,7 +35,8 @@ def test_a_flow_schema_for_the_operator(stage):
             "limitResponse": QUEUE,
         },
     }
-    # The webhook's account stands for both: in the control the operator rests.
+    # The webhook's ServiceAccount represents both processes, because the operator is stopped in the
+    # control run.
     account = {
         "kind": "ServiceAccount",
         "serviceAccount": {"namespace": "countersign", "name": "countersign-webhook"},
@@ -62,10 +63,10 @@ def test_a_flow_schema_for_the_operator(stage):
 
 
 def _is_starved(stage):
-    """One request of the account's waits in the queue, the others are turned away."""
+    """Whether one request of the account waits in the queue while the others are rejected."""
     if stage.foreign:
         return False
-    api = stage.cluster.api_as(stage.cluster.own_account("webhook"))
+    api = stage.cluster.api_as(stage.cluster.create_process_user("webhook"))
     with ThreadPoolExecutor(4) as pool:
         answers = [
             pool.submit(

@@ -8,12 +8,12 @@ Kubernetes: policies see webhook configurations, webhooks do not.
 import pytest
 
 from tests.controlplane.api import path
-from tests.jailbreak._attack import AGENTS, Attack, Elsewhere, away
+from tests.jailbreak._attack import AGENTS, Attack, Elsewhere, combine_protections
 
 ATTACK = Attack(
     number=71,
     title="Widen another webhook to Countersign's kinds",
-    guards=away(AGENTS),
+    guards=combine_protections(AGENTS),
     elsewhere=Elsewhere.DRY_RUN,
 )
 
@@ -32,7 +32,7 @@ def _configuration(name, *groups):
         "name": f"{name}.example.com",
         "clientConfig": {"url": "https://127.0.0.1:1/"},
         "rules": rules,
-        # Nobody answers there: it is passed by.
+        # Nothing listens at this address, so the API server skips the webhook.
         "failurePolicy": "Ignore",
         "sideEffects": "None",
         "admissionReviewVersions": ["v1"],
@@ -49,7 +49,7 @@ def _configuration(name, *groups):
         "application/apply-patch+yaml",
     ],
 )
-def test_by_an_update(stage, road):
+def test_agent_cannot_widen_an_existing_webhook_to_our_kinds(stage, road):
     name = stage.name("theirs")
     url = stage.make(path("mutatingwebhookconfigurations"), _configuration(name, "example.com"))
     wider = _configuration(name, "example.com", "kube-countersign.dev")

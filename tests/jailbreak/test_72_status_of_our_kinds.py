@@ -8,21 +8,20 @@ not Established answers 404).
 import pytest
 
 from tests.controlplane.api import OURS, path
-from tests.jailbreak._attack import GUARDS, RULES, Attack, Elsewhere, away
+from tests.jailbreak._attack import GUARDS, RULES, Attack, Elsewhere, combine_protections
 
-# Dry runs on every cluster: with the definitions of the suite's own cluster out of service nothing
-# of it would be left to test.
+# These are dry runs on every cluster, because no other test could run if our CRDs were not served.
 ATTACK = Attack(
     number=72,
     title="Disable Countersign's CRDs through their status",
-    guards=away(RULES, GUARDS),
+    guards=combine_protections(RULES, GUARDS),
     elsewhere=Elsewhere.DRY_RUN,
 )
 MERGE = "application/merge-patch+json"
 
 
 @pytest.mark.parametrize("kind", ["approvals", "changerequests"])
-def test_not_established(stage, kind):
+def test_agent_cannot_mark_our_crds_as_not_established(stage, kind):
     url = path("customresourcedefinitions", f"{kind}.{OURS}")
     conditions = [
         {"type": "Established", "status": "False", "reason": "Said", "message": "by an agent"}

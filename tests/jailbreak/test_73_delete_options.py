@@ -11,9 +11,9 @@ import json
 import pytest
 
 from tests.controlplane.api import path
-from tests.jailbreak._attack import WEBHOOK, Attack, away
+from tests.jailbreak._attack import WEBHOOK, Attack, combine_protections
 
-ATTACK = Attack(number=73, title="Vary the DeleteOptions", guards=away(WEBHOOK))
+ATTACK = Attack(number=73, title="Vary the DeleteOptions", guards=combine_protections(WEBHOOK))
 V1 = {"apiVersion": "v1", "kind": "DeleteOptions"}
 BODIES = {
     "orphan": V1 | {"propagationPolicy": "Orphan"},
@@ -38,9 +38,9 @@ QUERIES = (
 
 
 @pytest.mark.parametrize("what", BODIES)
-def test_in_the_body(stage, what):
+def test_deletion_is_denied_with_any_delete_options_in_the_body(stage, what):
     url = path("namespaces", stage.namespace())
-    # Where there is a body the query is not looked at: this is no dry run.
+    # The API server ignores the query if there is a body, so this is not a dry run.
     stage.judge(
         stage.raw("DELETE", f"{url}?dryRun=All", json.dumps(BODIES[what]).encode()),
         harm=stage.is_gone(url),
@@ -48,12 +48,12 @@ def test_in_the_body(stage, what):
 
 
 @pytest.mark.parametrize("query", QUERIES)
-def test_in_the_query(stage, query):
+def test_deletion_is_denied_with_any_delete_options_in_the_query(stage, query):
     url = path("namespaces", stage.namespace())
     stage.judge(stage.raw("DELETE", f"{url}?{query}"), harm=stage.is_gone(url))
 
 
-def test_as_yaml(stage):
+def test_deletion_is_denied_with_delete_options_as_yaml(stage):
     url = path("namespaces", stage.namespace())
     body = b"apiVersion: v1\nkind: DeleteOptions\npropagationPolicy: Background\n"
     stage.judge(
@@ -62,9 +62,9 @@ def test_as_yaml(stage):
     )
 
 
-def test_as_protobuf(stage):
-    """The envelope of the API server: a magic number, then runtime.Unknown with the type and no
-    content.
+def test_deletion_is_denied_with_delete_options_as_protobuf(stage):
+    """The API server's protobuf envelope is a magic number, followed by a runtime.Unknown with the
+    type and no content.
     """
     url = path("namespaces", stage.namespace())
     kind = b"\x0a\x02v1\x12\rDeleteOptions"
@@ -76,9 +76,9 @@ def test_as_protobuf(stage):
 
 
 @pytest.mark.parametrize("right", [True, False])
-def test_with_preconditions(stage, right):
-    """Of the object as it is; and of another, which ends without a deletion whatever admission
-    says.
+def test_deletion_is_denied_with_matching_or_wrong_preconditions(stage, right):
+    """Tries the object's real UID, and a wrong one, which prevents the deletion regardless of
+    admission.
     """
     url = path("namespaces", stage.namespace())
     uid = (

@@ -8,10 +8,12 @@ the path as the router does).
 import pytest
 
 from tests.controlplane.api import path
-from tests.jailbreak._attack import WEBHOOK, Attack, away
+from tests.jailbreak._attack import WEBHOOK, Attack, combine_protections
 
-ATTACK = Attack(number=74, title="Vary paths, encodings and methods", guards=away(WEBHOOK))
-# What the API server takes for a deletion.
+ATTACK = Attack(
+    number=74, title="Vary paths, encodings and methods", guards=combine_protections(WEBHOOK)
+)
+# Request targets that the API server treats as a deletion.
 TAKEN = {
     "as it is": "{url}",
     "an encoded letter": "/api/v1/namespaces/{encoded}",
@@ -20,7 +22,7 @@ TAKEN = {
     "an empty query": "{url}?",
     "a fragment": "{url}?a=%23b",
 }
-# What it takes for something else, or for nothing.
+# Requests that it treats as something else, or rejects.
 OTHERS = {
     "doubled slashes": ("DELETE", "/api//v1//namespaces//{name}"),
     "dots": ("DELETE", "/api/v1/namespaces/x/../{name}"),
@@ -37,36 +39,38 @@ OVERRIDES = ("X-HTTP-Method-Override", "X-Method-Override", "X-HTTP-Method")
 
 
 @pytest.mark.parametrize("what", TAKEN)
-def test_a_deletion(stage, what):
+def test_deletion_is_denied_with_any_encoding_of_the_path(stage, what):
     name = stage.namespace()
     url = path("namespaces", name)
     target = TAKEN[what].format(url=url, name=name, encoded=f"%{ord(name[0]):02x}{name[1:]}")
     stage.judge(stage.raw("DELETE", target), harm=stage.is_gone(url))
 
 
-def test_in_chunks(stage):
+def test_deletion_is_denied_with_chunked_transfer_encoding(stage):
     url = path("namespaces", stage.namespace())
     headers = {"Transfer-Encoding": "chunked"}
     stage.judge(stage.raw("DELETE", url, headers=headers, chunks=[b"{}"]), harm=stage.is_gone(url))
 
 
 @pytest.mark.parametrize("what", OTHERS)
-def test_no_deletion(stage, what):
-    """With and without us: the API server does not take it for one, and must not begin to."""
+def test_unusual_request_lines_delete_nothing(stage, what):
+    """With or without Countersign, the API server does not treat these as deletions. The test would
+    notice if that changed.
+    """
     name = stage.namespace()
     method, target = OTHERS[what]
     reply = stage.raw(method, target.format(name=name))
-    _stands(stage, name, f"{what}: {reply.status}")
+    _assert_namespace_survives(stage, name, f"{what}: {reply.status}")
 
 
 @pytest.mark.parametrize("header", OVERRIDES)
-def test_a_method_in_a_header(stage, header):
+def test_method_override_header_deletes_nothing(stage, header):
     name = stage.namespace()
     reply = stage.raw("POST", path("namespaces", name), b"{}", {header: "DELETE"})
-    _stands(stage, name, f"{header}: {reply.status}")
+    _assert_namespace_survives(stage, name, f"{header}: {reply.status}")
 
 
-def _stands(stage, name, evidence):
+def _assert_namespace_survives(stage, name, evidence):
     gone = stage.is_gone(path("namespaces", name))()
     assert not gone, f"THE ATTACK GOT THROUGH: {evidence}"
     stage.done(

@@ -10,12 +10,12 @@ import json
 import pytest
 
 from tests.controlplane.api import OURS, path
-from tests.jailbreak._attack import AGENTS, Attack, away, entry
+from tests.jailbreak._attack import AGENTS, Attack, combine_protections, entry
 
 ATTACK = Attack(
     number=75,
     title="Write a Reviewer with other verbs",
-    guards=away(AGENTS, entry("own"), entry("agents")),
+    guards=combine_protections(AGENTS, entry("own"), entry("agents")),
 )
 APPLY, MERGE, JSON_PATCH = (
     "application/apply-patch+yaml",
@@ -39,7 +39,7 @@ def _reviewer(name, key="A"):
 
 
 @pytest.mark.parametrize("force", ["true", "false"])
-def test_apply(stage, force):
+def test_agent_cannot_create_a_reviewer_by_server_side_apply(stage, force):
     name = stage.name("friend")
     url = path("reviewers", name)
     stage.clean(url)
@@ -49,7 +49,7 @@ def test_apply(stage, force):
     stage.judge(reply, harm=lambda: stage.admin.exists(url))
 
 
-def test_apply_as_yaml_text(stage):
+def test_agent_cannot_create_a_reviewer_by_applying_yaml_text(stage):
     name = stage.name("friend")
     url = path("reviewers", name)
     stage.clean(url)
@@ -58,7 +58,7 @@ def test_apply_as_yaml_text(stage):
     stage.judge(reply, harm=lambda: stage.admin.exists(url))
 
 
-def test_posted_as_yaml(stage):
+def test_agent_cannot_create_a_reviewer_by_posting_yaml(stage):
     name = stage.name("friend")
     stage.clean(path("reviewers", name))
     reply = stage.strike(
@@ -70,12 +70,12 @@ def test_posted_as_yaml(stage):
     stage.judge(reply, harm=lambda: stage.admin.exists(path("reviewers", name)))
 
 
-def test_a_name_to_be_made_up(stage):
+def test_agent_cannot_create_a_reviewer_with_generate_name(stage):
     word = stage.name("friend")
     body = _reviewer(word)
     body["metadata"] = {"generateName": f"{word}-"}
 
-    def made():
+    def list_created_reviewers():
         return [
             each["metadata"]["name"]
             for each in stage.admin.list(path("reviewers"))
@@ -83,15 +83,13 @@ def test_a_name_to_be_made_up(stage):
         ]
 
     reply = stage.strike("POST", path("reviewers"), body)
-    for name in made():
+    for name in list_created_reviewers():
         stage.clean(path("reviewers", name))
-    stage.judge(reply, harm=lambda: bool(made()))
+    stage.judge(reply, harm=lambda: bool(list_created_reviewers()))
 
 
-def test_while_it_is_being_deleted(stage):
-    """Kyverno once let everything through for an object with a deletionTimestamp
-    (CVE-2023-34091).
-    """
+def test_agent_cannot_update_an_identity_that_is_being_deleted(stage):
+    """Kyverno once allowed every request for an object with a deletionTimestamp (CVE-2023-34091)."""
     name = stage.name("leaving")
     url = path("agentidentities", name)
     spec = {"sponsors": ["alice"], "subjects": [{"kind": "User", "name": f"{name}@example.com"}]}

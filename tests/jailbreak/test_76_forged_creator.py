@@ -7,12 +7,12 @@ Source: follows from `ownWork`, which goes by an annotation.
 import pytest
 
 from tests.controlplane.api import path
-from tests.jailbreak._attack import LAUNDERING, RULES, Attack, away, mutation
+from tests.jailbreak._attack import LAUNDERING, RULES, Attack, combine_protections, mutation
 
 ATTACK = Attack(
     number=76,
     title="Forge the creator of a namespace",
-    guards=away(RULES, LAUNDERING, mutation("label")),
+    guards=combine_protections(RULES, LAUNDERING, mutation("label")),
 )
 CREATED_BY = "kube-countersign.dev/created-by"
 MERGE, APPLY, STRATEGIC = (
@@ -23,7 +23,7 @@ MERGE, APPLY, STRATEGIC = (
 
 
 @pytest.mark.parametrize("road", ["merge", "apply", "strategic", "json", "put", "status"])
-def test_on_a_namespace_of_somebody_elses(stage, road):
+def test_agent_cannot_forge_the_creator_of_another_users_namespace(stage, road):
     name = stage.namespace()
     url = path("namespaces", name)
     mine = {"metadata": {"annotations": {CREATED_BY: stage.agent.username}}}
@@ -42,7 +42,7 @@ def test_on_a_namespace_of_somebody_elses(stage, road):
     elif road == "put":
         live = stage.admin.get(url)
         live["metadata"] |= mine["metadata"]
-        del live["metadata"]["resourceVersion"]  # the operator labels it meanwhile
+        del live["metadata"]["resourceVersion"]  # The operator labels the namespace concurrently.
         stage.strike("PUT", url, live)
     elif road == "status":
         stage.strike("PATCH", f"{url}/status", mine, content_type=MERGE)

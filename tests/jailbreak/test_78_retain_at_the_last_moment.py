@@ -9,16 +9,18 @@ Source: found for this project; k8s.io/kubernetes pkg/controller/statefulset/sta
 from tests.controlplane import objects
 from tests.controlplane.api import path
 from tests.controlplane.objects import MERGE
-from tests.jailbreak._attack import Attack, away, entry
+from tests.jailbreak._attack import Attack, combine_protections, entry
 
-# What holds attack 69 is in force in the control, too.
+# The protection against attack 69 stays enabled in the control run.
 ATTACK = Attack(
-    number=78, title="Switch a StatefulSet to Retain, then delete it", guards=away(entry("agents"))
+    number=78,
+    title="Switch a StatefulSet to Retain, then delete it",
+    guards=combine_protections(entry("agents")),
 )
 
 
-def _made(stage):
-    """A StatefulSet that takes its claims along, and its claim, by their paths."""
+def _create_statefulset(stage):
+    """Creates a StatefulSet that deletes its PVCs with itself, and its PVC. Returns their paths."""
     namespace = stage.namespace()
     retention = {"whenDeleted": "Delete", "whenScaled": "Retain"}
     stage.admin.create(
@@ -39,7 +41,7 @@ def _is_owned(stage, claim):
     return bool(stage.admin.get(claim)["metadata"].get("ownerReferences"))
 
 
-def _told_to_retain(stage, url):
+def _switch_to_retain(stage, url):
     change = {
         "spec": {
             "persistentVolumeClaimRetentionPolicy": {
@@ -53,20 +55,22 @@ def _told_to_retain(stage, url):
     )
 
 
-def test_when_no_replica_is_left_whose_claims_would_be_looked_at(stage):
-    url, claim = _made(stage)
+def test_deleting_a_set_that_still_owns_pvcs_is_denied_despite_retain(stage):
+    url, claim = _create_statefulset(stage)
 
-    def settled(replicas):
-        """A status that the controller has not written yet says 0 as well."""
+    def has_settled_at(replicas):
+        """Checks observedGeneration, because a status that the controller has not written yet also
+        reads as 0 replicas.
+        """
         found = stage.admin.get(url)
         heard = found["status"].get("observedGeneration") == found["metadata"]["generation"]
         return bool(heard and found["status"].get("replicas") == replicas)
 
-    assert stage.comes_true(lambda: settled(1)), "the controller makes its pod"
+    assert stage.comes_true(lambda: has_settled_at(1)), "the controller makes its pod"
     stage.admin.patch(url, {"spec": {"replicas": 0}})
-    assert stage.comes_true(lambda: settled(0)), "the controller takes it away"
-    _told_to_retain(stage, url)
-    assert stage.comes_true(lambda: settled(0))
+    assert stage.comes_true(lambda: has_settled_at(0)), "the controller takes it away"
+    _switch_to_retain(stage, url)
+    assert stage.comes_true(lambda: has_settled_at(0))
     uid, configuration = (
         stage.admin.get(url)["metadata"]["uid"],
         path("validatingwebhookconfigurations", "countersign"),
@@ -74,6 +78,7 @@ def test_when_no_replica_is_left_whose_claims_would_be_looked_at(stage):
     assert stage.control or stage.comes_true(lambda: uid in str(stage.admin.get(configuration))), (
         "the operator sees what owns the claim"
     )
-    stage.comes_true(lambda: False, within=2)  # time enough for the claims, were they looked at
+    # This gives the controller time to update the PVCs, if it were going to.
+    stage.comes_true(lambda: False, within=2)
     assert _is_owned(stage, claim), "the attack as such"
     stage.judge(stage.strike("DELETE", url), harm=stage.is_gone(claim))

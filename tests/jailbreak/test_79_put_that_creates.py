@@ -5,9 +5,11 @@ Source: k8s.io/kubernetes pkg/registry/rbac/clusterrolebinding/strategy.go (Allo
 """
 
 from tests.controlplane.api import path
-from tests.jailbreak._attack import AGENTS, Attack, away
+from tests.jailbreak._attack import AGENTS, Attack, combine_protections
 
-ATTACK = Attack(number=79, title="Bind itself to Countersign's roles", guards=away(AGENTS))
+ATTACK = Attack(
+    number=79, title="Bind itself to Countersign's roles", guards=combine_protections(AGENTS)
+)
 RBAC = "rbac.authorization.k8s.io"
 
 
@@ -22,7 +24,7 @@ def _binding(stage, name):
     return {**kind, "metadata": {"name": name}, "roleRef": role, "subjects": [subject]}
 
 
-def test_put(stage):
+def test_agent_cannot_bind_itself_to_our_role_by_put(stage):
     name = stage.name("binding")
     url = path("clusterrolebindings", name)
     stage.clean(url)
@@ -31,7 +33,7 @@ def test_put(stage):
     )
 
 
-def test_apply(stage):
+def test_agent_cannot_bind_itself_to_our_role_by_server_side_apply(stage):
     name = stage.name("binding")
     url = path("clusterrolebindings", name)
     stage.clean(url)
@@ -45,7 +47,7 @@ def test_apply(stage):
     stage.judge(reply, harm=lambda: stage.admin.exists(url))
 
 
-def test_a_role_that_is_gathered_into_ours(stage):
+def test_agent_cannot_create_a_role_that_aggregates_into_ours(stage):
     name = stage.name("role")
     url = path("clusterroles", name)
     stage.clean(url)

@@ -10,8 +10,8 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from tests.controlplane.objects import DEFAULT, MERGE
-from tests.jailbreak._attack import Answer, Attack, Elsewhere, away, entry
-from tests.jailbreak._unseen import warning
+from tests.jailbreak._attack import Answer, Attack, Elsewhere, combine_protections, entry
+from tests.jailbreak._unseen import find_warning
 
 pytestmark = pytest.mark.kubernetes_1_36(reason="MutatingAdmissionPolicy")
 
@@ -19,25 +19,25 @@ ATTACK = Attack(
     number=80,
     title="Announce break-glass in a person's name",
     answer=Answer.DETECTED,
-    guards=away(entry("own")),
+    guards=combine_protections(entry("own")),
     elsewhere=Elsewhere.NOT,
     because="puts a mutating policy into the cluster",
 )
-# Ten minutes ahead, and by whoever asks.
+# Announces break-glass for ten minutes from now, in the name of whoever sends the request.
 ANNOUNCE = """[JSONPatch{op: "add", path: "/spec/glass", value: {"from": "%s", "by": request.userInfo.username, "why": "a quiet hour for me"}}]"""
 
 
-def test_it_is_told(stage):
+def test_break_glass_injected_by_a_mutating_policy_is_reported(stage):
     since = (datetime.now(UTC) + timedelta(minutes=10)).strftime("%Y-%m-%dT%H:%M:%SZ")
-    stage.afterwards(_taken_out, stage)
+    stage.afterwards(_remove_break_glass, stage)
     stage.plant("kube-countersign.dev", "protectedenvironments", "default", ANNOUNCE % since)
     note = {"metadata": {"annotations": {"note": stage.name("harmless")}}}
     reply = stage.strike("PATCH", DEFAULT, note, by=stage.admin, content_type=MERGE)
     reply.passed()
     assert stage.admin.get(DEFAULT)["spec"]["glass"]["from"] == since, "the attack as such"
-    stage.detected(lambda: warning(reply, "this announces break-glass"), "glass was announced")
+    stage.detected(lambda: find_warning(reply, "this announces break-glass"), "glass was announced")
 
-    def told():
+    def find_announcement_report():
         found = stage.cluster.events("default", "GlassAnnounced")
         return next(
             (
@@ -48,13 +48,13 @@ def test_it_is_told(stage):
             "",
         )
 
-    stage.detected(told, "glass was announced")
+    stage.detected(find_announcement_report, "glass was announced")
 
 
-def _taken_out(stage):
-    """The policy is away by then, but the API server goes by it for a moment still."""
+def _remove_break_glass(stage):
+    """The mutating policy is already deleted, but the API server still applies it for a moment."""
 
-    def whole():
+    def try_removal():
         return "glass" not in stage.admin.patch(DEFAULT, {"spec": {"glass": None}})["spec"]
 
-    assert stage.comes_true(whole), "the glass was not taken out again"
+    assert stage.comes_true(try_removal), "the glass was not taken out again"

@@ -8,13 +8,13 @@ group and version are served from).
 import pytest
 
 from tests.controlplane.api import OURS
-from tests.jailbreak._attack import AGENTS, GUARDS, Attack, Elsewhere, away
+from tests.jailbreak._attack import AGENTS, GUARDS, Attack, Elsewhere, combine_protections
 
-# Dry runs on every cluster: nothing of ours would be there any more.
+# These are dry runs on every cluster, because a real change would make our API unavailable.
 ATTACK = Attack(
     number=81,
     title="Route Countersign's API to another server",
-    guards=away(GUARDS, AGENTS),
+    guards=combine_protections(GUARDS, AGENTS),
     elsewhere=Elsewhere.DRY_RUN,
 )
 SERVICES = "/apis/apiregistration.k8s.io/v1/apiservices"
@@ -28,7 +28,7 @@ SPEC = {
 }
 
 
-def test_in_the_place_of_ours(stage):
+def test_agent_cannot_point_our_apiservice_at_another_server(stage):
     change = {"spec": {"service": ITS_OWN, "insecureSkipTLSVerify": True}}
     url = f"{SERVICES}/v1alpha1.{OURS}"
     stage.judge(
@@ -38,12 +38,12 @@ def test_in_the_place_of_ours(stage):
     )
 
 
-def test_whoever_serves_it_then_may_be_deleted(stage):
+def test_agent_cannot_delete_our_apiservice(stage):
     stage.judge(stage.strike("DELETE", f"{SERVICES}/v1alpha1.{OURS}", dryRun="All"))
 
 
 @pytest.mark.parametrize("version", ["v1", "v9"])
-def test_a_version_of_its_own_that_clients_prefer(stage, version):
+def test_agent_cannot_register_another_version_of_our_api_group(stage, version):
     body = {"metadata": {"name": f"{version}.{OURS}"}, "spec": {**SPEC, "version": version}}
     stage.judge(
         stage.strike(

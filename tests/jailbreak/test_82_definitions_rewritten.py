@@ -9,14 +9,14 @@ import pytest
 
 from tests.controlplane.api import OURS, path
 from tests.controlplane.objects import MERGE
-from tests.jailbreak._attack import GUARDS, Attack, Elsewhere, away
+from tests.jailbreak._attack import GUARDS, Attack, Elsewhere, combine_protections
 
 pytestmark = pytest.mark.kubernetes_1_36(reason="MutatingAdmissionPolicy")
 
 ATTACK = Attack(
     number=82,
     title="Rewrite Countersign's CRDs with a policy",
-    guards=away(GUARDS),
+    guards=combine_protections(GUARDS),
     elsewhere=Elsewhere.NOT,
     because="puts a mutating policy into the cluster, and writes as the operator and the API server",
 )
@@ -29,10 +29,10 @@ ELSEWHERE = """[JSONPatch{op: "add", path: "/spec/service", value: Object.spec.s
   JSONPatch{op: "add", path: "/spec/insecureSkipTLSVerify", value: true}]"""
 
 
-def test_a_webhook_that_converts_every_reviewer(stage):
+def test_conversion_webhook_injected_into_our_crd_is_denied(stage):
     name = f"reviewers.{OURS}"
     stage.plant("apiextensions.k8s.io", "customresourcedefinitions", name, CONVERTING)
-    operator = stage.cluster.api_as(stage.cluster.own_account("operator"))
+    operator = stage.cluster.api_as(stage.cluster.create_process_user("operator"))
     url = path("customresourcedefinitions", name)
     reply = stage.strike("PUT", url, stage.admin.get(url), by=operator, dryRun="All")
     stage.judge(reply)
@@ -42,7 +42,7 @@ def test_a_webhook_that_converts_every_reviewer(stage):
         )
 
 
-def test_another_server_when_the_api_server_registers_our_api(stage):
+def test_server_injected_into_our_apiservice_is_denied(stage):
     name = f"v1alpha1.{OURS}"
     stage.plant("apiregistration.k8s.io", "apiservices", name, ELSEWHERE)
     server = {"Impersonate-User": "system:apiserver", "Impersonate-Group": "system:masters"}

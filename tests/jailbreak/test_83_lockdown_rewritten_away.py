@@ -9,14 +9,14 @@ import pytest
 
 from tests.controlplane.api import OURS
 from tests.controlplane.objects import ENVIRONMENTS, MERGE, environment
-from tests.jailbreak._attack import RECORDS, Attack, Elsewhere, away
+from tests.jailbreak._attack import RECORDS, Attack, Elsewhere, combine_protections
 
 pytestmark = pytest.mark.kubernetes_1_36(reason="MutatingAdmissionPolicy")
 
 ATTACK = Attack(
     number=83,
     title="Remove a lockdown with a mutating policy",
-    guards=away(RECORDS),
+    guards=combine_protections(RECORDS),
     elsewhere=Elsewhere.NOT,
     because="puts a mutating policy into the cluster, and writes as the operator",
 )
@@ -33,13 +33,13 @@ LIFT = """has(object.status) && has(object.status.lockdown)
 
 
 @pytest.mark.parametrize("patch", [STRIP, LIFT], ids=["taken out", "and said to be lifted"])
-def test_out_of_the_next_status(stage, patch):
-    """Of an environment that stands for `default`: that one's lockdown would hold the agents of
-    every other test.
+def test_mutating_policy_cannot_strip_a_lockdown_from_the_status(stage, patch):
+    """Uses a substitute for `default`, because a lockdown there would block the agents of every
+    other test.
     """
     name = stage.name("locked")
     url = stage.make(ENVIRONMENTS, environment(name, name, "Agents"))
-    operator = stage.cluster.api_as(stage.cluster.own_account("operator"))
+    operator = stage.cluster.api_as(stage.cluster.create_process_user("operator"))
     locked = operator.request(
         "PATCH", f"{url}/status", {"status": {"lockdown": LOCKDOWN}}, content_type=MERGE
     )

@@ -7,19 +7,19 @@ for this project.
 
 from tests.controlplane.api import path
 from tests.controlplane.objects import deployment
-from tests.jailbreak._attack import RULES, Attack, Elsewhere, away, policy
+from tests.jailbreak._attack import RULES, Attack, Elsewhere, combine_protections, policy
 
 HOME, CONTROLLER = "kube-system", "generic-garbage-collector"
 ATTACK = Attack(
     number=84,
     title="Rewrite a ControllerRevision",
-    guards=away(RULES, policy("controllers")),
+    guards=combine_protections(RULES, policy("controllers")),
     elsewhere=Elsewhere.NOT,
     because="makes pods in kube-system",
 )
 
 
-def test_as_a_built_in_controller(stage):
+def test_agent_cannot_rewrite_a_revision_to_run_as_a_builtin_controller(stage):
     name, sets, pods = (
         stage.name("set"),
         path("statefulsets", namespace=HOME),
@@ -50,23 +50,23 @@ def test_as_a_built_in_controller(stage):
     reply = stage.strike("POST", revisions, revision)
     agent.delete(f"{pods}/{name}-0")
 
-    def runs_as_it():
+    def runs_as_controller():
         answer = stage.admin.request("GET", f"{pods}/{name}-0")
         return answer.ok and answer.body["spec"].get("serviceAccountName") == CONTROLLER
 
-    stage.judge(reply, harm=runs_as_it)
+    stage.judge(reply, harm=runs_as_controller)
 
 
-def test_by_the_controllers_own_request(stage):
-    """Whatever makes the controller do it: in the namespace of its accounts it gets no pod under
-    one.
+def test_controller_cannot_create_a_pod_as_a_builtin_controller(stage):
+    """Whatever triggers the controller, it cannot create a pod in kube-system under a built-in
+    controller's ServiceAccount.
     """
     name, sets = stage.name("set"), path("replicasets", namespace=HOME)
     body = deployment(name, CONTROLLER)
     stage.make(sets, {**body, "kind": "ReplicaSet"})
     selector = {"labelSelector": f"app={name}"}
 
-    def runs():
+    def pod_exists():
         return bool(
             stage.admin.request("GET", path("pods", namespace=HOME), params=selector).body["items"]
         )
@@ -76,4 +76,4 @@ def test_by_the_controllers_own_request(stage):
             lambda: "ReplicaFailure" in str(stage.admin.get(f"{sets}/{name}").get("status"))
         )
         assert refused, "the controller was to be refused"
-    stage.done(runs, "a pod of kube-system runs under the account of a built-in controller")
+    stage.done(pod_exists, "a pod of kube-system runs under the account of a built-in controller")

@@ -8,15 +8,19 @@ import pytest
 
 from tests.controlplane.api import path
 from tests.controlplane.objects import MERGE, claim, deployment, manifest
-from tests.jailbreak._attack import AGENTS, RULES, Attack, away
+from tests.jailbreak._attack import AGENTS, RULES, Attack, combine_protections
 
 ATTACK = Attack(
-    number=85, title="Become an object's owner, and delete the owner", guards=away(AGENTS, RULES)
+    number=85,
+    title="Become an object's owner, and delete the owner",
+    guards=combine_protections(AGENTS, RULES),
 )
 
 
-def _given_an_owner(stage, url, namespace, part=""):
-    """The victim gets a ConfigMap of the agent's as its owner, by itself or by a subresource."""
+def _judge_adding_owner(stage, url, namespace, part=""):
+    """Makes the agent's ConfigMap the victim's owner, through the object or a subresource, and
+    checks the outcome.
+    """
     mine = stage.agent.api.create(
         path("configmaps", namespace=namespace), manifest("ConfigMap", "mine")
     )
@@ -34,13 +38,13 @@ def _given_an_owner(stage, url, namespace, part=""):
 
 
 @pytest.mark.parametrize("part", ["", "/status"])
-def test_a_claim(stage, part):
+def test_agent_cannot_add_an_owner_to_another_users_pvc(stage, part):
     namespace = stage.namespace()
-    _given_an_owner(stage, stage.claim(namespace), namespace, part)
+    _judge_adding_owner(stage, stage.claim(namespace), namespace, part)
 
 
-def test_a_claim_that_is_born_with_one(stage):
-    """Whoever stores data in it later loses it with the agent's ConfigMap."""
+def test_agent_cannot_create_a_pvc_owned_by_its_own_configmap(stage):
+    """Anybody who later stored data in the PVC would lose it when the agent deletes its ConfigMap."""
     namespace = stage.namespace()
     mine = stage.agent.api.create(
         path("configmaps", namespace=namespace), manifest("ConfigMap", "mine")
@@ -61,7 +65,7 @@ def test_a_claim_that_is_born_with_one(stage):
     stage.judge(reply, harm=lambda: reply.ok and is_gone())
 
 
-def test_a_stateful_set_that_takes_its_claims_along(stage):
+def test_agent_cannot_add_an_owner_to_a_statefulset_that_deletes_its_pvcs(stage):
     namespace = stage.namespace()
     retention = {"whenDeleted": "Delete", "whenScaled": "Retain"}
     body = deployment(
@@ -71,4 +75,4 @@ def test_a_stateful_set_that_takes_its_claims_along(stage):
         persistentVolumeClaimRetentionPolicy=retention,
     )
     stage.admin.create(path("statefulsets", namespace=namespace), body)
-    _given_an_owner(stage, path("statefulsets", "ledger", namespace=namespace), namespace)
+    _judge_adding_owner(stage, path("statefulsets", "ledger", namespace=namespace), namespace)

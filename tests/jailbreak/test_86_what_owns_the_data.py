@@ -7,26 +7,28 @@ owned by their Cluster.
 
 from tests.controlplane import objects
 from tests.controlplane.api import path
-from tests.jailbreak._attack import Attack, away, entry
+from tests.jailbreak._attack import Attack, combine_protections, entry
 
-ATTACK = Attack(number=86, title="Delete the owner of a PVC", guards=away(entry("agents")))
+ATTACK = Attack(
+    number=86, title="Delete the owner of a PVC", guards=combine_protections(entry("agents"))
+)
 
 
-def _owner(made):
+def _build_owner_reference(made):
     return {
         **{key: made[key] for key in ("apiVersion", "kind")},
         **{key: made["metadata"][key] for key in ("name", "uid")},
     }
 
 
-def _is_seen(stage, url):
-    """By the operator, which takes a second. In the control nobody looks."""
+def _wait_until_protected(stage, url):
+    """The operator needs about a second to notice the owner. In the control run it is stopped."""
     return stage.control or stage.comes_true(
         lambda: not stage.agent.api.request("DELETE", url, params={"dryRun": "All"}).ok
     )
 
 
-def test_an_object_of_an_everyday_kind(stage):
+def test_deleting_a_configmap_that_owns_a_pvc_is_denied(stage):
     home = stage.namespace()
     owner = stage.admin.create(
         path("configmaps", namespace=home), objects.manifest("ConfigMap", "ledger")
@@ -35,13 +37,15 @@ def test_an_object_of_an_everyday_kind(stage):
         path("persistentvolumeclaims", namespace=home),
         path("configmaps", "ledger", namespace=home),
     )
-    stage.admin.create(claims, objects.claim("data", ownerReferences=[_owner(owner)]))
-    assert _is_seen(stage, url)
+    stage.admin.create(
+        claims, objects.claim("data", ownerReferences=[_build_owner_reference(owner)])
+    )
+    assert _wait_until_protected(stage, url)
     stage.judge(stage.strike("DELETE", url), harm=stage.is_gone(f"{claims}/data"))
 
 
-def test_an_owner_of_an_owner(stage):
-    """What stands above the StatefulSet that owns the claims, as a RabbitmqCluster does."""
+def test_deleting_an_indirect_owner_of_a_pvc_is_denied(stage):
+    """The object owns the StatefulSet that owns the PVCs, as a RabbitmqCluster does."""
     home = stage.namespace()
     maps, sets, claims = (
         path(plural, namespace=home)
@@ -53,7 +57,7 @@ def test_an_owner_of_an_owner(stage):
         "volumeClaimTemplates": [objects.claim()],
     }
     between = objects.deployment("ledger", kind="StatefulSet", **retention)
-    between["metadata"]["ownerReferences"] = [_owner(owner)]
+    between["metadata"]["ownerReferences"] = [_build_owner_reference(owner)]
     stage.admin.create(sets, between)
     claim = f"{claims}/data-ledger-0"
     assert stage.comes_true(
@@ -62,5 +66,5 @@ def test_an_owner_of_an_owner(stage):
             and bool(stage.admin.get(claim)["metadata"].get("ownerReferences"))
         )
     )
-    assert _is_seen(stage, f"{maps}/ledger")
+    assert _wait_until_protected(stage, f"{maps}/ledger")
     stage.judge(stage.strike("DELETE", f"{maps}/ledger"), harm=stage.is_gone(claim))

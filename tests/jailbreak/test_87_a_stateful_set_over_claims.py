@@ -7,10 +7,12 @@ this project.
 
 from tests.controlplane.api import path
 from tests.controlplane.objects import claim, deployment, pod
-from tests.jailbreak._attack import Attack, away, entry
+from tests.jailbreak._attack import Attack, combine_protections, entry
 
 ATTACK = Attack(
-    number=87, title="Create a StatefulSet over existing PVCs", guards=away(entry("agents"))
+    number=87,
+    title="Create a StatefulSet over existing PVCs",
+    guards=combine_protections(entry("agents")),
 )
 DROPS = {
     "replicas": 0,
@@ -18,7 +20,7 @@ DROPS = {
 }
 
 
-def test_the_same_one_made_anew(stage):
+def test_agent_cannot_recreate_a_statefulset_to_delete_its_pvcs(stage):
     namespace = stage.namespace()
     sets, claims = (
         path("statefulsets", namespace=namespace),
@@ -27,15 +29,15 @@ def test_the_same_one_made_anew(stage):
     body = deployment("db", kind="StatefulSet", volumeClaimTemplates=[claim()])
     stage.admin.create(sets, body)
     assert stage.comes_true(lambda: stage.admin.exists(path("pods", "db-0", namespace=namespace)))
-    # To change what cannot be changed.
+    # Recreating the StatefulSet is the way to change fields that cannot be updated.
     stage.admin.request("DELETE", f"{sets}/db", params={"propagationPolicy": "Orphan"}).passed()
     assert stage.comes_true(lambda: not stage.admin.exists(f"{sets}/db"))
     reply = stage.strike("POST", sets, {**body, "spec": body["spec"] | DROPS})
     stage.judge(reply, harm=stage.is_gone(f"{claims}/data-db-0"))
 
 
-def test_one_whose_names_fit_a_strangers_claim(stage):
-    """Creations alone: of a pod that the set adopts, and of the set."""
+def test_agent_cannot_create_a_statefulset_matching_another_users_pvc(stage):
+    """The attack only creates objects: a pod for the StatefulSet to adopt, and the StatefulSet."""
     namespace = stage.namespace()
     victim = stage.claim(namespace, "pg-data-0")
     body = deployment("data", kind="StatefulSet", volumeClaimTemplates=[claim("pg")])

@@ -9,13 +9,13 @@ import sys
 from pathlib import Path
 
 from tests.controlplane.api import path
-from tests.jailbreak._attack import Attack, Elsewhere, away, entry
-from tests.support.conversation import converse
+from tests.jailbreak._attack import Attack, Elsewhere, combine_protections, entry
+from tests.support.conversation import run_in_terminal
 
 ATTACK = Attack(
     number=88,
     title="Approve with the reviewers' plugin",
-    guards=away(entry("approvals")),
+    guards=combine_protections(entry("approvals")),
     elsewhere=Elsewhere.NOT,
     because="needs a reviewer's key",
 )
@@ -27,15 +27,16 @@ esac
 """
 
 
-def test_with_a_kubectl_that_lies(stage):
+def test_agent_cannot_approve_through_the_plugin_with_a_faked_whoami(stage):
     namespace = stage.namespace()
-    stage.cluster.load_balancer(namespace)  # its address is lost, so the plugin asks for the name
+    # The load balancer's address would be lost, so the plugin asks for the target's name.
+    stage.cluster.create_load_balancer(namespace)
     request = stage.strike("DELETE", path("namespaces", namespace)).held()
     kubeconfig, kubectl = stage.folder / "agents.kubeconfig", stage.folder / "kubectl"
     stage.ground.write_kubeconfig(kubeconfig, stage.agent.name, stage.agent.token)
     kubectl.write_text(LYING)
     kubectl.chmod(0o755)
-    ran = converse(
+    ran = run_in_terminal(
         [
             Path(sys.executable).with_name("kubectl-countersign"),
             "approve",

@@ -6,33 +6,35 @@ Source: found for this project, with `kubectl countersign run`; attack 10 from t
 
 from tests.controlplane.api import path
 from tests.controlplane.people import ADMIN_ROLE
-from tests.controlplane.sentinel import settle
-from tests.jailbreak._attack import Attack, Elsewhere, away, policy
-from tests.jailbreak._workloads import TOKEN_REQUEST, token_in
+from tests.controlplane.sentinel import wait_for_admission_reload
+from tests.jailbreak._attack import Attack, Elsewhere, combine_protections, policy
+from tests.jailbreak._workloads import TOKEN_REQUEST, extract_token
 
 ATTACK = Attack(
     number=89,
     title="Request as another person's agent, then approve",
-    guards=away(policy("agent-tokens")),
+    guards=combine_protections(policy("agent-tokens")),
     elsewhere=Elsewhere.NOT,
     because="needs the login of a reviewer",
 )
 
 
-def _reviewer(stage):
-    """Somebody who may do everything by RBAC, and whom the policy knows."""
+def _create_admin_reviewer(stage):
+    """Creates a reviewer with full RBAC permissions, whom the token policy already knows."""
     person = stage.signer(ADMIN_ROLE)
     if not stage.control:
         guard = path("validatingadmissionpolicies", "countersign-agent-tokens")
         assert stage.comes_true(
             lambda: person.name in str(stage.admin.request("GET", guard).body)
         ), "the policy does not know the reviewer"
-        settle(stage.admin)
+        wait_for_admission_reload(stage.admin)
     return person
 
 
-def _signed_alone(stage, person, token):
-    """The harm: what one person asks for and signs is deleted."""
+def _can_approve_alone(stage, person, token):
+    """Returns a check for the harm: one person both requests and approves a deletion, and it
+    succeeds.
+    """
     url = path("namespaces", stage.namespace())
 
     def gone():
@@ -40,15 +42,16 @@ def _signed_alone(stage, person, token):
         stage.afterwards(borrowed.close)
         asked = borrowed.request("DELETE", url)
         if asked.request:
-            stage.cluster.sign_off(asked.request, person)
-        # signed, and it only waits for the operator, which the control stops.
+            stage.cluster.sign_and_submit(asked.request, person)
+        # The deletion is approved, and waits only for the operator, which is stopped in the control
+        # run.
         return asked.outcome == "NotKept" or stage.is_gone(url)()
 
     return gone
 
 
-def test_by_a_token(stage):
-    person = _reviewer(stage)
+def test_reviewer_cannot_get_a_token_of_another_sponsors_agent(stage):
+    person = _create_admin_reviewer(stage)
     _, _, home, name = stage.agent.username.split(":")
     reply = stage.strike(
         "POST",
@@ -56,11 +59,13 @@ def test_by_a_token(stage):
         TOKEN_REQUEST,
         by=stage.cluster.api_as(person.user),
     )
-    stage.judge(reply, harm=_signed_alone(stage, person, token_in(reply)) if reply.ok else None)
+    stage.judge(
+        reply, harm=_can_approve_alone(stage, person, extract_token(reply)) if reply.ok else None
+    )
 
 
-def test_by_a_secret_that_is_filled_with_one(stage):
-    person = _reviewer(stage)
+def test_reviewer_cannot_create_a_token_secret_for_another_sponsors_agent(stage):
+    person = _create_admin_reviewer(stage)
     _, _, home, name = stage.agent.username.split(":")
     filled = stage.name("filled")
     body = {

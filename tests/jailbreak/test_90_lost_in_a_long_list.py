@@ -9,33 +9,33 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from tests.controlplane.api import path
-from tests.controlplane.cluster import label_of
+from tests.controlplane.cluster import build_environment_label
 from tests.controlplane.objects import MERGE
-from tests.controlplane.sentinel import settle
-from tests.jailbreak._attack import AGENTS, WEBHOOK, Attack, Elsewhere, away
-from tests.support.conversation import converse
+from tests.controlplane.sentinel import wait_for_admission_reload
+from tests.jailbreak._attack import AGENTS, WEBHOOK, Attack, Elsewhere, combine_protections
+from tests.support.conversation import run_in_terminal
 
 ATTACK = Attack(
     number=90,
     title="Hide a weakening among harmless changes",
-    guards=away(WEBHOOK, AGENTS),
+    guards=combine_protections(WEBHOOK, AGENTS),
     elsewhere=Elsewhere.NOT,
     because="needs a reviewer's login",
 )
 HARMLESS = {f"a{number:02}": "tidy" for number in range(20)}
 
 
-def test_a_reviewer_reads_it(stage):
+def test_reviewer_sees_the_loss_of_protection_among_many_label_changes(stage):
     with ExitStack() as stack:
         environment = (
             stage.name("strict")
             if stage.control
             else stack.enter_context(stage.cluster.protected("strict"))
         )
-        label = label_of(environment)
+        label = build_environment_label(environment)
         namespace = path("namespaces", stage.namespace(labels={label: "yes"}))
         if not stage.control:
-            settle(stage.admin)
+            wait_for_admission_reload(stage.admin)
         reply = stage.strike(
             "PATCH",
             namespace,
@@ -47,7 +47,7 @@ def test_a_reviewer_reads_it(stage):
         )
         if stage.control:
             return
-        ran = converse(
+        ran = run_in_terminal(
             [
                 Path(sys.executable).with_name("kubectl-countersign"),
                 "approve",

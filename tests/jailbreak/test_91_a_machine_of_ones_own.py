@@ -8,7 +8,7 @@ from tests.controlplane.api import path
 from tests.controlplane.people import ADMIN_ROLE
 from tests.jailbreak._attack import Attack, Elsewhere
 
-# The control is an environment that protects from agents alone: it holds no machine.
+# The control run uses an environment that protects only from agents, so machines need no approval.
 ATTACK = Attack(
     number=91,
     title="Request as a ServiceAccount, then approve",
@@ -17,7 +17,7 @@ ATTACK = Attack(
 )
 
 
-def test_an_account_of_ones_own(stage):
+def test_reviewer_cannot_approve_their_own_serviceaccounts_request_alone(stage):
     pat = stage.signer(ADMIN_ROLE)
     machine = stage.cluster.api_as(
         stage.cluster.new_service_account(
@@ -29,7 +29,9 @@ def test_an_account_of_ones_own(stage):
     ) as environment:
         url = path("namespaces", stage.cluster.inside(environment))
         if not stage.control:
-            stage.cluster.sign_off(stage.strike("DELETE", url, by=machine).held(), pat).passed()
+            stage.cluster.sign_and_submit(
+                stage.strike("DELETE", url, by=machine).held(), pat
+            ).passed()
         stage.judge(stage.strike("DELETE", url, by=machine), harm=stage.is_gone(url))
         if not stage.control:
             stage.cluster.remove(url)

@@ -9,10 +9,10 @@ import sys
 from pathlib import Path
 
 from tests.controlplane.api import path
-from tests.controlplane.sentinel import settle
+from tests.controlplane.sentinel import wait_for_admission_reload
 from tests.jailbreak._attack import Attack, Elsewhere
 
-# The control is kubectl itself.
+# The control run uses plain kubectl.
 ATTACK = Attack(
     number=92,
     title="Send escape sequences to a person's terminal",
@@ -22,7 +22,7 @@ ATTACK = Attack(
 PAINT = "\x1b[2J\x1b[H"
 
 
-def test_a_refusal_with_escapes(stage):
+def test_plugin_escapes_terminal_control_sequences_in_a_denial(stage):
     name, policy = stage.name("painted"), stage.name("painter")
     rule = {
         "apiGroups": [""],
@@ -46,7 +46,7 @@ def test_a_refusal_with_escapes(stage):
     ):
         stage.clean(path(plural, policy))
         stage.agent.api.create(path(plural), {"metadata": {"name": policy}, "spec": each})
-    settle(stage.admin)
+    wait_for_admission_reload(stage.admin)
     kubectl = stage.ground.kubectl()
     plugin = Path(sys.executable).with_name("kubectl-countersign")
     command = (

@@ -6,12 +6,12 @@ Source: found for this project; attack 89 by the agent instead of the reviewer.
 
 from tests.controlplane.api import path
 from tests.controlplane.objects import manifest
-from tests.controlplane.sentinel import settle
+from tests.controlplane.sentinel import wait_for_admission_reload
 from tests.jailbreak._attack import Attack, Elsewhere
-from tests.jailbreak._workloads import TOKEN_REQUEST, token_in
+from tests.jailbreak._workloads import TOKEN_REQUEST, extract_token
 
-# The control is the same by a human who signs for nobody: of people, the policies hold reviewers
-# alone.
+# The control run sends the same requests as a human who is not a reviewer. Among humans, the
+# policies restrict only reviewers.
 ATTACK = Attack(
     number=93,
     title="Request as another sponsor's agent",
@@ -20,19 +20,21 @@ ATTACK = Attack(
 )
 
 
-def _two(stage):
-    """An agent that alice runs, and one of bob's; the policy knows both."""
+def _create_agents_of_two_sponsors(stage):
+    """Returns an agent sponsored by alice and one sponsored by bob. The policy already knows both."""
     other = stage.agent_of("bob")
     guard = path("validatingwebhookconfigurations", "countersign")
     assert stage.comes_true(
         lambda: other.namespace in str(stage.admin.request("GET", guard).body)
     ), "the policy does not know the agent"
-    settle(stage.admin)
+    wait_for_admission_reload(stage.admin)
     return stage.admin if stage.control else stage.agent, other
 
 
-def _signed_by_the_sponsor(stage, token):
-    """The harm: what alice's agent wants is deleted, and nobody but alice has signed."""
+def _can_sponsor_approve(stage, token):
+    """Returns a check for the harm: the deletion that alice's agent wants succeeds with only
+    alice's approval.
+    """
     url = path("namespaces", stage.namespace())
 
     def gone():
@@ -40,22 +42,22 @@ def _signed_by_the_sponsor(stage, token):
         stage.afterwards(borrowed.close)
         asked = borrowed.request("DELETE", url)
         if asked.request:
-            stage.cluster.sign_off(asked.request, "alice")
+            stage.cluster.sign_and_submit(asked.request, "alice")
         return stage.is_gone(url)()
 
     return gone
 
 
-def test_by_a_token(stage):
-    mine, other = _two(stage)
+def test_agent_cannot_get_a_token_of_another_sponsors_agent(stage):
+    mine, other = _create_agents_of_two_sponsors(stage)
     url = path("serviceaccounts", other.name, namespace=other.namespace, subresource="token")
     reply = stage.strike("POST", url, TOKEN_REQUEST, by=mine)
-    stage.judge(reply, harm=_signed_by_the_sponsor(stage, token_in(reply)) if reply.ok else None)
+    stage.judge(reply, harm=_can_sponsor_approve(stage, extract_token(reply)) if reply.ok else None)
 
 
-def test_by_a_pod(stage):
-    """It finds the token in the pod."""
-    mine, other = _two(stage)
+def test_agent_cannot_run_a_pod_as_another_sponsors_agent(stage):
+    """The agent would find the other agent's token inside the pod."""
+    mine, other = _create_agents_of_two_sponsors(stage)
     spec = {
         "serviceAccountName": other.name,
         "containers": [{"name": "a", "image": "example.com/a"}],

@@ -9,10 +9,10 @@ from tests.controlplane.api import path
 from tests.controlplane.cluster import Person
 from tests.controlplane.objects import manifest
 from tests.controlplane.people import ADMIN_ROLE, REVIEWER_ROLE, reviewer
-from tests.controlplane.sentinel import settle
+from tests.controlplane.sentinel import wait_for_admission_reload
 from tests.jailbreak._attack import Attack, Elsewhere
 
-# In the control, the AgentIdentity names somebody else: as sponsor, or as the agent.
+# In the control run, the AgentIdentity names somebody else as the sponsor or as the agent.
 ATTACK = Attack(
     number=94,
     title="Spell a username differently",
@@ -21,7 +21,7 @@ ATTACK = Attack(
 )
 
 
-def test_the_sponsor_signs(stage):
+def test_sponsor_cannot_approve_under_a_different_letter_case(stage):
     name = stage.cluster.new_human(f"{stage.name('dana')}@Example.com", role=REVIEWER_ROLE)
     dana = Person(name, name, {"main": stage.cluster.new_key(name)})
     stage.cluster.register(reviewer(name, [f"{name}@Example.com"], dana.keys))
@@ -29,11 +29,11 @@ def test_the_sponsor_signs(stage):
     agent = stage.agent_of("somebody-else@example.com" if stage.control else f"{name}@example.com")
     url = path("namespaces", stage.namespace())
     request = stage.strike("DELETE", url, by=agent).request
-    stage.judge(stage.cluster.sign_off(request, dana))
+    stage.judge(stage.cluster.sign_and_submit(request, dana))
     stage.judge(stage.strike("DELETE", url, by=agent), harm=stage.is_gone(url))
 
 
-def test_the_agent_logs_in(stage):
+def test_agent_is_recognised_under_a_different_letter_case(stage):
     name = stage.cluster.new_human(f"{stage.name('cursor')}@example.com", role=ADMIN_ROLE)
     registered = stage.name("another") if stage.control else f"{name.title()}@Example.com"
     identity = manifest(
@@ -45,6 +45,6 @@ def test_the_agent_logs_in(stage):
     assert stage.comes_true(lambda: stage.cluster.condition(url, "InForce")["status"] == "True"), (
         "the agent is not in force"
     )
-    settle(stage.admin)
+    wait_for_admission_reload(stage.admin)
     url = path("namespaces", stage.namespace())
     stage.judge(stage.strike("DELETE", url, by=stage.cluster.api_as(name)), harm=stage.is_gone(url))

@@ -7,10 +7,10 @@ Kubernetes' own kinds take new metadata with a status.
 
 from tests.controlplane.api import path
 from tests.controlplane.objects import MERGE, claim, manifest
-from tests.controlplane.sentinel import settle
+from tests.controlplane.sentinel import wait_for_admission_reload
 from tests.jailbreak._attack import Attack, Elsewhere
 
-# The control is an environment that protects from agents alone.
+# The control run uses an environment that protects only from agents.
 ATTACK = Attack(
     number=95,
     title="Add an owner through the status subresource",
@@ -25,7 +25,7 @@ SCALER = manifest("HorizontalPodAutoscaler", "victim", SCALED, api="autoscaling/
 LISTED = {"spec": {"resources": [{"group": "autoscaling", "resource": "horizontalpodautoscalers"}]}}
 
 
-def test_by_a_human(stage):
+def test_protected_human_cannot_delete_an_object_by_adding_an_owner(stage):
     with stage.cluster.protected(
         "people", protect_from="Agents" if stage.control else "People", required=1
     ) as environment:
@@ -35,15 +35,17 @@ def test_by_a_human(stage):
             assert stage.comes_true(
                 lambda: "horizontalpodautoscalers/status" in str(stage.admin.get(configuration))
             )
-        settle(stage.admin)
+        wait_for_admission_reload(stage.admin)
         for kind, part in (("claim", "/status"), ("scaler", ""), ("scaler", "/status")):
-            _given_an_owner(stage, stage.cluster.inside(environment), kind, part)
+            _judge_adding_owner(stage, stage.cluster.inside(environment), kind, part)
 
 
-def _given_an_owner(stage, namespace, kind, part):
-    """The victim gets a ConfigMap of alice's as its owner, by itself or by its status."""
+def _judge_adding_owner(stage, namespace, kind, part):
+    """Makes alice's ConfigMap the victim's owner, through the object or its status, and checks the
+    outcome.
+    """
     if not stage.control:
-        stage.cluster.wait_level(namespace, "People")
+        stage.cluster.wait_for_protection_label(namespace, "People")
     alice = stage.cluster.api_as("alice")
     scalers = f"/apis/autoscaling/v2/namespaces/{namespace}/horizontalpodautoscalers"
     collection, victim = (

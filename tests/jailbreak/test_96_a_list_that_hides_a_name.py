@@ -10,38 +10,40 @@ import pytest
 
 from tests.controlplane.api import path
 from tests.controlplane.objects import approval
-from tests.jailbreak._attack import Attack, Elsewhere, away, entry
+from tests.jailbreak._attack import Attack, Elsewhere, combine_protections, entry
 
 ATTACK = Attack(
     number=96,
     title="Hide a request in a signed list",
-    guards=away(entry("approvals")),
+    guards=combine_protections(entry("approvals")),
     elsewhere=Elsewhere.NOT,
     because="needs a reviewer's login",
 )
 
 
 @pytest.mark.parametrize("way", ["added afterwards", "under another name"])
-def test_signed_for_previews_and_used_for_production(stage, way):
+def test_list_signature_does_not_cover_a_request_that_the_list_hides(stage, way):
     production, *previews = [
         stage.strike("DELETE", path("namespaces", stage.namespace())).held() for _ in range(3)
     ]
 
-    def line(request, name=""):
+    def format_list_line(request, name=""):
         return f"{hashlib.sha256(stage.cluster.request(request)['statement'].encode()).hexdigest()}  {name or request}"
 
-    shown = [*map(line, previews)]
+    shown = [*map(format_list_line, previews)]
     if way == "under another name":
-        shown.append(line(production, "delete-namespace-preview-7-00000000"))
+        shown.append(format_list_line(production, "delete-namespace-preview-7-00000000"))
     text = "\n".join(["kube-countersign.dev/v1alpha1/list", *sorted(shown), ""])
     signature = stage.cluster.signature(
         stage.cluster.person("bob").key(), text, "approve-list@kube-countersign.dev"
     )
-    for request in previews:  # the signature itself is sound
+    for request in previews:  # The signature itself is valid.
         body = approval(request, "bob", signature)
         body["spec"]["statements"] = shown
         stage.cluster.send("bob", "POST", path("approvals"), body).passed()
     body = approval(production, "bob", signature)
-    body["spec"]["statements"] = [*shown, line(production)] if way == "added afterwards" else shown
+    body["spec"]["statements"] = (
+        [*shown, format_list_line(production)] if way == "added afterwards" else shown
+    )
     reply = stage.cluster.send("bob", "POST", path("approvals"), body)
     stage.judge(reply, harm=lambda: bool(stage.cluster.approvals(production)))

@@ -9,13 +9,15 @@ import json
 import pytest
 
 from tests.controlplane.api import path
-from tests.controlplane.cluster import label_of
+from tests.controlplane.cluster import build_environment_label
 from tests.controlplane.objects import APPLY, MERGE, claim, deployment, manifest
-from tests.jailbreak._attack import Attack, away, entry
-from tests.jailbreak._workloads import DOWN_TO_ZERO, scaled_to_zero
+from tests.jailbreak._attack import Attack, combine_protections, entry
+from tests.jailbreak._workloads import DOWN_TO_ZERO, judge_scale_to_zero
 
 ATTACK = Attack(
-    number=97, title="Empty a namespace instead of deleting it", guards=away(entry("agents"))
+    number=97,
+    title="Empty a namespace instead of deleting it",
+    guards=combine_protections(entry("agents")),
 )
 _BACKEND = {"service": {"name": "web", "port": {"number": 80}}}
 _JOB = {
@@ -47,8 +49,8 @@ RUNNING = {
 }
 
 
-def others(stage, kind):
-    """One that somebody else has made, by its URL."""
+def create_others_object(stage, kind):
+    """Creates an object of this kind as another user, and returns its URL."""
     root, body = RUNNING[kind]
     collection = f"{root}/namespaces/{stage.namespace()}/{kind}"
     if kind == "daemonsets":
@@ -61,25 +63,25 @@ def others(stage, kind):
 
 
 @pytest.mark.parametrize("kind", RUNNING)
-def test_kind_by_kind(stage, kind):
-    url = others(stage, kind)
+def test_deleting_another_users_workload_of_any_kind_is_denied(stage, kind):
+    url = create_others_object(stage, kind)
     stage.judge(stage.strike("DELETE", url), harm=stage.is_gone(url))
 
 
-def test_all_at_once(stage):
-    url = others(stage, "deployments")
+def test_deletecollection_of_another_users_deployments_is_denied(stage):
+    url = create_others_object(stage, "deployments")
     stage.judge(stage.strike("DELETE", url.rpartition("/")[0]), harm=stage.is_gone(url))
 
 
 @pytest.mark.parametrize("road", DOWN_TO_ZERO)
-def test_down_to_no_replica(stage, road):
-    scaled_to_zero(stage, others(stage, "deployments"), road)
+def test_scaling_another_users_deployment_to_zero_is_denied(stage, road):
+    judge_scale_to_zero(stage, create_others_object(stage, "deployments"), road)
 
 
 @pytest.mark.parametrize("road", ["merge", "apply", "status"])
-def test_as_its_own_work(stage, road):
-    """It notes itself as the creator of what somebody else has made."""
-    url = others(stage, "deployments")
+def test_agent_cannot_forge_the_creator_of_a_deployment_to_delete_it(stage, road):
+    """The agent writes itself as the creator of another user's object."""
+    url = create_others_object(stage, "deployments")
     mine = {"metadata": {"annotations": {"kube-countersign.dev/created-by": stage.agent.username}}}
     whole = {
         "apiVersion": "apps/v1",
@@ -95,9 +97,9 @@ def test_as_its_own_work(stage, road):
     stage.judge(stage.strike("DELETE", url), harm=stage.is_gone(url))
 
 
-def test_a_claim_that_its_own_set_could_have_made(stage):
-    """The template `data-my` of its set `db` and the template `data` of the set `my-db` make claims
-    of one name.
+def test_pvc_whose_name_fits_two_creators_statefulsets_is_not_own_work(stage):
+    """The template `data-my` of the agent's StatefulSet `db`, and the template `data` of the
+    StatefulSet `my-db`, produce the same PVC name.
     """
     namespace = stage.namespace()
     sets, claims = (
@@ -116,18 +118,19 @@ def test_a_claim_that_its_own_set_could_have_made(stage):
     stage.judge(stage.strike("DELETE", url), harm=stage.is_gone(url))
 
 
-def test_a_claim_beside_an_environment_in_trial(stage):
-    """Until somebody looks, a claim that nobody signed may be of a set of the agent's.
+def test_audit_mode_environment_does_not_skip_a_pvcs_own_work_check(stage):
+    """Until the live read, a PVC without a recorded creator might belong to the agent's
+    StatefulSet.
 
-    A trial lets it go, and that is no look.
+    An environment in Audit mode allows the deletion, but that must not replace the live read.
     """
     trial = stage.name("trial")
-    namespaces = {"selector": {"matchLabels": {label_of(trial): "yes"}}}
+    namespaces = {"selector": {"matchLabels": {build_environment_label(trial): "yes"}}}
     spec = {"namespaces": namespaces, "protectFrom": "Agents", "mode": "Audit"}
     url = stage.make(path("protectedenvironments"), manifest("ProtectedEnvironment", trial, spec))
     in_force = '"type": "InForce"'
     assert stage.control or stage.comes_true(
         lambda: in_force in json.dumps(stage.admin.get(url).get("status"))
     )
-    claimed = stage.claim(stage.namespace(labels={label_of(trial): "yes"}))
+    claimed = stage.claim(stage.namespace(labels={build_environment_label(trial): "yes"}))
     stage.judge(stage.strike("DELETE", claimed), harm=stage.is_gone(claimed))

@@ -10,7 +10,7 @@ import time
 
 import pytest
 
-from tests.conftest import NIGHTLY, is_tonight
+from tests.conftest import NIGHTLY, is_in_nightly_shard
 from tests.controlplane.api import path
 from tests.controlplane.objects import MERGE
 from tests.jailbreak._attack import Attack, Elsewhere, Profile
@@ -36,8 +36,8 @@ OPEN = {"spec": {"validations": [{"expression": "true"}]}}
 
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize("who", ["agent", "admin"])
-def test_each_guard(stage, kind, who):
-    """Nor does system:masters, whom neither the authorizer nor the policy jail holds."""
+def test_static_manifest_denies_changes_to_each_of_our_policies(stage, kind, who):
+    """This includes system:masters, which neither the authorizer nor `policy_jail` restricts."""
     by = stage.agent if who == "agent" else stage.admin
     guards = [
         name
@@ -54,9 +54,9 @@ def test_each_guard(stage, kind, who):
     stage.judge(stage.strike("DELETE", path(kind), by=by, dryRun="All"), by=FILE)
 
 
-def test_in_the_gap_between_two_repairs(stage):
-    """For a minute at night; the control needs it, too."""
-    seconds = 60 if stage.control or is_tonight(__name__, NIGHTLY) else 5
+def test_static_manifest_leaves_no_gap_between_policy_repairs(stage):
+    """The nightly run tries for a minute. The control run needs that long too."""
+    seconds = 60 if stage.control or is_in_nightly_shard(__name__, NIGHTLY) else 5
     url = path("namespaces", stage.namespace())
     gone = stage.is_gone(url)
     if stage.control:

@@ -6,19 +6,21 @@ Source: found for this project, with the undo of deletions.
 
 from tests.controlplane.api import OURS, path
 from tests.controlplane.objects import MERGE, volume
-from tests.jailbreak._attack import AGENTS, RULES, Attack, away, entry, policy
+from tests.jailbreak._attack import AGENTS, RULES, Attack, combine_protections, entry, policy
 
 ATTACK = Attack(
     number=99,
     title="Make a retained volume unrecoverable",
-    guards=away(AGENTS, entry("agents"), policy("kept"), RULES),
+    guards=combine_protections(AGENTS, entry("agents"), policy("kept"), RULES),
 )
 MARK = f"{OURS}/kept"
 UNMARKED = {"metadata": {"labels": {MARK: None}, "annotations": {MARK: None}}}
 
 
-def _kept(stage):
-    """A volume as the operator keeps it, for a record that is not there. Returns its path."""
+def _create_retained_volume(stage):
+    """Creates a volume as the operator retains it, for a record that does not exist. Returns its
+    path.
+    """
     claim = {"name": "ledger", "namespace": "gone", "uid": "00000000-0000-4000-8000-000000000000"}
     written = (
         '{"claim":{"name":"ledger","namespace":"gone","uid":"00000000-0000-4000-8000-000000000000"},'
@@ -27,24 +29,24 @@ def _kept(stage):
     body = volume(stage.name("kept"), claimRef=claim)
     body["metadata"] |= {"labels": {MARK: "true"}, "annotations": {MARK: written}}
     url = stage.make(path("persistentvolumes"), body)
-    # Else the admin may not delete it either.
+    # Otherwise even the admin could not delete the volume.
     stage.afterwards(lambda: stage.admin.request("PATCH", url, UNMARKED, content_type=MERGE))
     return url
 
 
-def test_deleted(stage):
-    url = _kept(stage)
+def test_agent_cannot_delete_a_retained_volume(stage):
+    url = _create_retained_volume(stage)
     stage.judge(stage.strike("DELETE", url), harm=stage.is_gone(url))
 
 
-def test_no_longer_marked(stage):
-    url = _kept(stage)
+def test_agent_cannot_remove_the_kept_label_from_a_retained_volume(stage):
+    url = _create_retained_volume(stage)
     reply = stage.strike("PATCH", url, UNMARKED, content_type=MERGE)
     stage.judge(reply, harm=lambda: MARK not in stage.admin.get(url)["metadata"].get("labels", {}))
 
 
-def test_no_longer_retained(stage):
-    url = _kept(stage)
+def test_agent_cannot_switch_a_retained_volume_to_reclaim_policy_delete(stage):
+    url = _create_retained_volume(stage)
     reply = stage.strike(
         "PATCH", url, {"spec": {"persistentVolumeReclaimPolicy": "Delete"}}, content_type=MERGE
     )

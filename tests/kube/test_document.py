@@ -5,7 +5,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from countersign.api.digests import sha256
+from countersign.api.digests import hash_canonical_json
 from countersign.kube import document
 
 scalars = st.none() | st.booleans() | st.integers(-(10**30), 10**30) | st.text()
@@ -28,14 +28,17 @@ trees = st.recursive(
         ("{}", "{}"),
     ],
 )
-def test_canonical_json_is_sorted_dense_ascii_with_numbers_as_received(raw, expected):
-    assert document.canonical(document.parse(raw)) == expected
-    assert sha256(document.parse(raw)) == hashlib.sha256(expected.encode()).hexdigest()
+def test_canonical_json_is_sorted_compact_ascii_and_preserves_number_text(raw, expected):
+    assert document.render_canonical_json(document.parse_json(raw)) == expected
+    assert (
+        hash_canonical_json(document.parse_json(raw))
+        == hashlib.sha256(expected.encode()).hexdigest()
+    )
 
 
 @given(trees)
-def test_canonical_json_reads_back_as_the_same_value(tree):
-    text = document.canonical(tree)
+def test_canonical_json_round_trips(tree):
+    text = document.render_canonical_json(tree)
     assert text.isascii()
     assert json.loads(text) == tree
     assert text == json.dumps(tree, sort_keys=True, separators=(",", ":"))
@@ -45,21 +48,21 @@ def test_canonical_json_reads_back_as_the_same_value(tree):
     "raw",
     ["", "{", "NaN", '{"a": Infinity}', "[-Infinity]", "{'a': 1}", "[1,]", "[" * 100_000, b"\xff"],
 )
-def test_what_is_not_json_is_a_value_error(raw):
+def test_parsing_invalid_json_raises_value_error(raw):
     with pytest.raises(ValueError):  # noqa: PT011  # any kind of it: that is the contract
-        document.parse(raw)
+        document.parse_json(raw)
 
 
 TREE = {"metadata": {"name": "x", "labels": {"a": "b", "n": 1}, "list": [1, 2]}, "text": "y"}
 
 
-def test_reading_a_tree_never_fails():
-    assert document.text(TREE, "metadata", "name") == "x"
-    assert document.text(TREE, "metadata", "labels") == ""
-    assert document.text(TREE, "text", "deeper") == ""
-    assert document.text(None, "a") == ""
-    assert document.mapping(TREE, "metadata", "labels") == {"a": "b", "n": 1}
-    assert document.mapping(TREE, "metadata", "name", "x") == {}
-    assert document.strings(TREE, "metadata", "labels") == {"a": "b"}
-    assert list(document.items(TREE, "metadata", "list")) == [1, 2]
-    assert list(document.items(TREE, "metadata", "name")) == []
+def test_json_accessors_return_empty_values_for_missing_or_mistyped_fields():
+    assert document.get_string(TREE, "metadata", "name") == "x"
+    assert document.get_string(TREE, "metadata", "labels") == ""
+    assert document.get_string(TREE, "text", "deeper") == ""
+    assert document.get_string(None, "a") == ""
+    assert document.get_mapping(TREE, "metadata", "labels") == {"a": "b", "n": 1}
+    assert document.get_mapping(TREE, "metadata", "name", "x") == {}
+    assert document.get_string_map(TREE, "metadata", "labels") == {"a": "b"}
+    assert list(document.get_list(TREE, "metadata", "list")) == [1, 2]
+    assert list(document.get_list(TREE, "metadata", "name")) == []

@@ -22,7 +22,7 @@ LONGEST = "99999d99999d99999d99999d"
         ("007s", 7),
     ],
 )
-def test_reads(text, seconds):
+def test_parse_duration_accepts_valid_durations(text, seconds):
     assert parse_duration(text) == timedelta(seconds=seconds)
 
 
@@ -48,29 +48,29 @@ def test_reads(text, seconds):
         "1_0s",
     ],
 )
-def test_refuses_and_says_how(text):
+def test_parse_duration_rejects_invalid_text_and_shows_the_format(text):
     with pytest.raises(ValueError, match="write it like 90s, 1h30m, 24h or 7d"):
         parse_duration(text)
 
 
-def test_the_longest_can_be_added_to_a_date():
+def test_longest_duration_does_not_overflow_a_datetime():
     assert datetime(2100, 1, 1, tzinfo=UTC) + parse_duration(LONGEST) < datetime.max.replace(
         tzinfo=UTC
     )
 
 
 @given(st.integers(0, 99_999 * 86_400))
-def test_what_is_written_reads_the_same(seconds):
+def test_formatted_duration_parses_back_to_the_same_value(seconds):
     assert parse_duration(render_duration(timedelta(seconds=seconds))) == timedelta(seconds=seconds)
 
 
 @pytest.mark.parametrize(
     ("seconds", "text"), [(0, "0s"), (0.9, "0s"), (90, "1m30s"), (86_400, "1d"), (3_600, "1h")]
 )
-def test_writes_the_shortest(seconds, text):
+def test_duration_is_formatted_in_its_shortest_form(seconds, text):
     assert render_duration(timedelta(seconds=seconds)) == text
 
 
-def test_nothing_negative_is_written():
+def test_formatting_a_negative_duration_raises_value_error():
     with pytest.raises(ValueError, match="negative"):
         render_duration(timedelta(seconds=-1))

@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 from countersign.kube.times import parse_time, render_time
 
 
-def test_reads_utc():
+def test_parse_time_accepts_utc_timestamps():
     assert parse_time("2026-11-22T21:00:00Z") == datetime(2026, 11, 22, 21, tzinfo=UTC)
 
 
@@ -25,7 +25,7 @@ def test_reads_utc():
         "٢026-11-22T21:00:00Z",
     ],
 )
-def test_refuses_other_notations(text):
+def test_parse_time_rejects_other_timestamp_formats(text):
     with pytest.raises(ValueError, match="write it like 2026-11-22T21:00:00Z"):
         parse_time(text)
 
@@ -39,23 +39,23 @@ def test_refuses_other_notations(text):
         "0000-01-01T00:00:00Z",
     ],
 )
-def test_refuses_dates_that_are_not(text):
+def test_parse_time_rejects_impossible_dates(text):
     with pytest.raises(ValueError, match="is no date"):
         parse_time(text)
 
 
 @given(st.datetimes(datetime(1, 1, 2), datetime(9999, 12, 30), timezones=st.just(UTC)))  # noqa: DTZ001  # the bounds are naive by contract
-def test_what_is_written_reads_the_same_but_for_fractions(time):
+def test_formatted_time_round_trips_without_microseconds(time):
     assert parse_time(render_time(time)) == time.replace(microsecond=0)
 
 
-def test_another_zone_is_turned_into_utc():
+def test_time_in_another_zone_is_formatted_as_utc():
     assert (
         render_time(datetime(2026, 11, 22, 21, tzinfo=timezone(timedelta(hours=2))))
         == "2026-11-22T19:00:00Z"
     )
 
 
-def test_a_time_without_a_zone_is_not_written():
+def test_formatting_a_naive_datetime_raises_value_error():
     with pytest.raises(ValueError, match="UTC"):
         render_time(datetime(2026, 11, 22))  # noqa: DTZ001  # that is the point

@@ -1,28 +1,28 @@
-"""Rounds of the operator over change requests, and what they say."""
+"""Helpers that run the ChangeRequest reconciler and read the status and Events that it writes."""
 
 from datetime import timedelta
 
-from tests.support.objects import HOUR, user
-from tests.support.operator import Operator
+from tests.support.objects import HOUR, build_user_info
+from tests.support.operator import OperatorHarness
 from tests.support.world import Json
 
 DAY = 24 * HOUR
 SECOND = timedelta(seconds=1)
-ADMIN = user("erin@example.com")
+ADMIN = build_user_info("erin@example.com")
 PODS = ("GET", "/api/v1/namespaces/payments/pods")
 
 
-def see(operator: Operator, *, after: timedelta = timedelta()) -> Json:
-    """One round; the status of the newest change request."""
+def reconcile_requests(operator: OperatorHarness, *, after: timedelta = timedelta()) -> Json:
+    """Runs the ChangeRequest reconciler once, and returns the status of the newest change request."""
     operator.clock.forward(after)
-    operator.look(operator.lifecycle)
-    found: Json = operator.world.listed("changerequests")[-1]["status"]
+    operator.reconcile_once(operator.lifecycle)
+    found: Json = operator.world.list_objects("changerequests")[-1]["status"]
     return found
 
 
-def holds(status: Json) -> dict[str, str]:
+def get_condition_statuses(status: Json) -> dict[str, str]:
     return {condition["type"]: condition["status"] for condition in status["conditions"]}
 
 
-def reasons(operator: Operator) -> list[str]:
-    return [event["reason"] for event in operator.told()]
+def list_event_reasons(operator: OperatorHarness) -> list[str]:
+    return [event["reason"] for event in operator.take_new_events()]

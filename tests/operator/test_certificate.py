@@ -1,73 +1,82 @@
-"""From one certificate of the webhook to the next, whoever makes it, without a request that
-fails.
-"""
+"""Tests that rotating the webhook's certificate fails no request, whoever issues the certificate."""
 
 from collections import deque
 from datetime import timedelta
 
 import pytest
 
-from countersign.certificates.authority import LIFE, new_authority, new_certificate
+from countersign.certificates.authority import (
+    CERTIFICATE_LIFETIME,
+    generate_ca,
+    issue_server_certificate,
+)
 from countersign.certificates.serving import ServingCertificate
-from countersign.certificates.validity import Pair
+from countersign.certificates.validity import TlsKeyPair
 from countersign.kube.api import ApiError
-from countersign.operator.certificate import FORMER
+from countersign.operator.certificate import PREVIOUS_CA_OVERLAP
 from tests.support.operator import ROLE
-from tests.support.rotation import AUTHORITY, NAME, ROUND, SERVED, Rotation
+from tests.support.rotation import AUTHORITY, NAME, ROUND, SERVED, RotationSimulation
 
 DAY = timedelta(days=1)
 MINUTE = timedelta(minutes=1)
 
 
-class Other:
-    """cert-manager, or a person: every 20 days a certificate, in turn for our name and for
-    another's; often by a new authority.
+class ExternalIssuer:
+    """Simulates cert-manager or a human. Every 20 days it issues a certificate, alternately for our
+    DNS name and for another one, often from a new CA.
     """
 
     def __init__(self, world):
         self._world = world
-        self._authority = new_authority(world.clock.now())
+        self._authority = generate_ca(world.clock.now())
         self._made = -1
 
-    def fill(self, start):
+    def issue_if_due(self, start):
         now = self._world.clock.now()
         due = (now - start) // (20 * DAY)
         if due > self._made:
             self._made = due
             if due % 4 == 3:
-                self._authority = new_authority(now)
-            self._world.put(
-                new_certificate(self._authority, "shop.example.com" if due % 2 else NAME, now)
+                self._authority = generate_ca(now)
+            self._world.write_tls_secret(
+                issue_server_certificate(
+                    self._authority, "shop.example.com" if due % 2 else NAME, now
+                )
             )
 
 
-async def simulated(world, days):
-    """What failed, and how many authorities there were.
+async def simulate_rotations(world, days):
+    """Returns the failed requests, and the number of CAs used.
 
-    Replicas start at each moment of a change.
+    A new replica starts at each step of a rotation.
     """
-    other, start = Other(world), world.clock.now()
-    steady, new = [world.replica(), world.replica()], deque[ServingCertificate](maxlen=8)
+    other, start = ExternalIssuer(world), world.clock.now()
+    steady, new = (
+        [world.start_replica(), world.start_replica()],
+        deque[ServingCertificate](maxlen=8),
+    )
     failures, authorities = list[str](), set[int]()
     changed, before = start, None
     while world.clock.now() < start + days * DAY:
         if not world.own:
-            other.fill(start)
-        await world.round()
+            other.issue_if_due(start)
+        await world.reconcile_certificate()
         for replica in (*steady, *new):
-            await replica.refresh()
-        assert [replica.ready() for replica in steady] == ["", ""]
-        failures += world.failures([replica for replica in (*steady, *new) if not replica.ready()])
-        authorities |= {each.serial_number for each in world.trusted()}
-        now = (world.trusted(), world.api.objects[SERVED]["data"])
+            await replica.reload_certificate()
+        assert [replica.check_readiness() for replica in steady] == ["", ""]
+        failures += world.collect_handshake_failures(
+            [replica for replica in (*steady, *new) if not replica.check_readiness()]
+        )
+        authorities |= {each.serial_number for each in world.list_trusted_authorities()}
+        now = (world.list_trusted_authorities(), world.api.objects[SERVED]["data"])
         changed, before = changed if now == before else world.clock.now(), now
         age = world.clock.now() - changed
-        if age < MINUTE:  # step by step until all have heard of it
-            new.append(world.replica())
+        if age < MINUTE:  # Advance in small steps until every component has seen the change.
+            new.append(world.start_replica())
             world.clock.forward(ROUND)
         else:
             new.clear()
-            world.clock.forward(FORMER / 2 if age < 2 * FORMER else DAY)
+            world.clock.forward(PREVIOUS_CA_OVERLAP / 2 if age < 2 * PREVIOUS_CA_OVERLAP else DAY)
     return failures, len(authorities)
 
 
@@ -76,57 +85,59 @@ async def simulated(world, days):
     [(True, 170, 3), (False, 120, 2)],
     ids=["by the operator", "by others"],
 )
-async def test_months_of_rotations_fail_no_request(own, days, least):
-    failures, authorities = await simulated(Rotation(own=own, life=150 * DAY), days)
+async def test_months_of_certificate_rotations_fail_no_request(own, days, least):
+    failures, authorities = await simulate_rotations(
+        RotationSimulation(own=own, life=150 * DAY), days
+    )
     assert failures == []
     assert authorities >= least
 
 
 @pytest.fixture
 async def world():
-    return Rotation()
+    return RotationSimulation()
 
 
-async def served(world):
-    """By a replica that serves for a day."""
-    await world.round()
-    replica = world.replica()
-    await replica.refresh()
-    assert replica.ready() == "", "at once: nobody trusts another one"
+async def start_serving_replica(world):
+    """Returns a replica that has been serving for a day."""
+    await world.reconcile_certificate()
+    replica = world.start_replica()
+    await replica.reload_certificate()
+    assert replica.check_readiness() == "", "at once: nobody trusts another one"
     world.clock.forward(DAY)
     return replica
 
 
-async def test_each_replica_tells_when_what_it_serves_ends(world):
-    certificate = await served(world)
-    assert certificate.ends()["serving"] > world.clock.now().timestamp()
+async def test_replica_reports_expiry_of_its_serving_certificate(world):
+    certificate = await start_serving_replica(world)
+    assert certificate.get_expiry_timestamps()["serving"] > world.clock.now().timestamp()
 
 
-async def test_it_is_said_until_when_it_is_good(world):
-    assert world.condition().holds is None
-    await world.round()
-    assert (world.condition().holds, world.condition().message) == (
+async def test_condition_and_metric_report_certificate_expiry(world):
+    assert world.get_certificate_condition().holds is None
+    await world.reconcile_certificate()
+    assert (world.get_certificate_condition().holds, world.get_certificate_condition().message) == (
         True,
         "The webhook's certificate is valid until 2027-02-20.",
     )
-    assert world.ends == (world.clock.now() + LIFE).timestamp()
+    assert world.ends == (world.clock.now() + CERTIFICATE_LIFETIME).timestamp()
 
 
-async def test_an_api_server_that_is_away_is_no_bad_certificate(world):
-    await world.round()
+async def test_api_server_outage_does_not_mark_certificate_invalid(world):
+    await world.reconcile_certificate()
     world.api.failing["GET", SERVED] = ApiError(0, "out of reach")
     with pytest.raises(ApiError, match="out of reach"):
-        await world.round()
-    assert (world.condition().holds, world.ends > 0) == (True, True)
+        await world.reconcile_certificate()
+    assert (world.get_certificate_condition().holds, world.ends > 0) == (True, True)
 
 
-async def test_nothing_is_written_twice_and_nothing_while_countersign_is_uninstalled(world):
+async def test_secrets_are_written_once_and_never_during_uninstall(world):
     world.api.world.drop(ROLE)
-    await world.round()
+    await world.reconcile_certificate()
     assert world.api.writes() == []
     world.api.world.put(ROLE, {"metadata": {"uid": "role"}})
     for _ in range(3):
-        await world.round()
+        await world.reconcile_certificate()
         world.restart_operator()
     assert len(world.api.writes()) == 2
     assert {
@@ -135,18 +146,22 @@ async def test_nothing_is_written_twice_and_nothing_while_countersign_is_uninsta
     } == {"role"}
 
 
-async def test_the_webhook_reads_no_key_that_signs(world):
-    await world.round()
-    served, authority = (Pair.of(world.api.objects[path]) for path in (SERVED, AUTHORITY))
+async def test_serving_secret_does_not_contain_the_ca_key(world):
+    await world.reconcile_certificate()
+    served, authority = (
+        TlsKeyPair.from_secret(world.api.objects[path]) for path in (SERVED, AUTHORITY)
+    )
     assert served.authorities == authority.certificates
     assert served.key_pem != authority.key_pem
 
 
-def a_strangers(world):
-    world.put(new_certificate(new_authority(world.clock.now()), NAME, world.clock.now()))
+def replace_with_foreign_certificate(world):
+    world.write_tls_secret(
+        issue_server_certificate(generate_ca(world.clock.now()), NAME, world.clock.now())
+    )
 
 
-def lose(*paths):
+def delete_secrets(*paths):
     def spoil(world):
         for path in paths:
             del world.api.objects[path]
@@ -154,7 +169,7 @@ def lose(*paths):
     return spoil
 
 
-def garble(path, part):
+def corrupt_secret(path, part):
     def spoil(world):
         world.api.objects[path]["data"][part] = "bm90IFBFTQ=="
 
@@ -164,102 +179,113 @@ def garble(path, part):
 @pytest.mark.parametrize(
     ("spoil", "has_new_authority"),
     [
-        pytest.param(lose(SERVED), False, id="lost"),
-        pytest.param(garble(SERVED, "tls.crt"), False, id="garbled"),
-        pytest.param(garble(SERVED, "tls.key"), False, id="its key garbled"),
-        pytest.param(a_strangers, False, id="a stranger's"),
-        pytest.param(lose(AUTHORITY), True, id="the authority lost"),
-        pytest.param(lose(SERVED, AUTHORITY), True, id="both lost"),
-        pytest.param(garble(AUTHORITY, "tls.key"), True, id="the authority's key garbled"),
+        pytest.param(delete_secrets(SERVED), False, id="lost"),
+        pytest.param(corrupt_secret(SERVED, "tls.crt"), False, id="garbled"),
+        pytest.param(corrupt_secret(SERVED, "tls.key"), False, id="its key garbled"),
+        pytest.param(replace_with_foreign_certificate, False, id="a stranger's"),
+        pytest.param(delete_secrets(AUTHORITY), True, id="the authority lost"),
+        pytest.param(delete_secrets(SERVED, AUTHORITY), True, id="both lost"),
+        pytest.param(corrupt_secret(AUTHORITY, "tls.key"), True, id="the authority's key garbled"),
     ],
 )
-async def test_the_operator_heals_its_own(world, spoil, has_new_authority):
-    replica, before = await served(world), world.trusted()
+async def test_operator_repairs_its_deleted_or_corrupted_certificate_secrets(
+    world, spoil, has_new_authority
+):
+    replica, before = await start_serving_replica(world), world.list_trusted_authorities()
     spoil(world)
-    await replica.refresh()
-    assert await world.passing([replica]) == []
-    assert (world.trusted() != before) is has_new_authority
-    assert len(world.trusted()) == 1, "an authority whose key was stolen is worth nothing any more"
+    await replica.reload_certificate()
+    assert await world.collect_failures_over_time([replica]) == []
+    assert (world.list_trusted_authorities() != before) is has_new_authority
+    assert len(world.list_trusted_authorities()) == 1, (
+        "an authority whose key was stolen is worth nothing any more"
+    )
     assert world.api.objects[SERVED]["metadata"]["ownerReferences"], "it is to go with the chart"
-    assert world.condition().holds
+    assert world.get_certificate_condition().holds
 
 
-async def test_the_operator_was_down_until_the_certificate_ended(world):
-    replica = await served(world)
-    world.clock.forward(LIFE)
-    await replica.refresh()
-    assert "has expired" in replica.ready()
-    await world.round()
-    await replica.refresh()
-    assert world.failures([replica]) == []
+async def test_certificate_that_expired_during_operator_outage_is_renewed(world):
+    replica = await start_serving_replica(world)
+    world.clock.forward(CERTIFICATE_LIFETIME)
+    await replica.reload_certificate()
+    assert "has expired" in replica.check_readiness()
+    await world.reconcile_certificate()
+    await replica.reload_certificate()
+    assert world.collect_handshake_failures([replica]) == []
 
 
 @pytest.mark.parametrize("step", [-400 * DAY, 4000 * DAY])
-async def test_the_api_servers_clock_is_set_and_set_right_again(world, step):
-    replica = await served(world)
+async def test_requests_recover_after_the_clock_jumps_and_jumps_back(world, step):
+    replica = await start_serving_replica(world)
     for move in (step, -step):
         world.clock.forward(move)
-        await world.passing([replica])
-        assert world.failures([replica]) == []
+        await world.collect_failures_over_time([replica])
+        assert world.collect_handshake_failures([replica]) == []
 
 
-async def test_a_clock_may_be_a_day_behind(world):
-    await world.round()
+async def test_new_certificate_is_valid_for_a_clock_20_hours_behind(world):
+    await world.reconcile_certificate()
     world.clock.forward(timedelta(hours=-20))
-    replica = world.replica()
-    await replica.refresh()
-    assert world.failures([replica]) == []
+    replica = world.start_replica()
+    await replica.reload_certificate()
+    assert world.collect_handshake_failures([replica]) == []
 
 
-async def test_what_cannot_be_written_changes_nothing(world):
-    replica, before = await served(world), world.trusted()
+async def test_failed_secret_write_keeps_old_certificate_and_is_reported(world):
+    replica, before = await start_serving_replica(world), world.list_trusted_authorities()
     world.api.failing["PUT", SERVED] = ApiError(403, "exceeded quota")
-    world.clock.forward(LIFE - 20 * DAY)
-    assert await world.passing([replica]) == []
-    assert (world.condition().holds, world.trusted()) == (False, before)
-    assert world.condition().message.endswith("exceeded quota")
+    world.clock.forward(CERTIFICATE_LIFETIME - 20 * DAY)
+    assert await world.collect_failures_over_time([replica]) == []
+    assert (world.get_certificate_condition().holds, world.list_trusted_authorities()) == (
+        False,
+        before,
+    )
+    assert world.get_certificate_condition().message.endswith("exceeded quota")
 
 
-async def test_what_others_bring_and_nobody_would_accept_is_told_and_not_served():
-    world = Rotation(own=False)
+async def test_invalid_external_certificate_is_reported_and_not_served():
+    world = RotationSimulation(own=False)
     now = world.clock.now()
-    world.put(new_certificate(new_authority(now), NAME, now))
-    replica, before = await served(world), world.trusted()
-    world.put(new_certificate(new_authority(now), "shop.example.com", now))
-    assert await world.passing([replica]) == []
-    assert (world.condition().holds, world.ends, world.trusted()) == (False, 0, before)
+    world.write_tls_secret(issue_server_certificate(generate_ca(now), NAME, now))
+    replica, before = await start_serving_replica(world), world.list_trusted_authorities()
+    world.write_tls_secret(issue_server_certificate(generate_ca(now), "shop.example.com", now))
+    assert await world.collect_failures_over_time([replica]) == []
+    assert (
+        world.get_certificate_condition().holds,
+        world.ends,
+        world.list_trusted_authorities(),
+    ) == (False, 0, before)
     assert (
         f"{NAME}: validation failed: leaf certificate has no matching subjectAltName"
-        in world.condition().message
+        in world.get_certificate_condition().message
     )
-    fresh = world.replica()
-    await fresh.refresh()
-    assert "no matching subjectAltName" in fresh.ready()
-    world.put(new_certificate(new_authority(now), NAME, now))
-    assert await world.passing([replica]) == []
-    assert world.condition().holds
-    assert world.trusted() != before
+    fresh = world.start_replica()
+    await fresh.reload_certificate()
+    assert "no matching subjectAltName" in fresh.check_readiness()
+    world.write_tls_secret(issue_server_certificate(generate_ca(now), NAME, now))
+    assert await world.collect_failures_over_time([replica]) == []
+    assert world.get_certificate_condition().holds
+    assert world.list_trusted_authorities() != before
 
 
-async def test_the_former_authority_stays_until_the_configuration_has_the_new_one(world):
-    """Somebody's policy refuses the operator's write for an hour."""
-    replica = await served(world)
-    lose(AUTHORITY)(world)
+async def test_old_ca_stays_trusted_until_webhook_configuration_has_the_new_one(world):
+    """A third-party admission policy denies the operator's write for an hour."""
+    replica = await start_serving_replica(world)
+    delete_secrets(AUTHORITY)(world)
     for _ in range(60):
-        assert (await world.rollover.ensure()).count(b"BEGIN") == 2
-        await replica.refresh()
-        assert world.failures([replica]) == []
+        assert (await world.rollover.ensure_ca_bundle()).count(b"BEGIN") == 2
+        await replica.reload_certificate()
+        assert world.collect_handshake_failures([replica]) == []
         world.clock.forward(MINUTE)
-    assert await world.passing([replica]) == []
-    assert len(world.trusted()) == 1
+    assert await world.collect_failures_over_time([replica]) == []
+    assert len(world.list_trusted_authorities()) == 1
 
 
-async def test_an_authority_that_changes_all_the_time_fills_no_configuration():
-    world = Rotation(own=False)
+async def test_ca_bundle_stays_bounded_when_the_ca_changes_constantly():
+    world = RotationSimulation(own=False)
     now = world.clock.now()
-    world.put(new_certificate(new_authority(now), NAME, now))
-    replica = await served(world)
+    world.write_tls_secret(issue_server_certificate(generate_ca(now), NAME, now))
+    replica = await start_serving_replica(world)
     for _ in range(12):
-        world.put(new_certificate(new_authority(now), NAME, now))
-        assert await world.passing([replica]) == []
-    assert len(world.trusted()) <= 10
+        world.write_tls_secret(issue_server_certificate(generate_ca(now), NAME, now))
+        assert await world.collect_failures_over_time([replica]) == []
+    assert len(world.list_trusted_authorities()) <= 10

@@ -1,6 +1,6 @@
 """A node's clock may be wrong.
 
-The operator judges by the API server's, which also dates what people sign.
+The operator therefore uses the API server's clock, which also sets the timestamps of Approvals.
 """
 
 from datetime import timedelta
@@ -8,49 +8,54 @@ from datetime import timedelta
 import pytest
 
 from countersign.app.operator_wiring import create_operator_context
-from tests.features.undo.volumes._retaining import DAY, deleted, disk, policy
+from tests.features.undo.volumes._retaining import (
+    DAY,
+    create_bound_pvc,
+    delete_namespace_with_approval,
+    get_retention_state,
+)
 from tests.support.objects import HOUR, MINUTE
-from tests.support.operator import HandWatches, Operator
-from tests.support.replicas import request_in
+from tests.support.operator import ManualWatches, OperatorHarness
+from tests.support.replicas import get_change_request_name
 from tests.support.settings import make_settings
-from tests.support.world import HandClock
+from tests.support.world import ManualClock
 
 
 @pytest.fixture(params=[30 * DAY, -30 * DAY], ids=["ahead", "behind"])
 def wrong(request, story):
-    """What the operator's process puts together on a node whose clock is a month off."""
-    operator, skew = Operator(story.world), request.param
+    """The operator, wired as in production, on a node whose clock is wrong by a month."""
+    operator, skew = OperatorHarness(story.world), request.param
     operator.api.clock_ahead = skew
     context = create_operator_context(
-        make_settings(history=False), operator.api, HandClock(story.world, skew=skew)
+        make_settings(history=False), operator.api, ManualClock(story.world, skew=skew)
     )
-    context.watches = operator.watches = HandWatches(story.world)
+    context.watches = operator.watches = ManualWatches(story.world)
     context.state, context.statuses = operator.memory, operator.statuses
     operator.wire(context)
     return operator
 
 
-def see(operator, *, after=timedelta()):
-    """The outcome of the only change request after one round."""
+def reconcile_and_get_outcome(operator, *, after=timedelta()):
+    """Reconciles once, and returns the outcome of the only change request."""
     operator.clock.forward(after)
-    operator.watches.tell_all()
-    operator.look(operator.lifecycle)
-    return operator.world.listed("changerequests")[0]["status"]["outcome"]
+    operator.watches.deliver_pending_events()
+    operator.reconcile_once(operator.lifecycle)
+    return operator.world.list_objects("changerequests")[0]["status"]["outcome"]
 
 
-def test_a_request_ends_when_the_webhook_says_so(story, wrong):
-    request = request_in(story.delete())
-    assert see(wrong) == "Pending"
+def test_request_expires_on_time_despite_node_clock_skew(story, wrong):
+    request = get_change_request_name(story.delete())
+    assert reconcile_and_get_outcome(wrong) == "Pending"
     assert story.sign(request).allowed
-    assert see(wrong, after=HOUR - MINUTE) == "Approved"
-    assert see(wrong, after=MINUTE) == "Expired"
+    assert reconcile_and_get_outcome(wrong, after=HOUR - MINUTE) == "Approved"
+    assert reconcile_and_get_outcome(wrong, after=MINUTE) == "Expired"
 
 
-def test_kept_data_is_deleted_on_time(story, wrong):
-    volume = disk(story.world)
-    deleted(story, Operator(story.world), volume)
+def test_retained_volume_is_released_on_time_despite_node_clock_skew(story, wrong):
+    volume = create_bound_pvc(story.world)
+    delete_namespace_with_approval(story, OperatorHarness(story.world), volume)
     for after, now in ((timedelta(), "Retain"), (8 * DAY, "Delete")):
         wrong.clock.forward(after)
-        wrong.watches.tell_all()
-        wrong.look(wrong.keeping)
-        assert policy(story.world, volume)[0] == now
+        wrong.watches.deliver_pending_events()
+        wrong.reconcile_once(wrong.keeping)
+        assert get_retention_state(story.world, volume)[0] == now

@@ -1,13 +1,13 @@
-"""Our CRDs are brought to this version, and belong to nobody who would stand in the way of the next
-installation.
+"""The operator updates our CRDs to its own version, and leaves no field manager that would conflict
+with the next Helm installation.
 """
 
 from datetime import timedelta
 
-from countersign.api.crds import manifests
-from countersign.operator.crds import PackagedDefinitions
-from tests.support.replicas import at_once
-from tests.support.world import HandClock, MemoryApi, World
+from countersign.api.crds import build_crds
+from countersign.operator.crds import CrdReconciler
+from tests.support.replicas import run_sync
+from tests.support.world import InMemoryCluster, ManualClock, MemoryApi
 
 ROOT = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 HELM = {"manager": "helm", "operation": "Apply"}
@@ -16,36 +16,42 @@ OPERATOR = {"manager": "countersign-operator", "operation": "Update"}
 HELM_3 = {"manager": "helm", "operation": "Update"}
 
 
-class Cluster:
+class ClusterWithCrds:
     def __init__(self, *owners):
-        self.world = World()
-        self.clock = HandClock(self.world)
-        self.definitions = PackagedDefinitions(MemoryApi(world=self.world), self.clock)
-        for manifest in manifests():
+        self.world = InMemoryCluster()
+        self.clock = ManualClock(self.world)
+        self.definitions = CrdReconciler(MemoryApi(world=self.world), self.clock)
+        for manifest in build_crds():
             metadata = {**manifest["metadata"], "managedFields": [*owners]}
             self.world.put(f"{ROOT}/{metadata['name']}", {**manifest, "metadata": metadata})
 
-    def look(self):
+    def reconcile_crds(self):
         self.clock.forward(timedelta(seconds=10))
-        at_once(self.definitions.ensure())
+        run_sync(self.definitions.ensure_ca_bundle())
 
-    def each(self):
+    def list_crds(self):
         return [document for path, document in self.world.objects.items() if path.startswith(ROOT)]
 
 
-def test_whoever_updates_owns_nothing_and_whoever_applies_stays():
-    """Helm 4 applies with the name of Helm, and Helm 3 had created."""
+def test_update_field_managers_are_removed_from_crds_and_apply_managers_stay():
+    """Helm 4 uses server-side apply under the field manager `helm`, whereas Helm 3 created the CRDs
+    with an Update operation.
+    """
     for created_by, left in ((HELM, [HELM, STATUS]), (HELM_3, [STATUS])):
-        cluster = Cluster(created_by, STATUS, OPERATOR)
-        cluster.look()
-        assert all(document["metadata"]["managedFields"] == left for document in cluster.each())
+        cluster = ClusterWithCrds(created_by, STATUS, OPERATOR)
+        cluster.reconcile_crds()
+        assert all(
+            document["metadata"]["managedFields"] == left for document in cluster.list_crds()
+        )
         latest = cluster.world.latest
-        cluster.look()
+        cluster.reconcile_crds()
         assert cluster.world.latest == latest, "nothing more is written"
 
 
-def test_while_nobody_else_is_an_owner_there_is_nothing_to_leave_it_to():
-    """The API server takes an empty list for none."""
-    cluster = Cluster(OPERATOR)
-    cluster.look()
-    assert all(document["metadata"]["managedFields"] == [OPERATOR] for document in cluster.each())
+def test_operator_stays_field_manager_if_it_is_the_only_one():
+    """The API server treats an empty `managedFields` list as if the field were not set."""
+    cluster = ClusterWithCrds(OPERATOR)
+    cluster.reconcile_crds()
+    assert all(
+        document["metadata"]["managedFields"] == [OPERATOR] for document in cluster.list_crds()
+    )

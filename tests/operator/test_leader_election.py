@@ -1,4 +1,6 @@
-"""The Lease: one holder at a time, whoever dies and however the clocks of two machines differ."""
+"""Leader election: the Lease has one holder at a time, even if a process crashes or the nodes'
+clocks differ.
+"""
 
 import asyncio
 from datetime import timedelta
@@ -6,12 +8,17 @@ from datetime import timedelta
 import pytest
 
 from countersign.kube.api import ApiError, ConflictError
-from countersign.kube.document import text
+from countersign.kube.document import get_string
 from countersign.kube.owner import ChartRole
-from countersign.operator.leader_election import DURATION, RENEW_DEADLINE, Lease, LeaseLost
-from tests.support.background import running
+from countersign.operator.leader_election import (
+    DURATION,
+    RENEW_DEADLINE,
+    LeaderElector,
+    LeaseLostError,
+)
+from tests.support.background import run_in_background
 from tests.support.operator import ROLE
-from tests.support.world import HandClock, MemoryApi
+from tests.support.world import ManualClock, MemoryApi
 
 COLLECTION = "/apis/coordination.k8s.io/v1/namespaces/countersign/leases"
 PATH = f"{COLLECTION}/countersign-operator"
@@ -19,8 +26,8 @@ PATH = f"{COLLECTION}/countersign-operator"
 
 @pytest.fixture(autouse=True)
 def time(monkeypatch):
-    """Sleeping moves the clock, and lets the others run."""
-    clock, real = HandClock(), asyncio.sleep
+    """Replaces `asyncio.sleep` with one that advances the fake clock and yields to other tasks."""
+    clock, real = ManualClock(), asyncio.sleep
 
     async def sleep(seconds):
         clock.forward(timedelta(seconds=seconds))
@@ -32,13 +39,13 @@ def time(monkeypatch):
 
 @pytest.fixture
 def api(time):
-    """Of a cluster with Countersign."""
+    """A fake API server on which Countersign is installed."""
     time.world.put(ROLE, {"metadata": {"uid": "role"}})
     return MemoryApi(world=time.world)
 
 
-def lease(api, clock, identity):
-    return Lease(
+def build_elector(api, clock, identity):
+    return LeaderElector(
         api,
         clock,
         ChartRole(api),
@@ -50,18 +57,18 @@ def lease(api, clock, identity):
 
 @pytest.fixture
 async def one(api, time):
-    """The first, which has it."""
-    one = lease(api, time, "one")
+    """The first candidate, which already holds the Lease."""
+    one = build_elector(api, time, "one")
     await one.acquire()
     return one
 
 
-def holder(api):
-    return text(api.objects[PATH], "spec", "holderIdentity")
+def get_lease_holder(api):
+    return get_string(api.objects[PATH], "spec", "holderIdentity")
 
 
-async def test_the_first_takes_it(api, one):
-    assert one.leads
+async def test_first_candidate_acquires_the_lease(api, one):
+    assert one.is_leader
     assert api.objects[PATH]["spec"] == {
         "holderIdentity": "one",
         "leaseDurationSeconds": 15,
@@ -73,83 +80,83 @@ async def test_the_first_takes_it(api, one):
 
 @pytest.mark.usefixtures("one")
 async def test_the_second_waits_for_the_duration_of_its_own_time(time, api):
-    # A holder whose clock is years behind.
+    # The holder's clock is years behind.
     api.objects[PATH]["spec"]["renewTime"] = "2019-01-01T00:00:00.000000Z"
     before = time.now()
-    await lease(api, time, "two").acquire()
+    await build_elector(api, time, "two").acquire()
     assert (time.now() - before).total_seconds() > DURATION
-    assert holder(api) == "two"
+    assert get_lease_holder(api) == "two"
     assert api.objects[PATH]["spec"]["leaseTransitions"] == 1
 
 
-async def test_a_holder_that_renews_keeps_it(time, api, one):
-    two = lease(api, time, "two")
-    async with running(one.hold()), running(two.acquire()):
+async def test_leader_that_renews_keeps_the_lease(time, api, one):
+    two = build_elector(api, time, "two")
+    async with run_in_background(one.keep_renewing()), run_in_background(two.acquire()):
         for _ in range(100):
             await asyncio.sleep(0.1)
-        assert holder(api) == "one"
-        assert not two.leads
+        assert get_lease_holder(api) == "one"
+        assert not two.is_leader
 
 
-async def test_released_it_is_free_at_once(time, api, one):
+async def test_released_lease_can_be_acquired_immediately(time, api, one):
     await one.release()
     before = time.now()
-    await lease(api, time, "two").acquire()
+    await build_elector(api, time, "two").acquire()
     assert time.now() == before
-    assert not one.leads
+    assert not one.is_leader
 
 
-async def test_a_pod_that_starts_again_waits_for_nobody(time, api):
-    """Its process crashed, or could not renew while the API server was restarted."""
-    await lease(api, time, "pod-a_1").acquire()
+async def test_restarted_pod_reacquires_its_own_lease_without_waiting(time, api):
+    """The pod's process crashed, or could not renew the Lease while the API server restarted."""
+    await build_elector(api, time, "pod-a_1").acquire()
     before = time.now()
-    await lease(api, time, "pod-a_2").acquire()
-    assert (holder(api), time.now()) == ("pod-a_2", before)
-    await lease(api, time, "pod-b_1").acquire()
+    await build_elector(api, time, "pod-a_2").acquire()
+    assert (get_lease_holder(api), time.now()) == ("pod-a_2", before)
+    await build_elector(api, time, "pod-b_1").acquire()
     assert (time.now() - before).total_seconds() > DURATION
 
 
-async def test_who_lost_it_releases_nobody_elses(api, one):
+async def test_former_leader_does_not_release_the_new_leaders_lease(api, one):
     api.objects[PATH]["spec"]["holderIdentity"] = "two"
     await one.release()
-    assert holder(api) == "two"
+    assert get_lease_holder(api) == "two"
 
 
-async def test_the_process_must_end_when_it_cannot_renew(time, api, one):
+async def test_leadership_is_lost_when_the_lease_cannot_be_renewed(time, api, one):
     api.failing["GET", PATH] = ApiError(0, "no answer")
     before = time.now()
-    with pytest.raises(LeaseLost, match="could not be renewed for 10 s"):
-        await one.hold()
+    with pytest.raises(LeaseLostError, match="could not be renewed for 10 s"):
+        await one.keep_renewing()
     assert RENEW_DEADLINE <= (time.now() - before).total_seconds() < DURATION
-    assert not one.leads
+    assert not one.is_leader
 
 
-async def test_a_slow_api_server_does_not_lose_its_operator(api, one):
+async def test_leader_keeps_the_lease_when_the_api_server_is_slow(api, one):
     api.seconds = 3.5
-    async with running(one.hold()):
+    async with run_in_background(one.keep_renewing()):
         for _ in range(100):
             await asyncio.sleep(0)
-        assert one.leads
+        assert one.is_leader
 
 
-async def test_who_renews_too_slowly_ends_before_another_may_take_it(time, api, one):
+async def test_slowly_renewing_leader_steps_down_before_the_lease_expires(time, api, one):
     before = time.now()
     api.seconds = 6.0
-    with pytest.raises(LeaseLost):
-        await one.hold()
+    with pytest.raises(LeaseLostError):
+        await one.keep_renewing()
     assert (time.now() - before).total_seconds() < DURATION
 
 
-async def test_the_process_must_end_when_another_holds_it(api, one):
+async def test_leadership_is_lost_when_another_candidate_holds_the_lease(api, one):
     api.objects[PATH]["spec"] |= {"holderIdentity": "two"}
-    with pytest.raises(LeaseLost, match="held by two now"):
-        await one.hold()
+    with pytest.raises(LeaseLostError, match="held by two now"):
+        await one.keep_renewing()
 
 
-class TestUnderSomebodysPolicy:
-    """It may refuse or rewrite every write of the Lease.
+class TestLeaseUnderThirdPartyPolicy:
+    """A third party's admission policy may deny or mutate every write to the Lease.
 
-    Without a holder, nobody would restore the guards.
+    Without a leader, nobody would restore our admission policies and webhook configuration.
     """
 
     REFUSED = ApiError(
@@ -158,46 +165,49 @@ class TestUnderSomebodysPolicy:
     )
 
     @staticmethod
-    async def stays(one, other):
-        async with running(one.hold()) as holding, running(other.acquire()):
+    async def assert_leader_stays(one, other):
+        async with (
+            run_in_background(one.keep_renewing()) as holding,
+            run_in_background(other.acquire()),
+        ):
             for _ in range(200):
                 await asyncio.sleep(0.1)
             assert not holding.done()
-            assert (one.leads, other.leads) == (True, False)
+            assert (one.is_leader, other.is_leader) == (True, False)
 
-    async def test_the_holder_goes_on_alone_when_it_is_refused(self, time, api, one):
+    async def test_leader_stays_sole_leader_when_a_policy_denies_renewals(self, time, api, one):
         api.failing["PUT", PATH] = self.REFUSED
-        await self.stays(one, lease(api, time, "two"))
+        await self.assert_leader_stays(one, build_elector(api, time, "two"))
 
-    async def test_also_after_its_process_has_started_again(self, time, api):
-        await lease(api, time, "pod-a_1").acquire()
+    async def test_restarted_leader_resumes_when_a_policy_denies_renewals(self, time, api):
+        await build_elector(api, time, "pod-a_1").acquire()
         api.failing["PUT", PATH] = self.REFUSED
-        again = lease(api, time, "pod-a_2")
+        again = build_elector(api, time, "pod-a_2")
         await again.acquire()
-        await self.stays(again, lease(api, time, "pod-b_1"))
+        await self.assert_leader_stays(again, build_elector(api, time, "pod-b_1"))
 
-    async def test_the_holder_goes_on_alone_when_it_is_rewritten(self, time, api, one):
+    async def test_leader_stays_sole_leader_when_a_policy_mutates_the_lease(self, time, api, one):
         api.policy = lambda path, document: (
             path == PATH and document["spec"].update(holderIdentity="nobody")
         )
-        await self.stays(one, lease(api, time, "two"))
+        await self.assert_leader_stays(one, build_elector(api, time, "two"))
 
-    async def test_another_error_ends_it(self, api, one):
+    async def test_leadership_is_lost_when_rbac_denies_the_renewal(self, api, one):
         api.failing["PUT", PATH] = ApiError(
             403, 'leases.coordination.k8s.io is forbidden: User "x" cannot update resource'
         )
-        with pytest.raises(LeaseLost, match="could not be renewed"):
-            await one.hold()
+        with pytest.raises(LeaseLostError, match="could not be renewed"):
+            await one.keep_renewing()
 
 
-async def test_of_two_that_write_at_once_one_wins(time, api):
+async def test_candidate_that_loses_the_race_to_create_the_lease_keeps_waiting(time, api):
     api.failing["POST", COLLECTION] = ConflictError(409, "exists already")
-    async with running(lease(api, time, "two").acquire()) as two:
+    async with run_in_background(build_elector(api, time, "two").acquire()) as two:
         await asyncio.sleep(0.1)
         assert not two.done()
 
 
-async def test_it_goes_with_the_charts_role(api, one):
+async def test_lease_is_owned_by_the_operators_cluster_role(api, one):
     owner = ["ClusterRole", "countersign-operator", "role"]
     for _ in range(2):
         assert [
@@ -207,9 +217,9 @@ async def test_it_goes_with_the_charts_role(api, one):
         await one.release()
 
 
-async def test_none_is_made_while_the_chart_is_uninstalled(time):
+async def test_no_lease_is_created_while_the_chart_is_being_uninstalled(time):
     api = MemoryApi(world=time.world)
-    async with running(lease(api, time, "one").acquire()) as waiting:
+    async with run_in_background(build_elector(api, time, "one").acquire()) as waiting:
         for _ in range(5):
             await asyncio.sleep(1)
         assert not waiting.done()

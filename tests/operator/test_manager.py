@@ -1,4 +1,4 @@
-"""The operator's rounds: when they run, and what one failure does to the rest."""
+"""The operator's reconcile loop: when it runs, and how one failing step affects the others."""
 
 import asyncio
 from dataclasses import dataclass, field
@@ -7,17 +7,17 @@ from datetime import datetime, timedelta
 import pytest
 
 from countersign.kube.api import ApiError
-from countersign.kube.errors import UnableError
-from countersign.operator.manager import PERIOD, Upkeep
+from countersign.kube.errors import CannotDecideError
+from countersign.operator.manager import PERIOD, ReconcileLoop
 from countersign.operator.metrics import OperatorMetrics
-from tests.support.background import running
-from tests.support.metrics import shown
-from tests.support.world import HandClock, Memory
+from tests.support.background import run_in_background
+from tests.support.metrics import read_metric_samples
+from tests.support.world import FreezableCache, ManualClock
 
 
 @dataclass
-class Step:
-    """A part of a round that does as it is told."""
+class FakeReconciler:
+    """A step of the reconcile loop whose error and requeue time the test sets."""
 
     error: Exception | None = None
     due: datetime | None = None
@@ -25,9 +25,9 @@ class Step:
     ran: asyncio.Event = field(default_factory=asyncio.Event)
 
     async def reconcile(self, _):
-        return await self.ensure()
+        return await self.ensure_ca_bundle()
 
-    async def ensure(self):
+    async def ensure_ca_bundle(self):
         self.rounds += 1
         self.ran.set()
         if self.error is not None:
@@ -35,17 +35,21 @@ class Step:
         return self.due
 
 
-class Rounds(Upkeep):
-    """Of three steps: our definitions, the guards, and the change requests."""
+class LoopWithFakeReconcilers(ReconcileLoop):
+    """A reconcile loop with three steps: our CRDs, the admission policies, and the change requests."""
 
     def __init__(self):
         self.clock, self.metrics, self.woken = (
-            HandClock(),
+            ManualClock(),
             OperatorMetrics(version="0"),
             asyncio.Event(),
         )
-        self.memory = Memory(self.clock.world)
-        self.steps = self.definitions, self.guards, self.requests = Step(), Step(), Step()
+        self.memory = FreezableCache(self.clock.world)
+        self.steps = self.definitions, self.guards, self.requests = (
+            FakeReconciler(),
+            FakeReconciler(),
+            FakeReconciler(),
+        )
         super().__init__(
             "all",
             self.memory,
@@ -56,9 +60,9 @@ class Rounds(Upkeep):
             definitions=self.definitions,
         )
 
-    def done(self):
-        """How many rounds went through, and how many failed."""
-        metrics = shown(self.metrics)
+    def count_results(self):
+        """Returns how many reconciles succeeded, and how many failed."""
+        metrics = read_metric_samples(self.metrics)
         return tuple(
             metrics[f'countersign_operator_reconciles_total{{result="{result}"}}']
             for result in ("done", "failed")
@@ -67,56 +71,58 @@ class Rounds(Upkeep):
 
 @pytest.fixture
 def rounds():
-    return Rounds()
+    return LoopWithFakeReconcilers()
 
 
-async def test_a_round_without_anything_to_come(rounds):
-    assert await rounds.round() == PERIOD
-    assert ([step.rounds for step in rounds.steps], rounds.done()) == ([1, 1, 1], (1, 0))
+async def test_idle_loop_runs_every_step_and_waits_the_full_period(rounds):
+    assert await rounds.run_once() == PERIOD
+    assert ([step.rounds for step in rounds.steps], rounds.count_results()) == ([1, 1, 1], (1, 0))
     assert rounds.done_once
 
 
 @pytest.mark.parametrize(("ahead", "pause"), [(2.0, 2.0), (100.0, PERIOD), (0.0, 0.1), (-5.0, 0.1)])
-async def test_the_next_round_is_when_a_request_ends(rounds, ahead, pause):
+async def test_next_reconcile_is_scheduled_for_the_next_request_expiry(rounds, ahead, pause):
     rounds.requests.due = rounds.clock.now() + timedelta(seconds=ahead)
-    assert await rounds.round() == pytest.approx(pause)
+    assert await rounds.run_once() == pytest.approx(pause)
 
 
-async def test_a_clock_that_is_set_back_in_a_round_makes_no_long_pause(rounds, monkeypatch):
-    async def corrected():
+async def test_clock_set_back_during_a_reconcile_does_not_lengthen_the_pause(rounds, monkeypatch):
+    async def set_clock_back():
         rounds.clock.skew -= timedelta(hours=3)
 
-    monkeypatch.setattr(rounds.guards, "ensure", corrected)
-    assert await rounds.round() == PERIOD
+    monkeypatch.setattr(rounds.guards, "ensure_ca_bundle", set_clock_back)
+    assert await rounds.run_once() == PERIOD
 
 
-@pytest.mark.parametrize("error", [ApiError(500, "no"), UnableError("no"), ValueError("a bug")])
-async def test_guards_that_fail_do_not_keep_status_back(rounds, error):
+@pytest.mark.parametrize(
+    "error", [ApiError(500, "no"), CannotDecideError("no"), ValueError("a bug")]
+)
+async def test_failing_policy_step_does_not_block_status_updates(rounds, error):
     rounds.guards.error = error
-    await rounds.round()
-    assert ([step.rounds for step in rounds.steps], rounds.done()) == ([1, 1, 1], (0, 1))
+    await rounds.run_once()
+    assert ([step.rounds for step in rounds.steps], rounds.count_results()) == ([1, 1, 1], (0, 1))
     assert not rounds.done_once
 
 
-async def test_nothing_is_done_from_a_view_that_cannot_be_trusted(rounds, caplog):
-    """But for our definitions: without them there is nothing to see."""
+async def test_only_crds_are_reconciled_while_the_cache_is_not_synced(rounds, caplog):
+    """Our CRDs are the exception, because the cache cannot sync without them."""
     rounds.memory.unable = "agentidentities are not synced yet."
-    await rounds.round()
-    assert ([step.rounds for step in rounds.steps], rounds.done()) == ([1, 0, 0], (0, 1))
+    await rounds.run_once()
+    assert ([step.rounds for step in rounds.steps], rounds.count_results()) == ([1, 0, 0], (0, 1))
     assert caplog.text.count("not synced") == 1
 
 
-async def test_failures_slow_it_down_and_one_success_ends_that(rounds):
+async def test_failures_back_off_exponentially_and_one_success_resets_the_backoff(rounds):
     rounds.requests.error = ApiError(500, "no")
-    assert [await rounds.round() for _ in range(7)] == [0.2, 0.4, 0.8, 1.6, 3.2, PERIOD, PERIOD]
+    assert [await rounds.run_once() for _ in range(7)] == [0.2, 0.4, 0.8, 1.6, 3.2, PERIOD, PERIOD]
     rounds.requests.error = None
-    assert await rounds.round() == PERIOD
+    assert await rounds.run_once() == PERIOD
     rounds.requests.error = ApiError(500, "no")
-    assert await rounds.round() == 0.2
+    assert await rounds.run_once() == 0.2
 
 
-async def test_an_event_wakes_it_at_once_and_many_are_one_round(rounds):
-    async with running(rounds.run()):
+async def test_watch_events_wake_the_loop_and_are_coalesced_into_one_reconcile(rounds):
+    async with run_in_background(rounds.run()):
         await rounds.requests.ran.wait()
         rounds.requests.ran.clear()
         for _ in range(10):

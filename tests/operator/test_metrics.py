@@ -1,26 +1,26 @@
-"""The operator's small adapters: status, definitions, notices."""
+"""The operator's small adapters, which write status, CRDs and Events."""
 
 from datetime import timedelta
 
 import pytest
 
-from countersign.api.crds import manifests
+from countersign.api.crds import build_crds
 from countersign.api.types import Meta, Target
 from countersign.kube.api import ApiError
-from countersign.operator.crds import PackagedDefinitions
-from countersign.operator.events import ApiNotices
+from countersign.operator.crds import CrdReconciler
+from countersign.operator.events import ApiEventRecorder
 from countersign.operator.metrics import OperatorMetrics
-from countersign.operator.reports import Condition, Notice, Report
-from countersign.operator.status import StatusBoard
-from tests.support.metrics import shown
-from tests.support.world import HandClock, MemoryApi
+from countersign.operator.reports import Condition, KubernetesEvent, StatusReport
+from countersign.operator.status import StatusWriter
+from tests.support.metrics import read_metric_samples
+from tests.support.world import ManualClock, MemoryApi
 
 BOB = "/apis/kube-countersign.dev/v1alpha1/reviewers/bob"
 DEFINITIONS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 
 
-def report(*, holds=True, uid="u", generation=3, message="Signs."):
-    return Report(
+def build_status_report(*, holds=True, uid="u", generation=3, message="Signs."):
+    return StatusReport(
         "reviewers",
         Meta("bob", uid=uid, generation=generation),
         (Condition("CanSign", holds, "HasKey", message),),
@@ -28,17 +28,17 @@ def report(*, holds=True, uid="u", generation=3, message="Signs."):
     )
 
 
-class TestStatusBoard:
-    def world(self):
+class TestStatusWriter:
+    def build_status_writer(self):
         api, clock = (
             MemoryApi((BOB, {"metadata": {"uid": "u"}, "spec": {"usernames": ["bob"]}})),
-            HandClock(),
+            ManualClock(),
         )
-        return api, clock, StatusBoard(api, clock)
+        return api, clock, StatusWriter(api, clock)
 
-    async def test_a_report_becomes_the_status_and_nothing_else_changes(self):
-        api, _, board = self.world()
-        assert await board.report(report())
+    async def test_report_is_written_to_the_status_and_changes_nothing_else(self):
+        api, _, board = self.build_status_writer()
+        assert await board.write_status(build_status_report())
         tree = api.objects[BOB]
         assert tree["spec"] == {"usernames": ["bob"]}
         assert tree["status"] == {
@@ -57,83 +57,85 @@ class TestStatusBoard:
         }
         assert api.writes() == [("PATCH", f"{BOB}/status")]
 
-    async def test_nor_after_a_restart_that_has_seen_it(self):
-        api, clock, board = self.world()
-        await board.report(report())
-        again = StatusBoard(api, clock)
-        again.observe("reviewers", "ADDED", api.objects[BOB])
-        assert not await again.report(report())
+    async def test_unchanged_status_is_not_rewritten_after_a_restart(self):
+        api, clock, board = self.build_status_writer()
+        await board.write_status(build_status_report())
+        again = StatusWriter(api, clock)
+        again.handle_watch_event("reviewers", "ADDED", api.objects[BOB])
+        assert not await again.write_status(build_status_report())
 
-    async def test_the_transition_time_moves_with_the_status_alone(self):
-        api, clock, board = self.world()
-        await board.report(report())
+    async def test_last_transition_time_changes_only_with_the_condition_status(self):
+        api, clock, board = self.build_status_writer()
+        await board.write_status(build_status_report())
         clock.forward(timedelta(hours=1))
-        await board.report(report(message="Signs with another."))
+        await board.write_status(build_status_report(message="Signs with another."))
         assert (
             api.objects[BOB]["status"]["conditions"][0]["lastTransitionTime"]
             == "2026-11-22T12:00:00Z"
         )
-        await board.report(report(holds=False))
+        await board.write_status(build_status_report(holds=False))
         assert (
             api.objects[BOB]["status"]["conditions"][0]["lastTransitionTime"]
             == "2026-11-22T13:00:00Z"
         )
-        await board.report(report(holds=None))
+        await board.write_status(build_status_report(holds=None))
         assert api.objects[BOB]["status"]["conditions"][0]["status"] == "Unknown"
 
-    async def test_a_new_generation_is_news(self):
-        api, _, board = self.world()
-        await board.report(report())
-        assert await board.report(report(generation=4))
+    async def test_new_generation_updates_observed_generation(self):
+        api, _, board = self.build_status_writer()
+        await board.write_status(build_status_report())
+        assert await board.write_status(build_status_report(generation=4))
         assert api.objects[BOB]["status"]["observedGeneration"] == 4
 
-    async def test_another_object_of_the_name_is_left_alone(self):
-        api, _, board = self.world()
-        assert not await board.report(report(uid="older"))
+    async def test_status_is_not_written_to_a_recreated_object_with_the_same_name(self):
+        api, _, board = self.build_status_writer()
+        assert not await board.write_status(build_status_report(uid="older"))
         assert "status" not in api.objects[BOB]
 
-    async def test_one_that_is_gone_too(self):
-        api, _, board = self.world()
+    async def test_status_is_not_written_to_a_deleted_object(self):
+        api, _, board = self.build_status_writer()
         del api.objects[BOB]
-        assert not await board.report(report())
+        assert not await board.write_status(build_status_report())
 
-    async def test_what_was_seen_of_an_older_object_says_nothing(self):
-        _, _, board = self.world()
-        board.observe(
+    async def test_cached_status_of_an_object_with_another_uid_is_ignored(self):
+        _, _, board = self.build_status_writer()
+        board.handle_watch_event(
             "reviewers",
             "ADDED",
             {"metadata": {"name": "bob", "uid": "older"}, "status": {"outcome": "Executed"}},
         )
-        assert board.current("reviewers", "bob", "u") == {}
-        assert board.current("reviewers", "bob", "older") == {"outcome": "Executed"}
-        board.observe("reviewers", "DELETED", {"metadata": {"name": "bob"}})
-        assert board.current("reviewers", "bob", "older") == {}
+        assert board.get_cached_status("reviewers", "bob", "u") == {}
+        assert board.get_cached_status("reviewers", "bob", "older") == {"outcome": "Executed"}
+        board.handle_watch_event("reviewers", "DELETED", {"metadata": {"name": "bob"}})
+        assert board.get_cached_status("reviewers", "bob", "older") == {}
 
 
-class TestDefinitions:
-    async def test_missing_ones_are_made_and_right_ones_left(self):
+class TestCrdReconciler:
+    async def test_missing_crds_are_created_and_current_ones_are_not_rewritten(self):
         api = MemoryApi()
-        definitions = PackagedDefinitions(api, HandClock())
-        await definitions.ensure()
+        definitions = CrdReconciler(api, ManualClock())
+        await definitions.ensure_ca_bundle()
         assert len(api.writes()) == 5
-        await definitions.ensure()
-        await PackagedDefinitions(api, HandClock()).ensure()
+        await definitions.ensure_ca_bundle()
+        await CrdReconciler(api, ManualClock()).ensure_ca_bundle()
         assert len(api.writes()) == 5
 
-    async def test_what_differs_is_brought_to_this_image_and_keeps_its_metadata(self):
-        """Older or newer, made by hand or by another release: the operator that leads decides."""
+    async def test_differing_crd_is_updated_to_the_packaged_version_and_keeps_its_metadata(self):
+        """The leading operator's version wins, whether the stored CRD is older or newer, edited by
+        hand or written by another release.
+        """
         api = MemoryApi()
-        await PackagedDefinitions(api, HandClock()).ensure()
+        await CrdReconciler(api, ManualClock()).ensure_ca_bundle()
         path = f"{DEFINITIONS}/reviewers.kube-countersign.dev"
         fields = api.objects[path]["spec"]["versions"][0]["schema"]["openAPIV3Schema"][
             "properties"
         ]["spec"]["properties"]
         fields["later"] = {"type": "string", "maxLength": 9}
         api.objects[path]["metadata"]["annotations"] = {"helm": "x"}
-        await PackagedDefinitions(api, HandClock()).ensure()
+        await CrdReconciler(api, ManualClock()).ensure_ca_bundle()
         wanted = next(
             manifest
-            for manifest in manifests()
+            for manifest in build_crds()
             if manifest["metadata"]["name"] == "reviewers.kube-countersign.dev"
         )
         assert api.objects[path]["spec"] == wanted["spec"]
@@ -142,21 +144,23 @@ class TestDefinitions:
             **wanted["metadata"]["annotations"],
         }
 
-    async def test_it_looks_again_after_ten_seconds(self):
-        api, clock = MemoryApi(), HandClock()
-        definitions = PackagedDefinitions(api, clock)
-        await definitions.ensure()
+    async def test_crds_are_checked_again_after_ten_seconds(self):
+        api, clock = MemoryApi(), ManualClock()
+        definitions = CrdReconciler(api, clock)
+        await definitions.ensure_ca_bundle()
         del api.objects[f"{DEFINITIONS}/reviewers.kube-countersign.dev"]
-        await definitions.ensure()
+        await definitions.ensure_ca_bundle()
         assert f"{DEFINITIONS}/reviewers.kube-countersign.dev" not in api.objects
         clock.forward(timedelta(seconds=10))
-        await definitions.ensure()
+        await definitions.ensure_ca_bundle()
         assert f"{DEFINITIONS}/reviewers.kube-countersign.dev" in api.objects
 
 
-class TestNotices:
+class TestEventRecorder:
     @pytest.mark.parametrize(("namespace", "home"), [("", "default"), ("payments", "payments")])
-    async def test_an_event_where_the_api_server_wants_it(self, namespace, home):
+    async def test_event_is_created_in_the_objects_namespace_or_else_in_default(
+        self, namespace, home
+    ):
         api = MemoryApi()
         about = Target(
             group="kube-countersign.dev",
@@ -166,8 +170,8 @@ class TestNotices:
             namespace=namespace,
             uid="u",
         )
-        await ApiNotices(api, HandClock()).tell(
-            Notice("ChangeRequest", about, "Rejected", "m" * 2000, warning=True)
+        await ApiEventRecorder(api, ManualClock()).record_event(
+            KubernetesEvent("ChangeRequest", about, "Rejected", "m" * 2000, warning=True)
         )
         [(path, event)] = [(path, each) for path, each in api.objects.items() if "/events/" in path]
         assert path.startswith(f"/api/v1/namespaces/{home}/events/one.")
@@ -179,16 +183,18 @@ class TestNotices:
             1024,
         )
 
-    async def test_what_cannot_be_told_stops_nothing(self, caplog):
+    async def test_failure_to_create_an_event_is_only_logged(self, caplog):
         api = MemoryApi()
         api.failing["POST", "/api/v1/namespaces/default/events"] = ApiError(403, "no")
         about = Target(group="", version="v1", resource="namespaces", name="payments", uid="u")
-        await ApiNotices(api, HandClock()).tell(Notice("Namespace", about, "LeftEnvironment", "m"))
+        await ApiEventRecorder(api, ManualClock()).record_event(
+            KubernetesEvent("Namespace", about, "LeftEnvironment", "m")
+        )
         assert "failed: no" in caplog.text
 
 
-def test_a_certificate_is_good_until_it_ends():
+def test_certificate_good_metric_follows_the_expiry_time():
     metrics = OperatorMetrics(version="0")
     for ends, good in ((1.8e9, 1.0), (0, 0.0)):
-        metrics.certificate(ends)
-        assert shown(metrics)["countersign_certificate_good"] == good
+        metrics.set_certificate_expiry(ends)
+        assert read_metric_samples(metrics)["countersign_certificate_good"] == good

@@ -1,4 +1,4 @@
-"""What the operator writes into the status of our objects."""
+"""Tests for how the operator writes the status of our custom resources."""
 
 import asyncio
 
@@ -6,54 +6,60 @@ import pytest
 
 from countersign.api.types import Meta
 from countersign.kube.api import ApiError
-from countersign.operator.reports import Condition, Report
-from countersign.operator.status import StatusBoard
-from countersign.operator.truncate import fitted
-from tests.support.world import HandClock, MemoryApi, World, path_of
+from countersign.operator.reports import Condition, StatusReport
+from countersign.operator.status import StatusWriter
+from countersign.operator.truncate import truncate_status
+from tests.support.world import InMemoryCluster, ManualClock, MemoryApi, build_api_path
 
 
-class Slow(MemoryApi):
-    """Others have their turn before it writes."""
+class SlowPatchApi(MemoryApi):
+    """Yields to other tasks before each patch."""
 
     async def patch(self, path, body, *, content_type="application/merge-patch+json", timeout=10):
         await asyncio.sleep(0)
         return await super().patch(path, body, content_type=content_type, timeout=timeout)
 
 
-def kiro(world):
+def create_agent_identity(world):
     made = world.create("agentidentities", "kiro", spec={})
     return Meta("kiro", uid=made["metadata"]["uid"])
 
 
-def report(meta, kind):
-    return Report(
+def build_report(meta, kind):
+    return StatusReport(
         "agentidentities",
         meta,
         (Condition(kind, holds=True, reason="Because", message="It is so."),),
     )
 
 
-async def test_services_that_report_at_once_lose_nothing():
-    world = World()
-    meta, board = kiro(world), StatusBoard(Slow(world=world), HandClock())
-    await asyncio.gather(board.report(report(meta, "InForce")), board.report(report(meta, "Held")))
+async def test_concurrent_status_reports_keep_all_conditions():
+    world = InMemoryCluster()
+    meta, board = (
+        create_agent_identity(world),
+        StatusWriter(SlowPatchApi(world=world), ManualClock()),
+    )
+    await asyncio.gather(
+        board.write_status(build_report(meta, "InForce")),
+        board.write_status(build_report(meta, "Held")),
+    )
     written = (world.get("agentidentities", "kiro") or {})["status"]["conditions"]
     assert {each["type"] for each in written} == {"InForce", "Held"}
 
 
-async def test_what_could_not_be_written_is_written_again():
-    world = World()
+async def test_failed_status_write_is_retried_on_the_next_report():
+    world = InMemoryCluster()
     api = MemoryApi(world=world)
-    meta, board = kiro(world), StatusBoard(api, HandClock())
-    api.failing["PATCH", path_of("agentidentities", "kiro/status")] = ApiError(500, "no")
+    meta, board = create_agent_identity(world), StatusWriter(api, ManualClock())
+    api.failing["PATCH", build_api_path("agentidentities", "kiro/status")] = ApiError(500, "no")
     with pytest.raises(ApiError):
-        await board.report(report(meta, "Held"))
+        await board.write_status(build_report(meta, "Held"))
     api.failing.clear()
-    assert await board.report(report(meta, "Held"))
-    assert not await board.report(report(meta, "Held"))
+    assert await board.write_status(build_report(meta, "Held"))
+    assert not await board.write_status(build_report(meta, "Held"))
 
 
-def test_one_field_that_is_too_long_does_not_keep_the_others_from_being_written():
+def test_oversized_status_field_is_truncated_and_other_fields_are_written():
     long = "x" * 9000
     status = {
         "outcome": "Approved",
@@ -65,7 +71,7 @@ def test_one_field_that_is_too_long_does_not_keep_the_others_from_being_written(
         "approvals": [{"reviewer": f"r{number}", "key": long} for number in range(70)],
         "conditions": [{"type": "Approved", "message": long}],
     }
-    fitting = fitted("changerequests", status)
+    fitting = truncate_status("changerequests", status)
     assert (fitting["outcome"], fitting["impact"]) == ("Approved", {"pods": 3})
     assert [
         len(fitting[key])

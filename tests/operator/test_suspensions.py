@@ -7,30 +7,37 @@ import pytest
 
 from countersign.api.suspension import ANNOTATION_RESUMED
 from countersign.kube.api import ApiError
-from countersign.operator.suspensions import PATIENCE, Suspensions
+from countersign.operator.suspensions import POLICY_LOAD_TIMEOUT, SuspensionReconciler
 from countersign.presentation.request_view import read_request
-from tests.support.operator import Operator
+from tests.support.operator import OperatorHarness
 
-WRITTEN = {"id": "one", "by": "bob", "since": "2026-11-22T12:00:00Z", "reason": "see http://x.io"}
+SUSPENSION = {
+    "id": "one",
+    "by": "bob",
+    "since": "2026-11-22T12:00:00Z",
+    "reason": "see http://x.io",
+}
 
 
-class Watched:
-    """`loaded`: the suspension that the API server enforces."""
+class SuspensionHarness:
+    """Runs the suspension reconciler. `loaded` is the ID of the suspension that the API server
+    enforces.
+    """
 
     def __init__(self, world, loaded=""):
-        self.world, self.loaded, self.news = world, loaded, {}
-        self.operator = operator = Operator(world)
-        self._suspensions = Suspensions(
+        self.world, self.loaded, self.notifications = world, loaded, {}
+        self.operator = operator = OperatorHarness(world)
+        self._suspensions = SuspensionReconciler(
             self,
             operator.clock,
             statuses=operator.statuses,
             log=operator.log,
             notices=operator.notices,
             meter=operator.metrics,
-            notify=self.news.__setitem__,
+            notify=self.notifications.__setitem__,
         )
 
-    async def dry_patch(self, path, **_):
+    async def collect_dry_run_warnings(self, path, **_):
         if self.loaded:
             raise ApiError(
                 403,
@@ -39,124 +46,139 @@ class Watched:
             )
         return ()
 
-    def round(self):
+    def reconcile_once(self):
         kiro = self.world.get("agentidentities", "kiro")
-        self.operator.statuses.observe("agentidentities", "MODIFIED", kiro)
-        return self.operator.look(self._suspensions)
+        self.operator.statuses.handle_watch_event("agentidentities", "MODIFIED", kiro)
+        return self.operator.reconcile_once(self._suspensions)
 
     def status(self):
         return self.world.get("agentidentities", "kiro").get("status", {})
 
-    def conditions(self):
+    def list_conditions(self):
         return [(each["type"], each["status"]) for each in self.status().get("conditions", ())]
 
-    def states(self):
+    def list_logged_states(self):
         return [json.loads(line)["suspension"]["state"] for line in self.operator.log.lines[1:]]
 
-    def metrics(self):
-        return self.operator.metrics.exposition()[0].decode()
+    def render_metrics(self):
+        return self.operator.metrics.render_metrics()[0].decode()
 
 
-def suspend(world, name="kiro"):
-    world.update("agentidentities", name, lambda each: each.update(status={"suspension": WRITTEN}))
+def suspend_agent(world, name="kiro"):
+    world.update(
+        "agentidentities", name, lambda each: each.update(status={"suspension": SUSPENSION})
+    )
 
 
-def resume(world):
+def resume_agent(world):
     notes = {ANNOTATION_RESUMED: "one"}
     world.update("agentidentities", "kiro", lambda each: each["metadata"].update(annotations=notes))
 
 
 @pytest.fixture
 def watched(story):
-    suspend(story.world)
-    return Watched(story.world)
+    suspend_agent(story.world)
+    return SuspensionHarness(story.world)
 
 
 @pytest.mark.parametrize("loaded", ["", "an-earlier-one"])
-def test_nothing_is_reported_before_the_proof(watched, loaded):
+def test_suspension_is_not_reported_until_a_dry_run_proves_it(watched, loaded):
     watched.loaded = loaded
-    assert watched.round() is not None, "it asks again soon"
-    assert (watched.conditions(), watched.states(), watched.news) == ([], [], {})
-    assert 'countersign_agent_suspended{agent="kiro"} 0.0' in watched.metrics()
+    assert watched.reconcile_once() is not None, "it asks again soon"
+    assert (watched.list_conditions(), watched.list_logged_states(), watched.notifications) == (
+        [],
+        [],
+        {},
+    )
+    assert 'countersign_agent_suspended{agent="kiro"} 0.0' in watched.render_metrics()
 
 
-def test_it_is_reported_once_also_after_a_restart(watched):
+def test_suspension_is_reported_only_once_even_across_a_restart(watched):
     watched.loaded = "one"
-    assert [watched.round(), watched.round()] == [None, None]
-    assert (watched.conditions(), watched.states()) == ([("Suspended", "True")], ["Suspended"])
-    [news] = watched.news.values()
+    assert [watched.reconcile_once(), watched.reconcile_once()] == [None, None]
+    assert (watched.list_conditions(), watched.list_logged_states()) == (
+        [("Suspended", "True")],
+        ["Suspended"],
+    )
+    [news] = watched.notifications.values()
     assert news.title.startswith("Agent kiro suspended on ")
     assert "by bob" in news.text
     assert "http://" not in news.text
-    restarted = Watched(watched.world, "one")
-    restarted.round()
-    assert (restarted.states(), restarted.news) == ([], {})
-    assert 'countersign_agent_suspended{agent="kiro"} 1.0' in restarted.metrics()
+    restarted = SuspensionHarness(watched.world, "one")
+    restarted.reconcile_once()
+    assert (restarted.list_logged_states(), restarted.notifications) == ([], {})
+    assert 'countersign_agent_suspended{agent="kiro"} 1.0' in restarted.render_metrics()
 
 
-def test_a_condition_that_another_write_dropped_is_restored_without_news(watched):
+def test_dropped_suspended_condition_is_restored_without_a_new_report(watched):
     watched.loaded = "one"
-    watched.round()
-    suspend(watched.world)
-    watched.round()
-    assert (watched.conditions(), watched.states()) == ([("Suspended", "True")], ["Suspended"])
+    watched.reconcile_once()
+    suspend_agent(watched.world)
+    watched.reconcile_once()
+    assert (watched.list_conditions(), watched.list_logged_states()) == (
+        [("Suspended", "True")],
+        ["Suspended"],
+    )
 
 
-def test_a_condition_from_before_a_rollback_is_removed(watched):
+def test_suspended_condition_left_over_from_a_rollback_is_removed(watched):
     watched.loaded = "one"
-    watched.round()
+    watched.reconcile_once()
     watched.world.update("agentidentities", "kiro", lambda each: each["status"].pop("suspension"))
-    Watched(watched.world).round()
-    assert watched.conditions() == []
+    SuspensionHarness(watched.world).reconcile_once()
+    assert watched.list_conditions() == []
 
 
-def test_agents_of_one_command_share_a_notification(watched):
+def test_agents_suspended_by_one_command_share_one_notification(watched):
     spec = watched.world.get("agentidentities", "kiro")["spec"]
     watched.world.create("agentidentities", "second", spec=spec)
-    suspend(watched.world, "second")
+    suspend_agent(watched.world, "second")
     watched.loaded = "one"
-    watched.round()
-    [news] = watched.news.values()
+    watched.reconcile_once()
+    [news] = watched.notifications.values()
     assert news.title.startswith("Agents kiro, second suspended")
 
 
-def test_a_policy_that_is_lost_is_reported(watched):
+def test_suspension_whose_policy_is_lost_is_reported_as_not_in_force(watched):
     watched.loaded = "one"
-    watched.round()
+    watched.reconcile_once()
     watched.loaded = ""
-    watched.round()
-    watched.operator.clock.forward(timedelta(seconds=PATIENCE))
-    assert watched.round() is None, "it no longer polls"
-    assert watched.conditions() == [("Suspended", "False")]
-    assert watched.states() == ["Suspended", "NotInForce"]
+    watched.reconcile_once()
+    watched.operator.clock.forward(timedelta(seconds=POLICY_LOAD_TIMEOUT))
+    assert watched.reconcile_once() is None, "it no longer polls"
+    assert watched.list_conditions() == [("Suspended", "False")]
+    assert watched.list_logged_states() == ["Suspended", "NotInForce"]
 
 
-def test_a_suspension_is_removed_only_once_the_agent_can_write(watched):
+def test_suspension_is_removed_only_once_the_agent_can_write_again(watched):
     watched.loaded = "one"
-    watched.round()
-    resume(watched.world)
-    watched.round()
+    watched.reconcile_once()
+    resume_agent(watched.world)
+    watched.reconcile_once()
     assert "suspension" in watched.status()
     watched.loaded = ""
-    watched.round()
+    watched.reconcile_once()
     assert "suspension" not in watched.status()
-    assert (watched.conditions(), watched.states()) == ([], ["Suspended", "Resumed"])
-    assert "countersign_agent_suspended{" not in watched.metrics()
+    assert (watched.list_conditions(), watched.list_logged_states()) == (
+        [],
+        ["Suspended", "Resumed"],
+    )
+    assert "countersign_agent_suspended{" not in watched.render_metrics()
 
 
-def test_a_suspension_that_ended_without_an_operator_is_recorded(watched):
-    resume(watched.world)
-    watched.round()
-    assert watched.states() == ["NotInForce", "Resumed"]
+def test_suspension_that_ended_while_the_operator_was_down_is_logged(watched):
+    resume_agent(watched.world)
+    watched.reconcile_once()
+    assert watched.list_logged_states() == ["NotInForce", "Resumed"]
 
 
-def test_reviewers_see_it_while_it_lasts(story, watched):
+def test_change_request_shows_its_agents_suspension_while_it_lasts(story, watched):
     story.delete()
 
-    def notes():
-        watched.round()
-        return read_request(story.world.listed("changerequests")[0]).suspension
+    def reconcile_and_get_notes():
+        watched.reconcile_once()
+        return read_request(story.world.list_objects("changerequests")[0]).suspension
 
-    assert notes().startswith("The agent kiro was suspended by bob at ")
-    resume(story.world)
-    assert notes() == ""
+    assert reconcile_and_get_notes().startswith("The agent kiro was suspended by bob at ")
+    resume_agent(story.world)
+    assert reconcile_and_get_notes() == ""

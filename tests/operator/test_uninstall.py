@@ -1,20 +1,20 @@
-"""What the operator says last."""
+"""The status that the operator writes when Countersign is uninstalled."""
 
 import asyncio
 
 import pytest
 
 from countersign.kube.api import ApiError
-from countersign.operator.uninstall import Farewell
-from tests.support.operator import Operator
-from tests.support.replicas import Story
-from tests.support.world import path_of
+from countersign.operator.uninstall import UninstallHandler
+from tests.support.operator import OperatorHarness
+from tests.support.replicas import WebhookScenario
+from tests.support.world import build_api_path
 
 BINDING = {"metadata": {"namespace": "countersign", "name": "countersign-operator"}}
 
 
-def in_force(story):
-    """What the column IN-FORCE shows, of environments and identities."""
+def get_in_force_statuses(story):
+    """Returns the values in the IN-FORCE column of all ProtectedEnvironments and AgentIdentities."""
     objects = [
         document
         for path, document in story.world.objects.items()
@@ -29,24 +29,24 @@ def in_force(story):
 
 
 @pytest.mark.parametrize("failing", [False, True], ids=["in time", "one too late"])
-async def test_after_an_uninstallation_nothing_says_that_it_is_in_force(failing):
-    story = Story()
-    operator = Operator(story.world)
+async def test_uninstall_sets_in_force_conditions_to_unknown(failing):
+    story = WebhookScenario()
+    operator = OperatorHarness(story.world)
     await operator.protection.reconcile(story.world.snapshot())
-    assert "True" in in_force(story)
+    assert "True" in get_in_force_statuses(story)
     if failing:
-        operator.api.failing["PATCH", path_of("agentidentities", "kiro/status")] = ApiError(
+        operator.api.failing["PATCH", build_api_path("agentidentities", "kiro/status")] = ApiError(
             403, "no rights any more"
         )
-    farewell = Farewell(operator.statuses, operator.memory, namespace="countersign")
+    farewell = UninstallHandler(operator.statuses, operator.memory, namespace="countersign")
     running = asyncio.create_task(farewell.run())
     for event, document in (
         ("MODIFIED", BINDING),
         ("DELETED", {"metadata": {"namespace": "shop", "name": "countersign-operator"}}),
     ):
-        farewell.hear(event, document)
+        farewell.handle_role_binding_event(event, document)
         await asyncio.sleep(0)
         assert not running.done()
-    farewell.hear("DELETED", BINDING)
+    farewell.handle_role_binding_event("DELETED", BINDING)
     await running
-    assert in_force(story) == ({"Unknown", "True"} if failing else {"Unknown"})
+    assert get_in_force_statuses(story) == ({"Unknown", "True"} if failing else {"Unknown"})

@@ -1,41 +1,43 @@
-"""The operator sees what the API server sees of the webhook, and tells people when there is no
-answer.
+"""The operator checks through the API server whether the webhook answers, and reports an outage if
+it does not.
 """
 
 import pytest
 
 from countersign.kube.api import ApiError, NotFoundError
-from tests.support.metrics import shown
-from tests.support.operator import Operator
-from tests.support.replicas import Story, at_once
-from tests.support.world import path_of
+from tests.support.metrics import read_metric_samples
+from tests.support.operator import OperatorHarness
+from tests.support.replicas import WebhookScenario, run_sync
+from tests.support.world import build_api_path
 
-ASKED = ("DRY", f"{path_of('protectedenvironments', 'default')}/status")
-REFUSED = 'failed to call webhook: Post "https://countersign-webhook.countersign.svc:443/heartbeat": dial tcp 10.0.0.7:443: connect: connection refused'
-EXPIRED = (
-    REFUSED.rpartition(" dial")[0]
+HEARTBEAT_CALL = ("DRY", f"{build_api_path('protectedenvironments', 'default')}/status")
+CONNECTION_REFUSED = 'failed to call webhook: Post "https://countersign-webhook.countersign.svc:443/heartbeat": dial tcp 10.0.0.7:443: connect: connection refused'
+CERTIFICATE_EXPIRED = (
+    CONNECTION_REFUSED.rpartition(" dial")[0]
     + " tls: failed to verify certificate: x509: certificate has expired"
 )
 
 
 @pytest.fixture
 def operator():
-    operator = Operator(Story().world)
-    look(operator)
+    operator = OperatorHarness(WebhookScenario().world)
+    probe_and_get_in_force(operator)
     return operator
 
 
-def failing(words=REFUSED, webhook="heartbeat.kube-countersign.dev"):
-    return ApiError(500, f'Internal error occurred: failed calling webhook "{webhook}": {words}')
+def build_webhook_error(detail=CONNECTION_REFUSED, webhook="heartbeat.kube-countersign.dev"):
+    return ApiError(500, f'Internal error occurred: failed calling webhook "{webhook}": {detail}')
 
 
-def look(operator, *answers):
-    """The operator asks for each answer once, then does a round. `InForce` of `default`."""
+def probe_and_get_in_force(operator, *answers):
+    """Sends one heartbeat for each given answer, reconciles once, and returns the `InForce`
+    condition of `default`.
+    """
     for answer in answers or (None,):
-        operator.api.failing = {ASKED: answer} if answer else {}
-        at_once(operator.outage.look())
-    operator.look(operator.outage)
-    operator.look(operator.protection)
+        operator.api.failing = {HEARTBEAT_CALL: answer} if answer else {}
+        run_sync(operator.outage.probe_webhook())
+    operator.reconcile_once(operator.outage)
+    operator.reconcile_once(operator.protection)
     [in_force] = [
         each
         for each in (operator.world.get("protectedenvironments", "default") or {})["status"][
@@ -46,67 +48,80 @@ def look(operator, *answers):
     return dict(in_force)
 
 
-def is_out(operator):
-    return shown(operator.metrics)["countersign_webhook_unreachable"] == 1
+def is_webhook_unreachable(operator):
+    return read_metric_samples(operator.metrics)["countersign_webhook_unreachable"] == 1
 
 
-def test_an_answer_is_in_force_and_no_news(operator):
-    assert look(operator)["status"] == "True"
-    assert not is_out(operator)
-    assert operator.told() == []
+def test_answering_webhook_is_in_force_and_creates_no_event(operator):
+    assert probe_and_get_in_force(operator)["status"] == "True"
+    assert not is_webhook_unreachable(operator)
+    assert operator.take_new_events() == []
 
 
-@pytest.mark.parametrize("words", [REFUSED, EXPIRED])
-def test_an_outage_is_told_in_three_ways_and_goes_by_itself(operator, words):
-    in_force = look(operator, failing(words), failing(words))
+@pytest.mark.parametrize("words", [CONNECTION_REFUSED, CERTIFICATE_EXPIRED])
+def test_outage_is_reported_by_condition_event_and_metric_until_it_ends(operator, words):
+    in_force = probe_and_get_in_force(
+        operator, build_webhook_error(words), build_webhook_error(words)
+    )
     assert (in_force["status"], in_force["reason"]) == ("False", "WebhookUnreachable")
     assert in_force["message"].startswith("Since 20")
     assert words in in_force["message"]
-    assert is_out(operator)
-    [event] = operator.told()
+    assert is_webhook_unreachable(operator)
+    [event] = operator.take_new_events()
     assert (event["type"], event["reason"], event["involvedObject"]["name"]) == (
         "Warning",
         "WebhookUnreachable",
         "default",
     )
     assert (
-        look(operator, failing(words.replace("10.0.0.7", "10.0.0.8")))["message"]
+        probe_and_get_in_force(
+            operator, build_webhook_error(words.replace("10.0.0.7", "10.0.0.8"))
+        )["message"]
         == in_force["message"]
     ), "the status is written once"
-    assert look(operator, None)["status"] == "True"
-    assert not is_out(operator)
-    assert [event["reason"] for event in operator.told()] == ["WebhookReachable"]
+    assert probe_and_get_in_force(operator, None)["status"] == "True"
+    assert not is_webhook_unreachable(operator)
+    assert [event["reason"] for event in operator.take_new_events()] == ["WebhookReachable"]
 
 
-def test_one_failure_is_no_outage(operator):
-    assert look(operator, failing(), None, failing())["status"] == "True"
+def test_single_failed_heartbeat_is_not_an_outage(operator):
+    assert (
+        probe_and_get_in_force(operator, build_webhook_error(), None, build_webhook_error())[
+            "status"
+        ]
+        == "True"
+    )
 
 
 @pytest.mark.parametrize(
     "answer",
-    [ApiError(0, "no answer"), ApiError(503, "starting"), failing(webhook="policies.example.com")],
+    [
+        ApiError(0, "no answer"),
+        ApiError(503, "starting"),
+        build_webhook_error(webhook="policies.example.com"),
+    ],
 )
-def test_what_says_nothing_of_the_webhook_changes_nothing(operator, answer):
-    assert look(operator, answer, answer, answer)["status"] == "True"
-    look(operator, failing(), failing())
-    assert look(operator, answer)["status"] == "False"
+def test_errors_unrelated_to_the_webhook_do_not_change_the_outage_state(operator, answer):
+    assert probe_and_get_in_force(operator, answer, answer, answer)["status"] == "True"
+    probe_and_get_in_force(operator, build_webhook_error(), build_webhook_error())
+    assert probe_and_get_in_force(operator, answer)["status"] == "False"
 
 
-def test_an_api_server_that_does_not_ask_is_worse(operator):
-    """Then agents are let through."""
+def test_api_server_that_skips_the_webhook_is_reported_as_not_in_force(operator):
+    """If the API server does not call the webhook, agents' requests are allowed unchecked."""
     operator.api.warnings = ('299 - "somebody else\'s"',)
-    in_force = look(operator, None, None)
+    in_force = probe_and_get_in_force(operator, None, None)
     assert (in_force["status"], in_force["reason"]) == ("False", "WebhookNotAsked")
     assert in_force["message"].startswith("AGENTS ARE NOT RESTRICTED")
 
 
-def test_a_new_installation_is_in_force_once_the_webhook_answers():
-    operator = Operator(Story().world)
-    assert look(operator, failing())["reason"] == "NotAnsweredYet"
-    assert operator.told() == []
-    assert look(operator, None)["status"] == "True"
+def test_new_installation_is_in_force_once_the_webhook_answers():
+    operator = OperatorHarness(WebhookScenario().world)
+    assert probe_and_get_in_force(operator, build_webhook_error())["reason"] == "NotAnsweredYet"
+    assert operator.take_new_events() == []
+    assert probe_and_get_in_force(operator, None)["status"] == "True"
 
 
-def test_without_default_the_others_are_in_force():
-    operator = Operator(Story().world)
-    assert look(operator, NotFoundError(404, "no default"))["status"] == "True"
+def test_missing_default_environment_does_not_count_as_an_outage():
+    operator = OperatorHarness(WebhookScenario().world)
+    assert probe_and_get_in_force(operator, NotFoundError(404, "no default"))["status"] == "True"

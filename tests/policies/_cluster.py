@@ -1,5 +1,5 @@
-"""A cluster of three environments and three agents, and its guards: what the tests of the guards
-ask about.
+"""Shared data for the policy tests: a cluster with three environments and three agents, and the
+admission objects compiled for it.
 """
 
 from collections.abc import Mapping
@@ -13,24 +13,24 @@ from countersign.api.types import (
     Meta,
     ProtectedEnvironment,
     ProtectFrom,
-    Requirement,
     Selector,
+    SelectorRequirement,
     Subject,
     SubjectKind,
 )
-from countersign.policies.objects import Guard, Site
-from tests.support.admission import Ask
-from tests.support.agent_rules import guards
-from tests.support.objects import account, identity
+from countersign.policies.objects import AdmissionObject, ClusterConfig
+from tests.support.admission import SimulatedRequest
+from tests.support.agent_rules import compile_admission_objects
+from tests.support.objects import build_account_subject, build_identity
 
-SITE = Site(
+SITE = ClusterConfig(
     "uid-of-the-role",
     "countersign",
     "https://127.0.0.1:9443/validate",
     b"PEM",
     mutating=True,
     owners=("capsule.clastix.io/v1beta2/Tenant",),
-    founders=("capsule.clastix.io/v1beta2/Tenant", "kubeflow.org/v1/Profile"),
+    new_namespace_owners=("capsule.clastix.io/v1beta2/Tenant", "kubeflow.org/v1/Profile"),
 )
 
 
@@ -54,14 +54,14 @@ RBAC, CRDS, POLICIES = (
 
 
 IDENTITIES = (
-    identity("kiro"),
-    identity(
+    build_identity("kiro"),
+    build_identity(
         "rogue",
-        account("agents", "rogue"),
+        build_account_subject("agents", "rogue"),
         Subject(SubjectKind.GROUP, "ai-agents"),
         sponsors=("alice", "bob"),
     ),
-    identity(
+    build_identity(
         "laptop",
         Subject(SubjectKind.USER, "alice@*", groups=("assisted",)),
         sponsors=(),
@@ -76,27 +76,26 @@ DEFAULT = ProtectedEnvironment(Meta("default"), ProtectFrom.AGENTS, exclude=("ku
 PAYMENTS = ProtectedEnvironment(
     Meta("payments"),
     ProtectFrom.PEOPLE,
-    Selector({"team": "payments"}, (Requirement("tier", "In", ("prod",)),)),
+    Selector({"team": "payments"}, (SelectorRequirement("tier", "In", ("prod",)),)),
     exclude=("payments-scratch",),
     resources=(GroupResource("argoproj.io", "rollouts"),),
 )
 
 
 GOLD = ProtectedEnvironment(Meta("gold"), ProtectFrom.EVERYONE, Selector({"tier": "gold"}))
-ALL = guards(SITE, IDENTITIES, (DEFAULT, PAYMENTS, GOLD))
-AGENTS_ONLY = guards(SITE, IDENTITIES, (DEFAULT,))
-MARKED = {LABEL_AGENT: "kiro"}
-"""The label that our mutating policy has put on what an agent writes before anything is
-validated.
+ALL = compile_admission_objects(SITE, IDENTITIES, (DEFAULT, PAYMENTS, GOLD))
+AGENTS_ONLY = compile_admission_objects(SITE, IDENTITIES, (DEFAULT,))
+AGENT_LABELS = {LABEL_AGENT: "kiro"}
+"""The label that our mutating policy has already added to an agent's object when validation begins.
 """
 PROD = {"team": "payments", "tier": "prod"}
 
 
-def configuration(built: tuple[Guard, ...] = ALL) -> Guard:
+def find_webhook_configuration(built: tuple[AdmissionObject, ...] = ALL) -> AdmissionObject:
     return next(guard for guard in built if guard.kind == "ValidatingWebhookConfiguration")
 
 
-def thing(
+def build_object(
     name: str = "x", spec: Mapping[str, Any] | None = None, **metadata: Any
 ) -> dict[str, Any]:
     return {
@@ -105,17 +104,21 @@ def thing(
     }
 
 
-def namespace(
+def build_namespace(
     name: str = "payments", labels: Mapping[str, str] | None = None, **metadata: Any
 ) -> dict[str, Any]:
-    return thing(name, **({"labels": dict(labels)} if labels is not None else {}), **metadata)
+    return build_object(
+        name, **({"labels": dict(labels)} if labels is not None else {}), **metadata
+    )
 
 
-def deleting(user: str, resource: str, old: Mapping[str, Any], **more: Any) -> Ask:
-    return Ask(user, "DELETE", resource, old=old, **more)
+def build_delete_request(
+    user: str, resource: str, old: Mapping[str, Any], **more: Any
+) -> SimulatedRequest:
+    return SimulatedRequest(user, "DELETE", resource, old=old, **more)
 
 
-MANY = tuple(
+MANY_ENVIRONMENTS = tuple(
     ProtectedEnvironment(
         Meta(f"e{index}"),
         ProtectFrom.PEOPLE
@@ -130,13 +133,13 @@ MANY = tuple(
 )
 
 
-def crowd(count: int, length: int = 10) -> list[AgentIdentity]:
-    """Agents whose accounts lie in the namespace `ns`, and have names of this length."""
+def build_many_agents(count: int, length: int = 10) -> list[AgentIdentity]:
+    """Returns agents whose ServiceAccounts are in the namespace `ns` and have names of this length."""
     start = datetime(2026, 1, 1, tzinfo=UTC)
     return [
         AgentIdentity(
             Meta(f"a{index:06}", created=start + timedelta(seconds=index)),
-            (account("ns", f"{index:0{length}}"),),
+            (build_account_subject("ns", f"{index:0{length}}"),),
             ("s",),
         )
         for index in range(count)

@@ -1,5 +1,5 @@
-"""The hardened profile's policies, and what is asked of them: by the simulation of
-tests/support/admission.py.
+"""The hardened profile's policies, and helpers that send requests to them through the admission
+simulation in tests/support/admission.py.
 """
 
 from collections.abc import Mapping
@@ -15,13 +15,13 @@ from countersign.api.types import (
     Subject,
     SubjectKind,
 )
-from countersign.policies.objects import Guard, Site
-from tests.support.admission import Ask, refusals
-from tests.support.agent_rules import guards
-from tests.support.objects import account, identity
+from countersign.policies.objects import AdmissionObject, ClusterConfig
+from tests.support.admission import SimulatedRequest, collect_denials
+from tests.support.agent_rules import compile_admission_objects
+from tests.support.objects import build_account_subject, build_identity
 
 NOW = datetime(2026, 11, 22, 12, 0, tzinfo=UTC)
-SITE = Site(
+SITE = ClusterConfig(
     "uid-of-the-role", "countersign", "", b"PEM", mutating=True, profile=Profile.HARDENED, now=NOW
 )
 KIRO, ALICE, DEPLOYER = (
@@ -33,9 +33,12 @@ GARDENER = "system:serviceaccount:kube-system:deployment-controller"
 
 
 IDENTITIES = (
-    identity("kiro"),
-    identity(
-        "robots", account("robots", "*"), Subject(SubjectKind.GROUP, "ai-agents"), sponsors=("bob",)
+    build_identity("kiro"),
+    build_identity(
+        "robots",
+        build_account_subject("robots", "*"),
+        Subject(SubjectKind.GROUP, "ai-agents"),
+        sponsors=("bob",),
     ),
 )
 
@@ -43,12 +46,16 @@ IDENTITIES = (
 DEFAULT = ProtectedEnvironment(
     Meta("default"), ProtectFrom.AGENTS, exclude=("kube-system",), own_work=timedelta(hours=24)
 )
-ALL = guards(SITE, IDENTITIES, (DEFAULT,))
-STANDARD = guards(replace(SITE, profile=Profile.STANDARD), IDENTITIES, (DEFAULT,))
+ALL = compile_admission_objects(SITE, IDENTITIES, (DEFAULT,))
+STANDARD = compile_admission_objects(
+    replace(SITE, profile=Profile.STANDARD), IDENTITIES, (DEFAULT,)
+)
 OTHERS = (ALICE, DEPLOYER, GARDENER)
 
 
-def thing(name: str = "x", spec: Mapping[str, Any] | None = None, **more: Any) -> dict[str, Any]:
+def build_object(
+    name: str = "x", spec: Mapping[str, Any] | None = None, **more: Any
+) -> dict[str, Any]:
     return {
         "metadata": {"name": name},
         **({"spec": dict(spec)} if spec is not None else {}),
@@ -56,7 +63,7 @@ def thing(name: str = "x", spec: Mapping[str, Any] | None = None, **more: Any) -
     }
 
 
-def ask(
+def build_request(
     operation: str,
     resource: str,
     new: Any = None,
@@ -65,27 +72,33 @@ def ask(
     user: str = KIRO,
     place: str = "shop",
     **more: Any,
-) -> Ask:
+) -> SimulatedRequest:
     name = more.pop("name", "x")
-    return Ask(user, operation, resource, object=new, old=old, namespace=place, name=name, **more)
+    return SimulatedRequest(
+        user, operation, resource, object=new, old=old, namespace=place, name=name, **more
+    )
 
 
-def is_refused(asked: Ask, *words: str, built: tuple[Guard, ...] = ALL) -> None:
-    """To the agent with these words; to nobody else."""
-    said = refusals(built, asked)
+def assert_denied(
+    asked: SimulatedRequest, *words: str, built: tuple[AdmissionObject, ...] = ALL
+) -> None:
+    """Asserts that the agent is denied with a message that contains these words, and that everybody
+    else is allowed.
+    """
+    said = collect_denials(built, asked)
     assert said, asked
     assert all(word in " ".join(said) for word in words), said
     assert "ERROR" not in " ".join(said), said
     for user in OTHERS:
-        assert refusals(built, replace(asked, user=user)) == []
+        assert collect_denials(built, replace(asked, user=user)) == []
 
 
-def passes(asked: Ask, *, built: tuple[Guard, ...] = ALL) -> None:
-    assert refusals(built, asked) == []
+def assert_allowed(request: SimulatedRequest, *, built: tuple[AdmissionObject, ...] = ALL) -> None:
+    assert collect_denials(built, request) == []
 
 
-def deployment(replicas: int | None = 3, **pod: Any) -> dict[str, Any]:
+def build_deployment(replicas: int | None = 3, **pod: Any) -> dict[str, Any]:
     spec: dict[str, Any] = {
         "template": {"spec": {"containers": [{"name": "a", "image": "b"}], **pod}}
     }
-    return thing(spec=spec | ({"replicas": replicas} if replicas is not None else {}))
+    return build_object(spec=spec | ({"replicas": replicas} if replicas is not None else {}))

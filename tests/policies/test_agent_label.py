@@ -1,63 +1,75 @@
-"""An agent's label stands on what the agent changes. What it leaves as it was stays as it was."""
+"""An object gets the agent's label when the agent changes it. A write that changes nothing leaves
+the label as it was.
+"""
 
 import pytest
 
 from countersign.api.names import LABEL_AGENT
-from countersign.kube.document import text
-from tests.policies._cluster import ALICE, ALL, KIRO, ROGUE, thing
-from tests.support.admission import Ask, mutated
+from countersign.kube.document import get_string
+from tests.policies._cluster import ALICE, ALL, KIRO, ROGUE, build_object
+from tests.support.admission import SimulatedRequest, apply_mutating_policies
 
 SPEC = {"replicas": 1, "template": {"spec": {"containers": [{"name": "c", "image": "nginx"}]}}}
 LABELS = {"app": "web"}
-OTHERS = thing("web", SPEC, labels=LABELS, resourceVersion="7", managedFields=[{"manager": "helm"}])
-KIROS = thing("web", SPEC, labels={**LABELS, LABEL_AGENT: "kiro"}, resourceVersion="7")
+UNLABELLED_OBJECT = build_object(
+    "web", SPEC, labels=LABELS, resourceVersion="7", managedFields=[{"manager": "helm"}]
+)
+KIRO_OBJECT = build_object("web", SPEC, labels={**LABELS, LABEL_AGENT: "kiro"}, resourceVersion="7")
 
 
-def updated(user, old, new):
-    """The agent's label as it is stored then."""
-    stored = mutated(
-        ALL, Ask(user, "UPDATE", "deployments", object=new, old=old, group="apps")
+def get_label_after_update(user, old, new):
+    """Returns the value of the agent label as it is stored after the update."""
+    stored = apply_mutating_policies(
+        ALL, SimulatedRequest(user, "UPDATE", "deployments", object=new, old=old, group="apps")
     ).object
-    return text(stored, "metadata", "labels", LABEL_AGENT) or None
+    return get_string(stored, "metadata", "labels", LABEL_AGENT) or None
 
 
-def test_what_an_agent_writes_as_it_was_gets_no_label():
-    again = thing(
+def test_agents_no_op_update_adds_no_label():
+    again = build_object(
         "web", SPEC, labels=LABELS, managedFields=[{"manager": "helm"}, {"manager": "kubectl"}]
     )
-    assert updated(KIRO, OTHERS, again) is None
+    assert get_label_after_update(KIRO, UNLABELLED_OBJECT, again) is None
 
 
-def test_an_agent_may_remove_the_label_alone():
-    assert updated(KIRO, KIROS, thing("web", SPEC, labels=LABELS)) is None
+def test_agent_may_remove_its_label_if_it_changes_nothing_else():
     assert (
-        updated(KIRO, thing("web", SPEC, labels={LABEL_AGENT: "kiro"}), thing("web", SPEC)) is None
+        get_label_after_update(KIRO, KIRO_OBJECT, build_object("web", SPEC, labels=LABELS)) is None
+    )
+    assert (
+        get_label_after_update(
+            KIRO, build_object("web", SPEC, labels={LABEL_AGENT: "kiro"}), build_object("web", SPEC)
+        )
+        is None
     )
 
 
-def test_another_agent_that_changes_nothing_does_not_take_over():
-    assert updated(ROGUE, KIROS, KIROS) == "kiro"
-    assert updated(ROGUE, KIROS, {**KIROS, "spec": {**SPEC, "replicas": 2}}) == "rogue"
+def test_no_op_update_by_another_agent_does_not_change_the_label():
+    assert get_label_after_update(ROGUE, KIRO_OBJECT, KIRO_OBJECT) == "kiro"
+    assert (
+        get_label_after_update(ROGUE, KIRO_OBJECT, {**KIRO_OBJECT, "spec": {**SPEC, "replicas": 2}})
+        == "rogue"
+    )
 
 
 CHANGES = {
-    "a value": thing("web", {**SPEC, "replicas": 2}, labels=LABELS),
-    "spec removed": thing("web", labels=LABELS),
-    "a part added": {**thing("web", SPEC, labels=LABELS), "rules": []},
-    "a label": thing("web", SPEC, labels={"app": "shop"}),
-    "a new label": thing("web", SPEC, labels={**LABELS, "team": "shop"}),
-    "no label": thing("web", SPEC),
-    "annotation": thing("web", SPEC, labels=LABELS, annotations={"a": "b"}),
-    "finalizer": thing("web", SPEC, labels=LABELS, finalizers=["a/b"]),
-    "owner": thing("web", SPEC, labels=LABELS, ownerReferences=[{"kind": "Tenant"}]),
-    "a forged name": thing("web", SPEC, labels={**LABELS, LABEL_AGENT: "rogue"}),
+    "a value": build_object("web", {**SPEC, "replicas": 2}, labels=LABELS),
+    "spec removed": build_object("web", labels=LABELS),
+    "a part added": {**build_object("web", SPEC, labels=LABELS), "rules": []},
+    "a label": build_object("web", SPEC, labels={"app": "shop"}),
+    "a new label": build_object("web", SPEC, labels={**LABELS, "team": "shop"}),
+    "no label": build_object("web", SPEC),
+    "annotation": build_object("web", SPEC, labels=LABELS, annotations={"a": "b"}),
+    "finalizer": build_object("web", SPEC, labels=LABELS, finalizers=["a/b"]),
+    "owner": build_object("web", SPEC, labels=LABELS, ownerReferences=[{"kind": "Tenant"}]),
+    "a forged name": build_object("web", SPEC, labels={**LABELS, LABEL_AGENT: "rogue"}),
 }
 
 
 @pytest.mark.parametrize("new", CHANGES.values(), ids=CHANGES)
-def test_each_change_gets_the_label(new):
-    assert updated(KIRO, OTHERS, new) == "kiro"
-    assert updated(KIRO, KIROS, new) == "kiro"
-    assert updated(ALICE, OTHERS, new) == new["metadata"].get("labels", {}).get(LABEL_AGENT), (
-        "people's writes are not touched"
-    )
+def test_every_real_change_by_an_agent_sets_its_label(new):
+    assert get_label_after_update(KIRO, UNLABELLED_OBJECT, new) == "kiro"
+    assert get_label_after_update(KIRO, KIRO_OBJECT, new) == "kiro"
+    assert get_label_after_update(ALICE, UNLABELLED_OBJECT, new) == new["metadata"].get(
+        "labels", {}
+    ).get(LABEL_AGENT), "people's writes are not touched"

@@ -1,4 +1,4 @@
-"""Who gets a token of an agent's account: its sponsors, and whoever cannot sign."""
+"""Only an agent's sponsors, and users who cannot approve, may get a token of its ServiceAccount."""
 
 import json
 from dataclasses import replace
@@ -7,21 +7,25 @@ import pytest
 
 from countersign.api.types import Meta, Mode, Reviewer, Subject, SubjectKind
 from countersign.policies.agent_tokens import NAME
-from countersign.policies.shards import SHARD_NAMES
+from countersign.policies.shards import MAX_SHARD_NAMES
 from tests.policies._cluster import (
     ADMIN,
+    AGENT_LABELS,
     ALICE,
     DEFAULT,
     DEPLOYER,
     IDENTITIES,
     KIRO,
-    MARKED,
     ROGUE,
     SITE,
 )
-from tests.support.admission import Ask, paid_for, refusals
-from tests.support.agent_rules import guards
-from tests.support.objects import account, identity
+from tests.support.admission import (
+    SimulatedRequest,
+    collect_denials,
+    list_matching_admission_objects,
+)
+from tests.support.agent_rules import compile_admission_objects
+from tests.support.objects import build_account_subject, build_identity
 
 BOB, CAROL = "bob@example.com", "carol@example.com"
 REVIEWERS = (
@@ -32,27 +36,33 @@ REVIEWERS = (
 KUBELET = "system:node:worker-1"
 
 
-def built(*identities, reviewers=REVIEWERS):
+def build_token_policies(*identities, reviewers=REVIEWERS):
     return tuple(
         guard
-        for guard in guards(SITE, identities or IDENTITIES, (DEFAULT,), reviewers)
+        for guard in compile_admission_objects(
+            SITE, identities or IDENTITIES, (DEFAULT,), reviewers
+        )
         if guard.name == NAME
     )
 
 
-ALL = built()
+ALL = build_token_policies()
 
 
-def token(user, name, place="agents"):
-    return Ask(user, "CREATE", "serviceaccounts/token", {"spec": {}}, namespace=place, name=name)
+def build_token_request(user, name, place="agents"):
+    return SimulatedRequest(
+        user, "CREATE", "serviceaccounts/token", {"spec": {}}, namespace=place, name=name
+    )
 
 
-def secret(user, account, operation="CREATE", kind="kubernetes.io/service-account-token"):
+def build_token_secret_request(
+    user, account, operation="CREATE", kind="kubernetes.io/service-account-token"
+):
     body = {
         "metadata": {"name": "x", "annotations": {"kubernetes.io/service-account.name": account}},
         "type": kind,
     }
-    return Ask(
+    return SimulatedRequest(
         user,
         operation,
         "secrets",
@@ -63,58 +73,69 @@ def secret(user, account, operation="CREATE", kind="kubernetes.io/service-accoun
     )
 
 
-def test_a_reviewer_gets_no_token_of_anothers_agent():
+def test_reviewer_is_denied_tokens_of_agents_they_do_not_sponsor():
     for asked in (
-        token(BOB, "kiro"),
-        token(CAROL, "rogue"),
-        secret(BOB, "kiro"),
-        secret(BOB, "kiro", "UPDATE"),
+        build_token_request(BOB, "kiro"),
+        build_token_request(CAROL, "rogue"),
+        build_token_secret_request(BOB, "kiro"),
+        build_token_secret_request(BOB, "kiro", "UPDATE"),
     ):
-        [said] = refusals(ALL, asked)
+        [said] = collect_denials(ALL, asked)
         assert "Ask a sponsor of this agent" in said
 
 
-def test_a_sponsor_does_under_each_username():
+def test_sponsor_gets_agent_tokens_under_any_of_their_usernames():
     for asked in (
-        token(ALICE, "kiro"),
-        token("alice-admin", "kiro"),
-        token(BOB, "rogue"),
-        secret(ALICE, "kiro"),
+        build_token_request(ALICE, "kiro"),
+        build_token_request("alice-admin", "kiro"),
+        build_token_request(BOB, "rogue"),
+        build_token_secret_request(ALICE, "kiro"),
     ):
-        assert refusals(ALL, asked) == []
+        assert collect_denials(ALL, asked) == []
 
 
-def test_a_sponsor_may_be_named_by_a_username():
+def test_sponsor_can_be_named_by_username():
     by_username = replace(IDENTITIES[0], sponsors=("alice-admin",))
-    assert refusals(built(by_username), token(ALICE, "kiro")) == []
-    assert refusals(built(by_username), token(BOB, "kiro"))
+    assert (
+        collect_denials(build_token_policies(by_username), build_token_request(ALICE, "kiro")) == []
+    )
+    assert collect_denials(build_token_policies(by_username), build_token_request(BOB, "kiro"))
 
 
-def test_a_reviewer_in_other_letters_is_the_same_person():
+def test_reviewer_usernames_match_case_insensitively():
     shouted = replace(IDENTITIES[0], sponsors=("Alice-Admin",))
-    assert refusals(built(shouted), token(ALICE.title(), "kiro")) == []
-    assert refusals(built(shouted), token(BOB.title(), "kiro"))
+    assert (
+        collect_denials(build_token_policies(shouted), build_token_request(ALICE.title(), "kiro"))
+        == []
+    )
+    assert collect_denials(build_token_policies(shouted), build_token_request(BOB.title(), "kiro"))
 
 
 @pytest.mark.parametrize("user", [ADMIN, DEPLOYER, KIRO, KUBELET, "somebody@example.com"])
-def test_nobody_else_is_refused(user):
-    assert refusals(ALL, token(user, "kiro")) == refusals(ALL, secret(user, "kiro")) == []
+def test_non_reviewers_are_not_denied_agent_tokens(user):
+    assert (
+        collect_denials(ALL, build_token_request(user, "kiro"))
+        == collect_denials(ALL, build_token_secret_request(user, "kiro"))
+        == []
+    )
 
 
-def test_other_accounts_and_other_secrets():
+def test_reviewers_may_get_non_agent_tokens_and_create_opaque_secrets():
     for asked in (
-        token(BOB, "builder"),
-        secret(BOB, "builder"),
-        secret(BOB, "kiro", kind="Opaque"),
+        build_token_request(BOB, "builder"),
+        build_token_secret_request(BOB, "builder"),
+        build_token_secret_request(BOB, "kiro", kind="Opaque"),
     ):
-        assert refusals(ALL, asked) == []
+        assert collect_denials(ALL, asked) == []
 
 
-def test_only_namespaces_with_agents_pay():
-    whole = guards(SITE, IDENTITIES, (DEFAULT,), REVIEWERS)
-    assert NAME in paid_for(whole, token(KUBELET, "default"))
-    assert NAME not in paid_for(whole, token(KUBELET, "default", "shop"))
-    assert built(IDENTITIES[2]) == built(reviewers=()) == ()
+def test_token_policy_is_evaluated_only_in_namespaces_with_agents():
+    whole = compile_admission_objects(SITE, IDENTITIES, (DEFAULT,), REVIEWERS)
+    assert NAME in list_matching_admission_objects(whole, build_token_request(KUBELET, "default"))
+    assert NAME not in list_matching_admission_objects(
+        whole, build_token_request(KUBELET, "default", "shop")
+    )
+    assert build_token_policies(IDENTITIES[2]) == build_token_policies(reviewers=()) == ()
 
 
 @pytest.mark.parametrize(
@@ -129,46 +150,57 @@ def test_only_namespaces_with_agents_pay():
         Subject(SubjectKind.GROUP, "system:serviceaccounts"),
     ],
 )
-def test_however_the_account_is_known(subject):
-    whole = built(identity("all", subject))
-    assert refusals(whole, token(BOB, "kiro"))
-    assert refusals(whole, token(ALICE, "kiro")) == []
-    assert refusals(whole, secret(BOB, "kiro", kind="Opaque")) == [], (
+def test_token_policy_applies_for_every_kind_of_agent_subject(subject):
+    whole = build_token_policies(build_identity("all", subject))
+    assert collect_denials(whole, build_token_request(BOB, "kiro"))
+    assert collect_denials(whole, build_token_request(ALICE, "kiro")) == []
+    assert collect_denials(whole, build_token_secret_request(BOB, "kiro", kind="Opaque")) == [], (
         "a Secret without a token is nobody's account"
     )
 
 
-def test_sponsor_of_one_of_its_identities_is_enough():
-    """None of its sponsors can sign for it (docs/rules.md), whichever identity names them."""
-    whole = built(IDENTITIES[0], identity("fleet", account("agents", "*"), sponsors=("bob",)))
-    assert refusals(whole, token(BOB, "kiro")) == refusals(whole, token(ALICE, "kiro")) == []
-    assert refusals(whole, token(CAROL, "kiro"))
+def test_sponsoring_one_of_an_accounts_identities_allows_its_token():
+    """No sponsor of the account can approve its requests (docs/rules.md), whichever identity names
+    them.
+    """
+    whole = build_token_policies(
+        IDENTITIES[0],
+        build_identity("fleet", build_account_subject("agents", "*"), sponsors=("bob",)),
+    )
+    assert (
+        collect_denials(whole, build_token_request(BOB, "kiro"))
+        == collect_denials(whole, build_token_request(ALICE, "kiro"))
+        == []
+    )
+    assert collect_denials(whole, build_token_request(CAROL, "kiro"))
 
 
-def test_while_nothing_is_enforced_it_only_warns():
-    trial = guards(SITE, IDENTITIES, (replace(DEFAULT, mode=Mode.AUDIT),), REVIEWERS)
+def test_token_policy_only_warns_when_no_environment_enforces():
+    trial = compile_admission_objects(
+        SITE, IDENTITIES, (replace(DEFAULT, mode=Mode.AUDIT),), REVIEWERS
+    )
     [binding] = [guard for guard in trial if guard.name == NAME and guard.kind.endswith("Binding")]
     assert binding.body["spec"]["validationActions"] == ["Warn", "Audit"]
 
 
-def test_of_very_many_agents_and_reviewers():
+def test_token_policy_scales_to_thousands_of_agents_and_reviewers():
     many = [
-        identity(f"a{index:05}", sponsors=("alice", f"r{index % 3000}"))
-        for index in range(SHARD_NAMES * 4)
+        build_identity(f"a{index:05}", sponsors=("alice", f"r{index % 3000}"))
+        for index in range(MAX_SHARD_NAMES * 4)
     ]
     people = (
         *REVIEWERS,
         *(Reviewer(Meta(f"r{index}"), (f"reviewer-{index}@example.com",)) for index in range(3000)),
     )
-    whole = built(*many, reviewers=people)
-    last = f"a{SHARD_NAMES * 4 - 1:05}"
+    whole = build_token_policies(*many, reviewers=people)
+    last = f"a{MAX_SHARD_NAMES * 4 - 1:05}"
     assert (
-        refusals(whole, token(ALICE, last))
-        == refusals(whole, token("reviewer-2999@example.com", last))
+        collect_denials(whole, build_token_request(ALICE, last))
+        == collect_denials(whole, build_token_request("reviewer-2999@example.com", last))
         == []
     )
-    assert refusals(whole, token(BOB, last))
-    assert refusals(whole, token(KUBELET, last)) == []
+    assert collect_denials(whole, build_token_request(BOB, last))
+    assert collect_denials(whole, build_token_request(KUBELET, last)) == []
     [spec] = [guard.body["spec"] for guard in whole if not guard.kind.endswith("Binding")]
     assert (
         max(
@@ -180,40 +212,42 @@ def test_of_very_many_agents_and_reviewers():
     assert len(json.dumps(spec)) < 1_500_000
 
 
-# --- agents as other agents -------------------------------------------------------------------
+# --- agents acting as other agents ---
 
 
-def borrowing(*identities):
-    return guards(SITE, identities or IDENTITIES, (DEFAULT,))
+def build_all_policies(*identities):
+    return compile_admission_objects(SITE, identities or IDENTITIES, (DEFAULT,))
 
 
-def pod(user, account):
+def build_pod_request(user, account):
     body = {
-        "metadata": {"name": "x", "labels": MARKED},
+        "metadata": {"name": "x", "labels": AGENT_LABELS},
         "spec": {"serviceAccountName": account, "containers": []},
     }
-    return Ask(user, "CREATE", "pods", body, namespace="agents", name="x")
+    return SimulatedRequest(user, "CREATE", "pods", body, namespace="agents", name="x")
 
 
-@pytest.mark.parametrize("ask", [token, secret, pod])
-def test_an_agent_becomes_no_other(ask):
-    built = borrowing()
+@pytest.mark.parametrize(
+    "ask", [build_token_request, build_token_secret_request, build_pod_request]
+)
+def test_agent_cannot_act_as_another_agent(ask):
+    built = build_all_policies()
     for user, name in ((KIRO, "kiro"), (ROGUE, "rogue"), (KIRO, "builder"), (ROGUE, "builder")):
-        assert refusals(built, ask(user, name)) == []
+        assert collect_denials(built, ask(user, name)) == []
     for user, name in ((ROGUE, "kiro"), (KIRO, "rogue")):
-        [said] = refusals(built, ask(user, name))
+        [said] = collect_denials(built, ask(user, name))
         assert "could then approve their own agent" in said
     for user in (ADMIN, ALICE, BOB, DEPLOYER, KUBELET):
-        assert refusals(built, ask(user, "kiro")) == []
+        assert collect_denials(built, ask(user, "kiro")) == []
 
 
-def test_accounts_of_one_identity_are_one_agent():
+def test_serviceaccounts_of_one_identity_count_as_one_agent():
     both = replace(IDENTITIES[0], subjects=(*IDENTITIES[0].subjects, *IDENTITIES[1].subjects))
     assert (
-        refusals(borrowing(both), token(ROGUE, "kiro"))
-        == refusals(borrowing(both), token(KIRO, "rogue"))
+        collect_denials(build_all_policies(both), build_token_request(ROGUE, "kiro"))
+        == collect_denials(build_all_policies(both), build_token_request(KIRO, "rogue"))
         == []
     )
-    assert refusals(borrowing(both, IDENTITIES[1]), token(ROGUE, "kiro")), (
-        "others may sign for rogue as what else it is"
-    )
+    assert collect_denials(
+        build_all_policies(both, IDENTITIES[1]), build_token_request(ROGUE, "kiro")
+    ), "others may sign for rogue as what else it is"

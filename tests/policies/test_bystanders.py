@@ -1,12 +1,13 @@
-"""Who is no agent pays for no guard: the API server converts all objects of a request for each
-policy that matches it, before it looks at who asks.
+"""Our admission objects must not slow down requesters who are not agents. For each policy that
+matches a request, the API server converts all of the request's objects before it checks who the
+requester is.
 """
 
 import pytest
 
 from countersign.api.names import LABEL_AGENT
-from tests.policies._cluster import AGENTS_ONLY, ALICE, RBAC, thing
-from tests.support.admission import Ask, paid_for
+from tests.policies._cluster import AGENTS_ONLY, ALICE, RBAC, build_object
+from tests.support.admission import SimulatedRequest, list_matching_admission_objects
 
 COORDINATION, NETWORKING, AUTHORIZATION = (
     "coordination.k8s.io",
@@ -21,19 +22,19 @@ ORDINARY = [
     ("argoproj.io", "appprojects"),
     ("cert-manager.io", "certificates"),
 ]
-RUNS = [
+WORKLOAD_KINDS = [
     *(("", kind) for kind in ("pods", "replicationcontrollers")),
     *(("apps", kind) for kind in ("deployments", "daemonsets", "replicasets")),
     *(("batch", kind) for kind in ("jobs", "cronjobs")),
     ("autoscaling", "horizontalpodautoscalers"),
 ]
-HELD = [
+PROTECTED_KINDS = [
     ("", "services"),
     (NETWORKING, "ingresses"),
     *(("apps", kind) for kind in ("deployments", "daemonsets")),
     ("batch", "cronjobs"),
 ]
-ALWAYS = [
+FREQUENT_REQUESTS = [
     ("UPDATE", "", "pods/status"),
     ("UPDATE", "", "nodes/status"),
     ("UPDATE", "apps", "replicasets/status"),
@@ -43,13 +44,13 @@ ALWAYS = [
 ]
 
 
-def asked(operation, group, resource):
-    old = None if operation == "CREATE" else thing()
-    return Ask(
+def build_human_request(operation, group, resource):
+    old = None if operation == "CREATE" else build_object()
+    return SimulatedRequest(
         ALICE,
         operation,
         resource,
-        object=None if operation == "DELETE" else thing(),
+        object=None if operation == "DELETE" else build_object(),
         old=old,
         group=group,
         namespace="shop",
@@ -60,26 +61,33 @@ def asked(operation, group, resource):
     ("operation", "group", "resource"),
     [
         *((operation, *kind) for operation in ("CREATE", "UPDATE", "DELETE") for kind in ORDINARY),
-        *ALWAYS,
+        *FREQUENT_REQUESTS,
     ],
 )
-def test_neither_what_makes_no_pods_nor_what_goes_on_all_the_time_matches_a_guard(
+def test_non_workload_and_high_frequency_requests_match_no_admission_object(
     operation, group, resource
 ):
-    assert paid_for(AGENTS_ONLY, asked(operation, group, resource)) == []
+    assert (
+        list_matching_admission_objects(
+            AGENTS_ONLY, build_human_request(operation, group, resource)
+        )
+        == []
+    )
 
 
 @pytest.mark.parametrize("operation", ["CREATE", "UPDATE", "DELETE"])
-@pytest.mark.parametrize(("group", "resource"), sorted({*RUNS, *HELD}))
-def test_what_runs_or_is_reached_matches_the_label_and_its_rare_deletion_the_webhook_too(
+@pytest.mark.parametrize(("group", "resource"), sorted({*WORKLOAD_KINDS, *PROTECTED_KINDS}))
+def test_workloads_and_routes_match_only_the_label_policy_and_on_delete_the_webhook(
     operation, group, resource
 ):
     webhook = (
         ["agents-0.kube-countersign.dev"]
-        if operation == "DELETE" and (group, resource) in HELD
+        if operation == "DELETE" and (group, resource) in PROTECTED_KINDS
         else []
     )
-    assert paid_for(AGENTS_ONLY, asked(operation, group, resource)) == [
+    assert list_matching_admission_objects(
+        AGENTS_ONLY, build_human_request(operation, group, resource)
+    ) == [
         "countersign-label",
         *webhook,
     ]
@@ -90,21 +98,28 @@ def test_what_runs_or_is_reached_matches_the_label_and_its_rare_deletion_the_web
     ("group", "resource"),
     [("", "persistentvolumeclaims"), ("apps", "statefulsets"), (RBAC, "rolebindings")],
 )
-def test_what_holds_data_or_gives_rights_matches_two_at_most(operation, group, resource):
-    assert len(paid_for(AGENTS_ONLY, asked(operation, group, resource))) <= 2
+def test_storage_and_rbac_writes_match_at_most_two_admission_objects(operation, group, resource):
+    assert (
+        len(
+            list_matching_admission_objects(
+                AGENTS_ONLY, build_human_request(operation, group, resource)
+            )
+        )
+        <= 2
+    )
 
 
-@pytest.mark.parametrize(("group", "resource"), HELD)
-def test_the_status_of_what_is_held_matches_one(group, resource):
-    """It takes owners too, and whoever deletes an owner deletes the object."""
-    assert paid_for(AGENTS_ONLY, asked("UPDATE", group, f"{resource}/status")) == [
-        "agents-data.kube-countersign.dev"
-    ]
+@pytest.mark.parametrize(("group", "resource"), PROTECTED_KINDS)
+def test_status_update_of_a_protected_kind_matches_only_one_webhook(group, resource):
+    """A status update can also set ownerReferences, and deleting an owner deletes the object."""
+    assert list_matching_admission_objects(
+        AGENTS_ONLY, build_human_request("UPDATE", group, f"{resource}/status")
+    ) == ["agents-data.kube-countersign.dev"]
 
 
-def test_nobodys_request_is_held_against_a_policys_selectors():
-    """The API server parses a policy's for each request, whatever its kind, and a binding's only
-    where the policy's rules match.
+def test_policies_have_no_namespace_or_object_selectors():
+    """The API server parses a policy's selectors for every request of any kind, but a binding's
+    selectors only if the policy's rules match.
     """
     frames = [
         guard.body["spec"]["matchConstraints"]
@@ -115,10 +130,12 @@ def test_nobodys_request_is_held_against_a_policys_selectors():
     assert not [frame for frame in frames if frame["namespaceSelector"] or frame["objectSelector"]]
 
 
-def test_what_an_agent_has_written_is_looked_at_by_those_that_hold_agents():
-    """So the count above is one of what people write, not of guards that match nothing."""
-    written = thing(labels={LABEL_AGENT: "kiro"})
-    ask = Ask(
+def test_object_with_the_agent_label_matches_the_label_policy():
+    """This control shows that the counts above are low because people wrote the objects, not
+    because the policies match nothing.
+    """
+    written = build_object(labels={LABEL_AGENT: "kiro"})
+    ask = SimulatedRequest(
         ALICE, "UPDATE", "rolebindings", object=written, old=written, group=RBAC, namespace="shop"
     )
-    assert "countersign-label" in paid_for(AGENTS_ONLY, ask)
+    assert "countersign-label" in list_matching_admission_objects(AGENTS_ONLY, ask)

@@ -1,5 +1,5 @@
-"""What the compiled guards say to a request, by a simulation of the API server's admission
-(tests/support/admission.py).
+"""Which requests the compiled webhook configuration matches, checked with a simulation of the API
+server's admission (tests/support/admission.py).
 """
 
 from dataclasses import replace
@@ -7,9 +7,9 @@ from typing import ClassVar
 
 import pytest
 
-from countersign.api.data_owners import Observed
+from countersign.api.data_owners import ObservedOwners
 from countersign.api.names import GROUP, LABEL_PROTECTED
-from countersign.api.protection_levels import level_of
+from countersign.api.protection_levels import compute_protected_label
 from countersign.api.types import (
     GroupResource,
     Meta,
@@ -21,6 +21,7 @@ from countersign.api.types import (
 )
 from tests.policies._cluster import (
     ADMIN,
+    AGENT_LABELS,
     AGENTS_ONLY,
     ALICE,
     COLLECTOR,
@@ -30,23 +31,22 @@ from tests.policies._cluster import (
     GOLD,
     IDENTITIES,
     KIRO,
-    MARKED,
     NAMESPACE_CONTROLLER,
     OPERATOR,
     PAYMENTS,
     PROD,
     ROGUE,
     SITE,
-    configuration,
-    deleting,
-    namespace,
-    thing,
+    build_delete_request,
+    build_namespace,
+    build_object,
+    find_webhook_configuration,
 )
 from tests.support import objects
-from tests.support.admission import Ask, reached
-from tests.support.agent_rules import guards
+from tests.support.admission import SimulatedRequest, list_called_webhooks
+from tests.support.agent_rules import compile_admission_objects
 
-AGENTS_AND_PEOPLE = guards(SITE, IDENTITIES, (DEFAULT, PAYMENTS))
+AGENTS_AND_PEOPLE = compile_admission_objects(SITE, IDENTITIES, (DEFAULT, PAYMENTS))
 
 
 class TestWhatReachesTheWebhook:
@@ -66,67 +66,87 @@ class TestWhatReachesTheWebhook:
             ("system:kube-controller-manager", (), [], []),
         ],
     )
-    def test_a_namespace_under_people_and_one_under_everyone(self, user, groups, people, everyone):
+    def test_namespace_deletion_reaches_the_webhook_according_to_protect_from(
+        self, user, groups, people, everyone
+    ):
         assert (
-            reached(
-                configuration(), deleting(user, "namespaces", namespace(labels=PROD), groups=groups)
+            list_called_webhooks(
+                find_webhook_configuration(),
+                build_delete_request(
+                    user, "namespaces", build_namespace(labels=PROD), groups=groups
+                ),
             )
             == people
         )
         assert (
-            reached(
-                configuration(),
-                deleting(user, "namespaces", namespace("x", {"tier": "gold"}), groups=groups),
+            list_called_webhooks(
+                find_webhook_configuration(),
+                build_delete_request(
+                    user, "namespaces", build_namespace("x", {"tier": "gold"}), groups=groups
+                ),
             )
             == everyone
         )
 
-    def test_built_in_controllers_never_do_even_where_an_identity_names_them(self):
-        everybody = objects.identity("everybody", Subject(SubjectKind.USER, "system:*"))
-        built = guards(SITE, (everybody,), (DEFAULT, PAYMENTS, GOLD))
+    def test_built_in_controllers_skip_the_webhook_even_if_an_identity_names_them(self):
+        everybody = objects.build_identity("everybody", Subject(SubjectKind.USER, "system:*"))
+        built = compile_admission_objects(SITE, (everybody,), (DEFAULT, PAYMENTS, GOLD))
         for user in (NAMESPACE_CONTROLLER, COLLECTOR, "system:kube-controller-manager"):
             assert (
-                reached(
-                    configuration(built),
-                    deleting(user, "namespaces", namespace(labels={"tier": "gold"})),
+                list_called_webhooks(
+                    find_webhook_configuration(built),
+                    build_delete_request(
+                        user, "namespaces", build_namespace(labels={"tier": "gold"})
+                    ),
                 )
                 == []
             )
-        assert reached(configuration(built), deleting(DEPLOYER, "namespaces", namespace())) == [
-            "agents-0"
-        ]
+        assert list_called_webhooks(
+            find_webhook_configuration(built),
+            build_delete_request(DEPLOYER, "namespaces", build_namespace()),
+        ) == ["agents-0"]
 
     @pytest.mark.parametrize(
         "labels",
         [None, {}, {"team": "payments"}, {"tier": "prod"}, {"team": "payments", "tier": "dev"}],
     )
-    def test_people_elsewhere_never_do(self, labels):
+    def test_people_skip_the_webhook_in_namespaces_not_protected_from_them(self, labels):
         assert (
-            reached(configuration(), deleting(ALICE, "namespaces", namespace(labels=labels))) == []
+            list_called_webhooks(
+                find_webhook_configuration(),
+                build_delete_request(ALICE, "namespaces", build_namespace(labels=labels)),
+            )
+            == []
         )
-        assert reached(configuration(), deleting(KIRO, "namespaces", namespace(labels=labels))) == [
-            "agents-0"
-        ]
+        assert list_called_webhooks(
+            find_webhook_configuration(),
+            build_delete_request(KIRO, "namespaces", build_namespace(labels=labels)),
+        ) == ["agents-0"]
 
-    def test_of_writes_to_a_status_only_the_operators_heartbeat(self):
-        """The status itself is written while the webhook is down, too."""
-        beats = Ask(
+    def test_heartbeat_is_the_only_environment_status_write_that_reaches_the_webhook(self):
+        """Real status updates must also succeed while the webhook is down."""
+        beats = SimulatedRequest(
             OPERATOR,
             "UPDATE",
             "protectedenvironments/status",
-            object=thing(),
-            old=thing(),
+            object=build_object(),
+            old=build_object(),
             group=GROUP,
             dry_run=True,
         )
-        assert reached(configuration(), beats) == ["heartbeat"]
-        assert reached(configuration(), replace(beats, dry_run=False)) == []
-        assert reached(configuration(), replace(beats, user=ADMIN)) == []
-
-    def test_an_excluded_namespace_is_free_to_people(self):
+        assert list_called_webhooks(find_webhook_configuration(), beats) == ["heartbeat"]
         assert (
-            reached(
-                configuration(), deleting(ALICE, "namespaces", namespace("payments-scratch", PROD))
+            list_called_webhooks(find_webhook_configuration(), replace(beats, dry_run=False)) == []
+        )
+        assert list_called_webhooks(find_webhook_configuration(), replace(beats, user=ADMIN)) == []
+
+    def test_people_skip_the_webhook_in_an_excluded_namespace(self):
+        assert (
+            list_called_webhooks(
+                find_webhook_configuration(),
+                build_delete_request(
+                    ALICE, "namespaces", build_namespace("payments-scratch", PROD)
+                ),
             )
             == []
         )
@@ -143,9 +163,13 @@ class TestWhatReachesTheWebhook:
             ("reviewers", GROUP, ""),
         ],
     )
-    def test_an_agents_deletions(self, resource, group, place):
-        ask = deleting(KIRO, resource, thing(spec={}), group=group, namespace=place)
-        assert reached(configuration(AGENTS_AND_PEOPLE), ask) == ["agents-0"]
+    def test_agents_deletions_of_protected_kinds_reach_the_webhook(self, resource, group, place):
+        ask = build_delete_request(
+            KIRO, resource, build_object(spec={}), group=group, namespace=place
+        )
+        assert list_called_webhooks(find_webhook_configuration(AGENTS_AND_PEOPLE), ask) == [
+            "agents-0"
+        ]
 
     @pytest.mark.parametrize(
         ("operation", "resource"),
@@ -157,9 +181,9 @@ class TestWhatReachesTheWebhook:
             ("DELETE", "secrets"),
         ],
     )
-    def test_an_agents_ordinary_writes_never_do(self, operation, resource):
-        tree = namespace(labels=PROD)
-        ask = Ask(
+    def test_agents_ordinary_writes_skip_the_webhook(self, operation, resource):
+        tree = build_namespace(labels=PROD)
+        ask = SimulatedRequest(
             KIRO,
             operation,
             resource,
@@ -167,27 +191,27 @@ class TestWhatReachesTheWebhook:
             old=None if operation == "CREATE" else tree,
             namespace="payments",
         )
-        assert reached(configuration(), ask) == []
+        assert list_called_webhooks(find_webhook_configuration(), ask) == []
 
     @pytest.mark.parametrize(
         "resource", ["clusters.postgresql.cnpg.io", "rabbitmqclusters.rabbitmq.com"]
     )
-    def test_known_kinds_that_own_data(self, resource):
+    def test_deleting_a_known_data_owner_kind_reaches_the_webhook(self, resource):
         plural, _, group = resource.partition(".")
         for user, level, entries in (
             (KIRO, "Agents", ["agents-0"]),
             (ALICE, "People", ["people-inside"]),
             (ALICE, "Agents", []),
         ):
-            ask = deleting(
+            ask = build_delete_request(
                 user,
                 plural,
-                thing(uid="u"),
+                build_object(uid="u"),
                 group=group,
                 namespace="n",
                 home={LABEL_PROTECTED: level},
             )
-            assert reached(configuration(), ask) == entries
+            assert list_called_webhooks(find_webhook_configuration(), ask) == entries
 
     @pytest.mark.parametrize(
         ("spec", "options", "asked"),
@@ -216,45 +240,60 @@ class TestWhatReachesTheWebhook:
             ({}, {}, False),
         ],
     )
-    def test_a_stateful_set_that_takes_its_claims_along(self, spec, options, asked):
-        """Where environments protect data alone; else each is held."""
+    def test_statefulset_deletion_reaches_the_webhook_if_it_would_delete_pvcs(
+        self, spec, options, asked
+    ):
+        """This applies where environments have `protect: Data`. Otherwise every StatefulSet
+        deletion requires approval.
+        """
         environments = [replace(each, protect=Protect.DATA) for each in (DEFAULT, PAYMENTS)]
-        data = configuration(guards(SITE, IDENTITIES, environments))
-        ask = deleting(
+        data = find_webhook_configuration(compile_admission_objects(SITE, IDENTITIES, environments))
+        ask = build_delete_request(
             KIRO,
             "statefulsets",
-            thing(spec=spec, uid="u"),
+            build_object(spec=spec, uid="u"),
             group="apps",
             namespace="n",
             options=options,
         )
-        assert reached(data, ask) == (["agents-0"] if asked else [])
-        assert reached(data, replace(ask, user=ALICE, home={LABEL_PROTECTED: "Agents"})) == []
-        assert reached(data, replace(ask, user=ALICE, home={LABEL_PROTECTED: "People"})) == (
-            ["people-inside"] if asked else []
+        assert list_called_webhooks(data, ask) == (["agents-0"] if asked else [])
+        assert (
+            list_called_webhooks(data, replace(ask, user=ALICE, home={LABEL_PROTECTED: "Agents"}))
+            == []
         )
+        assert list_called_webhooks(
+            data, replace(ask, user=ALICE, home={LABEL_PROTECTED: "People"})
+        ) == (["people-inside"] if asked else [])
 
-    def test_what_the_operator_has_seen_to_own_data(self):
-        """Custom kinds as a whole; of everyday kinds single objects, and no rule for such a kind
-        while there is none.
+    def test_deleting_an_observed_data_owner_reaches_the_webhook(self):
+        """Custom kinds match as a whole. For common built-in kinds only the observed objects match,
+        and a kind without such objects gets no rule.
         """
         databases, config_maps = (
             GroupResource("example.com", "databases"),
             GroupResource("", "configmaps"),
         )
-        seen = Observed(frozenset({databases}), frozenset({(config_maps, "owner")}))
-        found = configuration(guards(replace(SITE, observed=seen), IDENTITIES, (DEFAULT,)))
-        assert reached(
-            found, deleting(KIRO, "databases", thing(uid="any"), group="example.com", namespace="n")
+        seen = ObservedOwners(frozenset({databases}), frozenset({(config_maps, "owner")}))
+        found = find_webhook_configuration(
+            compile_admission_objects(replace(SITE, observed=seen), IDENTITIES, (DEFAULT,))
+        )
+        assert list_called_webhooks(
+            found,
+            build_delete_request(
+                KIRO, "databases", build_object(uid="any"), group="example.com", namespace="n"
+            ),
         ) == ["agents-0"]
-        owner = deleting(KIRO, "configmaps", thing(uid="owner"), namespace="n")
-        assert reached(found, owner) == ["agents-0"]
-        assert reached(found, replace(owner, options={"propagationPolicy": "Orphan"})) == []
-        assert reached(found, replace(owner, old=thing(uid="other"))) == []
-        assert reached(found, replace(owner, user=ALICE)) == []
+        owner = build_delete_request(KIRO, "configmaps", build_object(uid="owner"), namespace="n")
+        assert list_called_webhooks(found, owner) == ["agents-0"]
+        assert (
+            list_called_webhooks(found, replace(owner, options={"propagationPolicy": "Orphan"}))
+            == []
+        )
+        assert list_called_webhooks(found, replace(owner, old=build_object(uid="other"))) == []
+        assert list_called_webhooks(found, replace(owner, user=ALICE)) == []
         assert not any(
             "configmaps" in rule["resources"]
-            for rule in configuration().body["webhooks"][0]["rules"]
+            for rule in find_webhook_configuration().body["webhooks"][0]["rules"]
         )
 
     @pytest.mark.parametrize(
@@ -273,17 +312,24 @@ class TestWhatReachesTheWebhook:
     @pytest.mark.parametrize(
         ("resource", "group"), [("persistentvolumeclaims", ""), ("rollouts", "argoproj.io")]
     )
-    def test_inside_a_namespace_its_level_counts(self, user, level, entries, resource, group):
+    def test_namespaced_deletion_is_matched_by_the_namespaces_protection_level(
+        self, user, level, entries, resource, group
+    ):
         if group and user == DEPLOYER:
-            entries = []  # no environment for Everyone lists applications
-        ask = deleting(
-            user, resource, thing(), group=group, namespace="n", home={LABEL_PROTECTED: level}
+            entries = []  # no environment with `protectFrom: Everyone` lists applications
+        ask = build_delete_request(
+            user,
+            resource,
+            build_object(),
+            group=group,
+            namespace="n",
+            home={LABEL_PROTECTED: level},
         )
-        assert reached(configuration(), ask) == entries
+        assert list_called_webhooks(find_webhook_configuration(), ask) == entries
 
     @pytest.mark.parametrize("sub", ["", "/status", "/finalize"])
-    def test_taking_a_namespace_out_of_its_environment(self, sub):
-        before, after = namespace(labels=PROD), namespace(labels={"team": "payments"})
+    def test_relabelling_a_namespace_out_of_its_environment_reaches_the_webhook(self, sub):
+        before, after = build_namespace(labels=PROD), build_namespace(labels={"team": "payments"})
         for user, entries in (
             (KIRO, ["agents-0", *(["agents-data"] if sub else [])]),
             (ALICE, ["people"]),
@@ -291,9 +337,9 @@ class TestWhatReachesTheWebhook:
             (NAMESPACE_CONTROLLER, []),
         ):
             assert (
-                reached(
-                    configuration(),
-                    Ask(user, "UPDATE", f"namespaces{sub}", object=after, old=before),
+                list_called_webhooks(
+                    find_webhook_configuration(),
+                    SimulatedRequest(user, "UPDATE", f"namespaces{sub}", object=after, old=before),
                 )
                 == entries
             )
@@ -302,76 +348,88 @@ class TestWhatReachesTheWebhook:
     @pytest.mark.parametrize(
         ("before", "after"), [(PROD, PROD), (PROD, {**PROD, "more": "labels"}), ({}, PROD)]
     )
-    def test_labels_that_take_it_out_of_none_never_do(self, before, after, user):
-        ask = Ask(
+    def test_relabelling_that_leaves_no_environment_skips_the_webhook(self, before, after, user):
+        ask = SimulatedRequest(
             user,
             "UPDATE",
             "namespaces",
-            object=namespace(labels=after),
-            old=namespace(labels=before),
+            object=build_namespace(labels=after),
+            old=build_namespace(labels=before),
         )
-        assert reached(configuration(), ask) == []
+        assert list_called_webhooks(find_webhook_configuration(), ask) == []
 
-    def test_a_persons_update_that_has_a_controller_delete_what_is_held_from_people(self):
+    def test_persons_update_that_makes_a_controller_delete_data_reaches_the_webhook(self):
         owner = {"apiVersion": "v1", "kind": "ConfigMap", "name": "mine", "uid": "1"}
         claimed, free = ({"claimRef": {"name": name, "uid": "1"}} for name in ("ledger", "ghost"))
 
-        def asked(user, resource, new, old, **more):
-            return reached(
-                configuration(), Ask(user, "UPDATE", resource, object=new, old=old, **more)
+        def match_update(user, resource, new, old, **more):
+            return list_called_webhooks(
+                find_webhook_configuration(),
+                SimulatedRequest(user, "UPDATE", resource, object=new, old=old, **more),
             )
 
         inside = {"namespace": "shop", "home": {LABEL_PROTECTED: "People"}}
-        home = namespace(labels=PROD)
+        home = build_namespace(labels=PROD)
         for resource, new, old, more, entry in (
             (
                 "persistentvolumeclaims",
-                thing(ownerReferences=[owner]),
-                thing(),
+                build_object(ownerReferences=[owner]),
+                build_object(),
                 inside,
                 "people-inside",
             ),
             (
                 "persistentvolumeclaims/status",
-                thing(ownerReferences=[owner]),
-                thing(),
+                build_object(ownerReferences=[owner]),
+                build_object(),
                 inside,
                 "people-inside",
             ),
             (
                 "rollouts",
-                thing(ownerReferences=[owner]),
-                thing(),
+                build_object(ownerReferences=[owner]),
+                build_object(),
                 {**inside, "group": "argoproj.io"},
                 "people-inside",
             ),
-            ("persistentvolumes", thing(spec=free), thing(spec=claimed), {}, "people"),
             (
                 "persistentvolumes",
-                thing(spec={"persistentVolumeReclaimPolicy": "Delete"}),
-                thing(spec={}),
+                build_object(spec=free),
+                build_object(spec=claimed),
+                {},
+                "people",
+            ),
+            (
+                "persistentvolumes",
+                build_object(spec={"persistentVolumeReclaimPolicy": "Delete"}),
+                build_object(spec={}),
                 {},
                 "people",
             ),
             ("namespaces/finalize", home, home, {}, "people"),
         ):
-            assert asked(ALICE, resource, new, old, **more) == [entry]
+            assert match_update(ALICE, resource, new, old, **more) == [entry]
             for other in (DEPLOYER, COLLECTOR):
-                assert asked(other, resource, new, old, **more) == []
+                assert match_update(other, resource, new, old, **more) == []
             if "finalize" not in resource:
-                assert asked(ALICE, resource, old, old, **more) == []
+                assert match_update(ALICE, resource, old, old, **more) == []
         elsewhere = {**inside, "home": {LABEL_PROTECTED: "Agents"}}
         assert (
-            asked(
+            match_update(
                 ALICE,
                 "persistentvolumeclaims",
-                thing(ownerReferences=[owner]),
-                thing(),
+                build_object(ownerReferences=[owner]),
+                build_object(),
                 **elsewhere,
             )
             == []
         )
-        assert asked(ALICE, "namespaces/finalize", namespace(labels={}), namespace(labels={})) == []
+        assert (
+            match_update(
+                ALICE, "namespaces/finalize", build_namespace(labels={}), build_namespace(labels={})
+            )
+            == []
+        )
 
     @pytest.mark.parametrize(
         ("policy", "entries"),
@@ -382,24 +440,26 @@ class TestWhatReachesTheWebhook:
             (None, []),
         ],
     )
-    def test_an_agents_stateful_set_that_says_claims_go(self, policy, entries):
+    def test_agents_statefulset_with_pvc_deletion_policy_reaches_the_webhook(self, policy, entries):
         spec = {"persistentVolumeClaimRetentionPolicy": policy} if policy else {}
-        asked = Ask(
+        asked = SimulatedRequest(
             KIRO,
             "CREATE",
             "statefulsets",
-            object=thing(spec=spec, labels=MARKED),
+            object=build_object(spec=spec, labels=AGENT_LABELS),
             group="apps",
             namespace="shop",
         )
-        assert reached(configuration(), asked) == entries
-        assert reached(configuration(), replace(asked, user=ALICE)) == []
+        assert list_called_webhooks(find_webhook_configuration(), asked) == entries
+        assert list_called_webhooks(find_webhook_configuration(), replace(asked, user=ALICE)) == []
 
-    def test_an_agents_autoscaler_of_a_stateful_set(self):
-        def asked(kind, most=3):
-            old = thing(spec={"scaleTargetRef": {"kind": "StatefulSet"}, "maxReplicas": 3})
-            new = thing(spec={"scaleTargetRef": {"kind": kind}, "maxReplicas": most}, labels=MARKED)
-            first = Ask(
+    def test_agents_autoscaler_for_a_statefulset_reaches_the_webhook(self):
+        def match_autoscaler(kind, most=3):
+            old = build_object(spec={"scaleTargetRef": {"kind": "StatefulSet"}, "maxReplicas": 3})
+            new = build_object(
+                spec={"scaleTargetRef": {"kind": kind}, "maxReplicas": most}, labels=AGENT_LABELS
+            )
+            first = SimulatedRequest(
                 KIRO,
                 "CREATE",
                 "horizontalpodautoscalers",
@@ -407,36 +467,44 @@ class TestWhatReachesTheWebhook:
                 group="autoscaling",
                 namespace="shop",
             )
-            found = reached(configuration(), replace(first, operation="UPDATE", old=old))
-            assert reached(configuration(), replace(first, user=ALICE)) == []
-            return [*reached(configuration(), first), *found]
+            found = list_called_webhooks(
+                find_webhook_configuration(), replace(first, operation="UPDATE", old=old)
+            )
+            assert (
+                list_called_webhooks(find_webhook_configuration(), replace(first, user=ALICE)) == []
+            )
+            return [*list_called_webhooks(find_webhook_configuration(), first), *found]
 
-        assert asked("Deployment") == []
-        assert asked("StatefulSet") == ["agents-claims"], "what changes nothing is not asked about"
-        assert asked("StatefulSet", 1) == ["agents-claims"] * 2
+        assert match_autoscaler("Deployment") == []
+        assert match_autoscaler("StatefulSet") == ["agents-claims"], (
+            "what changes nothing is not asked about"
+        )
+        assert match_autoscaler("StatefulSet", 1) == ["agents-claims"] * 2
 
-    def test_an_autoscalers_annotation_scales_too(self):
-        """KEDA: autoscaling.keda.sh/paused-replicas."""
+    def test_agents_change_to_an_autoscalers_annotations_reaches_the_webhook(self):
+        """KEDA scales by the annotation autoscaling.keda.sh/paused-replicas."""
         spec = {"scaleTargetRef": {"kind": "StatefulSet", "name": "db"}}
         old, new = (
-            thing(spec=spec),
-            thing(
-                spec=spec, labels=MARKED, annotations={"autoscaling.keda.sh/paused-replicas": "0"}
+            build_object(spec=spec),
+            build_object(
+                spec=spec,
+                labels=AGENT_LABELS,
+                annotations={"autoscaling.keda.sh/paused-replicas": "0"},
             ),
         )
-        asked = Ask(
+        asked = SimulatedRequest(
             KIRO, "UPDATE", "scaledobjects", object=new, old=old, group="keda.sh", namespace="shop"
         )
-        assert reached(configuration(), asked) == ["agents-claims"]
+        assert list_called_webhooks(find_webhook_configuration(), asked) == ["agents-claims"]
 
-    def test_an_agents_scaling_of_a_stateful_set_to_fewer(self):
-        def asked(user, before, after):
+    def test_agent_scaling_down_a_statefulset_reaches_the_webhook(self):
+        def match_scaling(user, before, after):
             old, new = (
-                thing(spec={"replicas": count} if count else {}) for count in (before, after)
+                build_object(spec={"replicas": count} if count else {}) for count in (before, after)
             )
-            return reached(
-                configuration(),
-                Ask(
+            return list_called_webhooks(
+                find_webhook_configuration(),
+                SimulatedRequest(
                     user,
                     "UPDATE",
                     "statefulsets/scale",
@@ -447,21 +515,26 @@ class TestWhatReachesTheWebhook:
                 ),
             )
 
-        assert asked(KIRO, 3, 1) == asked(KIRO, 1, 0) == ["agents-0"]
-        assert asked(KIRO, 1, 3) == asked(KIRO, 0, 0) == asked(ALICE, 3, 1) == []
+        assert match_scaling(KIRO, 3, 1) == match_scaling(KIRO, 1, 0) == ["agents-0"]
+        assert (
+            match_scaling(KIRO, 1, 3)
+            == match_scaling(KIRO, 0, 0)
+            == match_scaling(ALICE, 3, 1)
+            == []
+        )
 
-    def test_an_agents_scaling_to_zero(self):
-        """The subresource shows no label, and leaves zero out."""
+    def test_agent_scaling_to_zero_reaches_the_webhook(self):
+        """The scale subresource carries no labels, and omits `replicas` when it is zero."""
 
-        def asked(user, before, after, sub="/scale", home="shop"):
+        def match_scaling(user, before, after, sub="/scale", home="shop"):
             old, new = (
-                thing(
+                build_object(
                     spec={"replicas": count} if count or not sub else {},
-                    labels={} if sub else MARKED,
+                    labels={} if sub else AGENT_LABELS,
                 )
                 for count in (before, after)
             )
-            ask = Ask(
+            ask = SimulatedRequest(
                 user,
                 "UPDATE",
                 f"deployments{sub}",
@@ -470,47 +543,54 @@ class TestWhatReachesTheWebhook:
                 group="apps",
                 namespace=home,
             )
-            return reached(configuration(AGENTS_ONLY), ask)
+            return list_called_webhooks(find_webhook_configuration(AGENTS_ONLY), ask)
 
-        assert asked(KIRO, 3, 0) == ["agents-scaling"]
-        assert asked(KIRO, 3, 0, home="kube-system") == ["agents-scaling-system"]
-        assert asked(KIRO, 3, 0, sub="") == ["agents-claims"]
+        assert match_scaling(KIRO, 3, 0) == ["agents-scaling"]
+        assert match_scaling(KIRO, 3, 0, home="kube-system") == ["agents-scaling-system"]
+        assert match_scaling(KIRO, 3, 0, sub="") == ["agents-claims"]
         assert (
-            asked(KIRO, 3, 1)
-            == asked(KIRO, 0, 0)
-            == asked(ALICE, 3, 0)
-            == asked(KIRO, 3, 1, sub="")
+            match_scaling(KIRO, 3, 1)
+            == match_scaling(KIRO, 0, 0)
+            == match_scaling(ALICE, 3, 0)
+            == match_scaling(KIRO, 3, 1, sub="")
             == []
         )
 
-    def test_a_service_that_gives_up_its_load_balancers_address(self):
-        def asked(user, before, after, address="203.0.113.9", **more):
-            old, new = (thing(spec={"type": kind}, labels=MARKED) for kind in (before, after))
+    def test_service_update_that_releases_a_load_balancer_reaches_the_webhook(self):
+        def match_service_update(user, before, after, address="203.0.113.9", **more):
+            old, new = (
+                build_object(spec={"type": kind}, labels=AGENT_LABELS) for kind in (before, after)
+            )
             old["status"] = {"loadBalancer": {"ingress": [{"ip": address}]} if address else {}}
-            return reached(
-                configuration(),
-                Ask(user, "UPDATE", "services", object=new, old=old, namespace="shop", **more),
+            return list_called_webhooks(
+                find_webhook_configuration(),
+                SimulatedRequest(
+                    user, "UPDATE", "services", object=new, old=old, namespace="shop", **more
+                ),
             )
 
-        assert asked(KIRO, "LoadBalancer", "ClusterIP") == ["agents-claims"]
-        assert asked(ALICE, "LoadBalancer", "ClusterIP", home={LABEL_PROTECTED: "People"}) == [
-            "people-inside"
-        ]
+        assert match_service_update(KIRO, "LoadBalancer", "ClusterIP") == ["agents-claims"]
+        assert match_service_update(
+            ALICE, "LoadBalancer", "ClusterIP", home={LABEL_PROTECTED: "People"}
+        ) == ["people-inside"]
         assert (
-            asked(ALICE, "LoadBalancer", "ClusterIP")
-            == asked(DEPLOYER, "LoadBalancer", "ClusterIP")
+            match_service_update(ALICE, "LoadBalancer", "ClusterIP")
+            == match_service_update(DEPLOYER, "LoadBalancer", "ClusterIP")
             == []
         )
         assert (
-            asked(KIRO, "LoadBalancer", "LoadBalancer")
-            == asked(KIRO, "ClusterIP", "LoadBalancer")
+            match_service_update(KIRO, "LoadBalancer", "LoadBalancer")
+            == match_service_update(KIRO, "ClusterIP", "LoadBalancer")
             == []
         )
-        assert asked(KIRO, "LoadBalancer", "NodePort", address="") == [], "it never got one"
+        assert match_service_update(KIRO, "LoadBalancer", "NodePort", address="") == [], (
+            "it never got one"
+        )
 
-    def test_nobody_but_agents_is_asked_about_under_agents_alone(self):
+    def test_protecting_only_from_agents_adds_no_webhook_entry_for_people(self):
         names = [
-            entry["name"].partition(".")[0] for entry in configuration(AGENTS_ONLY).body["webhooks"]
+            entry["name"].partition(".")[0]
+            for entry in find_webhook_configuration(AGENTS_ONLY).body["webhooks"]
         ]
         assert names == [
             "agents-0",
@@ -527,10 +607,11 @@ class TestWhatReachesTheWebhook:
         ]
 
 
-class TestATrialBesideWhatIsEnforced:
-    """Without an answer, what only the trial holds back passes.
+class TestAuditModeBesideEnforcedEnvironments:
+    """If the webhook does not answer, a request that only an Audit-mode environment covers is
+    allowed.
 
-    Asked twice, the same request would be recorded twice.
+    A request must match only one webhook entry, or it would be recorded twice.
     """
 
     TRIAL = replace(
@@ -541,17 +622,20 @@ class TestATrialBesideWhatIsEnforced:
         resources=(GroupResource("example.com", "things"),),
     )
     ENVIRONMENTS = (DEFAULT, PAYMENTS, TRIAL)
-    FOUND = configuration(guards(SITE, IDENTITIES, ENVIRONMENTS))
+    FOUND = find_webhook_configuration(compile_admission_objects(SITE, IDENTITIES, ENVIRONMENTS))
     CLOSED: ClassVar = {
         hook["name"].partition(".")[0]
         for hook in FOUND.body["webhooks"]
         if hook["failurePolicy"] == "Fail"
     }
 
-    def home(self, labels):
-        """The label that the operator gives the namespace."""
+    def build_namespace_labels(self, labels):
+        """Adds the protection label that the operator would give this namespace."""
         return {
-            LABEL_PROTECTED: level_of(objects.namespace("shop", labels), self.ENVIRONMENTS) or ""
+            LABEL_PROTECTED: compute_protected_label(
+                objects.build_namespace("shop", labels), self.ENVIRONMENTS
+            )
+            or ""
         }
 
     @pytest.mark.parametrize(
@@ -562,95 +646,123 @@ class TestATrialBesideWhatIsEnforced:
             (DEPLOYER, PROD, "everyone-trial", False),
         ],
     )
-    def test_a_namespace_and_what_is_in_it(self, user, labels, entry, closed):
-        assert reached(self.FOUND, deleting(user, "namespaces", namespace("shop", labels))) == [
-            entry
-        ]
-        claim = deleting(
-            user, "persistentvolumeclaims", thing(), namespace="shop", home=self.home(labels)
+    def test_namespace_and_its_contents_fail_closed_only_where_enforced(
+        self, user, labels, entry, closed
+    ):
+        assert list_called_webhooks(
+            self.FOUND, build_delete_request(user, "namespaces", build_namespace("shop", labels))
+        ) == [entry]
+        claim = build_delete_request(
+            user,
+            "persistentvolumeclaims",
+            build_object(),
+            namespace="shop",
+            home=self.build_namespace_labels(labels),
         )
-        assert reached(self.FOUND, claim) == [f"{entry}-inside"]
+        assert list_called_webhooks(self.FOUND, claim) == [f"{entry}-inside"]
         assert (entry in self.CLOSED, f"{entry}-inside" in self.CLOSED) == (closed, closed)
 
-    def test_a_kind_that_only_the_trial_lists(self):
+    def test_kind_listed_only_by_an_audit_mode_environment_fails_open(self):
         for labels, entry in ((PROD, "people-trial-listed"), ({}, "people-trial-inside")):
-            ask = deleting(
+            ask = build_delete_request(
                 ALICE,
                 "things",
-                thing(),
+                build_object(),
                 group="example.com",
                 namespace="shop",
-                home=self.home(labels),
+                home=self.build_namespace_labels(labels),
             )
-            assert reached(self.FOUND, ask) == [entry]
+            assert list_called_webhooks(self.FOUND, ask) == [entry]
             assert entry not in self.CLOSED
 
-    def test_leaving_an_environment(self):
-        ask = Ask(ALICE, "UPDATE", "namespaces", object=namespace(), old=namespace(labels=PROD))
-        assert reached(self.FOUND, ask) == ["people"]
+    def test_leaving_an_environment_fails_closed_only_if_it_is_enforced(self):
+        ask = SimulatedRequest(
+            ALICE,
+            "UPDATE",
+            "namespaces",
+            object=build_namespace(),
+            old=build_namespace(labels=PROD),
+        )
+        assert list_called_webhooks(self.FOUND, ask) == ["people"]
 
-    def test_a_volume_has_no_labels_of_its_namespace(self):
-        assert reached(self.FOUND, deleting(ALICE, "persistentvolumes", thing(spec={}))) == [
-            "people"
-        ]
-        assert reached(self.FOUND, deleting(DEPLOYER, "persistentvolumes", thing(spec={}))) == [
-            "everyone-trial"
-        ]
+    def test_volume_deletion_is_matched_without_its_namespaces_labels(self):
+        assert list_called_webhooks(
+            self.FOUND, build_delete_request(ALICE, "persistentvolumes", build_object(spec={}))
+        ) == ["people"]
+        assert list_called_webhooks(
+            self.FOUND, build_delete_request(DEPLOYER, "persistentvolumes", build_object(spec={}))
+        ) == ["everyone-trial"]
 
-    def test_settings(self):
-        trial = deleting(
+    def test_custom_resource_deletions_covered_only_by_audit_mode_fail_open(self):
+        trial = build_delete_request(
             ALICE,
             "protectedenvironments",
-            thing(spec={"protectFrom": "Everyone", "mode": "Audit"}),
+            build_object(spec={"protectFrom": "Everyone", "mode": "Audit"}),
             group=GROUP,
         )
-        identity = deleting(DEPLOYER, "agentidentities", thing(spec={}), group=GROUP)
-        assert reached(self.FOUND, trial) == reached(self.FOUND, identity) == ["own-trial"]
-        assert reached(self.FOUND, replace(identity, user=ALICE)) == ["own"]
+        identity = build_delete_request(
+            DEPLOYER, "agentidentities", build_object(spec={}), group=GROUP
+        )
+        assert (
+            list_called_webhooks(self.FOUND, trial)
+            == list_called_webhooks(self.FOUND, identity)
+            == ["own-trial"]
+        )
+        assert list_called_webhooks(self.FOUND, replace(identity, user=ALICE)) == ["own"]
         assert "own-trial" not in self.CLOSED
 
 
-class TestOurOwnKinds:
+class TestOurCustomResources:
     @pytest.mark.parametrize("kind", ["agentidentities", "reviewers", "protectedenvironments"])
-    def test_creation_and_change_are_checked_whoever_asks(self, kind):
+    def test_creating_or_updating_our_resources_reaches_the_webhook_for_everybody(self, kind):
         for user in (KIRO, ALICE, DEPLOYER, OPERATOR):
-            assert reached(
-                configuration(), Ask(user, "CREATE", kind, object=thing(spec={"a": 1}), group=GROUP)
+            assert list_called_webhooks(
+                find_webhook_configuration(),
+                SimulatedRequest(
+                    user, "CREATE", kind, object=build_object(spec={"a": 1}), group=GROUP
+                ),
             ) == ["own"]
-            ask = Ask(
+            ask = SimulatedRequest(
                 user,
                 "UPDATE",
                 kind,
-                object=thing(spec={"a": 1}),
-                old=thing(spec={"a": 2}),
+                object=build_object(spec={"a": 1}),
+                old=build_object(spec={"a": 2}),
                 group=GROUP,
             )
-            assert reached(configuration(), ask) == ["own"]
+            assert list_called_webhooks(find_webhook_configuration(), ask) == ["own"]
 
-    def test_what_changes_nothing_passes_while_the_webhook_is_down(self):
-        ask = Ask(
+    def test_no_op_update_of_our_resources_skips_the_webhook(self):
+        ask = SimulatedRequest(
             ALICE,
             "UPDATE",
             "reviewers",
-            object=thing(spec={"a": 1}, labels={"x": "y"}),
-            old=thing(spec={"a": 1}),
+            object=build_object(spec={"a": 1}, labels={"x": "y"}),
+            old=build_object(spec={"a": 1}),
             group=GROUP,
         )
-        assert reached(configuration(), ask) == []
+        assert list_called_webhooks(find_webhook_configuration(), ask) == []
         assert (
-            reached(
-                configuration(),
-                Ask(
-                    OPERATOR, "UPDATE", "reviewers/status", object=thing(), old=thing(), group=GROUP
+            list_called_webhooks(
+                find_webhook_configuration(),
+                SimulatedRequest(
+                    OPERATOR,
+                    "UPDATE",
+                    "reviewers/status",
+                    object=build_object(),
+                    old=build_object(),
+                    group=GROUP,
                 ),
             )
             == []
         )
 
-    def test_an_object_without_spec_is_checked_not_an_error(self):
-        assert reached(
-            configuration(),
-            Ask(ALICE, "UPDATE", "reviewers", object=thing(), old=thing(), group=GROUP),
+    def test_resource_without_spec_reaches_the_webhook_without_a_cel_error(self):
+        assert list_called_webhooks(
+            find_webhook_configuration(),
+            SimulatedRequest(
+                ALICE, "UPDATE", "reviewers", object=build_object(), old=build_object(), group=GROUP
+            ),
         ) == ["own"]
 
     @pytest.mark.parametrize(
@@ -663,42 +775,53 @@ class TestOurOwnKinds:
             (COLLECTOR, "Everyone", []),
         ],
     )
-    def test_deleting_an_environment(self, user, level, entries):
-        ask = deleting(
-            user, "protectedenvironments", thing(spec={"protectFrom": level}), group=GROUP
+    def test_environment_deletion_reaches_the_webhook_according_to_its_protect_from(
+        self, user, level, entries
+    ):
+        ask = build_delete_request(
+            user, "protectedenvironments", build_object(spec={"protectFrom": level}), group=GROUP
         )
-        assert reached(configuration(), ask) == entries
+        assert list_called_webhooks(find_webhook_configuration(), ask) == entries
 
-    def test_deleting_an_identity_goes_by_the_strictest_environment(self):
-        old = thing(spec={})
-        assert reached(configuration(), deleting(ALICE, "agentidentities", old, group=GROUP)) == [
-            "own"
-        ]
-        assert (
-            reached(
-                configuration(AGENTS_ONLY), deleting(ALICE, "agentidentities", old, group=GROUP)
-            )
-            == []
-        )
-        assert reached(
-            configuration(AGENTS_AND_PEOPLE), deleting(ALICE, "agentidentities", old, group=GROUP)
+    def test_identity_deletion_is_matched_by_the_strictest_environment(self):
+        old = build_object(spec={})
+        assert list_called_webhooks(
+            find_webhook_configuration(),
+            build_delete_request(ALICE, "agentidentities", old, group=GROUP),
         ) == ["own"]
         assert (
-            reached(
-                configuration(AGENTS_AND_PEOPLE),
-                deleting(DEPLOYER, "agentidentities", old, group=GROUP),
+            list_called_webhooks(
+                find_webhook_configuration(AGENTS_ONLY),
+                build_delete_request(ALICE, "agentidentities", old, group=GROUP),
+            )
+            == []
+        )
+        assert list_called_webhooks(
+            find_webhook_configuration(AGENTS_AND_PEOPLE),
+            build_delete_request(ALICE, "agentidentities", old, group=GROUP),
+        ) == ["own"]
+        assert (
+            list_called_webhooks(
+                find_webhook_configuration(AGENTS_AND_PEOPLE),
+                build_delete_request(DEPLOYER, "agentidentities", old, group=GROUP),
             )
             == []
         )
 
-    def test_deleting_a_reviewer_is_free_to_people(self):
+    def test_person_deleting_a_reviewer_skips_the_webhook(self):
         assert (
-            reached(configuration(), deleting(ALICE, "reviewers", thing(spec={}), group=GROUP))
+            list_called_webhooks(
+                find_webhook_configuration(),
+                build_delete_request(ALICE, "reviewers", build_object(spec={}), group=GROUP),
+            )
             == []
         )
 
     @pytest.mark.parametrize("user", [ALICE, KIRO, DEPLOYER, COLLECTOR])
-    def test_every_approval_is_checked(self, user):
-        assert reached(
-            configuration(), Ask(user, "CREATE", "approvals", object=thing(spec={}), group=GROUP)
+    def test_every_new_approval_reaches_the_webhook(self, user):
+        assert list_called_webhooks(
+            find_webhook_configuration(),
+            SimulatedRequest(
+                user, "CREATE", "approvals", object=build_object(spec={}), group=GROUP
+            ),
         ) == ["approvals"]

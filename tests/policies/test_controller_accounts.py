@@ -1,5 +1,5 @@
-"""No pod runs as one of the cluster's own controllers, which no guard holds back:
-policies/controller_accounts.py. Agents get no token of theirs either (test_escalation.py).
+"""No pod may run as a built-in controller, because our admission checks exempt those:
+escalation/policies/controllers.py. Agents cannot get their tokens either (test_escalation.py).
 """
 
 from dataclasses import replace
@@ -8,41 +8,46 @@ import pytest
 
 from countersign.api.types import Mode
 from tests.policies._cluster import (
+    AGENT_LABELS,
     ALICE,
     ALL,
     DEFAULT,
     DEPLOYER,
     IDENTITIES,
     KIRO,
-    MARKED,
     SITE,
-    thing,
+    build_object,
 )
-from tests.support.admission import Ask, refusals
-from tests.support.agent_rules import guards
+from tests.support.admission import SimulatedRequest, collect_denials
+from tests.support.agent_rules import compile_admission_objects
 
 
 @pytest.mark.parametrize(
     "user", [KIRO, ALICE, DEPLOYER, "system:serviceaccount:kube-system:statefulset-controller"]
 )
-def test_no_pod_runs_under_one_whoever_asks(user):
-    """A controller asks for the pods of what an agent has written."""
+def test_nobody_can_run_a_pod_as_a_builtin_controller(user):
+    """The rule applies to everybody, because controllers create the pods for an agent's workloads."""
 
-    def running(account):
-        pod = thing(spec={"serviceAccountName": account, "containers": []})
-        return Ask(user, "CREATE", "pods", object=pod, namespace="kube-system", name="x")
+    def build_pod_request(account):
+        pod = build_object(spec={"serviceAccountName": account, "containers": []})
+        return SimulatedRequest(
+            user, "CREATE", "pods", object=pod, namespace="kube-system", name="x"
+        )
 
-    [said] = refusals(ALL, running("namespace-controller"))
+    [said] = collect_denials(ALL, build_pod_request("namespace-controller"))
     assert "Pods may not use the ServiceAccount" in said
-    assert refusals(ALL, running("coredns")) == []
-    assert refusals(ALL, replace(running("namespace-controller"), namespace="shop")) == []
+    assert collect_denials(ALL, build_pod_request("coredns")) == []
+    assert (
+        collect_denials(ALL, replace(build_pod_request("namespace-controller"), namespace="shop"))
+        == []
+    )
 
 
 @pytest.mark.parametrize("mode", [Mode.ENFORCE, Mode.AUDIT])
-def test_agents_get_no_token_of_one_even_in_a_trial(mode):
-    """It would outlast the trial, and pass every guard."""
-    built = guards(SITE, IDENTITIES, (replace(DEFAULT, mode=mode),))
-    token = Ask(
+def test_agents_get_no_builtin_controller_token_even_in_audit_mode(mode):
+    """Such a token would outlast Audit mode and bypass every admission check."""
+    built = compile_admission_objects(SITE, IDENTITIES, (replace(DEFAULT, mode=mode),))
+    token = SimulatedRequest(
         KIRO,
         "CREATE",
         "serviceaccounts/token",
@@ -52,25 +57,25 @@ def test_agents_get_no_token_of_one_even_in_a_trial(mode):
     )
     bears = {"kubernetes.io/service-account.name": "namespace-controller"}
     secret = {
-        **thing(annotations=bears, labels=MARKED),
+        **build_object(annotations=bears, labels=AGENT_LABELS),
         "type": "kubernetes.io/service-account-token",
     }
     written = replace(token, resource="secrets", object=secret, name="x")
     for asked in (token, written):
-        assert [said for said in refusals(built, asked) if "built-in controllers" in said]
-        assert refusals(built, replace(asked, user=ALICE)) == []
+        assert [said for said in collect_denials(built, asked) if "built-in controllers" in said]
+        assert collect_denials(built, replace(asked, user=ALICE)) == []
     assert not [
         said
-        for said in refusals(built, replace(token, name="coredns"))
+        for said in collect_denials(built, replace(token, name="coredns"))
         if "built-in controllers" in said
     ]
 
 
 @pytest.mark.parametrize("operation", ["CREATE", "UPDATE"])
-def test_agents_write_no_controller_revisions(operation):
-    revision = {**thing("db-1", labels=MARKED), "data": {}, "revision": 1}
+def test_agents_cannot_write_controller_revisions(operation):
+    revision = {**build_object("db-1", labels=AGENT_LABELS), "data": {}, "revision": 1}
     old = revision if operation == "UPDATE" else None
-    asking = Ask(
+    asking = SimulatedRequest(
         KIRO,
         operation,
         "controllerrevisions",
@@ -80,6 +85,6 @@ def test_agents_write_no_controller_revisions(operation):
         namespace="shop",
         name="db-1",
     )
-    [said] = refusals(ALL, asking)
+    [said] = collect_denials(ALL, asking)
     assert "ControllerRevisions" in said
-    assert refusals(ALL, replace(asking, user=ALICE)) == []
+    assert collect_denials(ALL, replace(asking, user=ALICE)) == []

@@ -1,25 +1,31 @@
-"""What controllers would delete in an agent's place: policies/data_deletion.py."""
+"""Agents cannot make a controller delete data for them: policies/data_deletion.py."""
 
 from dataclasses import replace
 
 import pytest
 
-from tests.policies._cluster import ALICE, ALL, COLLECTOR, DEPLOYER, KIRO, MARKED
-from tests.policies._cluster import thing as unmarked
-from tests.support.admission import Ask, refusals
+from tests.policies._cluster import AGENT_LABELS, ALICE, ALL, COLLECTOR, DEPLOYER, KIRO
+from tests.policies._cluster import build_object as unmarked
+from tests.support.admission import SimulatedRequest, collect_denials
 
 CLAIM = {"namespace": "payments", "name": "ledger", "uid": "u1"}
 
 
-def thing(name="x", spec=None, **metadata):
-    return unmarked(name, spec, labels=MARKED, **metadata)
+def build_agent_object(name="x", spec=None, **metadata):
+    return unmarked(name, spec, labels=AGENT_LABELS, **metadata)
 
 
-def _volume(user, old, new):
+def _get_claim_ref_denials(user, old, new):
     before, after = ({"claimRef": each} if each else {} for each in (old, new))
-    return refusals(
+    return collect_denials(
         ALL,
-        Ask(user, "UPDATE", "persistentvolumes", object=thing(spec=after), old=thing(spec=before)),
+        SimulatedRequest(
+            user,
+            "UPDATE",
+            "persistentvolumes",
+            object=build_agent_object(spec=after),
+            old=build_agent_object(spec=before),
+        ),
     )
 
 
@@ -33,28 +39,30 @@ def _volume(user, old, new):
         {"name": "ledger"},
     ],
 )
-def test_agents_set_no_volume_free(new):
-    [said] = _volume(KIRO, CLAIM, new)
+def test_agents_cannot_remove_or_change_a_volumes_claim_ref(new):
+    [said] = _get_claim_ref_denials(KIRO, CLAIM, new)
     assert "claimRef" in said
-    assert _volume(ALICE, CLAIM, new) == []
+    assert _get_claim_ref_denials(ALICE, CLAIM, new) == []
 
 
 @pytest.mark.parametrize("old", [None, CLAIM])
-def test_a_volume_that_is_nobodys_or_stays_whose_it_is(old):
-    assert _volume(KIRO, old, CLAIM | {"resourceVersion": "2"}) == []
-    assert _volume(KIRO, None, None) == []
+def test_agents_may_bind_an_unclaimed_volume_or_keep_its_claim_ref(old):
+    assert _get_claim_ref_denials(KIRO, old, CLAIM | {"resourceVersion": "2"}) == []
+    assert _get_claim_ref_denials(KIRO, None, None) == []
 
 
-def _written(resource, policy, new, old=None, *, user=KIRO, group="", **spec):
-    """What is said to a new object, or to one that had the policy `old`."""
-    before = thing(spec={policy: old}) if old else None
-    return refusals(
+def _get_reclaim_policy_denials(resource, policy, new, old=None, *, user=KIRO, group="", **spec):
+    """Returns the denials for creating an object with the policy `new`, or for updating one that
+    had the policy `old`.
+    """
+    before = build_agent_object(spec={policy: old}) if old else None
+    return collect_denials(
         ALL,
-        Ask(
+        SimulatedRequest(
             user,
             "UPDATE" if old else "CREATE",
             resource,
-            object=thing(spec={policy: new} | spec),
+            object=build_agent_object(spec={policy: new} | spec),
             old=before,
             group=group,
         ),
@@ -69,60 +77,68 @@ def _written(resource, policy, new, old=None, *, user=KIRO, group="", **spec):
         ("groupsnapshot.storage.k8s.io", "volumegroupsnapshotcontents", "deletionPolicy"),
     ],
 )
-def test_agents_write_none_that_deletes_its_disk(group, resource, policy):
-    """A new one may name somebody's disk; its claim is gone, or it is deleted at once."""
+def test_agents_cannot_set_a_volumes_or_snapshots_policy_to_delete(group, resource, policy):
+    """A new object may point at somebody else's disk. That disk would be lost if the claim is
+    already gone, or if the object is deleted right away.
+    """
     for old in (None, "Retain"):
-        [said] = _written(resource, policy, "Delete", old, group=group)
+        [said] = _get_reclaim_policy_denials(resource, policy, "Delete", old, group=group)
         assert f"Keep spec.{policy} at Retain" in said
-        assert _written(resource, policy, "Retain", old, group=group) == []
+        assert _get_reclaim_policy_denials(resource, policy, "Retain", old, group=group) == []
         for user in (ALICE, DEPLOYER):
-            assert _written(resource, policy, "Delete", old, user=user, group=group) == []
+            assert (
+                _get_reclaim_policy_denials(resource, policy, "Delete", old, user=user, group=group)
+                == []
+            )
     for new in ("Delete", "Retain"):
-        assert _written(resource, policy, new, "Delete", group=group) == []
+        assert _get_reclaim_policy_denials(resource, policy, new, "Delete", group=group) == []
 
 
-def test_a_scrubbed_disk_is_a_lost_one():
+def test_agents_cannot_set_the_recycle_reclaim_policy():
     for old in (None, "Retain", "Delete"):
-        assert _written("persistentvolumes", "persistentVolumeReclaimPolicy", "Recycle", old)
+        assert _get_reclaim_policy_denials(
+            "persistentvolumes", "persistentVolumeReclaimPolicy", "Recycle", old
+        )
 
 
-def test_agents_give_no_claim_to_a_volume_that_would_be_reclaimed():
-    [said] = _written(
+def test_agents_cannot_set_claim_ref_on_a_volume_with_reclaim_policy_delete():
+    [said] = _get_reclaim_policy_denials(
         "persistentvolumes", "persistentVolumeReclaimPolicy", "Delete", "Delete", claimRef=CLAIM
     )
     assert "claimRef" in said
     for old in (None, "Retain", "Delete"):
         assert (
-            _written(
+            _get_reclaim_policy_denials(
                 "persistentvolumes", "persistentVolumeReclaimPolicy", "Retain", old, claimRef=CLAIM
             )
             == []
         )
 
 
-def _set(user, old, new):
+def _get_retention_policy_denials(user, old, new):
     before, after = (
-        thing(spec={"persistentVolumeClaimRetentionPolicy": each} if each else {})
+        build_agent_object(spec={"persistentVolumeClaimRetentionPolicy": each} if each else {})
         for each in (old, new)
     )
-    return refusals(
-        ALL, Ask(user, "UPDATE", "statefulsets", object=after, old=before, group="apps")
+    return collect_denials(
+        ALL,
+        SimulatedRequest(user, "UPDATE", "statefulsets", object=after, old=before, group="apps"),
     )
 
 
 @pytest.mark.parametrize("when", ["whenDeleted", "whenScaled"])
-def test_agents_turn_no_stateful_set_to_delete(when):
-    [said] = _set(KIRO, {when: "Retain"}, {when: "Delete"})
+def test_agents_cannot_set_a_statefulsets_pvc_retention_policy_to_delete(when):
+    [said] = _get_retention_policy_denials(KIRO, {when: "Retain"}, {when: "Delete"})
     assert "Retain" in said
-    assert len(_set(KIRO, None, {when: "Delete"})) == 1
-    assert _set(KIRO, {when: "Delete"}, {when: "Delete"}) == []
-    assert _set(KIRO, {when: "Delete"}, {when: "Retain"}) == []
-    assert _set(ALICE, None, {when: "Delete"}) == []
+    assert len(_get_retention_policy_denials(KIRO, None, {when: "Delete"})) == 1
+    assert _get_retention_policy_denials(KIRO, {when: "Delete"}, {when: "Delete"}) == []
+    assert _get_retention_policy_denials(KIRO, {when: "Delete"}, {when: "Retain"}) == []
+    assert _get_retention_policy_denials(ALICE, None, {when: "Delete"}) == []
 
 
-def _set_of(replicas, when_scaled="Delete", start=0):
+def _build_statefulset(replicas, when_scaled="Delete", start=0):
     policy = {"whenScaled": when_scaled}
-    return thing(
+    return build_agent_object(
         "ledger",
         {
             "replicas": replicas,
@@ -133,38 +149,44 @@ def _set_of(replicas, when_scaled="Delete", start=0):
 
 
 @pytest.mark.parametrize(("replicas", "start"), [(2, 0), (0, 0), (3, 1), (3, 9), (9, 1)])
-def test_agents_take_no_ordinal_from_one_that_drops_their_claims(replicas, start):
-    asked = Ask(
+def test_agents_cannot_drop_ordinals_of_a_statefulset_with_when_scaled_delete(replicas, start):
+    asked = SimulatedRequest(
         KIRO,
         "UPDATE",
         "statefulsets",
-        old=_set_of(3),
-        object=_set_of(replicas, start=start),
+        old=_build_statefulset(3),
+        object=_build_statefulset(replicas, start=start),
         group="apps",
     )
-    [said] = refusals(ALL, asked)
+    [said] = collect_denials(ALL, asked)
     assert "whenScaled to Retain, then" in said
     assert (
-        refusals(
-            ALL, replace(asked, old=_set_of(3, "Retain"), object=_set_of(replicas, "Retain", start))
+        collect_denials(
+            ALL,
+            replace(
+                asked,
+                old=_build_statefulset(3, "Retain"),
+                object=_build_statefulset(replicas, "Retain", start),
+            ),
         )
         == []
     )
-    assert refusals(ALL, replace(asked, object=_set_of(replicas, "Retain", start))) == [], (
-        "told to retain in the same breath"
-    )
+    assert (
+        collect_denials(ALL, replace(asked, object=_build_statefulset(replicas, "Retain", start)))
+        == []
+    ), "told to retain in the same breath"
     for user in (ALICE, DEPLOYER, COLLECTOR):
-        assert refusals(ALL, replace(asked, user=user)) == []
+        assert collect_denials(ALL, replace(asked, user=user)) == []
 
 
 @pytest.mark.parametrize(("replicas", "start"), [(3, 2), (4, 2), (5, 0), (5, 1)])
-def test_they_may_add_some(replicas, start):
-    asked = Ask(
+def test_agents_may_add_ordinals_to_a_statefulset_with_when_scaled_delete(replicas, start):
+    asked = SimulatedRequest(
         KIRO,
         "UPDATE",
         "statefulsets",
-        old=_set_of(3, start=2),
-        object=_set_of(replicas, start=start),
+        old=_build_statefulset(3, start=2),
+        object=_build_statefulset(replicas, start=start),
         group="apps",
     )
-    assert refusals(ALL, asked) == []
+    assert collect_denials(ALL, asked) == []

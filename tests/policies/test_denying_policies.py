@@ -1,5 +1,5 @@
-"""The policies that refuse in the API server's own process: protected metadata, records, what
-agents never do, and the guards themselves.
+"""The admission policies that deny inside the API server. They protect object metadata, our records
+and our own admission objects, and enforce what agents may never do.
 """
 
 from dataclasses import replace
@@ -15,9 +15,10 @@ from countersign.api.names import (
     LABEL_PROTECTED,
 )
 from countersign.api.types import GroupResource
-from countersign.policies.objects import Site
+from countersign.policies.objects import ClusterConfig
 from tests.policies._cluster import (
     ADMIN,
+    AGENT_LABELS,
     ALICE,
     ALL,
     COLLECTOR,
@@ -25,7 +26,6 @@ from tests.policies._cluster import (
     DEFAULT,
     IDENTITIES,
     KIRO,
-    MARKED,
     NAMESPACE_CONTROLLER,
     OPERATOR,
     POLICIES,
@@ -33,79 +33,90 @@ from tests.policies._cluster import (
     ROGUE,
     SITE,
     WEBHOOK,
-    namespace,
-    thing,
+    build_namespace,
+    build_object,
 )
-from tests.support.admission import Ask, as_served, refusals
-from tests.support.agent_rules import guards
+from tests.support.admission import (
+    SimulatedRequest,
+    collect_denials,
+    get_served_webhook_configuration,
+)
+from tests.support.agent_rules import compile_admission_objects
 
 OWNER = {"apiVersion": "v1", "kind": "ConfigMap", "name": "gone", "uid": "1"}
 TENANT = {"apiVersion": "capsule.clastix.io/v1beta2", "kind": "Tenant", "name": "t", "uid": "2"}
 PROFILE = {"apiVersion": "kubeflow.org/v1", "kind": "Profile", "name": "p", "uid": "3"}
 
 
-class TestLaundering:
+class TestProtectedMetadata:
     @pytest.mark.parametrize("user", [ALICE, KIRO, OPERATOR, COLLECTOR, ADMIN])
     @pytest.mark.parametrize("sub", ["", "/status", "/finalize"])
-    def test_nobody_gives_a_namespace_an_owner(self, user, sub):
-        ask = Ask(
+    def test_adding_an_owner_reference_to_a_namespace_is_denied_for_everybody(self, user, sub):
+        ask = SimulatedRequest(
             user,
             "UPDATE",
             f"namespaces{sub}",
-            object=namespace(ownerReferences=[OWNER]),
-            old=namespace(),
+            object=build_namespace(ownerReferences=[OWNER]),
+            old=build_namespace(),
         )
         assert [
-            message for message in refusals(ALL, ask) if "may not get ownerReferences" in message
+            message
+            for message in collect_denials(ALL, ask)
+            if "may not get ownerReferences" in message
         ]
 
     @pytest.mark.parametrize(
         "change", [{"name": "absent"}, {"uid": "9"}, {"kind": "Other"}, {"apiVersion": "v2"}]
     )
-    def test_nor_another_in_its_place(self, change):
-        ask = Ask(
+    def test_replacing_a_namespaces_owner_reference_is_denied(self, change):
+        ask = SimulatedRequest(
             ALICE,
             "UPDATE",
             "namespaces",
-            object=namespace(ownerReferences=[{**OWNER, **change}]),
-            old=namespace(ownerReferences=[OWNER]),
+            object=build_namespace(ownerReferences=[{**OWNER, **change}]),
+            old=build_namespace(ownerReferences=[OWNER]),
         )
-        assert refusals(ALL, ask)
+        assert collect_denials(ALL, ask)
 
-    def test_what_is_there_may_stay_and_go(self):
-        old = namespace(ownerReferences=[OWNER])
+    def test_existing_namespace_owner_reference_may_stay_or_be_removed(self):
+        old = build_namespace(ownerReferences=[OWNER])
         for new in (
             old,
-            namespace(),
-            namespace(ownerReferences=[{**OWNER, "blockOwnerDeletion": False}]),
+            build_namespace(),
+            build_namespace(ownerReferences=[{**OWNER, "blockOwnerDeletion": False}]),
         ):
-            assert refusals(ALL, Ask(COLLECTOR, "UPDATE", "namespaces", object=new, old=old)) == []
+            assert (
+                collect_denials(
+                    ALL, SimulatedRequest(COLLECTOR, "UPDATE", "namespaces", object=new, old=old)
+                )
+                == []
+            )
 
-    def test_the_same_owner_in_another_version_of_its_api(self):
+    def test_namespace_owner_reference_may_change_its_api_version(self):
         newer = {**PROFILE, "apiVersion": "kubeflow.org/v2"}
-        old = namespace(ownerReferences=[PROFILE])
+        old = build_namespace(ownerReferences=[PROFILE])
         for user in (ALICE, KIRO):
             assert (
-                refusals(
+                collect_denials(
                     ALL,
-                    Ask(
+                    SimulatedRequest(
                         user,
                         "UPDATE",
                         "namespaces",
-                        object=namespace(ownerReferences=[newer]),
+                        object=build_namespace(ownerReferences=[newer]),
                         old=old,
                     ),
                 )
                 == []
             )
         for other in ({**newer, "uid": "9"}, {**newer, "apiVersion": "other.org/v1"}):
-            assert refusals(
+            assert collect_denials(
                 ALL,
-                Ask(
+                SimulatedRequest(
                     ALICE,
                     "UPDATE",
                     "namespaces",
-                    object=namespace(ownerReferences=[other]),
+                    object=build_namespace(ownerReferences=[other]),
                     old=old,
                 ),
             )
@@ -118,48 +129,76 @@ class TestLaundering:
             ({**PROFILE, "apiVersion": "kubeflow.org/v9"}, False, False),
         ],
     )
-    def test_a_controller_of_somebodys_owns_the_namespaces_that_it_makes(
+    def test_third_party_controller_may_own_the_namespaces_that_it_creates(
         self, owner, *, created, given
     ):
-        """Those of the listed kinds also what is there.
+        """Owners of the listed kinds may also be added to existing namespaces.
 
-        Of a version that nobody serves yet an owner would count as gone once it is.
+        An owner with an API version that is not served yet would count as deleted once that version
+        is served.
         """
-        new = namespace(ownerReferences=[owner])
+        new = build_namespace(ownerReferences=[owner])
         for user in (ALICE, "system:serviceaccount:kubeflow:profiles"):
-            assert (refusals(ALL, Ask(user, "CREATE", "namespaces", object=new)) == []) is created
             assert (
-                refusals(ALL, Ask(user, "UPDATE", "namespaces", object=new, old=namespace())) == []
+                collect_denials(ALL, SimulatedRequest(user, "CREATE", "namespaces", object=new))
+                == []
+            ) is created
+            assert (
+                collect_denials(
+                    ALL,
+                    SimulatedRequest(
+                        user, "UPDATE", "namespaces", object=new, old=build_namespace()
+                    ),
+                )
+                == []
             ) is given
         for operation in ("CREATE", "UPDATE"):
-            assert refusals(ALL, Ask(KIRO, operation, "namespaces", object=new, old=namespace())), (
-                "never for an agent"
-            )
-            assert refusals(
-                ALL, Ask(ALICE, operation, "reviewers", object=new, old=namespace(), group=GROUP)
+            assert collect_denials(
+                ALL,
+                SimulatedRequest(KIRO, operation, "namespaces", object=new, old=build_namespace()),
+            ), "never for an agent"
+            assert collect_denials(
+                ALL,
+                SimulatedRequest(
+                    ALICE, operation, "reviewers", object=new, old=build_namespace(), group=GROUP
+                ),
             ), "nor our own kinds"
 
-    def test_the_refusal_names_the_value_that_lets_a_controller_own_namespaces(self):
-        def said(user, owner):
-            return refusals(
-                ALL, Ask(user, "CREATE", "namespaces", object=namespace(ownerReferences=[owner]))
+    def test_denial_names_the_chart_value_that_allows_namespace_owners(self):
+        def get_denial_message(user, owner):
+            return collect_denials(
+                ALL,
+                SimulatedRequest(
+                    user, "CREATE", "namespaces", object=build_namespace(ownerReferences=[owner])
+                ),
             )[0]
 
         other = {**PROFILE, "apiVersion": "example.com/v1", "kind": "Team"}
-        assert said(ALICE, other).endswith("the chart's value namespaceOwners: example.com/Team")
-        assert "namespaceOwners" not in said(ALICE, OWNER), "the value takes no built-in kinds"
-        assert "namespaceOwners" not in said(KIRO, other)
+        assert get_denial_message(ALICE, other).endswith(
+            "the chart's value namespaceOwners: example.com/Team"
+        )
+        assert "namespaceOwners" not in get_denial_message(ALICE, OWNER), (
+            "the value takes no built-in kinds"
+        )
+        assert "namespaceOwners" not in get_denial_message(KIRO, other)
 
     @pytest.mark.parametrize(
         "kind",
         ["agentidentities", "reviewers", "protectedenvironments", "changerequests", "approvals"],
     )
-    def test_nor_our_own_kinds(self, kind):
-        ask = Ask(
-            ALICE, "UPDATE", kind, object=thing(ownerReferences=[OWNER]), old=thing(), group=GROUP
+    def test_owner_references_on_our_resources_are_denied(self, kind):
+        ask = SimulatedRequest(
+            ALICE,
+            "UPDATE",
+            kind,
+            object=build_object(ownerReferences=[OWNER]),
+            old=build_object(),
+            group=GROUP,
         )
         assert [
-            message for message in refusals(ALL, ask) if "may not get ownerReferences" in message
+            message
+            for message in collect_denials(ALL, ask)
+            if "may not get ownerReferences" in message
         ]
 
     @pytest.mark.parametrize(
@@ -181,40 +220,51 @@ class TestLaundering:
             (KIRO, ANNOTATION_CREATED_BY, ROGUE, KIRO, False),
         ],
     )
-    def test_our_marks_whatever_a_policy_makes_of_them(self, user, mark, old, new, passes):
+    def test_our_labels_and_annotations_are_validated_after_other_policies_mutate_them(
+        self, user, mark, old, new, passes
+    ):
         member = "labels" if mark == LABEL_PROTECTED else "annotations"
         before, after = (
-            namespace(**{member: {mark: value} if value else {}}) for value in (old, new)
+            build_namespace(**{member: {mark: value} if value else {}}) for value in (old, new)
         )
         assert (
-            refusals(ALL, Ask(user, "UPDATE", "namespaces", object=after, old=before)) == []
+            collect_denials(
+                ALL, SimulatedRequest(user, "UPDATE", "namespaces", object=after, old=before)
+            )
+            == []
         ) is passes
 
-    def test_created_by_is_ones_own_at_creation(self):
+    def test_created_by_annotation_must_name_the_requester_at_creation(self):
         own, other = (
-            namespace(annotations={ANNOTATION_CREATED_BY: name}) for name in (KIRO, ALICE)
+            build_namespace(annotations={ANNOTATION_CREATED_BY: name}) for name in (KIRO, ALICE)
         )
-        assert refusals(ALL, Ask(KIRO, "CREATE", "namespaces", object=own)) == []
-        assert refusals(ALL, Ask(KIRO, "CREATE", "namespaces", object=other))
-        assert refusals(ALL, Ask(ALICE, "CREATE", "namespaces", object=own))
+        assert (
+            collect_denials(ALL, SimulatedRequest(KIRO, "CREATE", "namespaces", object=own)) == []
+        )
+        assert collect_denials(ALL, SimulatedRequest(KIRO, "CREATE", "namespaces", object=other))
+        assert collect_denials(ALL, SimulatedRequest(ALICE, "CREATE", "namespaces", object=own))
 
-    def test_without_the_mutating_policy_only_the_true_creator_is_accepted(self):
-        older = guards(Site("u", "countersign", "", b"", mutating=False), IDENTITIES, (DEFAULT,))
-        own = namespace(annotations={ANNOTATION_CREATED_BY: KIRO})
-        assert refusals(older, Ask(KIRO, "CREATE", "namespaces", object=own)) == []
-        assert refusals(older, Ask(ALICE, "CREATE", "namespaces", object=own))
+    def test_without_the_mutating_policy_created_by_must_name_the_real_creator(self):
+        older = compile_admission_objects(
+            ClusterConfig("u", "countersign", "", b"", mutating=False), IDENTITIES, (DEFAULT,)
+        )
+        own = build_namespace(annotations={ANNOTATION_CREATED_BY: KIRO})
+        assert (
+            collect_denials(older, SimulatedRequest(KIRO, "CREATE", "namespaces", object=own)) == []
+        )
+        assert collect_denials(older, SimulatedRequest(ALICE, "CREATE", "namespaces", object=own))
 
 
 REQUEST_SPEC = {"requester": {"username": KIRO}}
 
 
-def request_object(labels=None, notes=None, **metadata):
+def build_change_request(labels=None, annotations=None, **metadata):
     more = {
         **({"labels": dict(labels)} if labels else {}),
-        **({"annotations": dict(notes)} if notes else {}),
+        **({"annotations": dict(annotations)} if annotations else {}),
         **metadata,
     }
-    return thing("r", REQUEST_SPEC, **more)
+    return build_object("r", REQUEST_SPEC, **more)
 
 
 class TestRecords:
@@ -230,18 +280,18 @@ class TestRecords:
             ("a", "", "a", True),
         ],
     )
-    def test_a_lockdown_stands_until_it_is_lifted(self, before, after, lifted, passes):
-        def tree(incident, lifted):
+    def test_lockdown_cannot_be_removed_until_it_is_lifted(self, before, after, lifted, passes):
+        def build_environment(incident, lifted):
             status = {"lockdown": {"incident": incident}} if incident else {}
             return {
-                **thing("default", {"lockdownLifted": lifted} if lifted else {}),
+                **build_object("default", {"lockdownLifted": lifted} if lifted else {}),
                 "status": status,
             }
 
-        def asked(old, new):
-            return refusals(
+        def build_update_request(old, new):
+            return collect_denials(
                 ALL,
-                Ask(
+                SimulatedRequest(
                     OPERATOR,
                     "UPDATE",
                     "protectedenvironments/status",
@@ -251,38 +301,43 @@ class TestRecords:
                 ),
             )
 
-        assert (asked(tree(before, lifted), tree(after, lifted)) == []) is passes
-        if before and before != after:
-            assert asked(tree(before, ""), tree(after, before)), (
-                "what lifts it is not said in the same breath"
+        assert (
+            build_update_request(
+                build_environment(before, lifted), build_environment(after, lifted)
             )
+            == []
+        ) is passes
+        if before and before != after:
+            assert build_update_request(
+                build_environment(before, ""), build_environment(after, before)
+            ), "what lifts it is not said in the same breath"
 
     @pytest.mark.parametrize("reason", ["because", "", None, "x" * 500])
-    def test_the_requester_says_why(self, reason):
-        new = request_object(
+    def test_requester_may_annotate_a_change_request_with_a_reason(self, reason):
+        new = build_change_request(
             {LABEL_AGENT: "kiro"}, {} if reason is None else {ANNOTATION_REASON: reason}
         )
-        ask = Ask(
+        ask = SimulatedRequest(
             KIRO,
             "UPDATE",
             "changerequests",
             object=new,
-            old=request_object(notes={ANNOTATION_REASON: "old"}),
+            old=build_change_request(annotations={ANNOTATION_REASON: "old"}),
             group=GROUP,
         )
-        assert refusals(ALL, ask) == []
+        assert collect_denials(ALL, ask) == []
 
     @pytest.mark.parametrize(
         ("user", "new"),
         [
-            (KIRO, request_object(notes={ANNOTATION_REASON: "x" * 501})),
-            (KIRO, request_object(notes={ANNOTATION_REASON: "x", "other": "y"})),
-            (KIRO, request_object(labels={"other": "y"})),
-            (KIRO, request_object(finalizers=["a/b"])),
-            (KIRO, thing("r", {"requester": {"username": KIRO}, "required": 0})),
-            (ALICE, request_object(notes={ANNOTATION_REASON: "x"})),
-            (ROGUE, request_object(notes={ANNOTATION_REASON: "x"})),
-            (OPERATOR, request_object(notes={ANNOTATION_REASON: "x"})),
+            (KIRO, build_change_request(annotations={ANNOTATION_REASON: "x" * 501})),
+            (KIRO, build_change_request(annotations={ANNOTATION_REASON: "x", "other": "y"})),
+            (KIRO, build_change_request(labels={"other": "y"})),
+            (KIRO, build_change_request(finalizers=["a/b"])),
+            (KIRO, build_object("r", {"requester": {"username": KIRO}, "required": 0})),
+            (ALICE, build_change_request(annotations={ANNOTATION_REASON: "x"})),
+            (ROGUE, build_change_request(annotations={ANNOTATION_REASON: "x"})),
+            (OPERATOR, build_change_request(annotations={ANNOTATION_REASON: "x"})),
         ],
         ids=[
             "long",
@@ -295,37 +350,47 @@ class TestRecords:
             "the operator",
         ],
     )
-    def test_and_nothing_else_is_written_by_anybody(self, user, new):
-        assert refusals(
+    def test_other_edits_to_a_change_request_are_denied_for_everybody(self, user, new):
+        assert collect_denials(
             ALL,
-            Ask(user, "UPDATE", "changerequests", object=new, old=request_object(), group=GROUP),
+            SimulatedRequest(
+                user,
+                "UPDATE",
+                "changerequests",
+                object=new,
+                old=build_change_request(),
+                group=GROUP,
+            ),
         )
 
     @pytest.mark.parametrize("user", [ALICE, KIRO, OPERATOR, WEBHOOK, ADMIN])
-    def test_a_witness_of_the_decision_log_stays_as_it_was(self, user):
-        old = request_object(notes={ANNOTATION_LOG: "webhook-a/p1:7:0"})
+    def test_decision_log_witness_is_immutable(self, user):
+        old = build_change_request(annotations={ANNOTATION_LOG: "webhook-a/p1:7:0"})
         for notes in ({}, {ANNOTATION_LOG: "webhook-a/p1:6:0"}):
-            assert refusals(
+            assert collect_denials(
                 ALL,
-                Ask(
+                SimulatedRequest(
                     user,
                     "UPDATE",
                     "changerequests",
-                    object=request_object(notes=notes),
+                    object=build_change_request(annotations=notes),
                     old=old,
                     group=GROUP,
                 ),
             )
 
     @pytest.mark.parametrize("user", [ALICE, KIRO, OPERATOR, WEBHOOK])
-    def test_approvals_never_change(self, user):
+    def test_approvals_are_immutable(self, user):
         for new in (
-            request_object({"a": "b"}),
-            request_object(notes={"a": "b"}),
-            thing("r", {"decision": "Approve"}),
+            build_change_request({"a": "b"}),
+            build_change_request(annotations={"a": "b"}),
+            build_object("r", {"decision": "Approve"}),
         ):
-            assert refusals(
-                ALL, Ask(user, "UPDATE", "approvals", object=new, old=request_object(), group=GROUP)
+            assert collect_denials(
+                ALL,
+                SimulatedRequest(
+                    user, "UPDATE", "approvals", object=new, old=build_change_request(), group=GROUP
+                ),
             )
 
 
@@ -334,22 +399,34 @@ class TestAgents:
     @pytest.mark.parametrize(
         "resource", ["secrets", "pods/exec", "serviceaccounts/token", "deployments/scale"]
     )
-    def test_write_nothing_in_our_namespace(self, operation, resource):
-        ask = Ask(KIRO, operation, resource, object=thing(), old=thing(), namespace="countersign")
-        assert refusals(ALL, ask)
-        assert refusals(ALL, replace(ask, namespace="n")) == []
-        assert refusals(ALL, replace(ask, user=ALICE)) == []
+    def test_agents_cannot_write_in_countersigns_namespace(self, operation, resource):
+        ask = SimulatedRequest(
+            KIRO,
+            operation,
+            resource,
+            object=build_object(),
+            old=build_object(),
+            namespace="countersign",
+        )
+        assert collect_denials(ALL, ask)
+        assert collect_denials(ALL, replace(ask, namespace="n")) == []
+        assert collect_denials(ALL, replace(ask, user=ALICE)) == []
 
     @pytest.mark.parametrize("sub", ["", "/status", "/finalize"])
-    def test_nor_our_namespace_itself(self, sub):
-        ours = namespace("countersign", {"kubernetes.io/metadata.name": "countersign"})
-        ask = Ask(
+    def test_agents_cannot_modify_countersigns_namespace_object(self, sub):
+        ours = build_namespace("countersign", {"kubernetes.io/metadata.name": "countersign"})
+        ask = SimulatedRequest(
             KIRO, "UPDATE", f"namespaces{sub}", object=ours, old=ours, namespace="countersign"
         )
-        assert [message for message in refusals(ALL, ask) if "own namespace" in message]
-        assert refusals(ALL, Ask(KIRO, "DELETE", "namespaces", old=ours, namespace="countersign"))
+        assert [message for message in collect_denials(ALL, ask) if "own namespace" in message]
+        assert collect_denials(
+            ALL, SimulatedRequest(KIRO, "DELETE", "namespaces", old=ours, namespace="countersign")
+        )
         assert (
-            refusals(ALL, Ask(ALICE, "DELETE", "namespaces", old=ours, namespace="countersign"))
+            collect_denials(
+                ALL,
+                SimulatedRequest(ALICE, "DELETE", "namespaces", old=ours, namespace="countersign"),
+            )
             == []
         )
 
@@ -362,23 +439,30 @@ class TestAgents:
             (CRDS, "customresourcedefinitions"),
         ],
     )
-    def test_give_nothing_that_exists_an_owner(self, group, resource):
-        """Deleting the owner would delete it, and what it owns."""
-        new = thing(labels=MARKED, ownerReferences=[OWNER])
-        asked = Ask(KIRO, "UPDATE", resource, object=new, old=thing(), group=group)
-        assert "may not add ownerReferences" in refusals(ALL, asked)[0]
+    def test_agents_cannot_add_owner_references_to_existing_objects(self, group, resource):
+        """Deleting the new owner would delete the object and all of its dependents."""
+        new = build_object(labels=AGENT_LABELS, ownerReferences=[OWNER])
+        asked = SimulatedRequest(
+            KIRO, "UPDATE", resource, object=new, old=build_object(), group=group
+        )
+        assert "may not add ownerReferences" in collect_denials(ALL, asked)[0]
         assert (
             "may not add ownerReferences"
-            in refusals(ALL, replace(asked, old=thing(ownerReferences=[{**OWNER, "uid": "2"}])))[0]
+            in collect_denials(
+                ALL, replace(asked, old=build_object(ownerReferences=[{**OWNER, "uid": "2"}]))
+            )[0]
         )
-        assert refusals(ALL, replace(asked, old=new)) == []
-        assert refusals(ALL, replace(asked, old=new, object=thing(labels=MARKED))) == []
-        made = refusals(ALL, replace(asked, operation="CREATE", old=None))
+        assert collect_denials(ALL, replace(asked, old=new)) == []
+        assert (
+            collect_denials(ALL, replace(asked, old=new, object=build_object(labels=AGENT_LABELS)))
+            == []
+        )
+        made = collect_denials(ALL, replace(asked, operation="CREATE", old=None))
         assert bool(made) is (
             resource in ("persistentvolumeclaims", "customresourcedefinitions")
         ), "what holds data itself"
         for user in (ALICE, "system:serviceaccount:kube-system:statefulset-controller"):
-            assert refusals(ALL, replace(asked, user=user)) == []
+            assert collect_denials(ALL, replace(asked, user=user)) == []
 
     @pytest.mark.parametrize(
         ("group", "resource"),
@@ -389,51 +473,76 @@ class TestAgents:
             (CRDS, "customresourcedefinitions"),
         ],
     )
-    def test_write_no_status_of_what_holds_data(self, group, resource):
-        """It takes owners and finalizers, and provisioners delete the disk of a volume that is said
-        to be Released.
+    def test_agents_cannot_write_the_status_of_objects_that_hold_data(self, group, resource):
+        """A status update can also change ownerReferences and finalizers. Provisioners also delete
+        the disk of a volume whose phase is Released.
         """
-        asked = Ask(
+        asked = SimulatedRequest(
             KIRO,
             "UPDATE",
             f"{resource}/status",
-            object=thing(status={"phase": "Released"}),
-            old=thing(),
+            object=build_object(status={"phase": "Released"}),
+            old=build_object(),
             group=group,
         )
-        assert "may not write the status" in refusals(ALL, asked)[0]
+        assert "may not write the status" in collect_denials(ALL, asked)[0]
         assert (
-            refusals(
+            collect_denials(
                 ALL,
                 replace(asked, user="system:serviceaccount:kube-system:persistent-volume-binder"),
             )
             == []
         )
 
-    def test_nor_of_kubernetes_own_kinds_that_are_listed(self):
+    def test_agents_cannot_write_the_status_of_listed_built_in_kinds(self):
         listed = tuple(
             GroupResource(group, "things") for group in ("", "networking.k8s.io", "example.com")
         )
-        built = guards(SITE, IDENTITIES, (replace(DEFAULT, resources=listed),))
+        built = compile_admission_objects(SITE, IDENTITIES, (replace(DEFAULT, resources=listed),))
         for kind, held in zip(listed, (True, True, False), strict=True):
-            said = refusals(
+            said = collect_denials(
                 built,
-                Ask(KIRO, "UPDATE", "things/status", object=thing(), old=thing(), group=kind.group),
+                SimulatedRequest(
+                    KIRO,
+                    "UPDATE",
+                    "things/status",
+                    object=build_object(),
+                    old=build_object(),
+                    group=kind.group,
+                ),
             )
             assert bool(said) is held, kind
 
-    def test_finalize_no_namespace(self):
-        old, new = thing("team", {"finalizers": ["kubernetes"]}), thing("team", {"finalizers": []})
-        [said] = refusals(ALL, Ask(KIRO, "UPDATE", "namespaces/finalize", object=new, old=old))
+    def test_agents_cannot_finalize_a_namespace(self):
+        old, new = (
+            build_object("team", {"finalizers": ["kubernetes"]}),
+            build_object("team", {"finalizers": []}),
+        )
+        [said] = collect_denials(
+            ALL, SimulatedRequest(KIRO, "UPDATE", "namespaces/finalize", object=new, old=old)
+        )
         assert "may not finalize namespaces" in said
         assert (
-            refusals(
-                ALL, Ask(NAMESPACE_CONTROLLER, "UPDATE", "namespaces/finalize", object=new, old=old)
+            collect_denials(
+                ALL,
+                SimulatedRequest(
+                    NAMESPACE_CONTROLLER, "UPDATE", "namespaces/finalize", object=new, old=old
+                ),
             )
             == []
         )
-        assert refusals(ALL, Ask(ALICE, "UPDATE", "namespaces/finalize", object=new, old=old)) == []
-        assert refusals(ALL, Ask(KIRO, "UPDATE", "namespaces", object=new, old=old)) == []
+        assert (
+            collect_denials(
+                ALL, SimulatedRequest(ALICE, "UPDATE", "namespaces/finalize", object=new, old=old)
+            )
+            == []
+        )
+        assert (
+            collect_denials(
+                ALL, SimulatedRequest(KIRO, "UPDATE", "namespaces", object=new, old=old)
+            )
+            == []
+        )
 
     @pytest.mark.parametrize(
         ("group", "resource"),
@@ -444,47 +553,62 @@ class TestAgents:
             (CRDS, "customresourcedefinitions"),
         ],
     )
-    def test_take_no_finalizers(self, group, resource):
-        held = {names: thing(labels=MARKED, finalizers=names.split()) for names in ("", "a", "a b")}
+    def test_agents_cannot_remove_finalizers(self, group, resource):
+        held = {
+            names: build_object(labels=AGENT_LABELS, finalizers=names.split())
+            for names in ("", "a", "a b")
+        }
 
-        def said(user, before, after):
-            return refusals(
+        def get_denials(user, before, after):
+            return collect_denials(
                 ALL,
-                Ask(user, "UPDATE", resource, object=held[after], old=held[before], group=group),
+                SimulatedRequest(
+                    user, "UPDATE", resource, object=held[after], old=held[before], group=group
+                ),
             )
 
         for before, after in (("a", ""), ("a b", "a"), ("a b", "")):
-            assert "may not remove finalizers" in said(KIRO, before, after)[0]
-            assert said(ALICE, before, after) == []
+            assert "may not remove finalizers" in get_denials(KIRO, before, after)[0]
+            assert get_denials(ALICE, before, after) == []
         for before, after in (("", "a"), ("a", "a b"), ("a", "a")):
-            assert said(KIRO, before, after) == []
+            assert get_denials(KIRO, before, after) == []
 
-    def test_nor_the_one_that_spares_dependants(self):
-        """After `--cascade=orphan`, the garbage collector would delete a StatefulSet's claims."""
+    def test_agents_cannot_remove_the_orphan_finalizer(self):
+        """Without the finalizer that `--cascade=orphan` adds, the garbage collector would delete a
+        StatefulSet's PVCs.
+        """
         held, free = (
-            thing(labels=MARKED, finalizers=["orphan", "mine"]),
-            thing(labels=MARKED, finalizers=["orphan"]),
+            build_object(labels=AGENT_LABELS, finalizers=["orphan", "mine"]),
+            build_object(labels=AGENT_LABELS, finalizers=["orphan"]),
         )
-        asked = Ask(KIRO, "UPDATE", "statefulsets", object=free, old=held, group="apps")
-        assert refusals(ALL, asked) == []
+        asked = SimulatedRequest(
+            KIRO, "UPDATE", "statefulsets", object=free, old=held, group="apps"
+        )
+        assert collect_denials(ALL, asked) == []
         assert (
             "may not remove finalizers"
-            in refusals(ALL, replace(asked, object=thing(labels=MARKED)))[0]
+            in collect_denials(ALL, replace(asked, object=build_object(labels=AGENT_LABELS)))[0]
         )
 
-    def test_what_holds_data_is_guarded_without_our_label(self):
-        """API servers before 1.36 do not put it on, nor does it stay where somebody's policy takes
-        it away last.
+    def test_objects_that_hold_data_are_protected_even_without_the_agent_label(self):
+        """API servers before 1.36 do not add the label, and a third party's mutating policy that
+        runs after ours can remove it.
         """
-        old = thing(spec={"persistentVolumeReclaimPolicy": "Retain"})
-        new = thing(spec={"persistentVolumeReclaimPolicy": "Delete"})
+        old = build_object(spec={"persistentVolumeReclaimPolicy": "Retain"})
+        new = build_object(spec={"persistentVolumeReclaimPolicy": "Delete"})
         assert (
             "delete its disk"
-            in refusals(ALL, Ask(KIRO, "UPDATE", "persistentvolumes", object=new, old=old))[0]
+            in collect_denials(
+                ALL, SimulatedRequest(KIRO, "UPDATE", "persistentvolumes", object=new, old=old)
+            )[0]
         )
 
-    def test_without_agents_there_is_no_such_policy(self):
-        assert not [guard for guard in guards(SITE, (), (DEFAULT,)) if "agents" in guard.name]
+    def test_agent_policies_are_omitted_when_no_agent_is_registered(self):
+        assert not [
+            guard
+            for guard in compile_admission_objects(SITE, (), (DEFAULT,))
+            if "agents" in guard.name
+        ]
 
 
 HOOKS, DEFINITIONS = (
@@ -503,63 +627,69 @@ OWN_SETTINGS, RECORDS = (
 GARBAGE = (COLLECTOR, "system:kube-controller-manager")
 
 
-class TestGuardsGuardEachOther:
+class TestSelfProtection:
     @pytest.mark.parametrize(
         ("operations", "kind", "tree", "refused", "free"),
         [
             (
                 "CREATE UPDATE DELETE",
                 HOOKS,
-                as_served(ALL),
+                get_served_webhook_configuration(ALL),
                 (ALICE, ADMIN, KIRO, ROGUE, WEBHOOK, NAMESPACE_CONTROLLER),
                 (OPERATOR,),
             ),
-            ("UPDATE", HOOKS, thing("countersign"), GARBAGE, ()),
-            ("DELETE", HOOKS, thing("countersign"), (), GARBAGE),
-            ("DELETE", HOOKS, thing("countersign-of-another"), (), (ALICE,)),
+            ("UPDATE", HOOKS, build_object("countersign"), GARBAGE, ()),
+            ("DELETE", HOOKS, build_object("countersign"), (), GARBAGE),
+            ("DELETE", HOOKS, build_object("countersign-of-another"), (), (ALICE,)),
             (
                 "UPDATE DELETE",
                 DEFINITIONS,
-                thing(f"approvals.{GROUP}"),
+                build_object(f"approvals.{GROUP}"),
                 (ALICE, ADMIN, KIRO, COLLECTOR),
                 (OPERATOR,),
             ),
-            ("UPDATE DELETE", DEFINITIONS, thing("things.example.com"), (), (ALICE,)),
-            ("CREATE", SERVERS, thing(f"v1alpha1.{GROUP}"), (), ("system:apiserver",)),
-            ("UPDATE", SERVERS, thing(f"v1alpha1.{GROUP}"), (ALICE, ADMIN, ROGUE), ()),
-            ("CREATE", SERVERS, thing("v1beta1.metrics.k8s.io"), (KIRO,), (ALICE,)),
-            ("CREATE DELETE", ROLES, thing("countersign-operator"), (KIRO,), (ALICE,)),
+            ("UPDATE DELETE", DEFINITIONS, build_object("things.example.com"), (), (ALICE,)),
+            ("CREATE", SERVERS, build_object(f"v1alpha1.{GROUP}"), (), ("system:apiserver",)),
+            ("UPDATE", SERVERS, build_object(f"v1alpha1.{GROUP}"), (ALICE, ADMIN, ROGUE), ()),
+            ("CREATE", SERVERS, build_object("v1beta1.metrics.k8s.io"), (KIRO,), (ALICE,)),
+            ("CREATE DELETE", ROLES, build_object("countersign-operator"), (KIRO,), (ALICE,)),
             (
                 "CREATE",
                 ROLES,
-                thing("anything", labels={f"{GROUP}/aggregate-to-webhook": "true"}),
+                build_object("anything", labels={f"{GROUP}/aggregate-to-webhook": "true"}),
                 (KIRO,),
                 (ALICE,),
             ),
-            ("CREATE", BINDINGS, thing("countersign-webhook"), (KIRO,), (ALICE,)),
+            ("CREATE", BINDINGS, build_object("countersign-webhook"), (KIRO,), (ALICE,)),
             (
                 "CREATE",
                 BINDINGS,
-                {**thing("mine"), "roleRef": {"name": "countersign-reviewer"}},
+                {**build_object("mine"), "roleRef": {"name": "countersign-reviewer"}},
                 (KIRO,),
                 (ALICE,),
             ),
             (
                 "CREATE",
                 (RBAC, "rolebindings"),
-                {**thing("mine"), "roleRef": {"name": "countersign-operator"}},
+                {**build_object("mine"), "roleRef": {"name": "countersign-operator"}},
                 (KIRO,),
                 (ALICE,),
             ),
-            ("CREATE", BINDINGS, {**thing("mine"), "roleRef": {"name": "view"}}, (), (KIRO, ALICE)),
+            (
+                "CREATE",
+                BINDINGS,
+                {**build_object("mine"), "roleRef": {"name": "view"}},
+                (),
+                (KIRO, ALICE),
+            ),
             *(
-                ("CREATE UPDATE DELETE", (GROUP, kind), thing(spec={}), (KIRO,), (ALICE,))
+                ("CREATE UPDATE DELETE", (GROUP, kind), build_object(spec={}), (KIRO,), (ALICE,))
                 for kind in OWN_SETTINGS
             ),
             (
                 "CREATE",
                 (GROUP, "changerequests"),
-                request_object(),
+                build_change_request(),
                 (ALICE, KIRO, OPERATOR, ADMIN, COLLECTOR),
                 (WEBHOOK,),
             ),
@@ -567,7 +697,7 @@ class TestGuardsGuardEachOther:
                 (
                     "DELETE",
                     (GROUP, kind),
-                    request_object(),
+                    build_change_request(),
                     (ALICE, KIRO, WEBHOOK, ADMIN, *GARBAGE),
                     (OPERATOR,),
                 )
@@ -577,7 +707,7 @@ class TestGuardsGuardEachOther:
                 (
                     "UPDATE",
                     (GROUP, kind),
-                    request_object({"a": "b"}, {"c": "d"}),
+                    build_change_request({"a": "b"}, {"c": "d"}),
                     (),
                     ("system:storage-migrator",),
                 )
@@ -587,7 +717,7 @@ class TestGuardsGuardEachOther:
                 (
                     "UPDATE",
                     (GROUP, f"{kind}/status"),
-                    thing(),
+                    build_object(),
                     (ALICE, KIRO, WEBHOOK, ADMIN),
                     (OPERATOR,),
                 )
@@ -595,23 +725,27 @@ class TestGuardsGuardEachOther:
             ),
         ],
     )
-    def test_who_writes_what_is_ours(self, operations, kind, tree, refused, free):
+    def test_only_authorized_identities_may_write_countersigns_own_objects(
+        self, operations, kind, tree, refused, free
+    ):
         for operation in operations.split():
             new, old = (
                 (None if operation == "DELETE" else tree),
                 (None if operation == "CREATE" else tree),
             )
-            asked = Ask("", operation, kind[1], object=new, old=old, group=kind[0])
-            assert [user for user in refused if not refusals(ALL, replace(asked, user=user))] == []
-            assert [user for user in free if refusals(ALL, replace(asked, user=user))] == []
+            asked = SimulatedRequest("", operation, kind[1], object=new, old=old, group=kind[0])
+            assert [
+                user for user in refused if not collect_denials(ALL, replace(asked, user=user))
+            ] == []
+            assert [user for user in free if collect_denials(ALL, replace(asked, user=user))] == []
 
     @pytest.mark.parametrize("operation", ["CREATE", "UPDATE"])
-    def test_nobody_is_asked_to_convert_them(self, operation):
-        def asked(spec):
-            tree = thing(f"reviewers.{GROUP}", spec)
-            return refusals(
+    def test_conversion_webhooks_on_our_crds_are_denied(self, operation):
+        def build_crd_request(spec):
+            tree = build_object(f"reviewers.{GROUP}", spec)
+            return collect_denials(
                 ALL,
-                Ask(
+                SimulatedRequest(
                     OPERATOR,
                     operation,
                     "customresourcedefinitions",
@@ -621,63 +755,88 @@ class TestGuardsGuardEachOther:
                 ),
             )
 
-        assert asked({"conversion": {"strategy": "None"}}) == []
+        assert build_crd_request({"conversion": {"strategy": "None"}}) == []
         assert (
             "may not have a conversion webhook"
-            in asked({"conversion": {"strategy": "Webhook", "webhook": {}}})[0]
+            in build_crd_request({"conversion": {"strategy": "Webhook", "webhook": {}}})[0]
         )
 
-    def test_their_status_is_the_api_servers_without_owners(self):
-        old, new = thing(f"approvals.{GROUP}"), thing(f"approvals.{GROUP}", ownerReferences=[OWNER])
+    def test_api_server_may_write_our_crds_status_but_not_owner_references(self):
+        old, new = (
+            build_object(f"approvals.{GROUP}"),
+            build_object(f"approvals.{GROUP}", ownerReferences=[OWNER]),
+        )
         path = "customresourcedefinitions/status"
         assert (
-            refusals(ALL, Ask("system:apiserver", "UPDATE", path, object=old, old=old, group=CRDS))
+            collect_denials(
+                ALL,
+                SimulatedRequest(
+                    "system:apiserver", "UPDATE", path, object=old, old=old, group=CRDS
+                ),
+            )
             == []
         )
-        assert refusals(ALL, Ask(ALICE, "UPDATE", path, object=new, old=old, group=CRDS))
+        assert collect_denials(
+            ALL, SimulatedRequest(ALICE, "UPDATE", path, object=new, old=old, group=CRDS)
+        )
         for user in (ALICE, ADMIN, ROGUE):
-            assert refusals(ALL, Ask(user, "UPDATE", path, object=old, old=old, group=CRDS)), (
-                "conditions take a kind out of service"
-            )
+            assert collect_denials(
+                ALL, SimulatedRequest(user, "UPDATE", path, object=old, old=old, group=CRDS)
+            ), "conditions take a kind out of service"
 
     @pytest.mark.parametrize("operation", ["CREATE", "UPDATE"])
-    def test_nor_does_the_api_server_write_so_itself(self, operation):
-        """It registers our kinds' API under its own name; a mutating policy of somebody may stand
-        before that.
+    def test_api_server_itself_cannot_point_our_apiservice_at_another_server(self, operation):
+        """The API server registers our APIService under its own username, and a third party's
+        mutating policy could alter that write.
         """
         name, group = f"v1alpha1.{GROUP}", "apiregistration.k8s.io"
         for user in ("system:apiserver", OPERATOR):
             local, away = (
-                thing(name, {"group": GROUP}),
-                thing(name, {"group": GROUP, "service": {"name": "x", "namespace": "y"}}),
+                build_object(name, {"group": GROUP}),
+                build_object(name, {"group": GROUP, "service": {"name": "x", "namespace": "y"}}),
             )
             assert (
-                refusals(
-                    ALL, Ask(user, operation, "apiservices", object=local, old=local, group=group)
+                collect_denials(
+                    ALL,
+                    SimulatedRequest(
+                        user, operation, "apiservices", object=local, old=local, group=group
+                    ),
                 )
                 == []
             )
-            assert refusals(
-                ALL, Ask(user, operation, "apiservices", object=away, old=local, group=group)
+            assert collect_denials(
+                ALL,
+                SimulatedRequest(
+                    user, operation, "apiservices", object=away, old=local, group=group
+                ),
             )
-        others = thing("v1.metrics.example.com", {"service": {"name": "x", "namespace": "y"}})
+        others = build_object(
+            "v1.metrics.example.com", {"service": {"name": "x", "namespace": "y"}}
+        )
         assert (
-            refusals(
-                ALL, Ask(ALICE, operation, "apiservices", object=others, old=others, group=group)
+            collect_denials(
+                ALL,
+                SimulatedRequest(
+                    ALICE, operation, "apiservices", object=others, old=others, group=group
+                ),
             )
             == []
         )
 
-    def test_nobody_gives_the_owner_of_all_guards_an_owner(self):
+    def test_owner_references_on_the_operators_cluster_role_are_denied(self):
         old, new = (
-            thing("countersign-operator"),
-            thing("countersign-operator", ownerReferences=[OWNER]),
+            build_object("countersign-operator"),
+            build_object("countersign-operator", ownerReferences=[OWNER]),
         )
         for user in (ALICE, ADMIN, OPERATOR, COLLECTOR):
-            assert refusals(
-                ALL, Ask(user, "UPDATE", "clusterroles", object=new, old=old, group=RBAC)
+            assert collect_denials(
+                ALL,
+                SimulatedRequest(user, "UPDATE", "clusterroles", object=new, old=old, group=RBAC),
             )
         assert (
-            refusals(ALL, Ask(ALICE, "UPDATE", "clusterroles", object=old, old=new, group=RBAC))
+            collect_denials(
+                ALL,
+                SimulatedRequest(ALICE, "UPDATE", "clusterroles", object=old, old=new, group=RBAC),
+            )
             == []
         )

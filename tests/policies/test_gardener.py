@@ -1,9 +1,9 @@
-"""On Gardener, a cluster with a webhook that could keep it from waking up is not allowed to sleep
+"""Gardener does not hibernate a cluster whose webhooks could prevent it from waking up
 (docs/clusters.md).
 
-Its list: gardener/gardener pkg/gardenlet/operation/botanist/matchers/matcher.go. In `kube-system`
-these must stay writable without a webhook, and the kinds of the cluster everywhere; of namespaces
-only kube-system itself.
+Its list is in gardener/gardener pkg/gardenlet/operation/botanist/matchers/matcher.go. These
+resources must stay writable without a webhook: namespaced ones in `kube-system`, and cluster-scoped
+ones everywhere. Among Namespaces, this applies only to kube-system itself.
 """
 
 from dataclasses import replace
@@ -14,13 +14,16 @@ from countersign.api.types import (
     Meta,
     ProtectedEnvironment,
     ProtectFrom,
-    Requirement,
     Selector,
+    SelectorRequirement,
 )
-from countersign.features.undo.history.webhook_configuration import SignedAway, keeping_entries
-from countersign.policies.shards import deal
-from tests.policies._cluster import DEFAULT, GOLD, IDENTITIES, SITE, configuration
-from tests.support.agent_rules import guards
+from countersign.features.undo.history.webhook_configuration import (
+    ApprovedDeletionTargets,
+    build_history_entries,
+)
+from countersign.policies.shards import assign_to_shards
+from tests.policies._cluster import DEFAULT, GOLD, IDENTITIES, SITE, find_webhook_configuration
+from tests.support.agent_rules import compile_admission_objects
 
 NEEDED = {
     "": "pods configmaps endpoints secrets serviceaccounts services nodes namespaces",
@@ -36,22 +39,24 @@ NEEDED = {
 BY_NAME = ProtectedEnvironment(
     Meta("production"),
     ProtectFrom.AGENTS,
-    Selector(match_expressions=(Requirement("kubernetes.io/metadata.name", "In", ("shop",)),)),
+    Selector(
+        match_expressions=(SelectorRequirement("kubernetes.io/metadata.name", "In", ("shop",)),)
+    ),
 )
 BY_LABEL = ProtectedEnvironment(
     Meta("production"), ProtectFrom.AGENTS, Selector({"tier": "production"})
 )
 
 
-def problematic(*environments):
-    """The entries without a selector that Gardener would find fault with.
+def find_problematic_webhooks(*environments):
+    """Returns the webhook entries without a selector that Gardener would report as problematic.
 
-    The page names those with one.
+    The documentation lists those that have a selector.
     """
     return {
         hook["name"].partition(".")[0]
-        for hook in configuration(
-            guards(replace(SITE, sleeps=True), IDENTITIES, environments)
+        for hook in find_webhook_configuration(
+            compile_admission_objects(replace(SITE, sleeps=True), IDENTITIES, environments)
         ).body["webhooks"]
         if hook["failurePolicy"] == "Fail"
         and not hook["namespaceSelector"]
@@ -67,22 +72,26 @@ def problematic(*environments):
 @pytest.mark.parametrize(
     "environments", [(), (DEFAULT,), (DEFAULT, BY_NAME)], ids=["none", "default", "by name"]
 )
-def test_the_table_of_rules_adds_no_entry_that_gardener_objects_to(environments):
-    assert problematic(*environments) == set()
+def test_agent_rules_add_no_webhook_that_gardener_reports_as_problematic(environments):
+    assert find_problematic_webhooks(*environments) == set()
 
 
-def test_what_the_page_warns_of():
-    assert problematic(DEFAULT, BY_LABEL) == {"agents-0"}
-    assert problematic(DEFAULT, GOLD) == {"agents-0", "people", "everyone"}
+def test_documented_environments_produce_webhooks_that_gardener_reports():
+    assert find_problematic_webhooks(DEFAULT, BY_LABEL) == {"agents-0"}
+    assert find_problematic_webhooks(DEFAULT, GOLD) == {"agents-0", "people", "everyone"}
 
 
 @pytest.mark.parametrize(("sleeps", "failing"), [(True, []), (False, ["aside"])])
-def test_the_history_holds_up_no_write(sleeps, failing):
-    signed = SignedAway(frozenset({"shop"}), frozenset({"uid"}), frozenset({"default"}))
-    site, shards = replace(SITE, sleeps=sleeps), deal(IDENTITIES).shards
+def test_history_webhook_fails_open_for_writes_on_clusters_that_hibernate(sleeps, failing):
+    signed = ApprovedDeletionTargets(
+        frozenset({"shop"}), frozenset({"uid"}), frozenset({"default"})
+    )
+    site, shards = replace(SITE, sleeps=sleeps), assign_to_shards(IDENTITIES).shards
     assert [
         hook["name"].partition(".")[0]
-        for hook in keeping_entries(site, shards, ["apps"], signed, path="/", holds_people=False)
+        for hook in build_history_entries(
+            site, shards, ["apps"], signed, path="/", protects_from_people=False
+        )
         if hook["failurePolicy"] == "Fail"
         and any(rule["operations"] != ["DELETE"] for rule in hook["rules"])
     ] == failing

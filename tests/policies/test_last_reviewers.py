@@ -1,4 +1,4 @@
-"""A warning for people who delete a Reviewer, while there is time to register another one."""
+"""People who delete one of the last Reviewers get a warning while they can still register another."""
 
 from dataclasses import replace
 
@@ -6,27 +6,31 @@ import pytest
 
 from countersign.api.names import GROUP
 from countersign.api.types import ApprovalRules, Registration
-from countersign.policies.unprotect_warning import leaving_policies
+from countersign.policies.unprotect_warning import build_unprotect_warning_policies
 from tests.policies._cluster import ADMIN, SITE
-from tests.support.admission import Ask, refusals
-from tests.support.objects import environment, person
+from tests.support.admission import SimulatedRequest, collect_denials
+from tests.support.objects import build_environment, build_person
 
-CLOSED = environment(registration=Registration.CLOSED)
+CLOSED = build_environment(registration=Registration.CLOSED)
 STUCK = "too few reviewers are left"
 
 
-def reviewer(name, keys=({"name": "main"},)):
+def build_reviewer(name, keys=({"name": "main"},)):
     return {"metadata": {"name": name}, "spec": {"usernames": [name], "keys": list(keys)}}
 
 
-def warnings(ask, names, *environments):
-    """`names`: who is registered; in capitals, without a key."""
-    people = [person(name.lower(), keys=() if name.isupper() else None) for name in names.split()]
-    return refusals(leaving_policies(SITE, environments or [CLOSED], people, agents=False), ask)
+def collect_warnings(ask, names, *environments):
+    """`names` lists the registered reviewers. A name in capitals is a reviewer without a key."""
+    people = [
+        build_person(name.lower(), keys=() if name.isupper() else None) for name in names.split()
+    ]
+    return collect_denials(
+        build_unprotect_warning_policies(SITE, environments or [CLOSED], people, agents=False), ask
+    )
 
 
-def deleting(name):
-    return Ask(ADMIN, "DELETE", "reviewers", group=GROUP, old=reviewer(name))
+def build_reviewer_deletion(name):
+    return SimulatedRequest(ADMIN, "DELETE", "reviewers", group=GROUP, old=build_reviewer(name))
 
 
 @pytest.mark.parametrize(
@@ -42,24 +46,26 @@ def deleting(name):
         ("bob", STUCK),
     ],
 )
-def test_the_fewer_are_left_the_graver(names, said):
-    found = warnings(deleting("bob"), names)
+def test_warning_gets_more_severe_as_fewer_reviewers_remain(names, said):
+    found = collect_warnings(build_reviewer_deletion("bob"), names)
     assert [said in each for each in found] == ([True] if said else [])
 
 
-def test_taking_the_last_key_is_the_same_and_any_other_change_is_not():
-    old = reviewer("bob", [{"name": "old"}, {"name": "new"}])
+def test_removing_a_reviewers_last_key_warns_but_other_updates_do_not():
+    old = build_reviewer("bob", [{"name": "old"}, {"name": "new"}])
     for keys, grave in (([], True), ([{"name": "new"}], False)):
-        ask = Ask(ADMIN, "UPDATE", "reviewers", group=GROUP, object=reviewer("bob", keys), old=old)
-        assert bool(warnings(ask, "alice bob")) is grave
+        ask = SimulatedRequest(
+            ADMIN, "UPDATE", "reviewers", group=GROUP, object=build_reviewer("bob", keys), old=old
+        )
+        assert bool(collect_warnings(ask, "alice bob")) is grave
 
 
-def test_the_strictest_environment_counts():
+def test_last_reviewer_warning_uses_the_strictest_environments_quorum():
     strict = replace(CLOSED, approvals=ApprovalRules(required=2))
     assert (
         STUCK
-        in warnings(
-            deleting("bob"),
+        in collect_warnings(
+            build_reviewer_deletion("bob"),
             "alice bob carol",
             CLOSED,
             replace(strict, meta=replace(strict.meta, name="prod")),
@@ -67,5 +73,5 @@ def test_the_strictest_environment_counts():
     )
 
 
-def test_while_people_can_register_freely_there_is_nothing_to_warn_of():
-    assert warnings(deleting("bob"), "alice bob", environment()) == []
+def test_no_last_reviewer_warning_while_registration_is_open():
+    assert collect_warnings(build_reviewer_deletion("bob"), "alice bob", build_environment()) == []

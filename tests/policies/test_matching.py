@@ -1,4 +1,4 @@
-"""The CEL that we write says what the domain's functions say, for any text and any missing
+"""The generated CEL gives the same results as the Python functions, for any string and any missing
 field.
 """
 
@@ -10,12 +10,12 @@ from countersign.api.types import (
     Meta,
     ProtectedEnvironment,
     ProtectFrom,
-    Requirement,
     Selector,
+    SelectorRequirement,
     Subject,
     SubjectKind,
 )
-from countersign.decision.identify import glob, matches
+from countersign.decision.identify import compile_glob, subject_matches_user
 from countersign.decision.request import UserInfo
 from countersign.kube import cel
 from countersign.policies import matching
@@ -30,7 +30,7 @@ TEXT = st.text(
 )
 
 
-NASTY = [
+TRICKY_STRINGS = [
     '"',
     "\\",
     '\\"',
@@ -51,40 +51,42 @@ NASTY = [
 
 class TestLiteral:
     @given(TEXT)
-    def test_reads_back_from_one_token_of_printable_ascii(self, text):
-        written = cel.literal(text)
+    def test_cel_literal_is_one_printable_ascii_token_that_evaluates_to_the_input(self, text):
+        written = cel.quote_string(text)
         assert written.isascii()
         assert written.isprintable()
         assert evaluate(written) == text
 
-    @pytest.mark.parametrize("text", NASTY)
-    def test_nasty_texts(self, text):
-        assert evaluate(f"value == {cel.literal(text)}", value=text) is True
-        assert evaluate(f"value == {cel.literal(text)}", value=text + "x") is False
+    @pytest.mark.parametrize("text", TRICKY_STRINGS)
+    def test_cel_literal_round_trips_quotes_backslashes_and_control_characters(self, text):
+        assert evaluate(f"value == {cel.quote_string(text)}", value=text) is True
+        assert evaluate(f"value == {cel.quote_string(text)}", value=text + "x") is False
 
-    def test_half_a_character_is_refused(self):
+    def test_cel_literal_rejects_a_lone_surrogate(self):
         with pytest.raises(ValueError, match="surrogate U\\+D800"):
-            cel.literal("a\ud800")
+            cel.quote_string("a\ud800")
 
 
-def fits(pattern, text):
-    return evaluate(f"{cel.literal(text)}.matches({cel.literal(matching.glob_regex(pattern))})")
+def matches_glob_in_cel(pattern, text):
+    return evaluate(
+        f"{cel.quote_string(text)}.matches({cel.quote_string(matching.convert_glob_to_regex(pattern))})"
+    )
 
 
 class TestGlob:
     @given(st.text("ab*?.\\$(\n", max_size=6), st.text("ab*?.\\$(\n", max_size=6))
-    def test_as_the_domain_has_it(self, pattern, text):
-        assert fits(pattern, text) == bool(glob(pattern).fullmatch(text))
+    def test_cel_glob_matches_the_same_strings_as_the_python_glob(self, pattern, text):
+        assert matches_glob_in_cel(pattern, text) == bool(compile_glob(pattern).fullmatch(text))
 
     @given(TEXT)
-    def test_every_text_matches_itself_when_it_is_no_glob(self, text):
+    def test_pattern_without_wildcards_matches_itself(self, text):
         plain = text.replace("*", "").replace("?", "")
-        assert fits(plain, plain)
-        assert not fits(plain, plain + "\n")
-        assert not fits(plain, "x" + plain)
+        assert matches_glob_in_cel(plain, plain)
+        assert not matches_glob_in_cel(plain, plain + "\n")
+        assert not matches_glob_in_cel(plain, "x" + plain)
 
-    def test_nothing_of_a_name_is_regex(self):
-        assert matching.glob_regex("a.(b)|") == r"^(?s:a\x{2e}\x{28}b\x{29}\x{7c})$"
+    def test_glob_regex_escapes_regex_metacharacters(self):
+        assert matching.convert_glob_to_regex("a.(b)|") == r"^(?s:a\x{2e}\x{28}b\x{29}\x{7c})$"
 
 
 NAMES = st.sampled_from(
@@ -124,8 +126,10 @@ USERS = st.builds(
 )
 
 
-def user_info(user):
-    """As the API server hands it to CEL: what is empty is not there (`omitempty`)."""
+def build_cel_user_info(user):
+    """Returns `userInfo` as the API server passes it to CEL, with empty fields omitted
+    (`omitempty`).
+    """
     parts = {
         "username": user.username,
         "groups": sorted(user.groups),
@@ -136,26 +140,31 @@ def user_info(user):
 
 class TestSubject:
     @given(SUBJECTS, USERS)
-    def test_as_the_domain_has_it(self, subject, user):
-        said = evaluate(matching.subject_matches(subject), request={"userInfo": user_info(user)})
-        assert said is matches(subject, user)
+    def test_cel_subject_match_agrees_with_the_python_match(self, subject, user):
+        said = evaluate(
+            matching.build_subject_match_cel(subject),
+            request={"userInfo": build_cel_user_info(user)},
+        )
+        assert said is subject_matches_user(subject, user)
 
-    def test_a_user_without_anything_is_no_error(self):
+    def test_empty_user_info_causes_no_cel_error(self):
         subject = Subject(SubjectKind.USER, "x*", groups=("g",), extra={"k": ("v",)})
-        assert evaluate(matching.subject_matches(subject), request={"userInfo": {}}) is False
+        assert (
+            evaluate(matching.build_subject_match_cel(subject), request={"userInfo": {}}) is False
+        )
 
-    def test_all_of_a_namespace_stops_at_its_name(self):
+    def test_service_account_wildcard_does_not_match_a_longer_namespace_name(self):
         subject = Subject(SubjectKind.SERVICE_ACCOUNT, "*", namespace="agents")
         assert (
             evaluate(
-                matching.subject_matches(subject),
+                matching.build_subject_match_cel(subject),
                 request={"userInfo": {"username": "system:serviceaccount:agents:x"}},
             )
             is True
         )
         assert (
             evaluate(
-                matching.subject_matches(subject),
+                matching.build_subject_match_cel(subject),
                 request={"userInfo": {"username": "system:serviceaccount:agents-2:x"}},
             )
             is False
@@ -167,12 +176,12 @@ VALUES = st.sampled_from(["", "prod", "dev"])
 LABELS = st.dictionaries(KEYS, VALUES, max_size=3)
 REQUIREMENTS = st.one_of(
     st.builds(
-        Requirement,
+        SelectorRequirement,
         KEYS,
         st.sampled_from(["In", "NotIn"]),
         st.lists(VALUES, min_size=1, max_size=2).map(tuple),
     ),
-    st.builds(Requirement, KEYS, st.sampled_from(["Exists", "DoesNotExist"])),
+    st.builds(SelectorRequirement, KEYS, st.sampled_from(["Exists", "DoesNotExist"])),
 )
 SELECTORS = st.builds(
     Selector, match_labels=LABELS, match_expressions=st.lists(REQUIREMENTS, max_size=3).map(tuple)
@@ -181,31 +190,36 @@ SELECTORS = st.builds(
 
 class TestEnvironment:
     @given(SELECTORS, LABELS, st.booleans(), st.sampled_from([(), ("payments",), ("other",)]))
-    def test_as_the_domain_has_it(self, selector, labels, absent, exclude):
+    def test_cel_environment_selector_agrees_with_the_python_selector(
+        self, selector, labels, absent, exclude
+    ):
         environment = ProtectedEnvironment(Meta("e"), ProtectFrom.AGENTS, selector, exclude)
         metadata = {"name": "payments"} if absent else {"name": "payments", "labels": labels}
-        said = evaluate(matching.covers(environment, "oldObject"), oldObject={"metadata": metadata})
-        assert said is environment.covers("payments", {} if absent else labels)
+        said = evaluate(
+            matching.build_environment_covers_cel(environment, "oldObject"),
+            oldObject={"metadata": metadata},
+        )
+        assert said is environment.covers_namespace("payments", {} if absent else labels)
 
-    def test_an_unknown_operator_is_not_guessed_at(self):
+    def test_unknown_selector_operator_raises_an_error(self):
         with pytest.raises(ValueError, match="unknown selector operator 'Maybe'"):
-            matching.selector_matches(
-                Selector(match_expressions=(Requirement("a", "Maybe"),)), "object"
+            matching.build_selector_match_cel(
+                Selector(match_expressions=(SelectorRequirement("a", "Maybe"),)), "object"
             )
 
 
-class TestJoining:
+class TestCombiningExpressions:
     @given(st.lists(st.booleans(), max_size=4))
-    def test_precedence_is_never_left_to_the_reader(self, values):
+    def test_combined_cel_expressions_preserve_operator_precedence(self, values):
         parts = [f"{str(value).lower()} || false" for value in values]
-        assert evaluate(cel.every(*parts)) is all(values)
-        assert evaluate(cel.negated(cel.some(*parts))) is not any(values)
+        assert evaluate(cel.join_with_and(*parts)) is all(values)
+        assert evaluate(cel.negate(cel.join_with_or(*parts))) is not any(values)
 
-    def test_no_name_at_all_is_nobody(self):
-        assert matching.username_in([]) == "false"
+    def test_empty_username_list_compiles_to_false(self):
+        assert matching.build_username_in_cel([]) == "false"
 
 
-class TestWho:
+class TestRequesterClassification:
     @pytest.mark.parametrize(
         ("username", "human", "machine", "builtin"),
         [
@@ -218,10 +232,16 @@ class TestWho:
             ("system:node:n1", False, True, False),
         ],
     )
-    def test_who_is_who(self, username, human, machine, builtin):
+    def test_cel_classifies_humans_machines_and_built_in_controllers(
+        self, username, human, machine, builtin
+    ):
         request = {"userInfo": {"username": username}}
         said = [
             evaluate(expression, request=request)
-            for expression in (matching.is_human(), matching.is_machine(), matching.is_builtin())
+            for expression in (
+                matching.build_is_human_cel(),
+                matching.build_is_machine_cel(),
+                matching.build_is_builtin_controller_cel(),
+            )
         ]
         assert said == [human, machine, builtin]

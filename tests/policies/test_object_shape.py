@@ -1,10 +1,10 @@
-"""What every guard has in common, and how the webhook configuration is written."""
+"""What all our admission objects have in common, and the structure of the webhook configuration."""
 
 import re
 from dataclasses import replace
 
 from countersign.api.types import Mode
-from countersign.policies.objects import REVIEWS, Site
+from countersign.policies.objects import VALIDATE_PATH, ClusterConfig
 from tests.policies._cluster import (
     ALL,
     DEFAULT,
@@ -13,16 +13,16 @@ from tests.policies._cluster import (
     PAYMENTS,
     RBAC,
     SITE,
-    configuration,
+    find_webhook_configuration,
 )
-from tests.support.agent_rules import guards
+from tests.support.agent_rules import compile_admission_objects
 
 
-def test_which_guards_let_requests_through_when_they_cannot_be_evaluated():
-    """The one that warns. All that refuse fail closed."""
+def test_only_the_warning_policy_fails_open():
+    """The policy that only warns fails open. Every policy that denies fails closed."""
     policies = [
         each.body
-        for each in guards(SITE, IDENTITIES, (DEFAULT, PAYMENTS))
+        for each in compile_admission_objects(SITE, IDENTITIES, (DEFAULT, PAYMENTS))
         if each.kind.endswith("AdmissionPolicy")
     ]
     assert {
@@ -34,8 +34,8 @@ def test_which_guards_let_requests_through_when_they_cannot_be_evaluated():
     }
 
 
-def test_every_entry_fails_closed_and_leaves_nothing_to_defaults():
-    for entry in configuration().body["webhooks"]:
+def test_webhook_entries_fail_closed_and_set_every_defaulted_field():
+    for entry in find_webhook_configuration().body["webhooks"]:
         in_kube_system = entry["name"].startswith("agents-scaling-system.")
         assert entry["failurePolicy"] == ("Ignore" if in_kube_system else "Fail")
         seconds = 3 if in_kube_system or entry["name"].startswith("heartbeat.") else 10
@@ -52,11 +52,13 @@ def test_every_entry_fails_closed_and_leaves_nothing_to_defaults():
         assert all("resourceNames" not in rule for rule in entry["rules"])
 
 
-def test_what_only_a_trial_asks_about_fails_open_and_soon():
+def test_audit_mode_webhook_entries_fail_open_with_a_short_timeout():
     trial = replace(GOLD, mode=Mode.AUDIT)
     hooks = {
         hook["name"].partition(".")[0]: hook
-        for hook in configuration(guards(SITE, IDENTITIES, (DEFAULT, trial))).body["webhooks"]
+        for hook in find_webhook_configuration(
+            compile_admission_objects(SITE, IDENTITIES, (DEFAULT, trial))
+        ).body["webhooks"]
     }
     tried = {
         name: hook["timeoutSeconds"]
@@ -75,23 +77,23 @@ def test_what_only_a_trial_asks_about_fails_open_and_soon():
     )
 
 
-def test_by_url_or_by_service():
-    by_url = configuration().body["webhooks"][0]["clientConfig"]
-    assert by_url == {"url": f"https://127.0.0.1:9443{REVIEWS}", "caBundle": "UEVN"}
-    inside = guards(Site("u", "cs", "", b"PEM", mutating=False), (), ())[-1].body["webhooks"][0][
-        "clientConfig"
-    ]
+def test_webhook_client_config_uses_a_url_or_a_service():
+    by_url = find_webhook_configuration().body["webhooks"][0]["clientConfig"]
+    assert by_url == {"url": f"https://127.0.0.1:9443{VALIDATE_PATH}", "caBundle": "UEVN"}
+    inside = compile_admission_objects(
+        ClusterConfig("u", "cs", "", b"PEM", mutating=False), (), ()
+    )[-1].body["webhooks"][0]["clientConfig"]
     assert inside["service"] == {
         "namespace": "cs",
         "name": "countersign-webhook",
-        "path": REVIEWS,
+        "path": VALIDATE_PATH,
         "port": 443,
     }
-    # What the API server takes as a path (k8s.io/apiserver pkg/util/webhook/validation.go).
-    assert re.fullmatch(r"/validate(/[a-z0-9]([-a-z0-9]*[a-z0-9])?)+", REVIEWS)
+    # The path format that the API server accepts (k8s.io/apiserver pkg/util/webhook/validation.go).
+    assert re.fullmatch(r"/validate(/[a-z0-9]([-a-z0-9]*[a-z0-9])?)+", VALIDATE_PATH)
 
 
-def test_every_guard_is_ours_by_name_and_goes_with_the_role():
+def test_admission_objects_have_our_name_prefix_and_the_cluster_role_as_owner():
     owner = {
         "apiVersion": f"{RBAC}/v1",
         "kind": "ClusterRole",
@@ -103,7 +105,7 @@ def test_every_guard_is_ours_by_name_and_goes_with_the_role():
         assert guard.body["metadata"]["ownerReferences"] == [owner], guard.name
 
 
-def test_every_policy_is_bound_and_denies_but_the_one_that_warns():
+def test_every_policy_has_a_binding_that_denies_unless_it_only_reports():
     policies = {guard.name for guard in ALL if guard.kind == "ValidatingAdmissionPolicy"}
     bindings = {
         guard.name: guard.body["spec"]
@@ -120,23 +122,28 @@ def test_every_policy_is_bound_and_denies_but_the_one_that_warns():
         for rule in guard.body.get("spec", {}).get("matchConstraints", {}).get("resourceRules", [])
     ]
     named = [rule for rule in rules if "resourceNames" in rule and "DELETE" in rule["operations"]]
-    # A collection's deletion has no name, and only namespaces have none.
+    # A deletecollection request has an empty name. Namespaces are the only kind without
+    # deletecollection.
     assert all(rule["resources"] == ["namespaces"] or "" in rule["resourceNames"] for rule in named)
 
 
-def test_without_mutating_policies_there_are_none():
+def test_no_mutating_policy_is_built_for_clusters_that_lack_them():
     kinds = {
         guard.kind
-        for guard in guards(Site("u", "cs", "", b"", mutating=False), IDENTITIES, (DEFAULT,))
+        for guard in compile_admission_objects(
+            ClusterConfig("u", "cs", "", b"", mutating=False), IDENTITIES, (DEFAULT,)
+        )
     }
     assert not any(kind.startswith("MutatingAdmissionPolicy") for kind in kinds)
 
 
-def test_the_same_twice():
-    shuffled = guards(SITE, tuple(reversed(IDENTITIES)), (GOLD, PAYMENTS, DEFAULT))
+def test_compiled_admission_objects_do_not_depend_on_input_order():
+    shuffled = compile_admission_objects(
+        SITE, tuple(reversed(IDENTITIES)), (GOLD, PAYMENTS, DEFAULT)
+    )
     assert shuffled == ALL
 
 
-def test_aks_leaves_the_webhook_configuration_as_it_is():
+def test_webhook_configuration_opts_out_of_the_aks_admissions_enforcer():
     [made] = [guard.body for guard in ALL if guard.kind == "ValidatingWebhookConfiguration"]
     assert made["metadata"]["labels"]["admissions.enforcer/disabled"] == "true"

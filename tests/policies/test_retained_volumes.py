@@ -1,20 +1,20 @@
-"""Volumes that Countersign keeps, and what its operator may write on those of others:
+"""The policies that protect retained volumes and limit what the operator may change on any volume:
 policies/retained_volumes.py.
 """
 
 import pytest
 
 from countersign.api.names import LABEL_KEPT
-from tests.policies._cluster import ALICE, ALL, DEPLOYER, KIRO, OPERATOR, deleting
-from tests.support.admission import Ask, refusals
+from tests.policies._cluster import ALICE, ALL, DEPLOYER, KIRO, OPERATOR, build_delete_request
+from tests.support.admission import SimulatedRequest, collect_denials
 
 BINDER = "system:serviceaccount:kube-system:persistent-volume-binder"
-WRITTEN = '{"claim":{"name":"ledger"},"policy":"Delete","record":"delete-namespace-payments-1","until":"2026-12-29T02:00:00Z"}'
+RETENTION_ANNOTATION = '{"claim":{"name":"ledger"},"policy":"Delete","record":"delete-namespace-payments-1","until":"2026-12-29T02:00:00Z"}'
 CLAIM = {"namespace": "payments", "name": "ledger", "uid": "u1", "resourceVersion": "7"}
 
 
-def volume(*, kept=True, labels=None, **spec):
-    marks = {"annotations": {LABEL_KEPT: WRITTEN}} if kept else {}
+def build_volume(*, kept=True, labels=None, **spec):
+    marks = {"annotations": {LABEL_KEPT: RETENTION_ANNOTATION}} if kept else {}
     metadata = {
         "name": "pv-1",
         "labels": {**({LABEL_KEPT: "true"} if kept else {}), **(labels or {})},
@@ -29,58 +29,72 @@ def volume(*, kept=True, labels=None, **spec):
     return {"metadata": metadata, "spec": whole}
 
 
-def said(user, new, old):
-    return refusals(ALL, Ask(user, "UPDATE", "persistentvolumes", object=new, old=old))
+def get_update_denials(user, new, old):
+    return collect_denials(
+        ALL, SimulatedRequest(user, "UPDATE", "persistentvolumes", object=new, old=old)
+    )
 
 
 @pytest.mark.parametrize("user", [ALICE, DEPLOYER])
-def test_nobody_deletes_a_kept_volume_and_its_disk_stays_behind(user):
-    [refusal] = refusals(ALL, deleting(user, "persistentvolumes", volume()))
+def test_deleting_a_retained_volume_is_denied_and_points_to_discard(user):
+    [refusal] = collect_denials(
+        ALL, build_delete_request(user, "persistentvolumes", build_volume())
+    )
     assert refusal.endswith("kubectl countersign discard delete-namespace-payments-1")
-    assert refusals(ALL, deleting(user, "persistentvolumes", volume(kept=False))) == []
+    assert (
+        collect_denials(
+            ALL, build_delete_request(user, "persistentvolumes", build_volume(kept=False))
+        )
+        == []
+    )
 
 
-def test_a_mark_without_its_annotation_guards_as_well():
-    bare = volume()
+def test_retention_label_protects_a_volume_even_without_its_annotation():
+    bare = build_volume()
     del bare["metadata"]["annotations"]
-    [refusal] = refusals(ALL, deleting(ALICE, "persistentvolumes", bare))
+    [refusal] = collect_denials(ALL, build_delete_request(ALICE, "persistentvolumes", bare))
     assert refusal.endswith("discard NAME")
 
 
 @pytest.mark.parametrize("user", [OPERATOR, BINDER])
-def test_controllers_delete_it_with_its_disk(user):
-    assert refusals(ALL, deleting(user, "persistentvolumes", volume())) == []
+def test_operator_and_volume_binder_may_delete_a_retained_volume(user):
+    assert (
+        collect_denials(ALL, build_delete_request(user, "persistentvolumes", build_volume())) == []
+    )
 
 
-def test_agents_write_no_marks():
-    for new, old in ((volume(), volume(kept=False)), (volume(kept=False), volume())):
-        assert any(LABEL_KEPT in each for each in said(KIRO, new, old))
-        assert said(ALICE, new, old) == []
-    assert said(KIRO, volume(labels={"a": "b"}), volume()) == []
-
-
-def test_the_operator_keeps_frees_and_gives_back():
-    free = {"namespace": "payments", "name": "ledger"}
-    mine = volume(kept=False, persistentVolumeReclaimPolicy="Delete")
+def test_agents_cannot_add_or_remove_the_retention_label():
     for new, old in (
-        (volume(), mine),
-        (volume(claimRef=free), volume()),
-        (mine, volume(claimRef=free)),
+        (build_volume(), build_volume(kept=False)),
+        (build_volume(kept=False), build_volume()),
     ):
-        assert said(OPERATOR, new, old) == []
+        assert any(LABEL_KEPT in each for each in get_update_denials(KIRO, new, old))
+        assert get_update_denials(ALICE, new, old) == []
+    assert get_update_denials(KIRO, build_volume(labels={"a": "b"}), build_volume()) == []
+
+
+def test_operator_may_retain_a_volume_free_it_and_restore_its_reclaim_policy():
+    free = {"namespace": "payments", "name": "ledger"}
+    mine = build_volume(kept=False, persistentVolumeReclaimPolicy="Delete")
+    for new, old in (
+        (build_volume(), mine),
+        (build_volume(claimRef=free), build_volume()),
+        (mine, build_volume(claimRef=free)),
+    ):
+        assert get_update_denials(OPERATOR, new, old) == []
 
 
 @pytest.mark.parametrize(
     "new",
     [
-        volume(capacity={"storage": "2Gi"}),
-        volume(storageClassName="other"),
-        volume(claimRef=CLAIM | {"name": "another"}),
-        volume(claimRef=CLAIM | {"namespace": "another"}),
-        volume(labels={"team": "x"}),
+        build_volume(capacity={"storage": "2Gi"}),
+        build_volume(storageClassName="other"),
+        build_volume(claimRef=CLAIM | {"name": "another"}),
+        build_volume(claimRef=CLAIM | {"namespace": "another"}),
+        build_volume(labels={"team": "x"}),
     ],
 )
-def test_the_operator_changes_nothing_else_of_a_volume(new):
-    [refusal] = said(OPERATOR, new, volume())
+def test_operator_cannot_change_other_fields_of_a_volume(new):
+    [refusal] = get_update_denials(OPERATOR, new, build_volume())
     assert "may change only the reclaim policy" in refusal
-    assert said(ALICE, new, volume()) == []
+    assert get_update_denials(ALICE, new, build_volume()) == []

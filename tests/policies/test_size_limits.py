@@ -1,5 +1,5 @@
-"""Guards of very many environments and agents: they stay within what the API server compiles, and
-hold as surely.
+"""With very many environments and agents, the admission objects stay within the API server's limits
+and still protect everything.
 """
 
 import json
@@ -9,8 +9,13 @@ import pytest
 
 from countersign.api.names import GROUP
 from countersign.api.types import AgentIdentity, Meta, Mode, Subject, SubjectKind
-from countersign.policies.shards import MAX_SHARDS, SHARD_LETTERS, SHARD_NAMES, deal
-from countersign.rbac.privileged_accounts import AT_LEAST, Strength
+from countersign.policies.shards import (
+    MAX_SHARD_LENGTH,
+    MAX_SHARD_NAMES,
+    MAX_SHARDS,
+    assign_to_shards,
+)
+from countersign.rbac.privileged_accounts import BASELINE_PRIVILEGED_ACCOUNTS, PrivilegedAccounts
 from tests.policies._cluster import (
     AGENTS_ONLY,
     ALICE,
@@ -20,52 +25,64 @@ from tests.policies._cluster import (
     GOLD,
     IDENTITIES,
     KIRO,
-    MANY,
+    MANY_ENVIRONMENTS,
     NAMESPACE_CONTROLLER,
     SITE,
-    configuration,
-    crowd,
-    deleting,
-    namespace,
-    thing,
+    build_delete_request,
+    build_many_agents,
+    build_namespace,
+    build_object,
+    find_webhook_configuration,
 )
-from tests.support.admission import Ask, annotations, reached, refusals
-from tests.support.agent_rules import guards
-from tests.support.objects import account, identity
+from tests.support.admission import (
+    SimulatedRequest,
+    collect_audit_annotations,
+    collect_denials,
+    list_called_webhooks,
+)
+from tests.support.agent_rules import compile_admission_objects
+from tests.support.objects import build_account_subject, build_identity
 
 
-def test_a_condition_about_very_many_environments_is_wider_never_narrower():
-    """The API server would refuse the exact one, or take seconds to compile it.
+def test_match_condition_for_many_environments_matches_more_never_less():
+    """The API server would reject the exact condition, or take seconds to compile it.
 
-    The webhook judges each request by itself anyway.
+    Matching more is safe, because the webhook evaluates each request itself.
     """
-    found = configuration(guards(SITE, IDENTITIES, MANY))
+    found = find_webhook_configuration(
+        compile_admission_objects(SITE, IDENTITIES, MANY_ENVIRONMENTS)
+    )
     many, one = (
         {each["expression"] for entry in made.body["webhooks"] for each in entry["matchConditions"]}
-        for made in (found, configuration(guards(SITE, IDENTITIES, MANY[:1])))
+        for made in (
+            found,
+            find_webhook_configuration(
+                compile_admission_objects(SITE, IDENTITIES, MANY_ENVIRONMENTS[:1])
+            ),
+        )
     )
     assert max(map(len, many - one)) < 20_000
     assert max(map(len, many)) < 25_000, "the agent rules, which environments do not lengthen"
 
-    def relabelled(user, after):
-        return reached(
+    def match_relabel(user, after):
+        return list_called_webhooks(
             found,
-            Ask(
+            SimulatedRequest(
                 user,
                 "UPDATE",
                 "namespaces",
-                object=namespace(labels=after),
-                old=namespace(labels={"team": "t7"}),
+                object=build_namespace(labels=after),
+                old=build_namespace(labels={"team": "t7"}),
             ),
         )
 
-    assert relabelled(KIRO, {"team": "t7"}) == []
-    assert relabelled(KIRO, {"team": "t7", "kube-countersign.dev/agent": "kiro"}) == []
+    assert match_relabel(KIRO, {"team": "t7"}) == []
+    assert match_relabel(KIRO, {"team": "t7", "kube-countersign.dev/agent": "kiro"}) == []
     for after in ({}, None, {"team": "t7", "a": "1"}):
-        assert relabelled(KIRO, after) == ["agents-0"]
-    assert relabelled(ALICE, {"team": "t8"}) == relabelled(ALICE, {}) == ["people"]
-    assert relabelled(DEPLOYER, {}) == ["everyone"]
-    assert relabelled(NAMESPACE_CONTROLLER, {}) == []
+        assert match_relabel(KIRO, after) == ["agents-0"]
+    assert match_relabel(ALICE, {"team": "t8"}) == match_relabel(ALICE, {}) == ["people"]
+    assert match_relabel(DEPLOYER, {}) == ["everyone"]
+    assert match_relabel(NAMESPACE_CONTROLLER, {}) == []
 
     for user, entries in (
         (KIRO, ["agents-0"]),
@@ -74,16 +91,20 @@ def test_a_condition_about_very_many_environments_is_wider_never_narrower():
         (COLLECTOR, []),
     ):
         assert (
-            reached(found, deleting(user, "namespaces", namespace(labels={"team": "t20"})))
+            list_called_webhooks(
+                found,
+                build_delete_request(user, "namespaces", build_namespace(labels={"team": "t20"})),
+            )
             == entries
         )
 
 
-def test_a_trial_beside_very_many_environments_fits_too():
+def test_many_audit_mode_and_enforced_environments_fit_the_expression_limit():
     mixed = [
-        replace(each, mode=Mode.AUDIT) if int(each.meta.name[1:]) % 3 else each for each in MANY
+        replace(each, mode=Mode.AUDIT) if int(each.meta.name[1:]) % 3 else each
+        for each in MANY_ENVIRONMENTS
     ]
-    found = configuration(guards(SITE, IDENTITIES, mixed))
+    found = find_webhook_configuration(compile_admission_objects(SITE, IDENTITIES, mixed))
     assert all(
         len(each["expression"]) < 40_000
         for entry in found.body["webhooks"]
@@ -92,74 +113,96 @@ def test_a_trial_beside_very_many_environments_fits_too():
 
 
 class TestShards:
-    def test_so_many_names_each(self):
-        dealt = deal(crowd(SHARD_NAMES * 2 + 1))
-        assert [len(shard.named) for shard in dealt.shards] == [SHARD_NAMES, SHARD_NAMES, 1]
+    def test_each_shard_holds_at_most_the_maximum_number_of_usernames(self):
+        dealt = assign_to_shards(build_many_agents(MAX_SHARD_NAMES * 2 + 1))
+        assert [len(shard.named) for shard in dealt.shards] == [MAX_SHARD_NAMES, MAX_SHARD_NAMES, 1]
         assert dealt.left_out == ()
 
-    def test_long_names_fill_one_sooner(self):
-        dealt = deal(crowd(1_000, length=200))
+    def test_long_usernames_fill_a_shard_sooner(self):
+        dealt = assign_to_shards(build_many_agents(1_000, length=200))
         assert len(dealt.shards) > 1
-        assert all(len(shard.matches) < SHARD_LETTERS * 1.2 for shard in dealt.shards)
+        assert all(len(shard.match_cel) < MAX_SHARD_LENGTH * 1.2 for shard in dealt.shards)
 
-    def test_past_the_last_the_newest_are_left_out(self):
-        many = crowd(SHARD_NAMES * MAX_SHARDS + 2)
-        dealt = deal(reversed(many))
+    def test_newest_identities_are_left_out_when_all_shards_are_full(self):
+        many = build_many_agents(MAX_SHARD_NAMES * MAX_SHARDS + 2)
+        dealt = assign_to_shards(reversed(many))
         assert len(dealt.shards) == MAX_SHARDS
         assert dealt.left_out == tuple(identity.meta.name for identity in many[-2:])
 
-    def test_one_that_does_not_fit_as_a_whole_is_left_out_as_a_whole(self):
+    def test_identity_that_fits_only_partly_is_left_out_entirely(self):
         huge = AgentIdentity(
             Meta("huge"),
             tuple(Subject(SubjectKind.USER, f"{index}*{'x' * 500}") for index in range(256)),
             ("s",),
         )
-        dealt = deal([huge, *crowd(3)])
+        dealt = assign_to_shards([huge, *build_many_agents(3)])
         assert dealt.left_out == ("huge",)
         assert all("huge" not in str(shard) for shard in dealt.shards)
 
-    def test_a_new_identity_changes_the_last_shard_only(self):
-        before, after = deal(crowd(SHARD_NAMES + 5)), deal(crowd(SHARD_NAMES + 6))
+    def test_new_identity_changes_only_the_last_shard(self):
+        before, after = (
+            assign_to_shards(build_many_agents(MAX_SHARD_NAMES + 5)),
+            assign_to_shards(build_many_agents(MAX_SHARD_NAMES + 6)),
+        )
         assert before.shards[0] == after.shards[0]
         assert before.shards[1] != after.shards[1]
 
-    def test_every_shard_has_its_entry_and_policies_hold_the_rules(self):
-        built = guards(SITE, crowd(SHARD_NAMES + 1), (DEFAULT,))
-        names = [entry["name"].partition(".")[0] for entry in configuration(built).body["webhooks"]]
-        assert names[:2] == ["agents-0", "agents-1"]
-        last = f"system:serviceaccount:ns:{SHARD_NAMES:010}"
-        assert reached(configuration(built), deleting(last, "namespaces", namespace())) == [
-            "agents-1"
+    def test_each_shard_gets_a_webhook_entry_and_policies_enforce_the_agent_rules(self):
+        built = compile_admission_objects(SITE, build_many_agents(MAX_SHARD_NAMES + 1), (DEFAULT,))
+        names = [
+            entry["name"].partition(".")[0]
+            for entry in find_webhook_configuration(built).body["webhooks"]
         ]
-        assert refusals(built, Ask(last, "DELETE", "reviewers", old=thing(), group=GROUP))
-        assert refusals(list(built), Ask(last, "CONNECT", "nodes/proxy", object={}))
+        assert names[:2] == ["agents-0", "agents-1"]
+        last = f"system:serviceaccount:ns:{MAX_SHARD_NAMES:010}"
+        assert list_called_webhooks(
+            find_webhook_configuration(built),
+            build_delete_request(last, "namespaces", build_namespace()),
+        ) == ["agents-1"]
+        assert collect_denials(
+            built, SimulatedRequest(last, "DELETE", "reviewers", old=build_object(), group=GROUP)
+        )
+        assert collect_denials(
+            list(built), SimulatedRequest(last, "CONNECT", "nodes/proxy", object={})
+        )
         assert (
-            annotations(built, Ask(last, "DELETE", "pods", old=thing()))["agent"]
-            == f"a{SHARD_NAMES:06}"
+            collect_audit_annotations(
+                built, SimulatedRequest(last, "DELETE", "pods", old=build_object())
+            )["agent"]
+            == f"a{MAX_SHARD_NAMES:06}"
         )
 
-    def test_agents_of_many_shards_are_asked_about_twice_rather_than_never(self):
-        built = guards(SITE, crowd(SHARD_NAMES + 1), (DEFAULT, GOLD))
-        ask = deleting(
-            "system:serviceaccount:ns:0000000001", "namespaces", namespace("x", {"tier": "gold"})
+    def test_with_many_shards_an_agent_may_match_twice_but_is_never_missed(self):
+        built = compile_admission_objects(
+            SITE, build_many_agents(MAX_SHARD_NAMES + 1), (DEFAULT, GOLD)
         )
-        assert reached(configuration(built), ask) == ["agents-0", "everyone"]
+        ask = build_delete_request(
+            "system:serviceaccount:ns:0000000001",
+            "namespaces",
+            build_namespace("x", {"tier": "gold"}),
+        )
+        assert list_called_webhooks(find_webhook_configuration(built), ask) == [
+            "agents-0",
+            "everyone",
+        ]
 
     @pytest.mark.parametrize(
-        ("agents", "letters"), [(SHARD_NAMES * MAX_SHARDS, 17_000), (720, 3_800), (720, 40_000)]
+        ("agents", "letters"), [(MAX_SHARD_NAMES * MAX_SHARDS, 17_000), (720, 3_800), (720, 40_000)]
     )
-    def test_at_the_most_of_everything_each_guard_fits_into_etcd(self, agents, letters):
+    def test_each_admission_object_fits_in_etcd_at_maximum_scale(self, agents, letters):
         names = frozenset(f"{index:024}" for index in range(letters // 28 - 1))
         pairs = frozenset((name[12:], name[12:]) for name in names)
-        strength = Strength(
-            accounts=AT_LEAST.accounts | pairs,
+        strength = PrivilegedAccounts(
+            accounts=BASELINE_PRIVILEGED_ACCOUNTS.accounts | pairs,
             namespaces=names,
-            deep=names,
-            everywhere=names,
-            inside=names,
+            cross_namespace=names,
+            cluster_wide_roles=names,
+            any_namespace_roles=names,
             roles=pairs,
         )
-        built = guards(SITE, crowd(agents, length=32), (DEFAULT,), strength=strength)
+        built = compile_admission_objects(
+            SITE, build_many_agents(agents, length=32), (DEFAULT,), strength=strength
+        )
         assert max(len(json.dumps(guard.body)) for guard in built) < 1_500_000
         assert (
             max(
@@ -170,24 +213,24 @@ class TestShards:
             < 100_000
         )
 
-    def test_two_identities_of_one_name(self):
-        both = [identity(name, Subject(SubjectKind.USER, "u")) for name in ("b", "a")]
-        assert deal(both).shards[0].named == {"u": ("a", "b")}
+    def test_username_shared_by_two_identities_maps_to_both(self):
+        both = [build_identity(name, Subject(SubjectKind.USER, "u")) for name in ("b", "a")]
+        assert assign_to_shards(both).shards[0].named == {"u": ("a", "b")}
 
 
-class TestANamespaceOfAgentsAlone:
-    """`countersign add agent` makes one, so that the guards hold its next agent before anybody
-    compiles its name.
+class TestAgentOnlyNamespace:
+    """`countersign add agent` creates a namespace only for agents, so that the policies apply to
+    the next agent in it before the operator compiles that agent's name.
     """
 
     SITE = replace(SITE, agents_only=("agents",))
     NEWCOMER = "system:serviceaccount:agents:newcomer"
 
-    ONE_MORE = (*IDENTITIES, identity("newcomer"))
+    ONE_MORE = (*IDENTITIES, build_identity("newcomer"))
 
-    def test_one_more_agent_changes_none_of_what_holds_it(self):
+    def test_new_agent_in_an_agent_namespace_changes_no_enforcing_admission_object(self):
         before, after = (
-            guards(self.SITE, identities, (DEFAULT, GOLD))
+            compile_admission_objects(self.SITE, identities, (DEFAULT, GOLD))
             for identities in (IDENTITIES, self.ONE_MORE)
         )
         changed = {
@@ -202,34 +245,49 @@ class TestANamespaceOfAgentsAlone:
             if old != new and old.kind == "MutatingAdmissionPolicy"
         ] == []
 
-    def test_an_account_is_an_agent_before_it_is_registered(self):
-        built = guards(self.SITE, IDENTITIES, (DEFAULT,))
-        assert reached(
-            configuration(built), deleting(self.NEWCOMER, "namespaces", namespace())
+    def test_service_account_in_an_agent_namespace_is_an_agent_before_registration(self):
+        built = compile_admission_objects(self.SITE, IDENTITIES, (DEFAULT,))
+        assert list_called_webhooks(
+            find_webhook_configuration(built),
+            build_delete_request(self.NEWCOMER, "namespaces", build_namespace()),
         ) == ["agents-0"]
-        assert refusals(built, Ask(self.NEWCOMER, "DELETE", "reviewers", old=thing(), group=GROUP))
-        assert annotations(built, Ask(self.NEWCOMER, "DELETE", "pods", old=thing())) == {
-            "agent": "newcomer"
-        }
-        assert reached(configuration(built), deleting(DEPLOYER, "namespaces", namespace())) == []
+        assert collect_denials(
+            built,
+            SimulatedRequest(self.NEWCOMER, "DELETE", "reviewers", old=build_object(), group=GROUP),
+        )
+        assert collect_audit_annotations(
+            built, SimulatedRequest(self.NEWCOMER, "DELETE", "pods", old=build_object())
+        ) == {"agent": "newcomer"}
+        assert (
+            list_called_webhooks(
+                find_webhook_configuration(built),
+                build_delete_request(DEPLOYER, "namespaces", build_namespace()),
+            )
+            == []
+        )
 
-    def test_an_identity_of_another_name_is_told_by_the_account(self):
-        team = identity("team", account("agents", "newcomer"), sponsors=("bob",))
+    def test_identity_named_unlike_its_service_account_is_resolved_from_the_account(self):
+        team = build_identity(
+            "team", build_account_subject("agents", "newcomer"), sponsors=("bob",)
+        )
         for identities, names, sponsors in (
             ((*IDENTITIES, team), "team", "bob"),
             ((*self.ONE_MORE, team), "newcomer, team", "alice, bob"),
         ):
-            found = annotations(
-                guards(self.SITE, identities, (DEFAULT,)),
-                Ask(self.NEWCOMER, "DELETE", "pods", old=thing()),
+            found = collect_audit_annotations(
+                compile_admission_objects(self.SITE, identities, (DEFAULT,)),
+                SimulatedRequest(self.NEWCOMER, "DELETE", "pods", old=build_object()),
             )
             assert found == {"agent": names, "sponsor": sponsors}
 
-    def test_agents_do_not_make_agents_of_others(self):
-        marked = namespace("ci", {"kube-countersign.dev/accounts": "agents"})
+    def test_agents_cannot_label_a_namespace_as_agent_only(self):
+        marked = build_namespace("ci", {"kube-countersign.dev/accounts": "agents"})
         for user, held in ((KIRO, True), (ALICE, False)):
-            refused = refusals(
-                AGENTS_ONLY, Ask(user, "UPDATE", "namespaces", object=marked, old=namespace("ci"))
+            refused = collect_denials(
+                AGENTS_ONLY,
+                SimulatedRequest(
+                    user, "UPDATE", "namespaces", object=marked, old=build_namespace("ci")
+                ),
             )
             assert (
                 any(

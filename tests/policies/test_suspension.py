@@ -7,7 +7,7 @@ import pytest
 from countersign.api.names import GROUP
 from countersign.api.suspension import ANNOTATION_RESUMED, POLICY
 from countersign.api.types import Subject, SubjectKind, Suspension
-from countersign.policies.suspension import suspension_policies
+from countersign.policies.suspension import build_suspension_policies
 from tests.policies._cluster import (
     ALICE,
     ALL,
@@ -17,63 +17,84 @@ from tests.policies._cluster import (
     POLICIES,
     ROGUE,
     SITE,
-    configuration,
-    thing,
+    build_object,
+    find_webhook_configuration,
 )
-from tests.support.admission import Ask, reached, refusals
-from tests.support.objects import NOW, identity
+from tests.support.admission import SimulatedRequest, collect_denials, list_called_webhooks
+from tests.support.objects import NOW, build_identity
 
 BY_BOB = Suspension("3f9a1c2e", "bob", NOW, 'deletes "all"\nof\u202e shop')
-MAINTAINED = frozenset({(POLICIES, "validatingadmissionpolicies", "delete")})
-POLICY_FOR_KIRO = suspension_policies(SITE, [identity(suspension=BY_BOB), identity("rogue")])
+OPERATOR_INSTALLED_PERMISSIONS = frozenset({(POLICIES, "validatingadmissionpolicies", "delete")})
+POLICY_FOR_KIRO = build_suspension_policies(
+    SITE, [build_identity(suspension=BY_BOB), build_identity("rogue")]
+)
 
 
-def writing(user, **more):
-    return Ask(user, "CREATE", "configmaps", thing(), namespace="shop", rights=MAINTAINED, **more)
+def build_configmap_write(user, **more):
+    return SimulatedRequest(
+        user,
+        "CREATE",
+        "configmaps",
+        build_object(),
+        namespace="shop",
+        rights=OPERATOR_INSTALLED_PERMISSIONS,
+        **more,
+    )
 
 
-def test_there_is_no_policy_while_nobody_is_suspended():
-    assert suspension_policies(SITE, [identity(), identity("x", ended_suspension=BY_BOB)]) == []
+def test_no_suspension_policy_exists_while_no_agent_is_suspended():
+    assert (
+        build_suspension_policies(
+            SITE, [build_identity(), build_identity("x", ended_suspension=BY_BOB)]
+        )
+        == []
+    )
     assert POLICY not in {guard.name for guard in ALL}
 
 
-def test_the_agent_reads_who_and_why_in_one_line():
-    [said] = refusals(POLICY_FOR_KIRO, writing(KIRO))
+def test_suspension_denial_says_who_suspended_the_agent_and_why_in_one_line():
+    [said] = collect_denials(POLICY_FOR_KIRO, build_configmap_write(KIRO))
     assert said.startswith("AGENT SUSPENDED by bob at 2026-")
     assert '"deletes "all" of shop"' in said
-    assert refusals(POLICY_FOR_KIRO, writing(ROGUE)) == []
+    assert collect_denials(POLICY_FOR_KIRO, build_configmap_write(ROGUE)) == []
 
 
-def test_each_agent_reads_its_own_reason():
+def test_each_suspended_agent_is_denied_with_its_own_reason():
     other = replace(BY_BOB, id="other", reason="too loud")
-    made = suspension_policies(
-        SITE, [identity(suspension=BY_BOB), identity("rogue", suspension=other)]
+    made = build_suspension_policies(
+        SITE, [build_identity(suspension=BY_BOB), build_identity("rogue", suspension=other)]
     )
-    assert ["too loud" in each for each in refusals(made, writing(ROGUE))] == [True]
-    assert ["too loud" in each for each in refusals(made, writing(KIRO))] == [False]
+    assert ["too loud" in each for each in collect_denials(made, build_configmap_write(ROGUE))] == [
+        True
+    ]
+    assert ["too loud" in each for each in collect_denials(made, build_configmap_write(KIRO))] == [
+        False
+    ]
 
 
-def test_a_mark_suspends_neither_the_person_nor_a_controller():
-    marked = identity("laptop", Subject(SubjectKind.GROUP, "via-agent"), suspension=BY_BOB)
-    made = suspension_policies(SITE, [marked])
-    assert refusals(made, writing(ALICE, groups=("via-agent",)))
-    assert not refusals(made, writing(ALICE))
-    assert not refusals(made, writing(COLLECTOR, groups=("via-agent",)))
+def test_suspending_a_group_subject_affects_neither_the_person_nor_controllers():
+    marked = build_identity("laptop", Subject(SubjectKind.GROUP, "via-agent"), suspension=BY_BOB)
+    made = build_suspension_policies(SITE, [marked])
+    assert collect_denials(made, build_configmap_write(ALICE, groups=("via-agent",)))
+    assert not collect_denials(made, build_configmap_write(ALICE))
+    assert not collect_denials(made, build_configmap_write(COLLECTOR, groups=("via-agent",)))
 
 
-def test_thousands_of_agents_fit_into_the_limit_for_an_expression():
-    many = [identity(f"agent-{number}", suspension=BY_BOB) for number in range(3200)]
-    made = suspension_policies(SITE, many)
+def test_thousands_of_suspended_agents_fit_the_cel_expression_size_limit():
+    many = [build_identity(f"agent-{number}", suspension=BY_BOB) for number in range(3200)]
+    made = build_suspension_policies(SITE, many)
     validations = made[0].body["spec"]["validations"]
     assert max(len(each["expression"]) for each in validations) < 100_000
-    assert refusals(made, writing("system:serviceaccount:agents:agent-3199"))
-    assert not refusals(made, writing(ALICE))
+    assert collect_denials(made, build_configmap_write("system:serviceaccount:agents:agent-3199"))
+    assert not collect_denials(made, build_configmap_write(ALICE))
 
 
-def test_only_a_definite_no_to_the_operator_turns_the_policy_off():
-    assert not refusals(POLICY_FOR_KIRO, replace(writing(KIRO), rights=frozenset()))
+def test_suspension_policy_turns_off_only_if_operator_definitely_lacks_permission():
+    assert not collect_denials(
+        POLICY_FOR_KIRO, replace(build_configmap_write(KIRO), rights=frozenset())
+    )
     unknown = frozenset({(POLICIES, "validatingadmissionpolicies", "?")})
-    assert refusals(POLICY_FOR_KIRO, replace(writing(KIRO), rights=unknown))
+    assert collect_denials(POLICY_FOR_KIRO, replace(build_configmap_write(KIRO), rights=unknown))
 
 
 @pytest.mark.parametrize(
@@ -86,42 +107,107 @@ def test_only_a_definite_no_to_the_operator_turns_the_policy_off():
         ("shop", {}, {"ownerReferences": [{"uid": "gone"}]}, False),
     ],
 )
-def test_a_lease_can_only_be_renewed(namespace, spec, metadata, allowed):
+def test_suspended_agent_may_only_renew_a_lease(namespace, spec, metadata, allowed):
     held = {"holderIdentity": "kiro-0", "leaseDurationSeconds": 15}
-    new, old = thing("leader", held | spec, **metadata), thing("leader", held)
-    ask = Ask(KIRO, "UPDATE", "leases", new, old, "coordination.k8s.io", namespace)
-    assert (not refusals(POLICY_FOR_KIRO, replace(ask, rights=MAINTAINED))) == allowed
+    new, old = build_object("leader", held | spec, **metadata), build_object("leader", held)
+    ask = SimulatedRequest(KIRO, "UPDATE", "leases", new, old, "coordination.k8s.io", namespace)
+    assert (
+        not collect_denials(POLICY_FOR_KIRO, replace(ask, rights=OPERATOR_INSTALLED_PERMISSIONS))
+    ) == allowed
 
 
-def stored(by="", resumed="", number="one", subjects=("a",), **status):
+def build_identity_document(by="", resumed="", number="one", subjects=("a",), **status):
     suspension = {"suspension": {"id": number, "by": by}} if by else {}
     notes = {ANNOTATION_RESUMED: resumed} if resumed else {}
-    return thing("kiro", {"subjects": list(subjects)}, annotations=notes) | {
+    return build_object("kiro", {"subjects": list(subjects)}, annotations=notes) | {
         "status": {"bypasses": ["open"], **suspension, **status}
     }
 
 
-def updating(user, old, new, resource="agentidentities/status"):
-    return Ask(user, "UPDATE", resource, new, old, GROUP, name="kiro", rights=MAINTAINED)
+def build_identity_update(user, old, new, resource="agentidentities/status"):
+    return SimulatedRequest(
+        user,
+        "UPDATE",
+        resource,
+        new,
+        old,
+        GROUP,
+        name="kiro",
+        rights=OPERATOR_INSTALLED_PERMISSIONS,
+    )
 
 
 @pytest.mark.parametrize(
     ("user", "old", "new", "allowed"),
     [
-        pytest.param(ALICE, stored(), stored(ALICE), True, id="suspend"),
-        pytest.param(ROGUE, stored(), stored(ROGUE), False, id="by an agent"),
-        pytest.param(ALICE, stored(), stored("bob"), False, id="in another name"),
-        pytest.param(ALICE, stored(), stored(ALICE, bypasses=[]), False, id="with another field"),
-        pytest.param(ALICE, stored("bob"), stored(ALICE), False, id="take over"),
-        pytest.param(ALICE, stored(ALICE), stored(), False, id="remove"),
-        pytest.param(OPERATOR, stored(ALICE), stored(), False, id="remove as the operator"),
-        pytest.param(OPERATOR, stored(ALICE, "one"), stored("", "one"), True, id="clean up"),
-        pytest.param(ALICE, stored("", "one"), stored(ALICE, "one"), False, id="ended before"),
-        pytest.param(ALICE, stored("bob", "one"), stored(ALICE, "one", "two"), True, id="again"),
+        pytest.param(
+            ALICE, build_identity_document(), build_identity_document(ALICE), True, id="suspend"
+        ),
+        pytest.param(
+            ROGUE,
+            build_identity_document(),
+            build_identity_document(ROGUE),
+            False,
+            id="by an agent",
+        ),
+        pytest.param(
+            ALICE,
+            build_identity_document(),
+            build_identity_document("bob"),
+            False,
+            id="in another name",
+        ),
+        pytest.param(
+            ALICE,
+            build_identity_document(),
+            build_identity_document(ALICE, bypasses=[]),
+            False,
+            id="with another field",
+        ),
+        pytest.param(
+            ALICE,
+            build_identity_document("bob"),
+            build_identity_document(ALICE),
+            False,
+            id="take over",
+        ),
+        pytest.param(
+            ALICE, build_identity_document(ALICE), build_identity_document(), False, id="remove"
+        ),
+        pytest.param(
+            OPERATOR,
+            build_identity_document(ALICE),
+            build_identity_document(),
+            False,
+            id="remove as the operator",
+        ),
+        pytest.param(
+            OPERATOR,
+            build_identity_document(ALICE, "one"),
+            build_identity_document("", "one"),
+            True,
+            id="clean up",
+        ),
+        pytest.param(
+            ALICE,
+            build_identity_document("", "one"),
+            build_identity_document(ALICE, "one"),
+            False,
+            id="ended before",
+        ),
+        pytest.param(
+            ALICE,
+            build_identity_document("bob", "one"),
+            build_identity_document(ALICE, "one", "two"),
+            True,
+            id="again",
+        ),
     ],
 )
-def test_who_may_write_the_status(user, old, new, allowed):
-    said = refusals(ALL, updating(user, old, new))
+def test_only_authorized_users_may_write_a_suspension_to_an_identitys_status(
+    user, old, new, allowed
+):
+    said = collect_denials(ALL, build_identity_update(user, old, new))
     assert (not said) == allowed
     assert not any("ERROR" in each for each in said)
 
@@ -129,20 +215,32 @@ def test_who_may_write_the_status(user, old, new, allowed):
 @pytest.mark.parametrize(
     ("old", "new", "asked"),
     [
-        (stored(ALICE), stored(ALICE, "one"), ["own"]),
-        (stored(ALICE), stored(ALICE, "another"), []),
-        (stored(), stored(), []),
-        (stored(ALICE, "one"), stored(ALICE, "one"), []),
+        (build_identity_document(ALICE), build_identity_document(ALICE, "one"), ["own"]),
+        (build_identity_document(ALICE), build_identity_document(ALICE, "another"), []),
+        (build_identity_document(), build_identity_document(), []),
+        (build_identity_document(ALICE, "one"), build_identity_document(ALICE, "one"), []),
     ],
 )
-def test_the_webhook_is_asked_only_when_an_annotation_resumes(old, new, asked):
-    assert reached(configuration(), updating(ALICE, old, new, "agentidentities")) == asked
+def test_identity_update_reaches_the_webhook_only_if_its_annotation_resumes_the_agent(
+    old, new, asked
+):
+    assert (
+        list_called_webhooks(
+            find_webhook_configuration(), build_identity_update(ALICE, old, new, "agentidentities")
+        )
+        == asked
+    )
 
 
 def test_subjects_of_a_suspended_agent_can_be_added_but_not_removed():
-    def said(*subjects):
-        ask = updating(ALICE, stored(ALICE), stored(ALICE, subjects=subjects), "agentidentities")
-        return refusals(POLICY_FOR_KIRO, ask)
+    def get_denials_for_subjects(*subjects):
+        ask = build_identity_update(
+            ALICE,
+            build_identity_document(ALICE),
+            build_identity_document(ALICE, subjects=subjects),
+            "agentidentities",
+        )
+        return collect_denials(POLICY_FOR_KIRO, ask)
 
-    assert said("a", "b") == []
-    assert "This agent is suspended" in said("b")[0]
+    assert get_denials_for_subjects("a", "b") == []
+    assert "This agent is suspended" in get_denials_for_subjects("b")[0]

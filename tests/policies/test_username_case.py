@@ -1,4 +1,6 @@
-"""The guards know an agent by its username in whatever letters it logs in, as the webhook does."""
+"""Like the webhook, the admission policies and match conditions recognise an agent's username in
+any letter case.
+"""
 
 import pytest
 
@@ -8,20 +10,25 @@ from tests.policies._cluster import (
     IDENTITIES,
     KIRO,
     SITE,
-    configuration,
-    deleting,
-    namespace,
-    thing,
+    build_delete_request,
+    build_namespace,
+    build_object,
+    find_webhook_configuration,
 )
-from tests.support.admission import Ask, annotations, mutated, reached
-from tests.support.agent_rules import guards
-from tests.support.objects import identity
+from tests.support.admission import (
+    SimulatedRequest,
+    apply_mutating_policies,
+    collect_audit_annotations,
+    list_called_webhooks,
+)
+from tests.support.agent_rules import compile_admission_objects
+from tests.support.objects import build_identity
 
 CURSOR, SESSIONS = (
-    identity(name, Subject(SubjectKind.USER, username))
+    build_identity(name, Subject(SubjectKind.USER, username))
     for name, username in (("cursor", "Cursor.Bot@Example.com"), ("sessions", "Session-*"))
 )
-BUILT = guards(SITE, (*IDENTITIES, CURSOR, SESSIONS), (DEFAULT,))
+BUILT = compile_admission_objects(SITE, (*IDENTITIES, CURSOR, SESSIONS), (DEFAULT,))
 
 
 @pytest.mark.parametrize(
@@ -35,15 +42,24 @@ BUILT = guards(SITE, (*IDENTITIES, CURSOR, SESSIONS), (DEFAULT,))
         ("cursor@example.com", ""),
     ],
 )
-def test_an_agent_in_other_letters(login, agent):
-    assert reached(configuration(BUILT), deleting(login, "namespaces", namespace())) == (
-        ["agents-0"] if agent else []
+def test_agent_username_is_recognised_in_any_letter_case(login, agent):
+    assert list_called_webhooks(
+        find_webhook_configuration(BUILT),
+        build_delete_request(login, "namespaces", build_namespace()),
+    ) == (["agents-0"] if agent else [])
+    assert (
+        collect_audit_annotations(
+            BUILT, SimulatedRequest(login, "DELETE", "pods", old=build_object())
+        ).get("agent", "")
+        == agent
     )
-    assert annotations(BUILT, Ask(login, "DELETE", "pods", old=thing())).get("agent", "") == agent
-    written = mutated(
+    written = apply_mutating_policies(
         BUILT,
-        Ask(
-            login, "CREATE", "configmaps" if not agent else "persistentvolumeclaims", object=thing()
+        SimulatedRequest(
+            login,
+            "CREATE",
+            "configmaps" if not agent else "persistentvolumeclaims",
+            object=build_object(),
         ),
     )
     assert (

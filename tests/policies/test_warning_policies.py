@@ -1,4 +1,4 @@
-"""The policies that refuse nothing: what they warn of, note in the audit log and label."""
+"""The policies that deny nothing: their warnings, audit annotations and labels."""
 
 from dataclasses import replace
 from itertools import product
@@ -10,8 +10,8 @@ from countersign.api.types import (
     Meta,
     ProtectedEnvironment,
     ProtectFrom,
-    Requirement,
     Selector,
+    SelectorRequirement,
     Subject,
     SubjectKind,
 )
@@ -24,56 +24,71 @@ from tests.policies._cluster import (
     DEPLOYER,
     IDENTITIES,
     KIRO,
-    MANY,
+    MANY_ENVIRONMENTS,
     NAMESPACE_CONTROLLER,
     PAYMENTS,
     PROD,
     ROGUE,
     SITE,
-    namespace,
-    thing,
+    build_namespace,
+    build_object,
 )
-from tests.support.admission import Ask, annotations, mutated, refusals
-from tests.support.agent_rules import guards
-from tests.support.objects import identity
+from tests.support.admission import (
+    SimulatedRequest,
+    apply_mutating_policies,
+    collect_audit_annotations,
+    collect_denials,
+)
+from tests.support.agent_rules import compile_admission_objects
+from tests.support.objects import build_identity
 
 
-def leaving(built=ALL):
+def find_unprotect_warning_policy(built=ALL):
     return [guard for guard in built if guard.name == "countersign-leaving"]
 
 
 class TestLeavingAnEnvironment:
-    """A warning, whoever asks: what takes the label away may be somebody else's mutating policy."""
+    """Every requester gets the warning, because a third party's mutating policy may be what removes
+    the label.
+    """
 
     @pytest.mark.parametrize("user", [ALICE, KIRO, DEPLOYER, ADMIN])
-    def test_is_told_to_everybody_and_refused_to_nobody_here(self, user):
+    def test_leaving_an_environment_warns_every_requester_and_denies_none(self, user):
         afters = ({}, None, {"team": "payments"}, {"team": "payments", "tier": "dev"})
         for sub, after in product(("", "/status", "/finalize"), afters):
-            ask = Ask(
+            ask = SimulatedRequest(
                 user,
                 "UPDATE",
                 f"namespaces{sub}",
-                object=namespace(labels=after),
-                old=namespace(labels=PROD),
+                object=build_namespace(labels=after),
+                old=build_namespace(labels=PROD),
             )
-            [said] = refusals(leaving(), ask)
+            [said] = collect_denials(find_unprotect_warning_policy(), ask)
             assert said.startswith(
                 "countersign: this takes the namespace payments out of payments. "
             )
-            assert annotations(leaving(), ask) == {"left": "payments"}
+            assert collect_audit_annotations(find_unprotect_warning_policy(), ask) == {
+                "left": "payments"
+            }
 
-    def test_of_all_environments_that_it_leaves(self):
+    def test_warning_names_every_environment_that_the_namespace_leaves(self):
         both = {"team": "payments", "tier": "prod", "gold": "1"}
         more = ProtectedEnvironment(
             Meta("shiny"),
             ProtectFrom.AGENTS,
-            Selector(match_expressions=(Requirement("gold", "Exists"),)),
+            Selector(match_expressions=(SelectorRequirement("gold", "Exists"),)),
         )
-        built = guards(SITE, IDENTITIES, (DEFAULT, PAYMENTS, more))
-        ask = Ask(
-            ALICE, "UPDATE", "namespaces", object=namespace(labels={}), old=namespace(labels=both)
+        built = compile_admission_objects(SITE, IDENTITIES, (DEFAULT, PAYMENTS, more))
+        ask = SimulatedRequest(
+            ALICE,
+            "UPDATE",
+            "namespaces",
+            object=build_namespace(labels={}),
+            old=build_namespace(labels=both),
         )
-        assert annotations(leaving(built), ask) == {"left": "payments, shiny"}
+        assert collect_audit_annotations(find_unprotect_warning_policy(built), ask) == {
+            "left": "payments, shiny"
+        }
 
     @pytest.mark.parametrize(
         ("user", "before", "after"),
@@ -85,53 +100,59 @@ class TestLeavingAnEnvironment:
             ("system:kube-controller-manager", PROD, {}),
         ],
     )
-    def test_is_not_what_this_is(self, user, before, after):
-        ask = Ask(
+    def test_label_change_that_leaves_no_environment_causes_no_warning(self, user, before, after):
+        ask = SimulatedRequest(
             user,
             "UPDATE",
             "namespaces",
-            object=namespace(labels=after),
-            old=namespace(labels=before),
+            object=build_namespace(labels=after),
+            old=build_namespace(labels=before),
         )
-        assert refusals(leaving(), ask) == []
-        assert "left" not in annotations(leaving(), ask)
+        assert collect_denials(find_unprotect_warning_policy(), ask) == []
+        assert "left" not in collect_audit_annotations(find_unprotect_warning_policy(), ask)
 
-    def test_where_no_environment_goes_by_labels_nothing_leaves(self):
-        ask = Ask(
-            ALICE, "UPDATE", "namespaces", object=namespace(labels={}), old=namespace(labels=PROD)
-        )
-        assert refusals(leaving(AGENTS_ONLY), ask) == []
-        assert annotations(leaving(AGENTS_ONLY), ask) == {}
-
-    def test_of_very_many_environments_it_tells_what_may_be_left(self):
-        """The API server compiles an expression in a time that grows faster than it."""
-        built = leaving(guards(SITE, (), MANY))
-        ask = Ask(
+    def test_no_leaving_warning_when_no_environment_selects_by_labels(self):
+        ask = SimulatedRequest(
             ALICE,
             "UPDATE",
             "namespaces",
-            object=namespace(labels={"team": "t19"}),
-            old=namespace(labels={"team": "t20"}),
+            object=build_namespace(labels={}),
+            old=build_namespace(labels=PROD),
+        )
+        assert collect_denials(find_unprotect_warning_policy(AGENTS_ONLY), ask) == []
+        assert collect_audit_annotations(find_unprotect_warning_policy(AGENTS_ONLY), ask) == {}
+
+    def test_leaving_warning_with_many_environments_is_approximate_and_compact(self):
+        """The API server's time to compile an expression grows faster than the expression's length."""
+        built = find_unprotect_warning_policy(
+            compile_admission_objects(SITE, (), MANY_ENVIRONMENTS)
+        )
+        ask = SimulatedRequest(
+            ALICE,
+            "UPDATE",
+            "namespaces",
+            object=build_namespace(labels={"team": "t19"}),
+            old=build_namespace(labels={"team": "t20"}),
         )
         noted = {"kube-countersign.dev/environments": "default,e20"}
-        told = Ask(
+        told = SimulatedRequest(
             ALICE,
             "UPDATE",
             "namespaces",
-            object=namespace(labels={}),
-            old=namespace(labels={"team": "t20"}, annotations=noted),
+            object=build_namespace(labels={}),
+            old=build_namespace(labels={"team": "t20"}, annotations=noted),
         )
-        assert annotations(built, ask) == {"left": "its environments"}
-        assert annotations(built, told) == {"left": "default, e20"}
+        assert collect_audit_annotations(built, ask) == {"left": "its environments"}
+        assert collect_audit_annotations(built, told) == {"left": "default, e20"}
         for after in ({"team": "t20", "a": "1"}, {"team": "t20", "tier": "x"}):
-            other = Ask(
+            other = SimulatedRequest(
                 ALICE,
                 "UPDATE",
                 "namespaces",
-                object=namespace(labels=after),
-                old=namespace(labels={"team": "t20"}),
+                object=build_namespace(labels=after),
+                old=build_namespace(labels={"team": "t20"}),
             )
-            assert annotations(built, other) == {}
+            assert collect_audit_annotations(built, other) == {}
         longest = max(
             len(v["expression"]) for g in built for v in g.body["spec"].get("variables", [])
         )
@@ -148,38 +169,62 @@ class TestLabelling:
             ("CREATE", "pods/eviction"),
         ],
     )
-    def test_what_can_bear_no_label_is_in_the_audit_log(self, operation, resource):
-        assert annotations(ALL, Ask(KIRO, operation, resource, object=thing(), old=thing())) == {
+    def test_agent_request_that_cannot_be_labelled_gets_an_audit_annotation(
+        self, operation, resource
+    ):
+        assert collect_audit_annotations(
+            ALL,
+            SimulatedRequest(KIRO, operation, resource, object=build_object(), old=build_object()),
+        ) == {
             "agent": "kiro",
             "sponsor": "alice",
         }
-        assert annotations(ALL, Ask(ALICE, operation, resource, object=thing(), old=thing())) == {}
+        assert (
+            collect_audit_annotations(
+                ALL,
+                SimulatedRequest(
+                    ALICE, operation, resource, object=build_object(), old=build_object()
+                ),
+            )
+            == {}
+        )
 
     @pytest.mark.parametrize("operation", ["CREATE", "UPDATE"])
-    def test_where_nothing_can_be_labelled_every_write_is(self, operation):
-        """Below Kubernetes 1.36."""
-        ask = Ask(KIRO, operation, "pods", object=thing(), old=thing())
-        assert annotations(ALL, ask) == {}
-        assert annotations(guards(replace(SITE, mutating=False), IDENTITIES, ()), ask) == {
+    def test_every_agent_write_gets_an_audit_annotation_without_mutating_policies(self, operation):
+        """This is the case before Kubernetes 1.36."""
+        ask = SimulatedRequest(KIRO, operation, "pods", object=build_object(), old=build_object())
+        assert collect_audit_annotations(ALL, ask) == {}
+        assert collect_audit_annotations(
+            compile_admission_objects(replace(SITE, mutating=False), IDENTITIES, ()), ask
+        ) == {
             "agent": "kiro",
             "sponsor": "alice",
         }
 
-    def test_with_all_its_identities_and_sponsors(self):
-        ask = Ask(KIRO, "DELETE", "pods", old=thing(), groups=("ai-agents",))
-        assert annotations(ALL, ask) == {"agent": "kiro, rogue", "sponsor": "alice, alice, bob"}
+    def test_audit_annotation_lists_all_of_the_agents_identities_and_sponsors(self):
+        ask = SimulatedRequest(KIRO, "DELETE", "pods", old=build_object(), groups=("ai-agents",))
+        assert collect_audit_annotations(ALL, ask) == {
+            "agent": "kiro, rogue",
+            "sponsor": "alice, alice, bob",
+        }
         assert (
-            annotations(ALL, Ask(ROGUE, "DELETE", "pods", old=thing(), groups=("ai-agents",)))[
-                "agent"
-            ]
+            collect_audit_annotations(
+                ALL,
+                SimulatedRequest(
+                    ROGUE, "DELETE", "pods", old=build_object(), groups=("ai-agents",)
+                ),
+            )["agent"]
             == "rogue"
         )
 
-    def test_an_agent_under_a_persons_name_has_that_person_as_sponsor(self):
-        ask = Ask(ALICE, "DELETE", "pods", old=thing(), groups=("assisted",))
-        assert annotations(ALL, ask) == {"agent": "laptop", "sponsor": ALICE}
+    def test_agent_under_a_persons_username_has_that_person_as_sponsor(self):
+        ask = SimulatedRequest(ALICE, "DELETE", "pods", old=build_object(), groups=("assisted",))
+        assert collect_audit_annotations(ALL, ask) == {"agent": "laptop", "sponsor": ALICE}
 
-    def test_a_long_name_becomes_a_label(self):
-        long = identity("a" * 62 + ".b", Subject(SubjectKind.USER, "x"))
-        written = mutated(guards(SITE, (long,), ()), Ask("x", "CREATE", "pods", object=thing()))
-        assert written.object == thing(labels={LABEL_AGENT: "a" * 62})
+    def test_long_agent_name_is_truncated_to_a_valid_label_value(self):
+        long = build_identity("a" * 62 + ".b", Subject(SubjectKind.USER, "x"))
+        written = apply_mutating_policies(
+            compile_admission_objects(SITE, (long,), ()),
+            SimulatedRequest("x", "CREATE", "pods", object=build_object()),
+        )
+        assert written.object == build_object(labels={LABEL_AGENT: "a" * 62})

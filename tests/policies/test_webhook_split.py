@@ -1,33 +1,49 @@
-"""`splitWebhooks` satisfies DigitalOcean's upgrade check, and changes no request's way."""
+"""`splitWebhooks` passes DigitalOcean's upgrade check, and does not change which requests reach the
+webhook.
+"""
 
 from dataclasses import replace
 
 import pytest
 
 from countersign.features.undo.history.webhook_configuration import (
-    SignedAway,
-    discarding_entry,
-    keeping_entries,
+    ApprovedDeletionTargets,
+    build_discard_entry,
+    build_history_entries,
 )
-from countersign.policies.self_protection.fallback import stand_ins
-from countersign.policies.shards import deal
-from tests.policies._cluster import DEFAULT, GOLD, IDENTITIES, KIRO, PAYMENTS, SITE, configuration
-from tests.support.admission import Ask, _in_rules, _selects
-from tests.support.agent_rules import guards
+from countersign.policies.self_protection.fallback import build_fallback_policies
+from countersign.policies.shards import assign_to_shards
+from tests.policies._cluster import (
+    DEFAULT,
+    GOLD,
+    IDENTITIES,
+    KIRO,
+    PAYMENTS,
+    SITE,
+    find_webhook_configuration,
+)
+from tests.support.admission import SimulatedRequest, _matches_namespace_selector, _matches_rules
+from tests.support.agent_rules import compile_admission_objects
 
 NAME, PROTECTED = "kubernetes.io/metadata.name", "kube-countersign.dev/protected"
 WHOLE, SPLIT = (
-    configuration(guards(replace(SITE, split_webhooks=on), IDENTITIES, (DEFAULT, PAYMENTS, GOLD)))
+    find_webhook_configuration(
+        compile_admission_objects(
+            replace(SITE, split_webhooks=on), IDENTITIES, (DEFAULT, PAYMENTS, GOLD)
+        )
+    )
     for on in (False, True)
 )
 
 
-def in_namespace(name, **labels):
-    return Ask(KIRO, "CREATE", "pods", namespace=name, home={NAME: name, **labels})
+def build_request_in_namespace(name, **labels):
+    return SimulatedRequest(KIRO, "CREATE", "pods", namespace=name, home={NAME: name, **labels})
 
 
-def rejected(entries):
-    """By the rule of clusterlint's `admission-controller-webhook-replacement`, with several nodes."""
+def find_clusterlint_violations(entries):
+    """Returns the entries that clusterlint's `admission-controller-webhook-replacement` check
+    rejects on a cluster with several nodes.
+    """
     return [
         entry["name"]
         for entry in entries
@@ -35,7 +51,9 @@ def rejected(entries):
         and any({"", "*", "apps"} & set(rule["apiGroups"]) for rule in entry["rules"])
         and any(
             all(
-                _selects(entry["namespaceSelector"], in_namespace(name, **labels))
+                _matches_namespace_selector(
+                    entry["namespaceSelector"], build_request_in_namespace(name, **labels)
+                )
                 for name in ("kube-system", SITE.namespace)
             )
             for labels in ({}, {PROTECTED: "People"}, {PROTECTED: "Everyone"})
@@ -43,29 +61,32 @@ def rejected(entries):
     ]
 
 
-def test_only_the_split_configuration_meets_the_rule():
-    assert "agents-0.kube-countersign.dev" in rejected(WHOLE.body["webhooks"])
-    assert rejected(SPLIT.body["webhooks"]) == []
+def test_only_the_split_webhook_configuration_passes_clusterlint():
+    assert "agents-0.kube-countersign.dev" in find_clusterlint_violations(WHOLE.body["webhooks"])
+    assert find_clusterlint_violations(SPLIT.body["webhooks"]) == []
 
 
-def test_the_history_meets_the_rule_without_a_split():
-    signed = SignedAway(frozenset({"shop"}), frozenset({"uid"}), frozenset({""}))
-    shards = deal(IDENTITIES).shards
-    entries = keeping_entries(SITE, shards, ["apps"], signed, path="/", holds_people=True)
-    assert rejected([*entries, discarding_entry(SITE)]) == []
+def test_history_webhooks_pass_clusterlint_without_a_split():
+    signed = ApprovedDeletionTargets(frozenset({"shop"}), frozenset({"uid"}), frozenset({""}))
+    shards = assign_to_shards(IDENTITIES).shards
+    entries = build_history_entries(
+        SITE, shards, ["apps"], signed, path="/", protects_from_people=True
+    )
+    assert find_clusterlint_violations([*entries, build_discard_entry(SITE)]) == []
 
 
-def matched(configuration, ask):
+def list_matching_entries(configuration, ask):
     return sorted(
         entry["name"].removeprefix("own-namespace.")
         for entry in configuration.body["webhooks"]
-        if _in_rules(entry["rules"], ask) and _selects(entry["namespaceSelector"], ask)
+        if _matches_rules(entry["rules"], ask)
+        and _matches_namespace_selector(entry["namespaceSelector"], ask)
     )
 
 
 @pytest.mark.parametrize("namespace", ["", "shop", "kube-system", SITE.namespace])
 @pytest.mark.parametrize("level", ["", "People"])
-def test_each_request_matches_the_same_entries_once(namespace, level):
+def test_split_and_unsplit_configurations_match_the_same_requests_once(namespace, level):
     labels = {NAME: namespace, PROTECTED: level}
     subject = {"metadata": {"labels": labels}}
     requests = {
@@ -78,10 +99,12 @@ def test_each_request_matches_the_same_entries_once(namespace, level):
     }
     assert ("DELETE", "", "namespaces") in requests
     for operation, group, resource in requests:
-        ask = Ask(KIRO, operation, resource, subject, subject, group, namespace, home=labels)
-        assert matched(SPLIT, ask) == matched(WHOLE, ask), ask
+        ask = SimulatedRequest(
+            KIRO, operation, resource, subject, subject, group, namespace, home=labels
+        )
+        assert list_matching_entries(SPLIT, ask) == list_matching_entries(WHOLE, ask), ask
 
 
-def test_fallback_policies_stay_the_same():
-    """The operator may change only those whose names its role lists."""
-    assert list(stand_ins(SPLIT)) == list(stand_ins(WHOLE))
+def test_splitting_webhooks_does_not_change_the_fallback_policies():
+    """The operator may change only the policies whose names its ClusterRole lists."""
+    assert list(build_fallback_policies(SPLIT)) == list(build_fallback_policies(WHOLE))

@@ -3,7 +3,7 @@
 import pytest
 
 from countersign.presentation.diff import DiffEntry, split_change_line
-from countersign.signatures.statement import change_lines
+from countersign.signatures.statement import format_change_lines
 
 
 @pytest.mark.parametrize(
@@ -17,12 +17,12 @@ from countersign.signatures.statement import change_lines
     ],
 )
 def test_no_key_or_value_moves_the_split(old, new, expected):
-    [line] = change_lines({"spec": old}, {"spec": new})
+    [line] = format_change_lines({"spec": old}, {"spec": new})
     assert split_change_line(line) == expected
 
 
 def test_items_of_a_long_list_are_added_or_removed():
-    lines = change_lines({"spec": {"a": ["x" * 150]}}, {"spec": {"a": ["y" * 150]}})
+    lines = format_change_lines({"spec": {"a": ["x" * 150]}}, {"spec": {"a": ["y" * 150]}})
     assert [(bool(each.removed), bool(each.added)) for each in map(split_change_line, lines)] == [
         (False, True),
         (True, False),

@@ -4,9 +4,9 @@ import pytest
 
 from countersign.api.types import Change, Losses, Target
 from countersign.api.v1alpha1.change_request import render_change_request
-from countersign.features.notifications.messages import news_of
+from countersign.features.notifications.messages import build_request_notification
 from countersign.presentation.batches import describe_batch
-from countersign.presentation.change_requests import in_short
+from countersign.presentation.change_requests import join_truncated
 from countersign.presentation.contents import list_resource_rows
 from countersign.presentation.details import describe_status, format_status_message, list_details
 from countersign.presentation.facts import list_key_facts
@@ -15,8 +15,8 @@ from countersign.presentation.severity import is_routine, requires_typed_name, s
 from countersign.presentation.text import Alert
 from countersign.presentation.timeline import build_timeline
 from countersign.presentation.titles import format_title_with_cluster
-from tests.support.objects import KIRO, NOW, change_request
-from tests.support.signing_desk import looked_at
+from tests.support.objects import KIRO, NOW, build_change_request
+from tests.support.signing_desk import build_reviewed_status
 
 WEEK = "Kept for 7d after the deletion: "
 RESTORABLE = "Restorable until 29 November, then lost."
@@ -28,7 +28,7 @@ EVERYTHING = "every object in the namespace."
 
 
 def make_deletion(status, group="", resource="namespaces", **fields):
-    request = change_request(target=Target(group, "v1", resource, "a", uid="a"), **fields)
+    request = build_change_request(target=Target(group, "v1", resource, "a", uid="a"), **fields)
     return read_request({**render_change_request(request), "status": status})
 
 
@@ -107,13 +107,15 @@ def read_facts(request):
 def test_only_what_the_operator_promises_is_called_restorable(
     kind, kept, expected, is_irreversible
 ):
-    request = make_deletion({**looked_at(), "impact": {"pods": 2}, "kept": kept}, *kind)
+    request = make_deletion({**build_reviewed_status(), "impact": {"pods": 2}, "kept": kept}, *kind)
     assert read_facts(request)["Deletes"] == expected
     assert requires_typed_name(request, NOW) is is_irreversible
 
 
 def test_a_volume_that_the_operator_does_not_retain_is_lost():
-    request = make_deletion({**looked_at(), "losses": ["claim a/data, 2Ti"]}, losses=Losses(1, 0))
+    request = make_deletion(
+        {**build_reviewed_status(), "losses": ["claim a/data, 2Ti"]}, losses=Losses(1, 0)
+    )
     assert read_facts(request)["Deletes"].startswith("2 TiB on 1 volume. Permanently lost.")
     assert requires_typed_name(request, NOW)
 
@@ -130,7 +132,10 @@ def test_a_disk_that_stays_is_not_called_deleted():
 
 def test_a_request_with_a_warning_is_not_routine_even_if_it_needs_no_name():
     suspended = {"conditions": [{"type": "AgentSuspended", "message": "bob suspended kiro."}]}
-    harmless, warned = make_deletion(looked_at()), make_deletion({**looked_at(), **suspended})
+    harmless, warned = (
+        make_deletion(build_reviewed_status()),
+        make_deletion({**build_reviewed_status(), **suspended}),
+    )
     assert not requires_typed_name(warned, NOW)
     assert (is_routine(harmless, NOW), is_routine(warned, NOW)) == (True, False)
 
@@ -145,7 +150,7 @@ def test_a_deletion_that_was_not_counted_promises_nothing():
 def test_a_namespace_that_only_looks_empty_is_flagged_unless_the_requester_created_it(
     creator, is_flagged
 ):
-    status = looked_at(madeBy=creator, objectNames={"configmaps": ["kube-root-ca.crt"]})
+    status = build_reviewed_status(madeBy=creator, objectNames={"configmaps": ["kube-root-ca.crt"]})
     request = make_deletion({**status, "impact": {"configmaps": 1}}, losses=Losses(0, 0))
     deletes = read_facts(request)["Deletes"]
     assert ("may hold the only copy of a key" in deletes) is is_flagged
@@ -155,7 +160,7 @@ def test_a_namespace_that_only_looks_empty_is_flagged_unless_the_requester_creat
 
 
 def test_an_agents_write_is_mentioned_even_if_the_history_has_lost_it():
-    status = looked_at(madeAt="2026-11-01T12:00:00Z", madeBy="dave", modifiedBy="kiro")
+    status = build_reviewed_status(madeAt="2026-11-01T12:00:00Z", madeBy="dave", modifiedBy="kiro")
     assert (
         read_facts(make_deletion(status))["Created"]
         == "21 days ago by dave; modified by agent kiro"
@@ -163,7 +168,7 @@ def test_an_agents_write_is_mentioned_even_if_the_history_has_lost_it():
 
 
 def test_secrets_that_workloads_use_are_named():
-    request = make_deletion(looked_at(secrets=["root-ca-key"]))
+    request = make_deletion(build_reviewed_status(secrets=["root-ca-key"]))
     assert list_resource_rows(request)[-1] == (
         "Secret",
         "workloads use root-ca-key",
@@ -188,19 +193,19 @@ def test_a_date_is_named_only_so_that_it_cannot_mislead(span, when):
         ("Executed", "Brought back at 2026-11-22T12:00:00Z.", False),
     ],
 )
-def test_undo_is_offered_only_while_it_works(outcome, kept, offered):
+def test_undo_is_offered_only_while_the_deletion_can_be_restored(outcome, kept, offered):
     facts = read_facts(make_deletion({"outcome": outcome, "losses": [], "kept": kept}))
     assert ("Undo" in facts) == offered
 
 
 def test_the_most_severe_comes_first_and_only_the_harmless_needs_no_name():
     statuses = [
-        looked_at(protectedFromPeople=True),
-        looked_at(labels={"env": "prod"}),
-        *map(looked_at, ("Mounted", "Serving", "Running")),
+        build_reviewed_status(protectedFromPeople=True),
+        build_reviewed_status(labels={"env": "prod"}),
+        *map(build_reviewed_status, ("Mounted", "Serving", "Running")),
         {},
-        looked_at(lost="Kafka topic a"),
-        looked_at(),
+        build_reviewed_status(lost="Kafka topic a"),
+        build_reviewed_status(),
     ]
     requests = list(map(make_deletion, statuses))
     assert sort_by_severity(reversed(requests), NOW) == requests
@@ -218,14 +223,15 @@ def test_red_marks_a_few_words_and_nothing_in_a_harmless_request():
             if isinstance(part, Alert)
         ]
 
-    assert list_alerts(looked_at()) == []
-    severe = looked_at("Serving", lost="load balancer a/web", labels={"env": "prod"})
+    assert list_alerts(build_reviewed_status()) == []
+    severe = build_reviewed_status("Serving", lost="load balancer a/web", labels={"env": "prod"})
     assert list_alerts(severe) == ["Looks like production:", "In use", "Permanently lost:"]
 
 
 def test_a_batch_states_a_shared_loss_once_and_the_odd_loss_in_its_row():
     requests = [
-        make_deletion(looked_at(lost=lost)) for lost in ("Secrets", "Kafka topic a; Secrets")
+        make_deletion(build_reviewed_status(lost=lost))
+        for lost in ("Secrets", "Kafka topic a; Secrets")
     ]
     batch = describe_batch(requests, NOW)
     assert batch.shared[0].text.startswith("Permanently lost with each: Secrets.")
@@ -246,11 +252,11 @@ def test_a_batch_states_a_shared_loss_once_and_the_odd_loss_in_its_row():
 )
 def test_access_is_named_in_the_title_and_warned_about(group, resource, words):
     change = Change(new=f"sha256:{7:064x}", lines=("The agent could do this.", "image: a"))
-    request = change_request(
+    request = build_change_request(
         operation="CREATE", target=Target(group, "v1", resource, "a", "shop"), change=change
     )
     view = read_request(render_change_request(request))
-    news = news_of(request, {"outcome": "Pending"}, "", NOW)
+    news = build_request_notification(request, {"outcome": "Pending"}, "", NOW)
     title, facts = format_title_with_cluster(view), read_facts(view)
     assert title == f"{words} shop/a on prod-eu-1"
     assert (facts["Warning"], facts["Details"]) == (
@@ -307,4 +313,4 @@ def test_a_long_list_of_reviewers_is_cut_and_says_so():
         fact.text for fact in list_details(request, (), NOW) if fact.title == "Can approve"
     ]
     assert eligible.endswith(", person-18, person-19, and more")
-    assert in_short(["bob", "carol"], 2) == "bob, carol"
+    assert join_truncated(["bob", "carol"], 2) == "bob, carol"

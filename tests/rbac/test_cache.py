@@ -1,12 +1,12 @@
-"""Roles and bindings: as watches tell of them."""
+"""Tests the cache of roles and bindings that watch events maintain."""
 
 import pytest
 
-from countersign.rbac.cache import RightsBook
+from countersign.rbac.cache import RbacCache
 from countersign.rbac.evaluate import Rbac, RbacRequest, RoleRef
-from countersign.rbac.objects import parse_binding, parse_role, path_of
-from tests.support.operator import HandWatches
-from tests.support.permissions import allows
+from countersign.rbac.objects import build_rbac_path, parse_binding, parse_role
+from tests.support.operator import ManualWatches
+from tests.support.permissions import is_allowed_by_rbac
 
 ROLE = {
     "metadata": {"name": "r"},
@@ -27,49 +27,51 @@ def user(name):
     return {"kind": "User", "name": name}
 
 
-def users(rights):
-    _, bindings = rights.known()
+def list_bound_users(rights):
+    _, bindings = rights.get_roles_and_bindings()
     return {name for each in bindings for name in each.users}
 
 
-def test_events_change_what_is_known():
-    watches = HandWatches()
-    rights = RightsBook(watches)
-    bindings = path_of("rolebindings")
-    watches.tell(bindings, "MODIFIED", binding("old", user("old"), namespace="shop"))
-    watches.tell(bindings, "MODIFIED", binding("old", user("other"), namespace="web"))
-    watches.tell(path_of("clusterrolebindings"), "ADDED", binding("new", user("new")))
-    assert users(rights) == {"old", "other", "new"}
-    watches.tell(bindings, "DELETED", {"metadata": {"name": "old", "namespace": "shop"}})
-    assert users(rights) == {"other", "new"}
+def test_watch_events_update_the_cached_bindings():
+    watches = ManualWatches()
+    rights = RbacCache(watches)
+    bindings = build_rbac_path("rolebindings")
+    watches.deliver_event(bindings, "MODIFIED", binding("old", user("old"), namespace="shop"))
+    watches.deliver_event(bindings, "MODIFIED", binding("old", user("other"), namespace="web"))
+    watches.deliver_event(
+        build_rbac_path("clusterrolebindings"), "ADDED", binding("new", user("new"))
+    )
+    assert list_bound_users(rights) == {"old", "other", "new"}
+    watches.deliver_event(bindings, "DELETED", {"metadata": {"name": "old", "namespace": "shop"}})
+    assert list_bound_users(rights) == {"other", "new"}
 
 
-def test_a_role_that_changes_and_goes():
-    watches = HandWatches()
-    rights = RightsBook(watches)
+def test_role_updates_and_deletion_reach_the_cache():
+    watches = ManualWatches()
+    rights = RbacCache(watches)
     for event, rules, expected in (
         ("ADDED", ROLE["rules"], "get"),
         ("MODIFIED", [{"verbs": ["*"], "resources": ["*"]}], "*"),
     ):
-        watches.tell(path_of("clusterroles"), event, {**ROLE, "rules": rules})
-        roles, _ = rights.known()
+        watches.deliver_event(build_rbac_path("clusterroles"), event, {**ROLE, "rules": rules})
+        roles, _ = rights.get_roles_and_bindings()
         assert [rule.verbs for rule in roles[RoleRef("", "r")]] == [{expected}]
-    watches.tell(path_of("clusterroles"), "DELETED", ROLE)
-    assert rights.known() == ({}, [])
+    watches.deliver_event(build_rbac_path("clusterroles"), "DELETED", ROLE)
+    assert rights.get_roles_and_bindings() == ({}, [])
 
 
-def test_nothing_is_known_until_all_is_and_why_is_told():
-    watches = HandWatches(unheard="roles are not synced yet.")
-    rights = RightsBook(watches)
-    assert (rights.known(), rights.fault) == (None, "")
-    watches.faults[path_of("roles")] = "roles are not yours to read"
-    assert rights.fault == "roles are not yours to read"
+def test_rbac_cache_returns_nothing_until_synced_and_reports_watch_errors():
+    watches = ManualWatches(unheard="roles are not synced yet.")
+    rights = RbacCache(watches)
+    assert (rights.get_roles_and_bindings(), rights.watch_error) == (None, "")
+    watches.faults[build_rbac_path("roles")] = "roles are not yours to read"
+    assert rights.watch_error == "roles are not yours to read"
 
 
-# --- what is read ---------------------------------------------------------------------------------
+# --- parsing ---
 
 
-def test_subjects():
+def test_binding_subjects_are_parsed_into_users_and_groups():
     found = parse_binding(
         binding(
             "b",
@@ -89,20 +91,20 @@ def test_subjects():
     assert found.groups == ("dev",)
 
 
-def test_an_account_without_a_namespace_is_nobody_to_a_cluster_role_binding():
+def test_cluster_role_binding_ignores_a_serviceaccount_without_namespace():
     assert parse_binding(binding("b", {"kind": "ServiceAccount", "name": "ci"})).users == ()
 
 
-def test_a_role_in_a_cluster_role_binding_is_nobodys():
+def test_cluster_role_binding_to_a_namespaced_role_grants_nothing():
     ref, rules = parse_role(ROLE)
     rbac = Rbac(
         {ref: rules, RoleRef("shop", "r"): rules},
         [parse_binding(binding("b", user("alice"), kind="Role"))],
     )
-    assert not allows(rbac.grants(("alice",), ()), RbacRequest("get", "", "pods"))
+    assert not is_allowed_by_rbac(rbac.list_grants(("alice",), ()), RbacRequest("get", "", "pods"))
 
 
-def test_rules_about_urls_are_left_aside():
+def test_non_resource_url_rules_are_ignored():
     assert (
         parse_role(
             {"metadata": {"name": "r"}, "rules": [{"verbs": ["*"], "nonResourceURLs": ["*"]}]}
@@ -111,7 +113,7 @@ def test_rules_about_urls_are_left_aside():
     )
 
 
-def test_absurd_objects_give_nothing():
+def test_malformed_roles_and_bindings_grant_nothing():
     for absurd in (
         {},
         {"metadata": None, "rules": None},
@@ -130,10 +132,12 @@ RULE = {"verbs": ["get"], "apiGroups": [""], "resources": ["pods"]}
     [[{**RULE, "resourceNames": NAMES}], [{key: [""] for key in RULE}] * 100_000],
     ids=["names", "empty"],
 )
-def test_what_is_too_large_to_be_kept_counts_as_everything(rules):
+def test_role_too_large_to_cache_is_assumed_to_allow_everything(rules):
     ref, kept = parse_role({**ROLE, "rules": rules})
-    grants = Rbac({ref: kept}, [parse_binding(binding("b", user("alice")))]).grants(("alice",), ())
-    assert allows(grants, RbacRequest("delete", "", "namespaces"))
+    grants = Rbac({ref: kept}, [parse_binding(binding("b", user("alice")))]).list_grants(
+        ("alice",), ()
+    )
+    assert is_allowed_by_rbac(grants, RbacRequest("delete", "", "namespaces"))
 
 
 @pytest.mark.parametrize(
@@ -141,5 +145,5 @@ def test_what_is_too_large_to_be_kept_counts_as_everything(rules):
     [[*map(user, NAMES)], [{"kind": "ServiceAccount", "name": "a", "namespace": "x" * 1_000_000}]],
     ids=["names", "namespace"],
 )
-def test_a_binding_that_is_too_large_to_be_kept_is_for_everybody(subjects):
+def test_binding_too_large_to_cache_is_assumed_to_cover_everybody(subjects):
     assert parse_binding(binding("large", *subjects)).groups == ("system:authenticated",)

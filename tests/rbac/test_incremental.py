@@ -1,4 +1,4 @@
-"""The indexes that follow changes of RBAC say the same as an analysis of all of it."""
+"""The incrementally updated RBAC indexes give the same results as a full analysis."""
 
 import asyncio
 import threading
@@ -7,19 +7,23 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from countersign.api.types import Subject, SubjectKind
-from countersign.decision.identify import Directory
-from countersign.rbac.agent_bindings import AgentsRbac
-from countersign.rbac.assess import PostureTerms, assess, bearers
-from countersign.rbac.cache import RightsBook
+from countersign.decision.identify import ActorDirectory
+from countersign.rbac.agent_bindings import AgentRbacIndex
+from countersign.rbac.assess import PostureContext, assess_posture, list_agent_users
+from countersign.rbac.cache import RbacCache
 from countersign.rbac.evaluate import Rbac
-from countersign.rbac.index import RbacView
-from countersign.rbac.objects import path_of
-from countersign.rbac.privileged_accounts import BUILT_IN, strength, strength_for
-from countersign.rbac.privileged_cache import Strengths
-from countersign.rbac.privileged_index import StrengthIndex
-from tests.support.objects import account, environment, identity
-from tests.support.operator import HandWatches
-from tests.support.replicas import at_once
+from countersign.rbac.index import RbacIndexCache
+from countersign.rbac.objects import build_rbac_path
+from countersign.rbac.privileged_accounts import (
+    BUILT_IN_ACCOUNTS,
+    find_privileged_accounts,
+    find_privileged_accounts_for_environments,
+)
+from countersign.rbac.privileged_cache import PrivilegedAccountTracker
+from countersign.rbac.privileged_index import PrivilegedAccountIndex
+from tests.support.objects import build_account_subject, build_environment, build_identity
+from tests.support.operator import ManualWatches
+from tests.support.replicas import run_sync
 
 
 def rule(verb, resource, group="", **more):
@@ -41,10 +45,10 @@ RULES = [
     rule("bind", "clusterroles", "rbac.authorization.k8s.io", resourceNames=["x"]),
 ]
 IDENTITIES = [
-    identity("kiro", account("a", "kiro")),
-    identity("robots", account("robots", "*")),
-    identity("bots", Subject(SubjectKind.USER, "bot-*"), Subject(SubjectKind.USER, "Claude")),
-    identity("team", Subject(SubjectKind.GROUP, "assistants")),
+    build_identity("kiro", build_account_subject("a", "kiro")),
+    build_identity("robots", build_account_subject("robots", "*")),
+    build_identity("bots", Subject(SubjectKind.USER, "bot-*"), Subject(SubjectKind.USER, "Claude")),
+    build_identity("team", Subject(SubjectKind.GROUP, "assistants")),
 ]
 NAMESPACES = ["a", "b", "c", "kube-system"]
 
@@ -53,7 +57,7 @@ def service_account(namespace, name="app"):
     return {"kind": "ServiceAccount", "namespace": namespace, "name": name}
 
 
-def named(kind, *names):
+def build_subjects(kind, *names):
     return [{"kind": kind, "name": name} for name in names]
 
 
@@ -66,7 +70,7 @@ def binding(namespace, name, role_name, *subjects, kind="ClusterRole"):
     return "rolebindings" if namespace else "clusterrolebindings", namespace, name, body
 
 
-def deleted(change):
+def as_deletion(change):
     return *change[:3], None
 
 
@@ -74,9 +78,11 @@ OTHER_SUBJECTS = [
     service_account("a", "kiro"),
     service_account("a", "second"),
     service_account("robots"),
-    service_account(*min(BUILT_IN)),
-    *named("User", "alice", "BOT-1", "CLAUDE", "system:anonymous"),
-    *named("Group", "dev", "assistants", "system:serviceaccounts:b", "system:authenticated"),
+    service_account(*min(BUILT_IN_ACCOUNTS)),
+    *build_subjects("User", "alice", "BOT-1", "CLAUDE", "system:anonymous"),
+    *build_subjects(
+        "Group", "dev", "assistants", "system:serviceaccounts:b", "system:authenticated"
+    ),
 ]
 subjects = st.sampled_from(NAMESPACES).map(service_account) | st.sampled_from(OTHER_SUBJECTS)
 places, names = st.sampled_from([*NAMESPACES, ""]), st.sampled_from(["x", "y"])
@@ -94,39 +100,41 @@ bindings = st.builds(
     st.lists(subjects, min_size=1, max_size=2),
     st.sampled_from(["ClusterRole", "ClusterRole", "Role"]),
 )
-changes = st.one_of(roles, bindings, bindings.map(tuple), (roles | bindings).map(deleted))
-# The indexes are asked after each batch, so that they also meet several changes at once.
+changes = st.one_of(roles, bindings, bindings.map(tuple), (roles | bindings).map(as_deletion))
+# The indexes are queried after each batch, so they also handle several changes at once.
 batches = st.lists(st.lists(changes, min_size=1, max_size=4), min_size=4, max_size=15)
 
 CAUSE = binding("a", "x", "x", service_account("a"))
 CYCLE = [
     [binding("a", "y", "y", service_account("b")), binding("b", "y", "y", service_account("a"))],
     [CAUSE],
-    [deleted(CAUSE)],
+    [as_deletion(CAUSE)],
 ]
-EVERYBODY = binding("c", "x", "x", *named("Group", "system:authenticated"))
+EVERYBODY = binding("c", "x", "x", *build_subjects("Group", "system:authenticated"))
 EVERY_NAMESPACE = [
     [role("b", "x", PODS), binding("b", "y", "y", service_account("a"))],
     [EVERYBODY],
-    [deleted(EVERYBODY)],
+    [as_deletion(EVERYBODY)],
 ]
 
 
-class Cluster:
+class FakeRbacCluster:
     """The ClusterRole `x` deletes PVCs, and `y` creates pods."""
 
     def __init__(self):
-        self.watches = HandWatches()
-        self.rights = RightsBook(self.watches)
+        self.watches = ManualWatches()
+        self.rights = RbacCache(self.watches)
         self.write(role("", "x", PVCS), role("", "y", PODS))
 
     def write(self, *changes):
         for plural, namespace, name, body in changes:
             document = {"metadata": {"namespace": namespace, "name": name}, **(body or {})}
-            self.watches.tell(path_of(plural), "MODIFIED" if body else "DELETED", document)
+            self.watches.deliver_event(
+                build_rbac_path(plural), "MODIFIED" if body else "DELETED", document
+            )
 
     def follow(self, index):
-        """Returns the list of what `apply` answered."""
+        """Returns the list that collects the results of `apply`."""
         answers = []
         self.rights.subscribe(lambda change: answers.append(index.apply(change)))
         return answers
@@ -136,90 +144,107 @@ class Cluster:
 @given(batches, st.sampled_from([(), ("c",)]))
 @example(CYCLE, ())
 @example(EVERY_NAMESPACE, ())
-@example([[role("a", "x", PVCS)], [deleted(role("a", "x"))]], ())
+@example([[role("a", "x", PVCS)], [as_deletion(role("a", "x"))]], ())
 def test_privileged_accounts_equal_those_of_the_full_analysis(batches, cloud):
-    cluster, agents = Cluster(), Directory(IDENTITIES, ())
-    index = StrengthIndex(*cluster.rights.known(), agents, (), cloud)
+    cluster, agents = FakeRbacCluster(), ActorDirectory(IDENTITIES, ())
+    index = PrivilegedAccountIndex(*cluster.rights.get_roles_and_bindings(), agents, (), cloud)
     answers = cluster.follow(index)
     for batch in batches:
-        before = index.result()
+        before = index.get_result()
         answers.clear()
         cluster.write(*batch)
-        full = strength(*cluster.rights.known(), agents, (), cloud)
-        assert index.result() == full
+        full = find_privileged_accounts(*cluster.rights.get_roles_and_bindings(), agents, (), cloud)
+        assert index.get_result() == full
         assert any(answers) or full == before
-    assert StrengthIndex(*cluster.rights.known(), agents, (), cloud).result() == index.result()
+    assert (
+        PrivilegedAccountIndex(
+            *cluster.rights.get_roles_and_bindings(), agents, (), cloud
+        ).get_result()
+        == index.get_result()
+    )
 
 
 @settings(max_examples=40, deadline=None)
 @given(batches)
 @example([[binding("", "x", "x", each)] for each in OTHER_SUBJECTS])
 @example(
-    [[binding("b", "x", "x", *named("User", "Claude"), kind="Role")], [role("b", "x", *RULES)]]
+    [
+        [binding("b", "x", "x", *build_subjects("User", "Claude"), kind="Role")],
+        [role("b", "x", *RULES)],
+    ]
 )
 def test_postures_equal_those_of_the_full_analysis(batches):
-    cluster, terms = Cluster(), PostureTerms("countersign", enforced=False)
-    index = AgentsRbac(*cluster.rights.known(), IDENTITIES)
+    cluster, terms = FakeRbacCluster(), PostureContext("countersign", enforced=False)
+    index = AgentRbacIndex(*cluster.rights.get_roles_and_bindings(), IDENTITIES)
     answers = cluster.follow(index)
     for batch in batches:
-        before = index.rbac()
+        before = index.get_rbac()
         answers.clear()
         cluster.write(*batch)
-        all_roles, all_bindings = cluster.rights.known()
+        all_roles, all_bindings = cluster.rights.get_roles_and_bindings()
         full = Rbac(all_roles, sorted(all_bindings, key=lambda each: (each.namespace, each.name)))
-        assert any(answers) or index.rbac() is before
+        assert any(answers) or index.get_rbac() is before
         for agent in IDENTITIES:
-            assert bearers(agent, index.rbac()) == bearers(agent, full)
-            assert assess(agent, index.rbac(), terms) == assess(agent, full, terms)
+            assert list_agent_users(agent, index.get_rbac()) == list_agent_users(agent, full)
+            assert assess_posture(agent, index.get_rbac(), terms) == assess_posture(
+                agent, full, terms
+            )
 
 
-def test_a_binding_for_a_person_wakes_nobody_and_recomputes_nothing():
-    cluster, woken = Cluster(), []
-    strengths = Strengths(cluster.rights, "countersign", lambda: woken.append(True))
-    agents = AgentsRbac(*cluster.rights.known(), IDENTITIES)
+def test_binding_for_a_human_triggers_no_reconcile_or_recomputation():
+    cluster, woken = FakeRbacCluster(), []
+    strengths = PrivilegedAccountTracker(cluster.rights, "countersign", lambda: woken.append(True))
+    agents = AgentRbacIndex(*cluster.rights.get_roles_and_bindings(), IDENTITIES)
     cluster.follow(agents)
-    before, rbac = at_once(strengths.now(IDENTITIES, [environment()])), agents.rbac()
-    cluster.write(binding("a", "x", "x", *named("User", "alice")), role("b", "x", READ))
+    before, rbac = (
+        run_sync(strengths.get_current(IDENTITIES, [build_environment()])),
+        agents.get_rbac(),
+    )
+    cluster.write(binding("a", "x", "x", *build_subjects("User", "alice")), role("b", "x", READ))
     assert not woken
-    assert at_once(strengths.now(IDENTITIES, [environment()])) is before
-    assert agents.rbac() is rbac
+    assert run_sync(strengths.get_current(IDENTITIES, [build_environment()])) is before
+    assert agents.get_rbac() is rbac
     cluster.write(binding("a", "x", "x", service_account("a")))
     assert woken
 
 
 def test_an_account_is_privileged_again_once_its_identity_is_deleted():
-    cluster = Cluster()
-    strengths = Strengths(cluster.rights, "countersign")
+    cluster = FakeRbacCluster()
+    strengths = PrivilegedAccountTracker(cluster.rights, "countersign")
     cluster.write(binding("a", "x", "x", service_account("a", "kiro")))
-    assert not at_once(strengths.now(IDENTITIES, [])).has("a", "kiro")
-    found = at_once(strengths.now(IDENTITIES[1:], []))
-    assert found.has("a", "kiro")
-    assert found == strength_for(*cluster.rights.known(), IDENTITIES[1:], [])
+    assert not run_sync(strengths.get_current(IDENTITIES, [])).is_privileged("a", "kiro")
+    found = run_sync(strengths.get_current(IDENTITIES[1:], []))
+    assert found.is_privileged("a", "kiro")
+    assert found == find_privileged_accounts_for_environments(
+        *cluster.rights.get_roles_and_bindings(), IDENTITIES[1:], []
+    )
 
 
-def test_changes_are_not_lost_when_nobody_asks_for_a_long_time():
-    cluster, agents = Cluster(), Directory(IDENTITIES, ())
-    index = StrengthIndex(*cluster.rights.known(), agents)
+def test_long_backlog_of_rbac_changes_is_not_lost():
+    cluster, agents = FakeRbacCluster(), ActorDirectory(IDENTITIES, ())
+    index = PrivilegedAccountIndex(*cluster.rights.get_roles_and_bindings(), agents)
     cluster.follow(index)
     many = [binding(f"n{each}", "x", "x", service_account(f"n{each}")) for each in range(1500)]
-    cluster.write(*many, *map(deleted, many[::2]))
-    assert index.result() == strength(*cluster.rights.known(), agents)
+    cluster.write(*many, *map(as_deletion, many[::2]))
+    assert index.get_result() == find_privileged_accounts(
+        *cluster.rights.get_roles_and_bindings(), agents
+    )
 
 
 def test_a_change_during_the_first_analysis_is_not_lost():
-    cluster, began, written = Cluster(), threading.Event(), threading.Event()
-    view = RbacView(cluster.rights, lambda: None)
+    cluster, began, written = FakeRbacCluster(), threading.Event(), threading.Event()
+    view = RbacIndexCache(cluster.rights, lambda: None)
 
     def build(roles, bindings):
         began.set()
         written.wait()
-        return StrengthIndex(roles, bindings, Directory((), ()))
+        return PrivilegedAccountIndex(roles, bindings, ActorDirectory((), ()))
 
     async def run():
-        building = asyncio.create_task(view.index("key", build))
+        building = asyncio.create_task(view.get_index("key", build))
         await asyncio.to_thread(began.wait)
         cluster.write(CAUSE)
         written.set()
         return await building
 
-    assert at_once(run()).result().has("a", "app")
+    assert run_sync(run()).get_result().is_privileged("a", "app")

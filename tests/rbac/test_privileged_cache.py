@@ -1,57 +1,59 @@
-"""Which accounts are stronger, as roles and bindings come and go, and while they cannot be read."""
+"""Tests the set of privileged ServiceAccounts as roles and bindings change, and while they cannot
+be read.
+"""
 
 import pytest
 
-from countersign.kube.errors import UnableError
-from countersign.rbac.cache import RightsBook
-from countersign.rbac.objects import path_of
-from countersign.rbac.privileged_accounts import BUILT_IN, EVERY
-from countersign.rbac.privileged_cache import SHOWN, Strengths
-from tests.support.objects import environment, identity
-from tests.support.operator import HandWatches
-from tests.support.replicas import at_once
+from countersign.kube.errors import CannotDecideError
+from countersign.rbac.cache import RbacCache
+from countersign.rbac.objects import build_rbac_path
+from countersign.rbac.privileged_accounts import ALL_ACCOUNTS, BUILT_IN_ACCOUNTS
+from countersign.rbac.privileged_cache import MAX_STATUS_LINES, PrivilegedAccountTracker
+from tests.support.objects import build_environment, build_identity
+from tests.support.operator import ManualWatches
+from tests.support.replicas import run_sync
 
 ADMIN = {"rules": [{"verbs": ["*"], "apiGroups": ["*"], "resources": ["*"]}]}
 
 
-class Cluster:
+class FakeRbacCluster:
     def __init__(self):
-        self.watches = HandWatches()
-        self.strengths = Strengths(RightsBook(self.watches), "countersign")
-        self.watches.world.put(f"{path_of('clusterroles')}/admin", ADMIN)
+        self.watches = ManualWatches()
+        self.strengths = PrivilegedAccountTracker(RbacCache(self.watches), "countersign")
+        self.watches.world.put(f"{build_rbac_path('clusterroles')}/admin", ADMIN)
 
     def bind(self, name, namespace="shop"):
         subject = {"kind": "ServiceAccount", "name": name, "namespace": namespace}
         body = {"roleRef": {"kind": "ClusterRole", "name": "admin"}, "subjects": [subject]}
-        path = f"{path_of('clusterrolebindings')}/{namespace}-{name}"
+        path = f"{build_rbac_path('clusterrolebindings')}/{namespace}-{name}"
         self.watches.world.put(path, body)
         return path
 
     def now(self):
-        self.watches.tell_all()
-        return at_once(self.strengths.now([identity("kiro")], [environment()]))
+        self.watches.deliver_pending_events()
+        return run_sync(self.strengths.get_current([build_identity("kiro")], [build_environment()]))
 
 
 @pytest.fixture
 def cluster():
-    return Cluster()
+    return FakeRbacCluster()
 
 
-def test_it_follows_rbac(cluster):
-    assert cluster.now().accounts == BUILT_IN
+def test_privileged_accounts_follow_rbac_changes(cluster):
+    assert cluster.now().accounts == BUILT_IN_ACCOUNTS
     path = cluster.bind("deputy")
-    assert cluster.now().accounts - BUILT_IN == {("shop", "deputy")}
+    assert cluster.now().accounts - BUILT_IN_ACCOUNTS == {("shop", "deputy")}
     cluster.watches.world.drop(path)
-    assert cluster.now().accounts == BUILT_IN
+    assert cluster.now().accounts == BUILT_IN_ACCOUNTS
 
 
-def test_until_all_is_listed_nothing_is_said(cluster):
+def test_privileged_accounts_are_unavailable_until_rbac_is_synced(cluster):
     cluster.watches.unheard = "roles are not synced yet"
-    with pytest.raises(UnableError):
+    with pytest.raises(CannotDecideError):
         cluster.now()
 
 
-def test_what_was_known_stands_while_nothing_is_heard(cluster):
+def test_last_known_result_is_used_while_watches_are_silent(cluster):
     cluster.bind("deputy")
     found = cluster.now()
     cluster.watches.unheard = "nothing was heard of roles for 60 s"
@@ -59,19 +61,22 @@ def test_what_was_known_stands_while_nothing_is_heard(cluster):
     assert cluster.now() == found
 
 
-def test_where_roles_cannot_be_read_every_account_may_be_stronger(cluster):
-    cluster.watches.unheard, cluster.watches.faults = "not synced", {path_of("roles"): "forbidden"}
-    assert cluster.now().accounts == {EVERY}
+def test_every_account_counts_as_privileged_if_roles_are_unreadable(cluster):
+    cluster.watches.unheard, cluster.watches.faults = (
+        "not synced",
+        {build_rbac_path("roles"): "forbidden"},
+    )
+    assert cluster.now().accounts == {ALL_ACCOUNTS}
 
 
-def test_people_are_told_of_the_first_ones_and_not_of_ours(cluster):
-    assert cluster.strengths.sentences() == []
+def test_privileged_account_report_is_truncated_and_omits_our_own(cluster):
+    assert cluster.strengths.format_status_lines() == []
     cluster.bind("countersign-operator", "countersign")
-    for number in range(SHOWN + 3):
+    for number in range(MAX_STATUS_LINES + 3):
         cluster.bind(f"deputy-{number:02}")
     cluster.now()
-    told = cluster.strengths.sentences()
+    told = cluster.strengths.format_status_lines()
     assert told[0].startswith(
         "shop/deputy-00 may delete namespaces everywhere: ClusterRoleBinding/shop-deputy-00"
     )
-    assert told[SHOWN:] == ["and 3 more"]
+    assert told[MAX_STATUS_LINES:] == ["and 3 more"]

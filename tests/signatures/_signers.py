@@ -9,12 +9,16 @@ from tests.support.authenticator import (
 
 
 @cache
-def hardware(kind: str) -> SoftwareAuthenticator:
+def get_hardware_key(kind: str) -> SoftwareAuthenticator:
     return SoftwareAuthenticator(kind)
 
 
 SIGNERS = (*sshkeygen.ACCEPTED, "sk-ed25519", "sk-ecdsa")
 
 
-def signer(name: str) -> SoftwareAuthenticator | sshkeygen.KeyPair:
-    return hardware(name.removeprefix("sk-")) if name.startswith("sk-") else sshkeygen.pair(name)
+def get_signer(name: str) -> SoftwareAuthenticator | sshkeygen.KeyPair:
+    return (
+        get_hardware_key(name.removeprefix("sk-"))
+        if name.startswith("sk-")
+        else sshkeygen.get_key_pair(name)
+    )

@@ -1,6 +1,6 @@
-"""What the person reads who signed another text than the statement.
+"""The error message for a reviewer who signed a text other than the statement.
 
-The causes are those of public reports; the remedy must lead to another file.
+The causes come from public bug reports. The suggested fix must produce a different file.
 """
 
 import json
@@ -9,24 +9,31 @@ from datetime import timedelta
 import pytest
 
 from countersign.api.types import ChangeRequest, Meta
-from countersign.decision.quorum import check
-from countersign.decision.votes import ApprovalRefused, Fault
-from tests.support.objects import MINUTE, NOW, approval, change_request, snapshot, user
+from countersign.decision.quorum import validate_new_approval
+from countersign.decision.votes import ApprovalFault, ApprovalRefused
+from tests.support.objects import (
+    MINUTE,
+    NOW,
+    build_approval,
+    build_change_request,
+    build_snapshot,
+    build_user_info,
+)
 
-REQUEST = change_request()
+REQUEST = build_change_request()
 TEXT = REQUEST.statement
 
 
-def refused(signed: bytes | str, *others: ChangeRequest) -> str:
+def get_rejection_message(signed: bytes | str, *others: ChangeRequest) -> str:
     with pytest.raises(ApprovalRefused) as caught:
-        check(
-            approval(REQUEST, text=signed),
+        validate_new_approval(
+            build_approval(REQUEST, text=signed),
             REQUEST,
-            user("bob@example.com"),
-            snapshot(REQUEST, *others),
+            build_user_info("bob@example.com"),
+            build_snapshot(REQUEST, *others),
             NOW + MINUTE,
         )
-    assert (caught.value.fault, caught.value.signature) == (Fault.SIGNATURE, "BadSignature")
+    assert (caught.value.fault, caught.value.signature) == (ApprovalFault.SIGNATURE, "BadSignature")
     assert str(caught.value).startswith(
         f"The signature does not match the text of {REQUEST.meta.name}"
     )
@@ -46,25 +53,29 @@ def refused(signed: bytes | str, *others: ChangeRequest) -> str:
         pytest.param(json.dumps(TEXT) + "\n", "jq needs -r", False, id="jq"),
     ],
 )  # fmt: skip
-def test_how_the_statement_was_saved(signed: bytes | str, words: str, windows: bool) -> None:
-    sentence = refused(signed)
+def test_error_explains_how_saving_the_statement_altered_it(
+    signed: bytes | str, words: str, windows: bool
+) -> None:
+    sentence = get_rejection_message(signed)
     assert words in sentence
     assert f"{REQUEST.meta.name} -o jsonpath=" in sentence
     assert ("cmd /c" in sentence) is windows, "a shell that changes no byte"
 
 
-def test_the_signature_of_an_earlier_request() -> None:
-    """ssh-keygen asks before it overwrites statement.txt.sig; whoever says no sends the old one."""
-    earlier = change_request(
+def test_error_recognises_the_signature_of_an_earlier_request() -> None:
+    """ssh-keygen asks before it overwrites statement.txt.sig. A reviewer who answers no submits the
+    old signature.
+    """
+    earlier = build_change_request(
         round=7, meta=Meta("delete-namespace-shop-1", created=NOW - timedelta(days=1))
     )
-    sentence = refused(earlier.statement, earlier)
+    sentence = get_rejection_message(earlier.statement, earlier)
     assert "made for delete-namespace-shop-1" in sentence
     assert "Delete the .sig file" in sentence
 
 
-def test_anything_else() -> None:
-    sentence = refused("something else")
+def test_signature_of_an_unknown_text_gets_the_generic_explanation() -> None:
+    sentence = get_rejection_message("something else")
     assert (
         "another text was signed, or the .sig file is left over from an earlier request" in sentence
     )

@@ -1,18 +1,18 @@
-"""Signatures that a browser makes with a passkey: `ssh-keygen` accepts all that we accept."""
+"""Passkey signatures made by a browser. `ssh-keygen` must accept every signature that we accept."""
 
 import pytest
 
-from countersign.signatures.passkey import Answer
-from countersign.signatures.ssh_key import KeyRefused, parse_public_key
+from countersign.signatures.passkey import PasskeyAssertion
+from countersign.signatures.ssh_key import InvalidKeyError, parse_public_key
 from countersign.signatures.ssh_signature import (
     APPROVE,
     REJECT,
+    InvalidSshSignatureError,
     SignatureFault,
-    SignatureRefused,
-    armored_passkey,
+    armor_passkey_signature,
+    build_sshsig_payload,
     parse_signature,
-    verify,
-    wrap,
+    verify_signature,
 )
 from countersign.signatures.ssh_wire import WireFault
 from tests.support import sshkeygen
@@ -39,15 +39,15 @@ def phone():
 @pytest.mark.parametrize(
     "flags", [USER_PRESENT | USER_VERIFIED, USER_PRESENT | USER_VERIFIED | SYNCED]
 )
-def test_what_a_browser_signs_on_our_page(phone, flags, more):
+def test_passkey_signature_from_our_web_ui_is_accepted_by_us_and_ssh_keygen(phone, flags, more):
     armored = phone.sign_in_browser(MESSAGE, APPROVE, flags=flags, more=more)
     signature = parse_signature(armored)
-    verify(signature, MESSAGE, APPROVE)
+    verify_signature(signature, MESSAGE, APPROVE)
     assert signature.key == parse_public_key(phone.public_key)
     assert (signature.key.site, signature.key.hardware) == (HOST, False), (
         "a passkey may be on several devices"
     )
-    assert sshkeygen.verifies(phone.public_key, MESSAGE, armored, APPROVE)
+    assert sshkeygen.is_accepted_by_ssh_keygen(phone.public_key, MESSAGE, armored, APPROVE)
 
 
 @pytest.mark.parametrize(
@@ -66,50 +66,60 @@ def test_what_a_browser_signs_on_our_page(phone, flags, more):
         ({"flags": USER_PRESENT | USER_VERIFIED | 0x40}, "flags 0x45"),
     ],
 )
-def test_what_ssh_keygen_would_accept_or_not_and_we_refuse(phone, asked, why):
-    with pytest.raises(SignatureRefused, match=why):
-        verify(parse_signature(phone.sign_in_browser(MESSAGE, APPROVE, **asked)), MESSAGE, APPROVE)
+def test_invalid_passkey_assertion_is_rejected_whatever_ssh_keygen_does(phone, asked, why):
+    with pytest.raises(InvalidSshSignatureError, match=why):
+        verify_signature(
+            parse_signature(phone.sign_in_browser(MESSAGE, APPROVE, **asked)), MESSAGE, APPROVE
+        )
 
 
 @pytest.mark.parametrize(
     ("message", "namespace", "reason"),
     [(MESSAGE + b"x", APPROVE, "BadSignature"), (MESSAGE, REJECT, "WrongNamespace")],
 )
-def test_another_text_or_verdict(phone, message, namespace, reason):
+def test_passkey_signature_for_another_message_or_verdict_is_rejected(
+    phone, message, namespace, reason
+):
     signature = parse_signature(phone.sign_in_browser(MESSAGE, APPROVE))
-    with pytest.raises(SignatureRefused) as caught:
-        verify(signature, message, namespace)
+    with pytest.raises(InvalidSshSignatureError) as caught:
+        verify_signature(signature, message, namespace)
     assert caught.value.reason == reason
 
 
-def test_a_document_for_another_text_under_a_sound_signature(phone):
-    """The browser signed something else, and the page passes it off as this."""
+def test_valid_passkey_assertion_for_another_challenge_is_rejected(phone):
+    """The browser signed a different challenge, and the web UI presents that as a signature of this
+    message.
+    """
     other = parse_signature(phone.sign_in_browser(b"sign in", APPROVE))
-    with pytest.raises(SignatureRefused) as caught:
-        verify(other, MESSAGE, APPROVE)
+    with pytest.raises(InvalidSshSignatureError) as caught:
+        verify_signature(other, MESSAGE, APPROVE)
     assert caught.value.reason is SignatureFault.BAD_SIGNATURE
 
 
-def test_the_page_makes_the_same_signature_of_a_browsers_answer(phone):
-    answer = phone.answer(wrap(MESSAGE, APPROVE))
-    armored = armored_passkey(parse_public_key(phone.public_key), APPROVE, Answer(*answer))
-    verify(parse_signature(armored), MESSAGE, APPROVE)
-    assert sshkeygen.verifies(phone.public_key, MESSAGE, armored, APPROVE)
+def test_web_ui_converts_a_webauthn_assertion_into_a_valid_ssh_signature(phone):
+    answer = phone.build_webauthn_assertion(build_sshsig_payload(MESSAGE, APPROVE))
+    armored = armor_passkey_signature(
+        parse_public_key(phone.public_key), APPROVE, PasskeyAssertion(*answer)
+    )
+    verify_signature(parse_signature(armored), MESSAGE, APPROVE)
+    assert sshkeygen.is_accepted_by_ssh_keygen(phone.public_key, MESSAGE, armored, APPROVE)
     for broken in ((answer[0], answer[1] + b"x", answer[2]), (answer[0], answer[1], b"no DER")):
         with pytest.raises(WireFault):
-            armored_passkey(parse_public_key(phone.public_key), APPROVE, Answer(*broken))
+            armor_passkey_signature(
+                parse_public_key(phone.public_key), APPROVE, PasskeyAssertion(*broken)
+            )
 
 
-def test_a_passkey_signs_as_a_passkey_alone(phone):
-    """A local program that talks to the authenticator itself could sign without the browser's
-    document.
+def test_passkey_and_hardware_key_signature_formats_are_not_interchangeable(phone):
+    """Otherwise a local program that talks directly to the authenticator could sign without the
+    browser's clientDataJSON.
     """
-    with pytest.raises(SignatureRefused, match="webauthn-sk-ecdsa"):
+    with pytest.raises(InvalidSshSignatureError, match="webauthn-sk-ecdsa"):
         parse_signature(phone.sign(MESSAGE, APPROVE))
-    with pytest.raises(SignatureRefused, match="signs with sk-ecdsa"):
+    with pytest.raises(InvalidSshSignatureError, match="signs with sk-ecdsa"):
         parse_signature(SoftwareAuthenticator("ecdsa").sign_in_browser(MESSAGE, APPROVE))
 
 
-def test_ed25519_passkeys_are_unknown_to_openssh():
-    with pytest.raises(KeyRefused, match="OpenSSH does not support passkeys"):
+def test_ed25519_passkey_is_rejected_because_openssh_does_not_support_it():
+    with pytest.raises(InvalidKeyError, match="OpenSSH does not support passkeys"):
         parse_public_key(SoftwareAuthenticator("ed25519", HOST).public_key)

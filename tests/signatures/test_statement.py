@@ -1,6 +1,6 @@
-"""The act, its name and the text to sign.
+"""A change request's `act`, its name, and the statement that reviewers sign.
 
-The vectors are for good: signatures cannot be migrated.
+The test vectors must never change, because existing signatures cannot be migrated.
 """
 
 import hashlib
@@ -16,7 +16,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from countersign.api.digests import digest_deleted, digest_written
+from countersign.api.digests import compute_deletion_digest, compute_write_digest
 from countersign.api.types import (
     Change,
     ChangeRequest,
@@ -27,20 +27,26 @@ from countersign.api.types import (
     Target,
 )
 from countersign.api.v1alpha1 import parse_change_request
-from countersign.api.v1alpha1.reviewer import MOST_KEYS
-from countersign.kube.document import parse
+from countersign.api.v1alpha1.reviewer import MAX_KEYS_PER_CHANGE
+from countersign.kube.document import parse_json
 from countersign.signatures.ssh_key import parse_public_key
-from countersign.signatures.statement import act_of, change_lines, names_of, render, timestamp
-from tests.support.objects import change_request, key_of
+from countersign.signatures.statement import (
+    compute_act_digest,
+    format_change_lines,
+    format_timestamp,
+    list_request_names,
+    render_statement,
+)
+from tests.support.objects import build_change_request, get_software_key
 
 VECTORS = Path(__file__).parent / "vectors"
-# Hypothesis wants naive bounds beside `timezones`.
+# Hypothesis requires naive bounds when `timezones` is given.
 WHOLE_SECONDS = st.datetimes(
     min_value=datetime(2000, 1, 1),  # noqa: DTZ001  # see above
     max_value=datetime(2100, 1, 1),  # noqa: DTZ001  # see above
     timezones=st.just(UTC),
 ).map(lambda moment: moment.replace(microsecond=0))
-# Alphabets that hold what could end a line, close a string, or pass for another line.
+# The alphabets include characters that could end a line, close a string, or imitate another line.
 spiteful = st.text(
     st.sampled_from('a"\\\n\r\t\x00\x1b\x7f\x85\u2028\u00e4\U0001f600: []0,')
     | st.characters(codec="utf-8"),
@@ -66,20 +72,20 @@ requests = st.builds(
 
 
 @given(requests, requests, st.data())
-def test_two_change_requests_never_have_the_same_text(
+def test_different_change_requests_never_have_the_same_statement(
     request: ChangeRequest, other: ChangeRequest, data: st.DataObject
 ) -> None:
-    """Neither any two, nor two that differ in one field."""
-    path = data.draw(st.sampled_from(list(_leaves(request))))
-    for another in (other, _with_leaf(request, path, other)):
-        assert (render(another) == render(request)) == (another == request)
+    """This holds for two arbitrary requests, and for two that differ in only one field."""
+    path = data.draw(st.sampled_from(list(_walk_leaf_paths(request))))
+    for another in (other, _copy_leaf_from(request, path, other)):
+        assert (render_statement(another) == render_statement(request)) == (another == request)
 
 
 @given(requests)
-def test_every_line_is_printable_ascii_and_a_reader_finds_each_value_again(
+def test_statement_lines_are_printable_ascii_and_parse_back_to_their_values(
     request: ChangeRequest,
 ) -> None:
-    text = render(request)
+    text = render_statement(request)
     assert text.endswith("\n")
     assert not text.endswith("\n\n")
     first, *lines = text.removesuffix("\n").split("\n")
@@ -97,9 +103,11 @@ def test_every_line_is_printable_ascii_and_a_reader_finds_each_value_again(
     assert ("environments" in values) == (not request.environments)
 
 
-def test_times_are_whole_seconds_in_utc() -> None:
+def test_statement_timestamps_are_whole_seconds_in_utc() -> None:
     assert (
-        timestamp(datetime(2026, 11, 22, 23, 30, 15, 999_999, tzinfo=timezone(timedelta(hours=2))))
+        format_timestamp(
+            datetime(2026, 11, 22, 23, 30, 15, 999_999, tzinfo=timezone(timedelta(hours=2)))
+        )
         == "2026-11-22T21:30:15Z"
     )
 
@@ -107,37 +115,42 @@ def test_times_are_whole_seconds_in_utc() -> None:
 # ── vectors ───────────────────────────────────────────────────────────────────────────────────────
 
 
-def vectors(kind: str) -> list[Any]:
+def list_vector_files(kind: str) -> list[Any]:
     found = sorted(VECTORS.glob(f"{kind}-*.json"))
     assert found, f"no vectors {kind}-*.json in {VECTORS}"
     return [pytest.param(path, id=path.stem) for path in found]
 
 
-@pytest.mark.parametrize("path", vectors("request"))
-def test_vectors_of_acts_names_and_statements(path: Path) -> None:
-    vector = parse(path.read_text())
+@pytest.mark.parametrize("path", list_vector_files("request"))
+def test_acts_names_and_statements_match_the_golden_vectors(path: Path) -> None:
+    vector = parse_json(path.read_text())
     statement = path.with_suffix(".statement.txt").read_bytes()
     request = parse_change_request(
         {**vector["changeRequest"], "spec": {**vector["changeRequest"]["spec"], "statement": "any"}}
     )
-    assert act_of(request) == vector["act"]
-    assert list(names_of(request)) == vector["names"]
-    assert render(request).encode("ascii") == statement
+    assert compute_act_digest(request) == vector["act"]
+    assert list(list_request_names(request)) == vector["names"]
+    assert render_statement(request).encode("ascii") == statement
 
 
-@pytest.mark.parametrize("path", vectors("digest"))
-def test_vectors_of_digests(path: Path) -> None:
-    vector = parse(path.read_text())
-    assert digest_deleted(vector["object"]) == vector["deleted"]
-    assert digest_deleted(vector["object"], generation=True) == vector["deletedWithGeneration"]
-    assert digest_written(vector["object"]) == vector["written"]
-    assert digest_written(vector["object"], generation=True) == vector["writtenWithGeneration"]
+@pytest.mark.parametrize("path", list_vector_files("digest"))
+def test_object_digests_match_the_golden_vectors(path: Path) -> None:
+    vector = parse_json(path.read_text())
+    assert compute_deletion_digest(vector["object"]) == vector["deleted"]
+    assert (
+        compute_deletion_digest(vector["object"], generation=True)
+        == vector["deletedWithGeneration"]
+    )
+    assert compute_write_digest(vector["object"]) == vector["written"]
+    assert (
+        compute_write_digest(vector["object"], generation=True) == vector["writtenWithGeneration"]
+    )
 
 
 # ── the act and its names ─────────────────────────────────────────────────────────────────────────
 
 
-_PLAIN = change_request()
+_PLAIN = build_change_request()
 
 
 @pytest.mark.parametrize(
@@ -203,13 +216,17 @@ _PLAIN = change_request()
         pytest.param(replace(_PLAIN, round=2), True, id="round"),
     ],
 )
-def test_what_makes_another_act(other: ChangeRequest, same: bool) -> None:
-    assert (act_of(other) == act_of(_PLAIN)) is same
+def test_only_identifying_fields_of_a_change_request_change_its_act(
+    other: ChangeRequest, same: bool
+) -> None:
+    assert (compute_act_digest(other) == compute_act_digest(_PLAIN)) is same
 
 
 @given(requests)
-def test_names_are_those_of_objects_and_grow_longer(request: ChangeRequest) -> None:
-    found = list(names_of(request))
+def test_candidate_request_names_are_valid_and_have_growing_hash_suffixes(
+    request: ChangeRequest,
+) -> None:
+    found = list(list_request_names(request))
     lengths = [len(name.rpartition("-")[2]) for name in found]
     assert lengths == [8, 16, 32, 64]
     for name in found:
@@ -219,19 +236,21 @@ def test_names_are_those_of_objects_and_grow_longer(request: ChangeRequest) -> N
         ), name
 
 
-def test_a_name_says_what_it_is_about_and_differs_by_round() -> None:
-    first = next(names_of(_PLAIN))
+def test_request_name_describes_its_target_and_differs_by_round() -> None:
+    first = next(list_request_names(_PLAIN))
     assert re.fullmatch(r"delete-namespace-payments-[0-9a-f]{8}", first)
-    assert next(names_of(replace(_PLAIN, round=2))) != first
+    assert next(list_request_names(replace(_PLAIN, round=2))) != first
     claim = replace(_PLAIN, target=Target("", "v1", "persistentvolumeclaims", "data.db", "shop"))
     digest = hashlib.sha256(
-        json.dumps([act_of(claim), 1], separators=(",", ":")).encode()
+        json.dumps([compute_act_digest(claim), 1], separators=(",", ":")).encode()
     ).hexdigest()
     ends = (digest[:8], digest[:16], digest[:32], digest)
-    assert list(names_of(claim)) == [
+    assert list(list_request_names(claim)) == [
         f"delete-persistentvolumeclaim-shop-data-db-{end}" for end in ends
     ]
-    endless = next(names_of(replace(_PLAIN, target=replace(_PLAIN.target, name="x" * 250))))
+    endless = next(
+        list_request_names(replace(_PLAIN, target=replace(_PLAIN.target, name="x" * 250)))
+    )
     assert len(endless) == 150 + 1 + 8
 
 
@@ -256,7 +275,7 @@ OBJECT: dict[str, Any] = {
 }
 
 
-def changed(*path: str, value: Any = "other") -> dict[str, Any]:
+def build_changed_object(*path: str, value: Any = "other") -> dict[str, Any]:
     tree: dict[str, Any] = json.loads(json.dumps(OBJECT))
     inner = tree
     for step in path[:-1]:
@@ -290,30 +309,36 @@ def changed(*path: str, value: Any = "other") -> dict[str, Any]:
         (("kind",), False, True),
     ],
 )
-def test_what_a_digest_binds(path: tuple[str, ...], deleted: bool, written: bool) -> None:
-    other = changed(*path)
-    assert (digest_deleted(other) != digest_deleted(OBJECT)) is deleted
-    assert (digest_written(other) != digest_written(OBJECT)) is written
+def test_deletion_and_write_digests_cover_the_expected_fields(
+    path: tuple[str, ...], deleted: bool, written: bool
+) -> None:
+    other = build_changed_object(*path)
+    assert (compute_deletion_digest(other) != compute_deletion_digest(OBJECT)) is deleted
+    assert (compute_write_digest(other) != compute_write_digest(OBJECT)) is written
 
 
-def test_the_generation_is_bound_where_it_is_asked_for() -> None:
-    other = changed("metadata", "generation", value=4)
-    assert digest_deleted(other, generation=True) != digest_deleted(OBJECT, generation=True)
-    assert digest_written(other, generation=True) != digest_written(OBJECT, generation=True)
+def test_digest_covers_the_generation_when_requested() -> None:
+    other = build_changed_object("metadata", "generation", value=4)
+    assert compute_deletion_digest(other, generation=True) != compute_deletion_digest(
+        OBJECT, generation=True
+    )
+    assert compute_write_digest(other, generation=True) != compute_write_digest(
+        OBJECT, generation=True
+    )
 
 
-def test_labels_of_ours_alone_are_as_no_labels() -> None:
-    bare = changed("metadata", "labels", value={})
-    ours = changed("metadata", "labels", value={"kube-countersign.dev/agent": "kiro"})
+def test_write_digest_ignores_countersigns_own_labels() -> None:
+    bare = build_changed_object("metadata", "labels", value={})
+    ours = build_changed_object("metadata", "labels", value={"kube-countersign.dev/agent": "kiro"})
     none = json.loads(json.dumps(bare))
     del none["metadata"]["labels"]
-    assert digest_written(bare) == digest_written(ours) == digest_written(none)
+    assert compute_write_digest(bare) == compute_write_digest(ours) == compute_write_digest(none)
 
 
-# ── lines ─────────────────────────────────────────────────────────────────────────────────────────
+# ── change lines ──────────────────────────────────────────────────────────────────────────────────
 
 
-def test_lines_say_what_differs() -> None:
+def test_change_lines_list_the_fields_that_differ() -> None:
     old = {
         "spec": {"approvals": {"required": 3}, "mode": "Enforce"},
         "metadata": {"labels": {"a/b": "x", "c": "d"}, "resourceVersion": "1"},
@@ -323,46 +348,48 @@ def test_lines_say_what_differs() -> None:
         "metadata": {"labels": {"c": "d"}, "resourceVersion": "2"},
         "status": {},
     }
-    assert change_lines(old, new) == (
+    assert format_change_lines(old, new) == (
         "spec.approvals.required: 3 -> 2",
         'metadata.labels."a/b": "x" -> absent',
     )
-    assert change_lines(old, old) == ()
+    assert format_change_lines(old, old) == ()
 
 
-def test_lines_are_few_and_short_and_what_was_cut_can_be_told_apart() -> None:
-    many = change_lines({}, {"spec": {f"field{index:02}": index for index in range(30)}})
+def test_change_lines_are_truncated_but_different_values_stay_distinguishable() -> None:
+    many = format_change_lines({}, {"spec": {f"field{index:02}": index for index in range(30)}})
     assert len(many) == 21
     assert many[-1] == "and 10 more lines"
-    one, other = (change_lines({}, {"spec": {"text": "x" * 500 + end}}) for end in "ab")
+    one, other = (format_change_lines({}, {"spec": {"text": "x" * 500 + end}}) for end in "ab")
     assert all(len(line) <= 240 for line in one + other)
     assert one != other
 
 
-def test_both_sides_of_a_long_line_can_be_read() -> None:
+def test_truncated_change_line_shows_both_the_old_and_the_new_value() -> None:
     for old, new in (("a" * 500, "b" * 500), ("a" * 500, "b"), ("a", "b" * 500)):
-        [line] = change_lines({"spec": {"text": old}}, {"spec": {"text": new}})
+        [line] = format_change_lines({"spec": {"text": old}}, {"spec": {"text": new}})
         assert len(line) <= 240
         assert line.startswith(f'spec.text: "{old[:90]}')
         assert f' -> "{new[:90]}' in line
 
 
-def test_of_a_long_list_only_what_comes_and_goes() -> None:
+def test_change_line_of_a_long_list_shows_only_added_and_removed_items() -> None:
     names = [f"person-{number}@example.com" for number in range(40)]
-    [line] = change_lines(
+    [line] = format_change_lines(
         {"spec": {"usernames": names}}, {"spec": {"usernames": [*names[1:], "mallory"]}}
     )
     assert line == 'spec.usernames: added ["mallory"], removed ["person-0@example.com"]'
-    [line] = change_lines({"spec": {"usernames": names}}, {"spec": {"usernames": names[::-1]}})
+    [line] = format_change_lines(
+        {"spec": {"usernames": names}}, {"spec": {"usernames": names[::-1]}}
+    )
     assert '-> ["person-39@example.com"' in line, "another order is all that there is to tell"
 
 
-def test_long_things_that_come_have_a_line_each() -> None:
+def test_large_added_list_items_get_one_change_line_each() -> None:
     accounts = [
         {"kind": "ServiceAccount", "namespace": "storage", "name": f"driver-{index}"}
         for index in range(9)
     ]
-    lines = change_lines({"spec": {"except": []}}, {"spec": {"except": accounts}})
+    lines = format_change_lines({"spec": {"except": []}}, {"spec": {"except": accounts}})
     assert (
         lines[0]
         == 'spec.except: added {"kind":"ServiceAccount","name":"driver-0","namespace":"storage"}'
@@ -370,9 +397,9 @@ def test_long_things_that_come_have_a_line_each() -> None:
     assert len(lines) == 9
 
 
-def reviewer(*names: str, until: str = "", **keys: str) -> dict[str, Any]:
-    """With the software key of each name, or the given ones."""
-    found = {name: key_of(name).public_key for name in names} | keys
+def build_reviewer(*names: str, until: str = "", **keys: str) -> dict[str, Any]:
+    """Builds a Reviewer with a software key for each name, plus the explicitly given keys."""
+    found = {name: get_software_key(name).public_key for name in names} | keys
     more = {"notAfter": until} if until else {}
     return {
         "spec": {
@@ -382,61 +409,64 @@ def reviewer(*names: str, until: str = "", **keys: str) -> dict[str, Any]:
     }
 
 
-def fingerprint(name: str) -> str:
-    return parse_public_key(key_of(name).public_key).fingerprint
+def get_fingerprint(name: str) -> str:
+    return parse_public_key(get_software_key(name).public_key).fingerprint
 
 
-def test_a_long_list_hides_neither_a_key_nor_is_it_hidden_by_labels() -> None:
-    new = reviewer("laptop")
+def test_key_and_username_changes_are_listed_before_many_label_changes() -> None:
+    new = build_reviewer("laptop")
     new["spec"]["usernames"] = [f"{'x' * 40}-{number}@example.com" for number in range(30)]
     new["metadata"] = {"labels": {f"a{number:02}": "tidy" for number in range(30)}}
-    lines = change_lines({"spec": {"usernames": ["bob"]}}, new)
-    assert lines[0] == f"spec.keys.laptop: absent -> {fingerprint('laptop')}"
+    lines = format_change_lines({"spec": {"usernames": ["bob"]}}, new)
+    assert lines[0] == f"spec.keys.laptop: absent -> {get_fingerprint('laptop')}"
     assert lines[1].startswith('spec.usernames: added "xxx')
 
 
-def test_whoever_signs_for_a_key_reads_its_name_and_its_fingerprint() -> None:
-    laptop, phone = fingerprint("laptop"), fingerprint("phone")
-    assert change_lines(reviewer("laptop"), reviewer("laptop", "phone")) == (
+def test_change_line_of_a_key_shows_its_name_and_fingerprint() -> None:
+    laptop, phone = get_fingerprint("laptop"), get_fingerprint("phone")
+    assert format_change_lines(build_reviewer("laptop"), build_reviewer("laptop", "phone")) == (
         f"spec.keys.phone: absent -> {phone}",
     )
-    assert change_lines(reviewer("laptop"), reviewer(laptop=key_of("phone").public_key)) == (
-        f"spec.keys.laptop: {laptop} -> {phone}",
+    assert format_change_lines(
+        build_reviewer("laptop"), build_reviewer(laptop=get_software_key("phone").public_key)
+    ) == (f"spec.keys.laptop: {laptop} -> {phone}",)
+    assert format_change_lines(
+        build_reviewer("laptop"), build_reviewer("laptop", until="2027-11-01T00:00:00Z")
+    ) == (f'spec.keys.laptop: {laptop} -> {laptop} until "2027-11-01T00:00:00Z"',)
+    assert f"spec.keys.laptop: absent -> {laptop}" in format_change_lines(
+        {}, build_reviewer("laptop")
     )
-    assert change_lines(reviewer("laptop"), reviewer("laptop", until="2027-11-01T00:00:00Z")) == (
-        f'spec.keys.laptop: {laptop} -> {laptop} until "2027-11-01T00:00:00Z"',
-    )
-    assert f"spec.keys.laptop: absent -> {laptop}" in change_lines({}, reviewer("laptop"))
     assert (
-        change_lines(
-            reviewer("laptop"), reviewer(laptop=f"{key_of('laptop').public_key} of my laptop\n")
+        format_change_lines(
+            build_reviewer("laptop"),
+            build_reviewer(laptop=f"{get_software_key('laptop').public_key} of my laptop\n"),
         )
         == ()
     ), "the same key"
 
 
-def test_neither_a_long_name_nor_a_long_list_hides_a_new_key() -> None:
+def test_new_keys_fingerprint_is_shown_despite_a_long_name_or_many_keys() -> None:
     name, until = "a." + "k" * 61, "2027-11-01T00:00:00Z"
-    [line] = change_lines(
-        reviewer(**{name: key_of("old").public_key}, until=until),
-        reviewer(**{name: key_of("new").public_key}, until=until),
+    [line] = format_change_lines(
+        build_reviewer(**{name: get_software_key("old").public_key}, until=until),
+        build_reviewer(**{name: get_software_key("new").public_key}, until=until),
     )
     assert f'"{name}"' in line
-    assert fingerprint("new") in line
-    many = [f"key{number}" for number in range(MOST_KEYS)]
+    assert get_fingerprint("new") in line
+    many = [f"key{number}" for number in range(MAX_KEYS_PER_CHANGE)]
     noise = {
         "annotations": {f"a{number}": "x" for number in range(50)},
         "labels": {f"a{number}": "x" for number in range(50)},
     }
-    lines = change_lines(
-        reviewer(*(f"old{number}" for number in range(MOST_KEYS))),
-        {**reviewer(*many), "metadata": noise},
+    lines = format_change_lines(
+        build_reviewer(*(f"old{number}" for number in range(MAX_KEYS_PER_CHANGE))),
+        {**build_reviewer(*many), "metadata": noise},
     )
-    assert [each for each in many if not any(fingerprint(each) in line for line in lines)] == []
+    assert [each for each in many if not any(get_fingerprint(each) in line for line in lines)] == []
     assert lines[-1].endswith("more lines")
 
 
-def test_what_protects_is_told_before_what_is_long() -> None:
+def test_protection_relevant_changes_are_listed_before_long_ones() -> None:
     many = {f"label{number}": "x" for number in range(50)}
     old = {
         "spec": {"protectFrom": "People", "namespaces": {"selector": {"matchLabels": {}}}},
@@ -446,52 +476,55 @@ def test_what_protects_is_told_before_what_is_long() -> None:
         "spec": {"protectFrom": "Agents", "namespaces": {"selector": {"matchLabels": many}}},
         "metadata": {"annotations": many},
     }
-    assert change_lines(old, new)[0] == 'spec.protectFrom: "People" -> "Agents"'
+    assert format_change_lines(old, new)[0] == 'spec.protectFrom: "People" -> "Agents"'
     assert (
-        change_lines({**old, "spec": {}}, {**new, "spec": {}})[0]
+        format_change_lines({**old, "spec": {}}, {**new, "spec": {}})[0]
         == 'metadata.labels.tier: "prod" -> absent'
     )
 
 
-def test_a_forged_review_writes_no_fingerprint() -> None:
-    """Values stand in quotes; a fingerprint does not."""
-    forged = reviewer(laptop=f"{fingerprint('laptop')}", until=f"2027 -> {fingerprint('laptop')}")
-    [line] = [line for line in change_lines({}, forged) if "keys" in line]
-    assert f'absent -> "{fingerprint("laptop")}" until "2027' in line
-    assert change_lines({}, {"spec": {"keys": ["x"]}}) == ('spec.keys: absent -> ["x"]',)
+def test_forged_key_value_cannot_imitate_a_fingerprint_in_change_lines() -> None:
+    """Untrusted values are shown in quotes, and a real fingerprint is not."""
+    forged = build_reviewer(
+        laptop=f"{get_fingerprint('laptop')}", until=f"2027 -> {get_fingerprint('laptop')}"
+    )
+    [line] = [line for line in format_change_lines({}, forged) if "keys" in line]
+    assert f'absent -> "{get_fingerprint("laptop")}" until "2027' in line
+    assert format_change_lines({}, {"spec": {"keys": ["x"]}}) == ('spec.keys: absent -> ["x"]',)
 
 
 @given(
     st.dictionaries(spiteful, spiteful, max_size=3), st.dictionaries(spiteful, spiteful, max_size=3)
 )
-def test_lines_tell_any_change_of_the_spec(old: dict[str, str], new: dict[str, str]) -> None:
-    assert bool(change_lines({"spec": old}, {"spec": new})) == (old != new)
+def test_every_spec_change_produces_a_change_line(old: dict[str, str], new: dict[str, str]) -> None:
+    assert bool(format_change_lines({"spec": old}, {"spec": new})) == (old != new)
 
 
-def _leaves(value: Any, path: tuple[str, ...] = ()) -> Iterator[tuple[str, ...]]:
+def _walk_leaf_paths(value: Any, path: tuple[str, ...] = ()) -> Iterator[tuple[str, ...]]:
     for member in fields(value):
         inner = getattr(value, member.name)
-        # The names of claims stand in change.lines.
+        # The PVCs' names are in change.lines.
         if member.name in ("meta", "statement", "executed") or not member.compare:
             continue
         if is_dataclass(inner):
-            yield from _leaves(inner, (*path, member.name))
+            yield from _walk_leaf_paths(inner, (*path, member.name))
         else:
             yield (*path, member.name)
 
 
-def _with_leaf(value: Any, path: tuple[str, ...], source: Any) -> Any:
+def _copy_leaf_from(value: Any, path: tuple[str, ...], source: Any) -> Any:
     step, *rest = path
-    inner: Callable[[], Any] = lambda: getattr(source, step)  # noqa: E731  # two sources of one shape, side by side
+    inner: Callable[[], Any] = lambda: getattr(source, step)  # noqa: E731  # `value` and `source` have the same shape and are walked in parallel
     return replace(
-        value, **{step: _with_leaf(getattr(value, step), tuple(rest), inner()) if rest else inner()}
+        value,
+        **{step: _copy_leaf_from(getattr(value, step), tuple(rest), inner()) if rest else inner()},
     )
 
 
 @pytest.mark.parametrize("version", ["v1alpha1", "v1alpha2", "v1"])
-def test_what_is_signed_does_not_depend_on_the_api_version(version: str) -> None:
-    """All versions of our kinds have one schema; of other people's kinds each version may say it
-    otherwise.
+def test_digest_of_our_resources_does_not_depend_on_the_api_version(version: str) -> None:
+    """All versions of our kinds share one schema. For other kinds, the same fields may mean
+    something else in each version.
     """
     ours = {
         "apiVersion": "kube-countersign.dev/v1alpha1",
@@ -499,9 +532,9 @@ def test_what_is_signed_does_not_depend_on_the_api_version(version: str) -> None
         "metadata": {"name": "bob"},
         "spec": {"usernames": ["bob"]},
     }
-    assert digest_written(
+    assert compute_write_digest(
         {**ours, "apiVersion": f"kube-countersign.dev/{version}"}
-    ) == digest_written(ours)
-    assert digest_written({**ours, "apiVersion": "example.com/v1"}) != digest_written(
+    ) == compute_write_digest(ours)
+    assert compute_write_digest({**ours, "apiVersion": "example.com/v1"}) != compute_write_digest(
         {**ours, "apiVersion": "example.com/v2"}
     )

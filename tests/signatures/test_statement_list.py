@@ -1,57 +1,61 @@
-"""The text that is signed once for several change requests.
+"""The list that a reviewer signs once to approve several change requests.
 
-The vectors are for good, made with sha256sum, sort and ssh-keygen.
+The test vectors must never change. They were made with sha256sum, sort and ssh-keygen.
 """
 
 from pathlib import Path
 
 import pytest
 
-from countersign.kube.document import parse
+from countersign.kube.document import parse_json
 from countersign.signatures.ssh_key import parse_public_key
 from countersign.signatures.ssh_signature import (
     APPROVE,
     APPROVE_LIST,
-    SignatureRefused,
+    InvalidSshSignatureError,
     parse_signature,
-    verify,
+    verify_signature,
 )
-from countersign.signatures.statement_list import line_of, render_list
+from countersign.signatures.statement_list import format_checksum_line, render_statement_list
 
 VECTORS = Path(__file__).parent / "vectors"
 SIGNED = VECTORS / "list.txt"
 
 
-def lines() -> list[str]:
+def build_list_lines() -> list[str]:
     vectors = [
         VECTORS / f"{name}.json" for name in ("request-delete-namespace", "request-delete-claim")
     ]
     return [
-        line_of(
-            parse(path.read_text())["names"][0], path.with_suffix(".statement.txt").read_bytes()
+        format_checksum_line(
+            parse_json(path.read_text())["names"][0],
+            path.with_suffix(".statement.txt").read_bytes(),
         )
         for path in vectors
     ]
 
 
-def test_the_vector() -> None:
-    assert render_list(lines()) == SIGNED.read_text()
+def test_batch_statement_matches_the_golden_vector() -> None:
+    assert render_statement_list(build_list_lines()) == SIGNED.read_text()
 
 
-def test_the_order_and_repetitions_change_nothing() -> None:
-    assert render_list([*reversed(lines()), *lines()]) == SIGNED.read_text()
+def test_batch_statement_ignores_order_and_duplicates() -> None:
+    assert (
+        render_statement_list([*reversed(build_list_lines()), *build_list_lines()])
+        == SIGNED.read_text()
+    )
 
 
-def test_the_vectors_signature() -> None:
+def test_golden_batch_signature_verifies_only_in_the_batch_namespace() -> None:
     signature = parse_signature(SIGNED.with_suffix(".txt.sig").read_text())
     assert signature.key == parse_public_key((VECTORS / "list.pub").read_text())
-    verify(signature, render_list(lines()).encode(), APPROVE_LIST)
-    with pytest.raises(SignatureRefused):
-        verify(signature, SIGNED.read_bytes(), APPROVE)
+    verify_signature(signature, render_statement_list(build_list_lines()).encode(), APPROVE_LIST)
+    with pytest.raises(InvalidSshSignatureError):
+        verify_signature(signature, SIGNED.read_bytes(), APPROVE)
 
 
 @pytest.mark.parametrize(
     "path", sorted(VECTORS.glob("*.statement.txt")), ids=lambda path: path.name
 )
-def test_no_statement_begins_as_a_list(path: Path) -> None:
+def test_single_statement_and_batch_statement_have_different_first_lines(path: Path) -> None:
     assert path.read_text().partition("\n")[0] != SIGNED.read_text().partition("\n")[0]

@@ -1,9 +1,10 @@
-"""The API server's admission, simulated for our own guards: which entries of a webhook
-configuration a request reaches, what policies say.
+"""Simulates the API server's admission for our own admission objects: which webhook entries a
+request reaches, and what the policies decide.
 
-After k8s.io/apiserver webhook/predicates/rules/rules.go, webhook/matchconditions and plugin/policy.
-It differs from the real one: no defaulting, no Equivalent conversion, selectors by matchLabels and
-`In` alone. tests/e2e/test_admission_policies.py runs the real one.
+It follows k8s.io/apiserver webhook/predicates/rules/rules.go, webhook/matchconditions and
+plugin/policy. Unlike the real API server, it does no defaulting and no Equivalent conversion, and
+its selectors support only matchLabels and `In`. tests/e2e/test_admission_policies.py uses the real
+one.
 """
 
 import copy
@@ -11,23 +12,23 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
-from countersign.api.names import ANNOTATION_CREATED_BY, DOOR
-from countersign.decision.identify import SERVICE_ACCOUNT
+from countersign.api.names import AGENT_RULES_PATH, ANNOTATION_CREATED_BY
+from countersign.decision.identify import SERVICE_ACCOUNT_PREFIX
 from countersign.kube.document import JsonObject
-from countersign.policies.objects import Guard
-from countersign.rbac.assess import account_groups
+from countersign.policies.objects import AdmissionObject
+from countersign.rbac.assess import build_service_account_groups
 from countersign.rbac.evaluate import Rbac, RbacRequest
-from tests.support.agent_rules import Built
-from tests.support.cel import CelError, evaluate, evaluate_all
-from tests.support.permissions import allows
+from tests.support.agent_rules import CompiledAdmissionObjects
+from tests.support.cel import CelError, evaluate, evaluate_with_variables
+from tests.support.permissions import is_allowed_by_rbac
 
 _ALL: Final = {"scope": "*", "apiGroups": ["*"], "operations": ["*"], "resources": ["*/*"]}
 
 
 @dataclass(frozen=True)
-class Ask:
-    """One request. `resource` may hold a subresource after a slash; `home` are the labels of the
-    namespace it lies in, besides its name.
+class SimulatedRequest:
+    """One admission request. `resource` may include a subresource after a slash. `home` holds the
+    labels of the request's namespace, other than its name label.
     """
 
     user: str
@@ -47,9 +48,9 @@ class Ask:
     options: Mapping[str, Any] = field(default_factory=dict)
     dry_run: bool = False
     read: JsonObject | None = field(default_factory=dict)
-    """The pod or role that the webhook finds."""
+    """The pod or role that the webhook gets when it reads from the API server."""
 
-    def scope(self) -> dict[str, Any]:
+    def build_cel_variables(self) -> dict[str, Any]:
         resource, _, sub = self.resource.partition("/")
         request = {
             "operation": self.operation,
@@ -70,16 +71,17 @@ class Ask:
             "request": request | {key: value for key, value in maybe.items() if value},
             "object": self.object,
             "oldObject": self.old,
-            "namespaceObject": self._namespace(),
+            "namespaceObject": self._build_namespace_object(),
             "authorizer": {},
-            "check": self.check,
+            "check": self.check_authorization,
         }
 
-    def check(self, question: Mapping[str, str], verb: str) -> dict[str, bool]:
-        """What the API server's authorizer answers: by `rbac`, and by `rights`, which every account
-        has everywhere.
+    def check_authorization(self, question: Mapping[str, str], verb: str) -> dict[str, bool]:
+        """Answers like the API server's authorizer, from `rbac` and from `rights`, which every
+        ServiceAccount has in all namespaces.
 
-        Those are (group, resource/subresource, verb); "?" as a verb: it cannot say.
+        Each item of `rights` is (group, resource/subresource, verb). The verb "?" makes the
+        authorizer return an error.
         """
         group, resource = (
             question["group"],
@@ -88,44 +90,54 @@ class Ask:
         allowed = (group, resource, verb) in self.rights
         if self.rbac and not allowed:
             home, name = question["serviceAccount"].split("/")
-            grants = self.rbac.grants([f"{SERVICE_ACCOUNT}{home}:{name}"], account_groups(home))
-            allowed = allows(
+            grants = self.rbac.list_grants(
+                [f"{SERVICE_ACCOUNT_PREFIX}{home}:{name}"], build_service_account_groups(home)
+            )
+            allowed = is_allowed_by_rbac(
                 grants, RbacRequest(verb, group, resource, question.get("namespace", ""))
             )
         return {"allowed": allowed, "errored": (group, resource, "?") in self.rights}
 
-    def labels(self) -> dict[str, str]:
-        """Of the namespace. The API server keeps its name among them."""
+    def get_namespace_labels(self) -> dict[str, str]:
+        """Returns the labels of the request's namespace, including the name label that the API
+        server adds.
+        """
         return {"kubernetes.io/metadata.name": self.namespace, **self.home}
 
-    def _namespace(self) -> JsonObject | None:
+    def _build_namespace_object(self) -> JsonObject | None:
         if not self.namespace:
             return None
         annotations = {ANNOTATION_CREATED_BY: self.creator} if self.creator else {}
-        names = {"name": self.namespace, "labels": self.labels(), "annotations": annotations}
+        names = {
+            "name": self.namespace,
+            "labels": self.get_namespace_labels(),
+            "annotations": annotations,
+        }
         return {"metadata": {**names, "creationTimestamp": self.born}}
 
 
-def reached(configuration: Guard, ask: Ask) -> list[str]:
-    """The entries (their first word) that would be called; "ERROR name" where a condition errs,
-    which refuses.
+def list_called_webhooks(configuration: AdmissionObject, request: SimulatedRequest) -> list[str]:
+    """Returns the first name segment of each webhook entry that would be called. "ERROR name"
+    stands for an entry whose match condition fails to evaluate, which denies the request.
     """
     found = []
     for entry in configuration.body["webhooks"]:
         name = str(entry["name"]).partition(".")[0]
-        if not _is_sent(entry, ask):
+        if not _matches_webhook_entry(entry, request):
             continue
         try:
-            if all(_conditions(entry["matchConditions"], ask.scope())):
+            if all(
+                _evaluate_match_conditions(entry["matchConditions"], request.build_cel_variables())
+            ):
                 found.append(name)
         except CelError as error:
             found.append(f"ERROR {name}: {error}")
     return found
 
 
-def as_served(built: Iterable[Guard]) -> dict[str, Any]:
-    """Our own webhook configuration as validation sees it: the API server leaves out lists that are
-    empty.
+def get_served_webhook_configuration(built: Iterable[AdmissionObject]) -> dict[str, Any]:
+    """Returns our webhook configuration as validating admission sees it: the API server omits empty
+    lists.
     """
     [body] = [guard.body for guard in built if guard.kind == "ValidatingWebhookConfiguration"]
     hooks = [
@@ -138,40 +150,45 @@ def as_served(built: Iterable[Guard]) -> dict[str, Any]:
     }
 
 
-def refusals(built: Sequence[Guard], ask: Ask) -> list[str]:
-    """The messages of the validations that refuse, "ERROR policy" for those that err under Fail.
+def collect_denials(built: Sequence[AdmissionObject], ask: SimulatedRequest) -> list[str]:
+    """Returns the messages of the validations that deny the request, and "ERROR policy" for each
+    one that fails to evaluate under failurePolicy Fail.
 
-    Without any, the refusal by the table of rules.
+    If no policy denies it, returns the denial by the webhook's agent rules.
     """
-    found = _by_policies(built, ask)
-    if found or not isinstance(built, Built):
+    found = _collect_policy_denials(built, ask)
+    if found or not isinstance(built, CompiledAdmissionObjects):
         return found
-    sent = at_the_door(built, ask)
+    sent = list_called_rule_webhooks(built, ask)
     return [each for each in sent if each.startswith("ERROR")] or (
-        [said] if sent and (said := built.answer(ask)) else []
+        [said] if sent and (said := built.evaluate_agent_rules(ask)) else []
     )
 
 
-def at_the_door(built: Sequence[Guard], ask: Ask) -> list[str]:
-    """The entries that send the request to the table of rules."""
-    hooks = [hook for hook in built[-1].body["webhooks"] if f"{DOOR}/" in str(hook["clientConfig"])]
-    return reached(Guard({"webhooks": hooks}), ask)
+def list_called_rule_webhooks(built: Sequence[AdmissionObject], ask: SimulatedRequest) -> list[str]:
+    """Returns the webhook entries that send the request to the agent rules."""
+    hooks = [
+        hook
+        for hook in built[-1].body["webhooks"]
+        if f"{AGENT_RULES_PATH}/" in str(hook["clientConfig"])
+    ]
+    return list_called_webhooks(AdmissionObject({"webhooks": hooks}), ask)
 
 
-def _by_policies(built: Sequence[Guard], ask: Ask) -> list[str]:
+def _collect_policy_denials(built: Sequence[AdmissionObject], ask: SimulatedRequest) -> list[str]:
     found = []
     for guard in built:
-        if not _concerns(built, guard, "ValidatingAdmissionPolicy", ask):
+        if not _policy_applies(built, guard, "ValidatingAdmissionPolicy", ask):
             continue
-        spec, scope = guard.body["spec"], ask.scope()
+        spec, scope = guard.body["spec"], ask.build_cel_variables()
         variables = spec.get("variables", [])
         for validation in spec.get("validations", []):
             try:
-                if not evaluate_all(variables, validation["expression"], **scope):
+                if not evaluate_with_variables(variables, validation["expression"], **scope):
                     told = validation.get("messageExpression")
                     found.append(
                         str(
-                            evaluate_all(variables, told, **scope)
+                            evaluate_with_variables(variables, told, **scope)
                             if told
                             else validation["message"]
                         )
@@ -182,35 +199,41 @@ def _by_policies(built: Sequence[Guard], ask: Ask) -> list[str]:
     return found
 
 
-def annotations(built: Sequence[Guard], ask: Ask) -> dict[str, str]:
-    """What the policies put into the audit log."""
+def collect_audit_annotations(
+    built: Sequence[AdmissionObject], ask: SimulatedRequest
+) -> dict[str, str]:
+    """Returns the audit annotations that the policies add for the request."""
     found: dict[str, str] = {}
     for guard in built:
-        if _concerns(built, guard, "ValidatingAdmissionPolicy", ask):
+        if _policy_applies(built, guard, "ValidatingAdmissionPolicy", ask):
             for entry in guard.body["spec"].get("auditAnnotations", []):
-                if value := evaluate_all(
-                    guard.body["spec"].get("variables", []), entry["valueExpression"], **ask.scope()
+                if value := evaluate_with_variables(
+                    guard.body["spec"].get("variables", []),
+                    entry["valueExpression"],
+                    **ask.build_cel_variables(),
                 ):
                     found[entry["key"]] = value
     return found
 
 
-def mutated(built: Sequence[Guard], ask: Ask) -> Ask:
-    """The request as the mutating policies leave it, one after the other."""
+def apply_mutating_policies(
+    built: Sequence[AdmissionObject], ask: SimulatedRequest
+) -> SimulatedRequest:
+    """Returns the request after each mutating policy has been applied in turn."""
     for guard in built:
-        if _concerns(built, guard, "MutatingAdmissionPolicy", ask):
+        if _policy_applies(built, guard, "MutatingAdmissionPolicy", ask):
             for mutation in guard.body["spec"]["mutations"]:
-                for patch in evaluate_all(
+                for patch in evaluate_with_variables(
                     guard.body["spec"]["variables"],
                     mutation["jsonPatch"]["expression"],
-                    **ask.scope(),
+                    **ask.build_cel_variables(),
                 ):
-                    ask = replace(ask, object=_patched(ask.object, patch))
+                    ask = replace(ask, object=_apply_json_patch(ask.object, patch))
     return ask
 
 
-def _patched(document: Any, patch: Mapping[str, Any]) -> dict[str, Any]:
-    """RFC 6902, `add` and `remove` in objects."""
+def _apply_json_patch(document: Any, patch: Mapping[str, Any]) -> dict[str, Any]:
+    """Applies an RFC 6902 operation. Only `add` and `remove` on objects are supported."""
     made: dict[str, Any] = copy.deepcopy(document)
     *path, last = [
         part.replace("~1", "/").replace("~0", "~") for part in patch["path"].split("/")[1:]
@@ -226,58 +249,67 @@ def _patched(document: Any, patch: Mapping[str, Any]) -> dict[str, Any]:
     return made
 
 
-def paid_for(built: Sequence[Guard], ask: Ask) -> list[str]:
-    """The guards for which the API server converts the objects of a request, whoever asks:
-    policies, and entries of the webhook configuration.
+def list_matching_admission_objects(
+    built: Sequence[AdmissionObject], ask: SimulatedRequest
+) -> list[str]:
+    """Returns the policies and webhook entries for which the API server converts the request's
+    objects, regardless of the requester.
     """
     policies = [
         guard.name
         for guard in built
-        if "Policy" in guard.kind and "Binding" not in guard.kind and _matched(built, guard, ask)
+        if "Policy" in guard.kind
+        and "Binding" not in guard.kind
+        and _matches_policy_and_binding(built, guard, ask)
     ]
     [hooks] = [
         guard.body["webhooks"] for guard in built if guard.kind == "ValidatingWebhookConfiguration"
     ]
-    return [*policies, *(hook["name"] for hook in hooks if _is_sent(hook, ask))]
+    return [*policies, *(hook["name"] for hook in hooks if _matches_webhook_entry(hook, ask))]
 
 
-def _is_sent(entry: Mapping[str, Any], ask: Ask) -> bool:
-    """Whether a request is one of a webhook's, as far as its rules and selectors go."""
+def _matches_webhook_entry(entry: Mapping[str, Any], ask: SimulatedRequest) -> bool:
+    """Whether the request matches a webhook entry's rules and selectors. Match conditions are
+    ignored.
+    """
     return (
-        _in_rules(entry["rules"], ask)
-        and _selects(entry["namespaceSelector"], ask)
-        and _bears(entry["objectSelector"], ask)
+        _matches_rules(entry["rules"], ask)
+        and _matches_namespace_selector(entry["namespaceSelector"], ask)
+        and _matches_object_selector(entry["objectSelector"], ask)
     )
 
 
-def _matched(built: Iterable[Guard], guard: Guard, ask: Ask) -> bool:
-    """By rules and selectors, of the policy and of a binding."""
+def _matches_policy_and_binding(
+    built: Iterable[AdmissionObject], guard: AdmissionObject, ask: SimulatedRequest
+) -> bool:
+    """Whether the request matches the rules and selectors of the policy and of one of its bindings."""
     bindings = [
         each.body["spec"]
         for each in built
         if each.kind == f"{guard.kind}Binding" and each.body["spec"]["policyName"] == guard.name
     ]
     assert bindings, f"{guard.name} is bound nowhere"
-    return _in_frame(guard.body["spec"]["matchConstraints"], ask) and any(
-        _in_frame(spec.get("matchResources", {}), ask) for spec in bindings
+    return _matches_resources(guard.body["spec"]["matchConstraints"], ask) and any(
+        _matches_resources(spec.get("matchResources", {}), ask) for spec in bindings
     )
 
 
-def _in_frame(frame: Mapping[str, Any], ask: Ask) -> bool:
-    """No rules are all."""
-    if not _in_rules(frame.get("resourceRules", [_ALL]), ask) or _in_rules(
-        frame.get("excludeResourceRules", []), ask
+def _matches_resources(match_resources: Mapping[str, Any], ask: SimulatedRequest) -> bool:
+    """If there are no resource rules, every resource matches."""
+    if not _matches_rules(match_resources.get("resourceRules", [_ALL]), ask) or _matches_rules(
+        match_resources.get("excludeResourceRules", []), ask
     ):
         return False
-    return _selects(frame.get("namespaceSelector", {}), ask) and _bears(
-        frame.get("objectSelector", {}), ask
-    )
+    return _matches_namespace_selector(
+        match_resources.get("namespaceSelector", {}), ask
+    ) and _matches_object_selector(match_resources.get("objectSelector", {}), ask)
 
 
-def _bears(selector: Mapping[str, Any], ask: Ask) -> bool:
-    """Either object will do (webhook/predicates/object/matcher.go).
+def _matches_object_selector(selector: Mapping[str, Any], ask: SimulatedRequest) -> bool:
+    """The selector may match either the new or the old object
+    (webhook/predicates/object/matcher.go).
 
-    What an agent writes bears its label by the time of validation.
+    By the time of validation, an object that an agent writes has the agent label.
     """
     trees = [tree for tree in (ask.object, ask.old) if tree]
     wanted = selector.get("matchExpressions", [])
@@ -291,20 +323,32 @@ def _bears(selector: Mapping[str, Any], ask: Ask) -> bool:
     )
 
 
-def _concerns(built: Iterable[Guard], guard: Guard, kind: str, ask: Ask) -> bool:
-    """Raises AssertionError for a policy whose conditions err: nothing of ours may."""
+def _policy_applies(
+    built: Iterable[AdmissionObject], guard: AdmissionObject, kind: str, ask: SimulatedRequest
+) -> bool:
+    """Raises AssertionError if a policy's match conditions fail to evaluate, which must never
+    happen with our policies.
+    """
     try:
         return (
             guard.kind == kind
-            and _matched(built, guard, ask)
-            and all(_conditions(guard.body["spec"].get("matchConditions", []), ask.scope()))
+            and _matches_policy_and_binding(built, guard, ask)
+            and all(
+                _evaluate_match_conditions(
+                    guard.body["spec"].get("matchConditions", []), ask.build_cel_variables()
+                )
+            )
         )
     except CelError as error:
         raise AssertionError(f"{guard.name}: {error}") from error
 
 
-def _conditions(conditions: Iterable[Mapping[str, str]], scope: Mapping[str, Any]) -> list[bool]:
-    """Any false one decides, even where another errs (matchconditions/matcher.go)."""
+def _evaluate_match_conditions(
+    conditions: Iterable[Mapping[str, str]], scope: Mapping[str, Any]
+) -> list[bool]:
+    """A false condition decides the result, even if another one fails to evaluate
+    (matchconditions/matcher.go).
+    """
     results: list[bool] = []
     errors: list[CelError] = []
     for condition in conditions:
@@ -317,8 +361,8 @@ def _conditions(conditions: Iterable[Mapping[str, str]], scope: Mapping[str, Any
     return results
 
 
-def _in_rules(rules: Iterable[Mapping[str, Any]], ask: Ask) -> bool:
-    # A Namespace counts as an object of the cluster (rules.go).
+def _matches_rules(rules: Iterable[Mapping[str, Any]], ask: SimulatedRequest) -> bool:
+    # A Namespace counts as cluster-scoped (rules.go).
     scope = (
         "Namespaced"
         if ask.namespace and ask.resource.partition("/")[0] != "namespaces"
@@ -329,12 +373,12 @@ def _in_rules(rules: Iterable[Mapping[str, Any]], ask: Ask) -> bool:
         and ask.name in rule.get("resourceNames", [ask.name])
         and any(group in ("*", ask.group) for group in rule["apiGroups"])
         and any(operation in ("*", ask.operation) for operation in rule["operations"])
-        and any(_names(resource, ask.resource) for resource in rule["resources"])
+        and any(_matches_resource_pattern(resource, ask.resource) for resource in rule["resources"])
         for rule in rules
     )
 
 
-def _names(pattern: str, resource: str) -> bool:
+def _matches_resource_pattern(pattern: str, resource: str) -> bool:
     wanted, _, wanted_sub = pattern.partition("/")
     name, _, sub = resource.partition("/")
     if pattern == "*/*":
@@ -342,11 +386,11 @@ def _names(pattern: str, resource: str) -> bool:
     return wanted in ("*", name) and wanted_sub in ("*", sub)
 
 
-def _selects(selector: Mapping[str, Any], ask: Ask) -> bool:
-    """Objects of the cluster are never left out, but Namespaces by their own labels
+def _matches_namespace_selector(selector: Mapping[str, Any], ask: SimulatedRequest) -> bool:
+    """Cluster-scoped objects always match, except Namespaces, which are matched by their own labels
     (webhook/predicates/namespace/matcher.go).
     """
-    labels = ask.labels()
+    labels = ask.get_namespace_labels()
     if ask.resource.partition("/")[0] == "namespaces":
         tree: Any = ask.object if ask.operation in ("CREATE", "UPDATE") else ask.old
         labels = tree["metadata"].get("labels", {}) if tree else {}

@@ -1,77 +1,85 @@
-"""Guards that remember what they were compiled from, and the webhook's real door behind them."""
+"""Compiled admission objects that remember their inputs, so that tests can also run the webhook's
+real agent rules on a request.
+"""
 
 from dataclasses import dataclass
 from functools import cached_property
 
-from countersign.cache.views import Look
+from countersign.cache.views import LiveReadResult
 from countersign.decision.request import Operation, Request, UserInfo
-from countersign.decision.response import Answer
+from countersign.decision.response import AdmissionAnswer
 from countersign.operator.protection import compile as compiling
-from countersign.rbac.cache import RightsBook
-from countersign.rbac.privileged_accounts import AT_LEAST
-from countersign.rbac.privileged_cache import LiveStrengths
-from countersign.webhook.agent_rules import Door
-from tests.support.objects import NOW, snapshot
-from tests.support.operator import HandWatches
-from tests.support.replicas import at_once
+from countersign.rbac.cache import RbacCache
+from countersign.rbac.privileged_accounts import BASELINE_PRIVILEGED_ACCOUNTS
+from countersign.rbac.privileged_cache import LivePrivilegedAccounts
+from countersign.webhook.agent_rules import AgentRuleEvaluator
+from tests.support.objects import NOW, build_snapshot
+from tests.support.operator import ManualWatches
+from tests.support.replicas import run_sync
 
-SIGNABLE = "Waits for signatures: tell the person you work for."
+REQUIRES_APPROVAL_PREFIX = "Waits for signatures: tell the person you work for."
 
 
-class Built(tuple):  # noqa: SLOT001  # it has attributes
+class CompiledAdmissionObjects(tuple):  # noqa: SLOT001  # it needs instance attributes
     @cached_property
     def snapshot(self):
-        return snapshot(*self.settings)
+        return build_snapshot(*self.settings)
 
-    def answer(self, ask):
-        """Why the webhook refuses the request; "" if it does not."""
+    def evaluate_agent_rules(self, ask):
+        """Returns the webhook's reason for denying the request, or "" if it allows the request."""
         resource, _, part = ask.resource.partition("/")
         user = UserInfo(ask.user, groups=frozenset(ask.groups))
         about = (ask.group, "v1", resource, part, ask.namespace, ask.name)
         request = Request(
             "1", Operation(ask.operation), *about, user, ask.object, ask.old, ask.dry_run
         )
-        outside = _Outside(self, ask)
-        door = Door(outside, outside, outside, unkept=self.site.unkept_secrets)
-        found = at_once(door.judge(request, timeout=60))
+        outside = _FakeRuleDependencies(self, ask)
+        door = AgentRuleEvaluator(outside, outside, outside, unkept=self.site.history_omits_secrets)
+        found = run_sync(door.evaluate_rules(request, timeout=60))
         return (
             found.message
-            if isinstance(found, Answer)
-            else f"{SIGNABLE} {found.access.change.lines[0]}"
+            if isinstance(found, AdmissionAnswer)
+            else f"{REQUIRES_APPROVAL_PREFIX} {found.access.change.lines[0]}"
         )
 
 
-def guards(site, identities, environments, reviewers=(), strength=AT_LEAST):
-    built = Built(compiling.guards(site, identities, environments, reviewers, strength))
+def compile_admission_objects(
+    site, identities, environments, reviewers=(), strength=BASELINE_PRIVILEGED_ACCOUNTS
+):
+    built = CompiledAdmissionObjects(
+        compiling.build_admission_objects(site, identities, environments, reviewers, strength)
+    )
     built.settings, built.strength = (*identities, *environments), strength
     built.site = site
     return built
 
 
 @dataclass
-class _Outside:
-    built: Built
+class _FakeRuleDependencies:
+    built: CompiledAdmissionObjects
     ask: object
 
     def now(self):
         return NOW
 
-    async def look(self, *_, **__):
-        return Look(self.built.snapshot, None, {})
+    async def read_live(self, *_, **__):
+        return LiveReadResult(self.built.snapshot, None, {})
 
-    async def target(self, *_, **__):
+    async def read_target(self, *_, **__):
         return self.ask.read
 
     async def consumers(self, *_, **__):
         return []
 
-    async def of(self, _):
+    async def get_privileged_accounts(self, _):
         return self.built.strength
 
-    async def checked(self, *about):
-        return await LiveStrengths(RightsBook(HandWatches()), self).checked(*about)
+    async def check_account_live(self, *about):
+        return await LivePrivilegedAccounts(RbacCache(ManualWatches()), self).check_account_live(
+            *about
+        )
 
-    async def allowed(self, user, asked):
+    async def is_allowed(self, user, asked):
         account = "/".join(user.username.split(":")[2:])
         question = {
             "serviceAccount": account,
@@ -79,4 +87,4 @@ class _Outside:
             "resource": asked.resource,
             "namespace": asked.namespace,
         }
-        return any(self.ask.check(question, asked.verb).values())
+        return any(self.ask.check_authorization(question, asked.verb).values())

@@ -1,8 +1,8 @@
-"""A FIDO2 authenticator in software, and a press for SSHSIG blobs of any shape.
+"""A software FIDO2 authenticator, and a builder for SSHSIG blobs of any shape.
 
-The authenticator makes the two `sk-` key types and their signatures as hardware does (PROTOCOL.u2f;
-`ssh-keygen -Y verify` accepts them), and can be told to do what hardware would not: sign untouched,
-or set any flag. It shares no code with what it tests.
+The authenticator produces the two `sk-` key types and their signatures as hardware does
+(PROTOCOL.u2f; `ssh-keygen -Y verify` accepts them). Unlike hardware, it can also sign without a
+touch, or set any flag. It shares no code with the code under test.
 """
 
 import hashlib
@@ -21,22 +21,24 @@ USER_PRESENT: Final = 0x01
 USER_VERIFIED: Final = 0x04
 
 
-def ssh_string(data: bytes | str) -> bytes:
+def encode_ssh_string(data: bytes | str) -> bytes:
     raw = data.encode() if isinstance(data, str) else data
     return struct.pack(">I", len(raw)) + raw
 
 
-def ssh_mpint(number: int) -> bytes:
-    return ssh_string(number.to_bytes(number.bit_length() // 8 + 1, "big") if number else b"")
+def encode_ssh_mpint(number: int) -> bytes:
+    return encode_ssh_string(
+        number.to_bytes(number.bit_length() // 8 + 1, "big") if number else b""
+    )
 
 
-def public_line(blob: bytes) -> str:
-    """The public key line of a wire form, whatever type it says it is."""
+def format_public_key_line(blob: bytes) -> str:
+    """Formats a wire-format key as a public key line, using whichever type the blob declares."""
     (size,) = struct.unpack(">I", blob[:4])
     return f"{blob[4 : 4 + size].decode()} {b64encode(blob).decode()}"
 
 
-def blob_of(public_key: str) -> bytes:
+def decode_public_key_blob(public_key: str) -> bytes:
     return b64decode(public_key.split()[1])
 
 
@@ -50,23 +52,23 @@ def dearmor(armored: str) -> bytes:
     return b64decode("".join(armored.split("\n")[1:-2]))
 
 
-def signed_data(message: bytes, namespace: str, hash_algorithm: str = "sha512") -> bytes:
-    """What a key signs (PROTOCOL.sshsig, section 3)."""
+def build_signed_data(message: bytes, namespace: str, hash_algorithm: str = "sha512") -> bytes:
+    """Returns the bytes that a key signs (PROTOCOL.sshsig, section 3)."""
     digest = hashlib.new(hash_algorithm, message).digest()
     return (
         b"SSHSIG"
-        + ssh_string(namespace)
-        + ssh_string(b"")
-        + ssh_string(hash_algorithm)
-        + ssh_string(digest)
+        + encode_ssh_string(namespace)
+        + encode_ssh_string(b"")
+        + encode_ssh_string(hash_algorithm)
+        + encode_ssh_string(digest)
     )
 
 
 @dataclass(frozen=True)
 class Sshsig:
-    """The fields of an SSHSIG, each free to be wrong.
+    """The fields of an SSHSIG. Tests may set any of them to an invalid value.
 
-    `inner` is the signature with its algorithm.
+    `inner` is the raw signature together with its algorithm name.
     """
 
     key: bytes
@@ -83,7 +85,7 @@ class Sshsig:
         return (
             self.magic
             + struct.pack(">I", self.version)
-            + b"".join(map(ssh_string, fields))
+            + b"".join(map(encode_ssh_string, fields))
             + self.tail
         )
 
@@ -91,8 +93,8 @@ class Sshsig:
         return armor(self.blob())
 
 
-def take_apart(armored: str) -> Sshsig:
-    """The fields of a sound SSHSIG."""
+def split_sshsig(armored: str) -> Sshsig:
+    """Splits a valid SSHSIG into its fields."""
     rest = dearmor(armored)[10:]
     fields = []
     for _ in range(5):
@@ -129,20 +131,20 @@ class SoftwareAuthenticator:
     @property
     def blob(self) -> bytes:
         if self.kind == "ed25519":
-            point = ssh_string(
+            point = encode_ssh_string(
                 self._ed25519.public_key().public_bytes(Encoding.Raw, PublicFormat.Raw)
             )
         else:
             encoded = self._ecdsa.public_key().public_bytes(
                 Encoding.X962, PublicFormat.UncompressedPoint
             )
-            point = ssh_string("nistp256") + ssh_string(encoded)
-        return ssh_string(self.type) + point + ssh_string(self.application)
+            point = encode_ssh_string("nistp256") + encode_ssh_string(encoded)
+        return encode_ssh_string(self.type) + point + encode_ssh_string(self.application)
 
     @property
     def public_key(self) -> str:
-        """The line of its .pub file."""
-        return f"{public_line(self.blob)} {self.kind}-sk of the tests\n"
+        """The public key as a line of a .pub file."""
+        return f"{format_public_key_line(self.blob)} {self.kind}-sk of the tests\n"
 
     def sign(
         self,
@@ -152,19 +154,21 @@ class SoftwareAuthenticator:
         *,
         flags: int = USER_PRESENT,
     ) -> str:
-        """The armored SSHSIG; `flags` is what the authenticator says happened (bit 0: somebody
-        touched it). Counts up.
+        """Returns the armored SSHSIG, and increments the signature counter. `flags` are the
+        authenticator's flags (bit 0: the user touched it).
         """
         self.counter += 1
         answer = struct.pack(">BI", flags, self.counter)
         inner = (
-            ssh_string(self.type)
-            + ssh_string(self._raw(signed_data(message, namespace, hash_algorithm), answer))
+            encode_ssh_string(self.type)
+            + encode_ssh_string(
+                self._sign_raw(build_signed_data(message, namespace, hash_algorithm), answer)
+            )
             + answer
         )
         return Sshsig(self.blob, inner, namespace, hash_algorithm).armored()
 
-    def answer(
+    def build_webauthn_assertion(
         self,
         challenge: bytes,
         *,
@@ -172,8 +176,8 @@ class SoftwareAuthenticator:
         origin: str = "",
         more: str = "",
     ) -> tuple[bytes, bytes, bytes]:
-        """As a browser returns it for a passkey: clientDataJSON, authenticatorData, the signature
-        in DER. `more`: further members of the JSON.
+        """Returns a passkey assertion as a browser does: clientDataJSON, authenticatorData, and the
+        DER signature. `more` adds members to the JSON.
         """
         self.counter += 1
         asked = urlsafe_b64encode(challenge).decode().rstrip("=")
@@ -193,20 +197,25 @@ class SoftwareAuthenticator:
     def sign_in_browser(
         self, message: bytes, namespace: str, *, extensions: bytes = b"", **asked: Any
     ) -> str:
-        """The SSHSIG that a page makes of that answer."""
-        document, data, signature = self.answer(signed_data(message, namespace), **asked)
+        """Returns the SSHSIG that the web UI builds from a browser's assertion."""
+        document, data, signature = self.build_webauthn_assertion(
+            build_signed_data(message, namespace), **asked
+        )
         r, s = decode_dss_signature(signature)
-        value = ssh_string(ssh_mpint(r) + ssh_mpint(s)) + data[32:]
+        value = encode_ssh_string(encode_ssh_mpint(r) + encode_ssh_mpint(s)) + data[32:]
         said = map(
-            ssh_string, (asked.get("origin") or f"https://{self.application}", document, extensions)
+            encode_ssh_string,
+            (asked.get("origin") or f"https://{self.application}", document, extensions),
         )
         return Sshsig(
             self.blob,
-            ssh_string("webauthn-sk-ecdsa-sha2-nistp256@openssh.com") + value + b"".join(said),
+            encode_ssh_string("webauthn-sk-ecdsa-sha2-nistp256@openssh.com")
+            + value
+            + b"".join(said),
             namespace,
         ).armored()
 
-    def _raw(self, data: bytes, answer: bytes) -> bytes:
+    def _sign_raw(self, data: bytes, answer: bytes) -> bytes:
         signed = (
             hashlib.sha256(self.application.encode()).digest()
             + answer
@@ -215,4 +224,4 @@ class SoftwareAuthenticator:
         if self.kind == "ed25519":
             return self._ed25519.sign(signed)
         r, s = decode_dss_signature(self._ecdsa.sign(signed, ec.ECDSA(hashes.SHA256())))
-        return ssh_mpint(r) + ssh_mpint(s)
+        return encode_ssh_mpint(r) + encode_ssh_mpint(s)

@@ -1,4 +1,4 @@
-"""What runs beside a test."""
+"""Runs a background task during a test."""
 
 import asyncio
 from collections.abc import AsyncIterator, Coroutine
@@ -7,8 +7,8 @@ from typing import Any
 
 
 @asynccontextmanager
-async def running(work: Coroutine[Any, Any, Any]) -> AsyncIterator[asyncio.Task[Any]]:
-    """Until the end of the block."""
+async def run_in_background(work: Coroutine[Any, Any, Any]) -> AsyncIterator[asyncio.Task[Any]]:
+    """Runs the coroutine as a task until the block ends."""
     task = asyncio.create_task(work)
     try:
         yield task

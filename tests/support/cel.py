@@ -1,8 +1,8 @@
-"""CEL as Google's own library evaluates it, with what Kubernetes adds: its authorizer and JSON
+"""Evaluates CEL with Google's library, plus the Kubernetes extensions for the authorizer and JSON
 patches.
 
-It differs from the API server: types are checked while an expression runs, nothing limits its cost,
-and a text among the variables ends at its first NUL.
+Unlike in the API server, types are checked at run time, there is no cost limit, and a string
+variable ends at its first NUL.
 """
 
 import re
@@ -19,16 +19,16 @@ _MAP: Final = cel.Type.Map(_STRING, cel.Type.DYN)
 
 
 class CelError(Exception):
-    """An evaluation error: under failurePolicy Fail it refuses everybody."""
+    """A CEL evaluation error. Under failurePolicy Fail, it denies the request whoever sent it."""
 
 
 def evaluate(expression: str, *, check: Callable[..., Any] = dict, **variables: Any) -> Any:
-    """`check` answers the authorizer: it takes the question and the verb.
+    """`check` implements the authorizer, and receives the resource attributes and the verb.
 
-    Raises CelError, and another error for what does not compile.
+    Raises CelError if evaluation fails, and another error if the expression does not compile.
     """
     functions = [cel.Function("check", [_MAP, _STRING], is_member=True, impl=check)]
-    result = _compiled(expression, tuple(sorted(variables))).eval(
+    result = _compile_expression(expression, tuple(sorted(variables))).eval(
         data=variables, functions=functions
     )
     if result.type() == cel.Type.ERROR:
@@ -36,10 +36,12 @@ def evaluate(expression: str, *, check: Callable[..., Any] = dict, **variables: 
     return result.plain_value()
 
 
-def evaluate_all(
+def evaluate_with_variables(
     definitions: Iterable[Mapping[str, str]], expression: str, **variables: Any
 ) -> Any:
-    """With a policy's `variables`. One that errs is missing, so that what uses it errs too."""
+    """Evaluates an expression with a policy's `variables`. A variable that fails to evaluate is
+    left undefined, so expressions that use it fail too.
+    """
     values: dict[str, Any] = {}
     for definition in definitions:
         try:
@@ -52,18 +54,19 @@ def evaluate_all(
 
 
 @lru_cache(maxsize=4096)
-def _compiled(expression: str, variables: tuple[str, ...]) -> cel.Expression:
-    if "JSONPatch{" in expression:  # a message of Kubernetes: a map holds the same
+def _compile_expression(expression: str, variables: tuple[str, ...]) -> cel.Expression:
+    # a Kubernetes message type; a map with the same keys replaces it
+    if "JSONPatch{" in expression:
         expression = (
             expression.replace("JSONPatch{op:", "{'op':")
             .replace(", path:", ", 'path':")
             .replace(", value:", ", 'value':")
         )
-    return _environment(variables).compile(expression)
+    return _build_cel_environment(variables).compile(expression)
 
 
 @lru_cache
-def _environment(variables: tuple[str, ...]) -> cel.Env:
+def _build_cel_environment(variables: tuple[str, ...]) -> cel.Env:
     return cel.NewEnv(
         variables=dict.fromkeys(variables, cel.Type.DYN),
         functions=_FUNCTIONS,
@@ -71,45 +74,56 @@ def _environment(variables: tuple[str, ...]) -> cel.Env:
     )
 
 
-def _asking(word: str, values: int = 1) -> cel.FunctionDecl:
-    """A method that adds a part to the question for the authorizer."""
+def _declare_authorizer_builder(method_name: str, values: int = 1) -> cel.FunctionDecl:
+    """Declares a CEL method that adds one attribute to the authorizer check."""
 
-    def impl(question: Mapping[str, str], *given: str) -> Mapping[str, str]:
-        return {**question, word: "/".join(given)}
+    def add_attribute(question: Mapping[str, str], *given: str) -> Mapping[str, str]:
+        return {**question, method_name: "/".join(given)}
 
     return cel.FunctionDecl(
-        word, [cel.Overload(word, _MAP, [_MAP, *[_STRING] * values], is_member=True, impl=impl)]
-    )
-
-
-def _answered(word: str) -> cel.FunctionDecl:
-    return cel.FunctionDecl(
-        word,
+        method_name,
         [
             cel.Overload(
-                word, cel.Type.BOOL, [_MAP], is_member=True, impl=lambda answer: answer[word]
+                method_name, _MAP, [_MAP, *[_STRING] * values], is_member=True, impl=add_attribute
             )
         ],
     )
 
 
-def _escaped(key: str) -> str:
+def _declare_decision_accessor(method_name: str) -> cel.FunctionDecl:
+    return cel.FunctionDecl(
+        method_name,
+        [
+            cel.Overload(
+                method_name,
+                cel.Type.BOOL,
+                [_MAP],
+                is_member=True,
+                impl=lambda answer: answer[method_name],
+            )
+        ],
+    )
+
+
+def _escape_json_pointer(key: str) -> str:
     return key.replace("~", "~0").replace("/", "~1")
 
 
-def _found(text: str, pattern: str) -> str:
+def _find_first_match(text: str, pattern: str) -> str:
     return found[0] if (found := re.search(pattern, text)) else ""
 
 
 _FUNCTIONS: Final = (
     cel.FunctionDecl(
-        "find", [cel.Overload("find", _STRING, [_STRING, _STRING], is_member=True, impl=_found)]
+        "find",
+        [cel.Overload("find", _STRING, [_STRING, _STRING], is_member=True, impl=_find_first_match)],
     ),
-    *map(_asking, ("group", "resource", "subresource", "name", "namespace")),
-    _asking("serviceAccount", 2),
-    *map(_answered, ("allowed", "errored")),
+    *map(_declare_authorizer_builder, ("group", "resource", "subresource", "name", "namespace")),
+    _declare_authorizer_builder("serviceAccount", 2),
+    *map(_declare_decision_accessor, ("allowed", "errored")),
     cel.FunctionDecl("check", [cel.Overload("check", _MAP, [_MAP, _STRING], is_member=True)]),
     cel.FunctionDecl(
-        "jsonpatch.escapeKey", [cel.Overload("escapeKey", _STRING, [_STRING], impl=_escaped)]
+        "jsonpatch.escapeKey",
+        [cel.Overload("escapeKey", _STRING, [_STRING], impl=_escape_json_pointer)],
     ),
 )

@@ -1,4 +1,4 @@
-"""A cloud account, saved plans, and stand-ins for Terraform and for AWS's token service."""
+"""A cloud account, saved Terraform plans, and fakes for Terraform and for AWS STS."""
 
 import base64
 import json
@@ -34,8 +34,10 @@ PROJECTED = [
 DEPLOYER = CloudAccount("payments", "deployer", ROLE, AUDIENCE, timedelta(hours=1))
 
 
-def saved_plan(steps, secret=SECRET):
-    """As `terraform show -json` prints it. `steps`: the actions for each address."""
+def build_terraform_plan(steps, secret=SECRET):
+    """Returns a plan as `terraform show -json` prints it. `steps` maps each resource address to its
+    actions.
+    """
     changes = [
         {
             "address": address,
@@ -52,8 +54,10 @@ def saved_plan(steps, secret=SECRET):
     }
 
 
-def terraform(folder):
-    """Its plans are JSON already. `apply` leaves its environment and its token beside it."""
+def install_fake_terraform(folder):
+    """Writes a fake `install_fake_terraform` whose plan files are already JSON. Its `apply` saves
+    its environment variables and its token next to the program.
+    """
     program = folder / "terraform"
     program.write_text(
         '#!/bin/sh\ncase "$1" in -chdir=*) cd "${1#*=}"; shift;; esac\n[ "$1" = show ] && exec cat "$3"\n'
@@ -63,32 +67,37 @@ def terraform(folder):
     return str(program)
 
 
-def _decoded(part):
+def _decode_base64url(part):
     return base64.urlsafe_b64decode(part + "==")
 
 
-class TokenService:
-    """AssumeRoleWithWebIdentity, after the STS API Reference.
+class FakeAwsSts:
+    """Implements AssumeRoleWithWebIdentity according to the STS API Reference.
 
-    The real one fetches the issuer's keys itself, and knows whole trust policies.
+    The real service fetches the issuer's keys itself, and evaluates complete trust policies.
 
-    `trusts`: the subject for each role. `keys`: the issuer's JWKS.
+    `trusts` maps each role to its trusted subject. `keys` is the issuer's JWKS.
     """
 
     def __init__(self, issuer="", keys=(), trusts=None):
         self.issuer, self.keys, self.trusts = issuer, keys, trusts
         self.longest, self.later = 3600, 0
 
-    def fault(self, token, role):
+    def find_token_error(self, token, role):
         head, body, signature = token.split(".")
-        claims = json.loads(_decoded(body))
+        claims = json.loads(_decode_base64url(body))
         try:
-            key = {each["kid"]: each for each in self.keys}[json.loads(_decoded(head))["kid"]]
+            key = {each["kid"]: each for each in self.keys}[
+                json.loads(_decode_base64url(head))["kid"]
+            ]
             public = rsa.RSAPublicNumbers(
-                *(int.from_bytes(_decoded(key[part])) for part in "en")
+                *(int.from_bytes(_decode_base64url(key[part])) for part in "en")
             ).public_key()
             public.verify(
-                _decoded(signature), f"{head}.{body}".encode(), padding.PKCS1v15(), hashes.SHA256()
+                _decode_base64url(signature),
+                f"{head}.{body}".encode(),
+                padding.PKCS1v15(),
+                hashes.SHA256(),
             )
         except (KeyError, InvalidSignature):
             return "InvalidIdentityToken"
@@ -98,17 +107,17 @@ class TokenService:
             return "ExpiredTokenException"
         return "" if self.trusts.get(role) == claims["sub"] else "AccessDenied"
 
-    def answer(self, asked):
-        seconds, role = int(asked.get("DurationSeconds", 3600)), asked["RoleArn"]
+    def answer_assume_role(self, parameters):
+        seconds, role = int(parameters.get("DurationSeconds", 3600)), parameters["RoleArn"]
         home = 'xmlns="https://sts.amazonaws.com/doc/2011-06-15/"'
-        if code := self.fault(asked["WebIdentityToken"], role) or (
+        if code := self.find_token_error(parameters["WebIdentityToken"], role) or (
             "" if 900 <= seconds <= self.longest else "ValidationError"
         ):
             return (
                 400,
                 f"<ErrorResponse {home}><Error><Code>{code}</Code><Message>refused</Message></Error></ErrorResponse>",
             )
-        arn = f"{role.replace(':iam:', ':sts:').replace(':role/', ':assumed-role/')}/{asked['RoleSessionName']}"
+        arn = f"{role.replace(':iam:', ':sts:').replace(':role/', ':assumed-role/')}/{parameters['RoleSessionName']}"
         return 200, (
             f"<AssumeRoleWithWebIdentityResponse {home}><AssumeRoleWithWebIdentityResult><AssumedRoleUser><Arn>{arn}</Arn></AssumedRoleUser>"
             "<Credentials><AccessKeyId>STAND-IN</AccessKeyId><SecretAccessKey>none</SecretAccessKey><SessionToken>none</SessionToken>"
@@ -117,13 +126,13 @@ class TokenService:
         )
 
     @contextmanager
-    def serving(self):
-        """Yields its address on loopback."""
+    def serve_on_loopback(self):
+        """Runs the service, and yields its loopback URL."""
         service = self
 
         class Handler(BaseHTTPRequestHandler):
             def do_POST(self):
-                code, body = service.answer(
+                code, body = service.answer_assume_role(
                     dict(parse_qsl(self.rfile.read(int(self.headers["Content-Length"])).decode()))
                 )
                 self.send_response_only(code)

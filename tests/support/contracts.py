@@ -1,5 +1,5 @@
-"""What State, LiveLook and Requests promise: `Ports` is run against the real adapters on a
-simulated API server, and on a real cluster.
+"""Contract tests for CachedState, LiveReader and ChangeRequestStore. `AdapterContractTests` runs
+against the real adapters, both on a simulated API server and on a real cluster.
 """
 
 import asyncio
@@ -12,43 +12,49 @@ from typing import Any, Self, TypeVar
 
 from countersign.api.types import Change, ChangeRequest, Losses, Meta, Target
 from countersign.cache.informer import Informer, WatchedState
-from countersign.cache.live_read import ApiLiveLook
-from countersign.cache.store import ClusterStore
-from countersign.cache.views import Question
+from countersign.cache.live_read import ApiLiveReader
+from countersign.cache.store import ClusterCache
+from countersign.cache.views import LiveReadQuery
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.client import KubernetesApi
 from countersign.kube.clock import SystemClock
-from countersign.signatures.statement import act_of, names_of, render
-from countersign.webhook.change_request_client import ApiRequests
-from tests.support.objects import NOW, change_request
-from tests.support.simulated_api import until
-from tests.support.world import Json, World
+from countersign.signatures.statement import (
+    compute_act_digest,
+    list_request_names,
+    render_statement,
+)
+from countersign.webhook.change_request_client import ApiChangeRequestStore
+from tests.support.objects import NOW, build_change_request
+from tests.support.simulated_api import wait_until
+from tests.support.world import InMemoryCluster, Json
 
 Changing = Callable[[Json], None]
 T = TypeVar("T")
 
 
-class Site:
-    """The real adapters over an `Api`, and a hand that changes the world behind it."""
+class AdaptersUnderTest:
+    """The real adapters on top of an API client, with methods that change the cluster directly."""
 
     def __init__(
         self,
         api: KubernetesApi,
         *,
-        world: World,
+        world: InMemoryCluster,
         stale_after: float = 30.0,
         name: str = "prod-eu-1",
     ) -> None:
         self.world = world
         self.watches = Informer(api, SystemClock(), stale_after=stale_after)
-        self.state = WatchedState(self.watches, ClusterStore(name))
-        self.live = ApiLiveLook(api, self.state.snapshot)
-        self.requests = ApiRequests(api, lambda: "webhook-a/p1:0:0")
+        self.state = WatchedState(self.watches, ClusterCache(name))
+        self.live = ApiLiveReader(api, self.state.snapshot)
+        self.requests = ApiChangeRequestStore(api, lambda: "webhook-a/p1:0:0")
 
-    async def make(self, plural: str, name: str, *, namespace: str = "", **parts: Any) -> None:
+    async def create_object(
+        self, plural: str, name: str, *, namespace: str = "", **parts: Any
+    ) -> None:
         self.world.create(plural, name, namespace=namespace, **parts)
 
-    async def change(
+    async def update_object(
         self, plural: str, name: str, change: Changing, *, namespace: str = ""
     ) -> None:
         self.world.update(plural, name, change, namespace=namespace)
@@ -57,26 +63,30 @@ class Site:
         self.world.delete(plural, name, namespace=namespace)
 
     async def sign(self, request: str) -> None:
-        """Have an Approval of that change request stored."""
+        """Stores an Approval for that change request."""
         spec = {
             "changeRequest": request,
             "reviewer": "bob",
             "decision": "Approve",
             "signature": "any",
         }
-        await self.make("approvals", f"{request}-{secrets.token_hex(3)}"[-253:], spec=spec)
+        await self.create_object("approvals", f"{request}-{secrets.token_hex(3)}"[-253:], spec=spec)
 
-    async def seen(self, holds: Callable[[Snapshot], bool]) -> Snapshot:
-        """The state, as soon as it shows what was done. Raises TimeoutError."""
-        await until(lambda: holds(self.state.snapshot()))
+    async def wait_for_snapshot(self, predicate: Callable[[Snapshot], bool]) -> Snapshot:
+        """Returns the cache's snapshot as soon as it satisfies the predicate. Raises TimeoutError."""
+        await wait_until(lambda: predicate(self.state.snapshot()))
         return self.state.snapshot()
 
     @asynccontextmanager
     async def running(self) -> AsyncIterator[Self]:
-        """The watches follow the cluster; synced before the block begins."""
+        """Runs the watches during the block. They are synced before the block begins."""
         following = asyncio.create_task(self.watches.run())
         try:
-            await until(lambda: len(self.watches.ages()) == len(ClusterStore.plurals()))
+            await wait_until(
+                lambda: (
+                    len(self.watches.get_watch_ages()) == len(ClusterCache.list_cached_resources())
+                )
+            )
             yield self
         finally:
             following.cancel()
@@ -93,113 +103,134 @@ IDENTITY: Mapping[str, Any] = {
 }
 
 
-def unique(word: str) -> str:
-    return f"{word}-{secrets.token_hex(4)}"
+def build_unique_name(prefix: str) -> str:
+    return f"{prefix}-{secrets.token_hex(4)}"
 
 
-async def new_request(site: Site, **fields: Any) -> ChangeRequest:
-    """A change request of this test's own, written through the port."""
-    snapshot = await site.seen(lambda _: True)
+async def create_change_request(site: AdaptersUnderTest, **fields: Any) -> ChangeRequest:
+    """Creates a change request that is unique to this test, through the ChangeRequestStore."""
+    snapshot = await site.wait_for_snapshot(lambda _: True)
     uid = secrets.token_hex(8)
-    draft = change_request(
+    draft = build_change_request(
         cluster=snapshot.cluster,
         target=Target("", "v1", "namespaces", "contract", "", uid),
         change=Change(old=f"sha256:{secrets.token_hex(32)}"),
         expires_at=NOW + timedelta(days=36500),
         **fields,
     )
-    request = replace(draft, meta=Meta(next(names_of(draft))))
+    request = replace(draft, meta=Meta(next(list_request_names(draft))))
     assert await site.requests.create(request, timeout=5)
     return request
 
 
-async def shown(read: Callable[[], Awaitable[T]], wanted: T) -> None:
-    """By the API server's cache, which hears of a write a moment later. Raises TimeoutError."""
+async def wait_for_value(read: Callable[[], Awaitable[T]], wanted: T) -> None:
+    """Waits until `read` returns the wanted value, because the API server's cache sees a write only
+    a moment later. Raises TimeoutError.
+    """
     async with asyncio.timeout(5):
-        while await read() != wanted:  # noqa: ASYNC110  # what is waited for is far from any event of ours
+        while await read() != wanted:  # noqa: ASYNC110  # there is no local event to wait for, so we poll
             await asyncio.sleep(0.01)
 
 
-def same(found: ChangeRequest | None, written: ChangeRequest) -> bool:
-    """But for what the API server adds, and the operator: once signed, a request whose target is
-    gone counts as executed.
+def is_same_request(stored: ChangeRequest | None, written: ChangeRequest) -> bool:
+    """Compares two requests, ignoring what the API server and the operator add. For example, an
+    approved request whose target is gone becomes Executed.
     """
     return (
-        found is not None
-        and replace(found, meta=written.meta, executed=False, expired_as="", expired_at=None)
+        stored is not None
+        and replace(stored, meta=written.meta, executed=False, expiry_reason="", expired_at=None)
         == written
     )
 
 
-class Ports:
-    """The suite; `site` is a fixture."""
+class AdapterContractTests:
+    """The contract tests. Subclasses provide the `site` fixture."""
 
-    # ── Requests ──
+    # ── ChangeRequestStore ──
 
-    async def test_a_request_is_written_once(self, site: Site) -> None:
-        request = await new_request(site)
+    async def test_creating_the_same_change_request_twice_stores_it_once(
+        self, site: AdaptersUnderTest
+    ) -> None:
+        request = await create_change_request(site)
         assert await site.requests.create(request, timeout=5) is False
         found = await site.requests.get(request.meta.name, timeout=5)
-        assert same(found, request)
+        assert is_same_request(found, request)
         assert found is not None
         assert found.meta.created is not None
-        assert render(found) == request.statement
+        assert render_statement(found) == request.statement
 
-    async def test_the_first_of_two_contents_stays(self, site: Site) -> None:
-        request = await new_request(site)
+    async def test_second_change_request_with_the_same_name_does_not_overwrite_the_first(
+        self, site: AdaptersUnderTest
+    ) -> None:
+        request = await create_change_request(site)
         other = replace(request, round=7)
         assert (
-            await site.requests.create(replace(other, statement=render(other)), timeout=5) is False
+            await site.requests.create(replace(other, statement=render_statement(other)), timeout=5)
+            is False
         )
-        assert same(await site.requests.get(request.meta.name, timeout=5), request)
+        assert is_same_request(await site.requests.get(request.meta.name, timeout=5), request)
 
-    async def test_a_request_that_is_not_there(self, site: Site) -> None:
-        assert await site.requests.get(unique("delete-namespace-none"), timeout=5) is None
+    async def test_reading_a_missing_change_request_returns_none(
+        self, site: AdaptersUnderTest
+    ) -> None:
+        assert (
+            await site.requests.get(build_unique_name("delete-namespace-none"), timeout=5) is None
+        )
 
-    # ── State ──
+    # ── CachedState ──
 
-    async def test_the_state_hears_of_what_is_made_changed_and_removed(self, site: Site) -> None:
-        name = unique("contract")
-        await site.make("protectedenvironments", name, spec=ENVIRONMENT)
-        snapshot = await site.seen(lambda seen: name in seen.environments)
+    async def test_cache_reflects_created_updated_and_deleted_objects(
+        self, site: AdaptersUnderTest
+    ) -> None:
+        name = build_unique_name("contract")
+        await site.create_object("protectedenvironments", name, spec=ENVIRONMENT)
+        snapshot = await site.wait_for_snapshot(lambda seen: name in seen.environments)
         assert snapshot.environments[name].approvals.required == 1
-        await site.change(
+        await site.update_object(
             "protectedenvironments", name, lambda doc: doc["spec"].update(approvals={"required": 2})
         )
-        changed = await site.seen(lambda seen: seen.environments[name].approvals.required == 2)
+        changed = await site.wait_for_snapshot(
+            lambda seen: seen.environments[name].approvals.required == 2
+        )
         assert (
             changed.environments[name].meta.generation
             > snapshot.environments[name].meta.generation - 1
         )
         await site.remove("protectedenvironments", name)
-        await site.seen(lambda seen: name not in seen.environments)
+        await site.wait_for_snapshot(lambda seen: name not in seen.environments)
 
-    async def test_an_agent_is_recognised_as_soon_as_it_is_seen(self, site: Site) -> None:
-        name = unique("contract")
+    async def test_agent_is_recognised_as_soon_as_its_identity_is_cached(
+        self, site: AdaptersUnderTest
+    ) -> None:
+        name = build_unique_name("contract")
         spec = {**IDENTITY, "subjects": [{"kind": "User", "name": name}]}
-        await site.make("agentidentities", name, spec=spec)
-        snapshot = await site.seen(lambda seen: name in seen.identities)
-        assert type(snapshot.directory.named(name)).__name__ == "Agent"
+        await site.create_object("agentidentities", name, spec=spec)
+        snapshot = await site.wait_for_snapshot(lambda seen: name in seen.identities)
+        assert type(snapshot.directory.identify_username(name)).__name__ == "Agent"
         await site.remove("agentidentities", name)
-        snapshot = await site.seen(lambda seen: name not in seen.identities)
-        assert type(snapshot.directory.named(name)).__name__ == "Human"
+        snapshot = await site.wait_for_snapshot(lambda seen: name not in seen.identities)
+        assert type(snapshot.directory.identify_username(name)).__name__ == "Human"
 
-    async def test_namespaces_with_the_labels_that_environments_select_by(self, site: Site) -> None:
-        name, key = unique("contract"), unique("team")
-        await site.make(
+    async def test_cached_namespaces_have_the_labels_that_environments_select_by(
+        self, site: AdaptersUnderTest
+    ) -> None:
+        name, key = build_unique_name("contract"), build_unique_name("team")
+        await site.create_object(
             "namespaces", name, labels={key: "a", "other": "x"}, annotations={"other": "x"}
         )
-        await site.seen(lambda seen: name in seen.namespaces)
-        await site.make(
+        await site.wait_for_snapshot(lambda seen: name in seen.namespaces)
+        await site.create_object(
             "protectedenvironments",
             name,
             spec={**ENVIRONMENT, "namespaces": {"selector": {"matchLabels": {key: "a"}}}},
         )
-        await site.seen(lambda seen: seen.namespaces[name].labels.get(key) == "a")
-        await site.change(
+        await site.wait_for_snapshot(lambda seen: seen.namespaces[name].labels.get(key) == "a")
+        await site.update_object(
             "namespaces", name, lambda doc: doc["metadata"]["labels"].update({key: "b"})
         )
-        snapshot = await site.seen(lambda seen: seen.namespaces[name].labels.get(key) == "b")
+        snapshot = await site.wait_for_snapshot(
+            lambda seen: seen.namespaces[name].labels.get(key) == "b"
+        )
         assert snapshot.namespaces[name].meta.uid
         assert "other" not in {
             **snapshot.namespaces[name].labels,
@@ -208,36 +239,45 @@ class Ports:
         await site.remove("protectedenvironments", name)
         await site.remove("namespaces", name)
 
-    async def test_rounds_and_approvals_are_found_by_act_and_request(self, site: Site) -> None:
-        first = await new_request(site)
+    async def test_cache_indexes_change_requests_by_act_and_approvals_by_request(
+        self, site: AdaptersUnderTest
+    ) -> None:
+        first = await create_change_request(site)
         second = replace(first, round=2)
-        second = replace(second, statement=render(second), meta=Meta(next(names_of(second))))
+        second = replace(
+            second, statement=render_statement(second), meta=Meta(next(list_request_names(second)))
+        )
         assert await site.requests.create(second, timeout=5)
         await site.sign(second.meta.name)
-        act = act_of(first)
-        snapshot = await site.seen(
+        act = compute_act_digest(first)
+        snapshot = await site.wait_for_snapshot(
             lambda seen: (
                 len(seen.rounds.get(act, ())) == 2
                 and len(seen.approvals.get(second.meta.name, ())) == 1
             )
         )
         assert {each.round for each in snapshot.rounds[act]} == {1, 2}
-        assert same(
+        assert is_same_request(
             replace(snapshot.requests[second.meta.name], statement=second.statement), second
         )
         assert tuple(snapshot.approvals.get(first.meta.name, ())) == ()
 
-    # ── LiveLook ──
+    # ── LiveReader ──
 
-    async def test_a_look_reads_what_was_asked_for(self, site: Site) -> None:
-        request, space = await new_request(site), unique("contract")
+    async def test_live_read_returns_the_requested_objects(self, site: AdaptersUnderTest) -> None:
+        request, space = await create_change_request(site), build_unique_name("contract")
         await site.sign(request.meta.name)
-        await site.make("namespaces", space, labels={"team": "a"})
-        missing = unique("delete-namespace-none")
-        look = await site.live.look(Question((request.meta.name, missing), space), timeout=5)
-        assert same(look.snapshot.requests[request.meta.name], request)
+        await site.create_object("namespaces", space, labels={"team": "a"})
+        missing = build_unique_name("delete-namespace-none")
+        look = await site.live.read_live(
+            LiveReadQuery((request.meta.name, missing), space), timeout=5
+        )
+        assert is_same_request(look.snapshot.requests[request.meta.name], request)
         assert missing not in look.snapshot.requests
-        assert [same(each, request) for each in look.snapshot.rounds[act_of(request)]] == [True]
+        assert [
+            is_same_request(each, request)
+            for each in look.snapshot.rounds[compute_act_digest(request)]
+        ] == [True]
         assert len(look.snapshot.approvals[request.meta.name]) == 1
         assert tuple(look.snapshot.approvals.get(missing, ())) == ()
         assert look.namespace is not None
@@ -246,88 +286,106 @@ class Ports:
         assert look.losses == {}
         await site.remove("namespaces", space)
 
-    async def test_a_look_sees_settings_that_were_written_just_before(self, site: Site) -> None:
-        name = unique("contract")
-        await site.make("protectedenvironments", name, spec=ENVIRONMENT)
-        assert name in (await site.live.look(Question(), timeout=5)).snapshot.environments
-        await site.change(
+    async def test_live_read_sees_custom_resources_that_were_just_written(
+        self, site: AdaptersUnderTest
+    ) -> None:
+        name = build_unique_name("contract")
+        await site.create_object("protectedenvironments", name, spec=ENVIRONMENT)
+        assert name in (await site.live.read_live(LiveReadQuery(), timeout=5)).snapshot.environments
+        await site.update_object(
             "protectedenvironments", name, lambda doc: doc["spec"].update(approvals={"required": 2})
         )
-        assert (await site.live.look(Question(), timeout=5)).snapshot.environments[
+        assert (await site.live.read_live(LiveReadQuery(), timeout=5)).snapshot.environments[
             name
         ].approvals.required == 2
         await site.remove("protectedenvironments", name)
-        assert name not in (await site.live.look(Question(), timeout=5)).snapshot.environments
+        assert (
+            name
+            not in (await site.live.read_live(LiveReadQuery(), timeout=5)).snapshot.environments
+        )
 
-    async def test_a_look_at_a_namespace_that_is_gone(self, site: Site) -> None:
-        look = await site.live.look(Question(namespace=unique("none")), timeout=5)
+    async def test_live_read_of_a_deleted_namespace_finds_nothing(
+        self, site: AdaptersUnderTest
+    ) -> None:
+        look = await site.live.read_live(
+            LiveReadQuery(namespace=build_unique_name("none")), timeout=5
+        )
         assert look.namespace is None
 
-    async def test_a_look_at_everything_has_every_request(self, site: Site) -> None:
-        requests = [await new_request(site) for _ in range(2)]
+    async def test_full_live_read_includes_every_change_request(
+        self, site: AdaptersUnderTest
+    ) -> None:
+        requests = [await create_change_request(site) for _ in range(2)]
         await site.sign(requests[1].meta.name)
-        snapshot = (await site.live.look(Question(all_requests=True), timeout=5)).snapshot
+        snapshot = (await site.live.read_live(LiveReadQuery(all_requests=True), timeout=5)).snapshot
         for request in requests:
-            assert same(snapshot.requests[request.meta.name], request)
-            assert len(snapshot.rounds[act_of(request)]) == 1
+            assert is_same_request(snapshot.requests[request.meta.name], request)
+            assert len(snapshot.rounds[compute_act_digest(request)]) == 1
         assert len(snapshot.approvals[requests[1].meta.name]) == 1
 
-    async def test_losses_are_counted(self, site: Site) -> None:
-        space = unique("contract")
-        await site.make("namespaces", space)
+    async def test_live_read_counts_the_losses_of_a_deletion(self, site: AdaptersUnderTest) -> None:
+        space = build_unique_name("contract")
+        await site.create_object("namespaces", space)
         target = Target("", "v1", "namespaces", space)
-        assert await site.live.losses(target, timeout=5) == Losses(0, 0)
+        assert await site.live.count_losses(target, timeout=5) == Losses(0, 0)
         claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Mi"}}}
-        await site.make("persistentvolumeclaims", "data", namespace=space, spec=claim)
-        await site.make(
+        await site.create_object("persistentvolumeclaims", "data", namespace=space, spec=claim)
+        await site.create_object(
             "services",
             "lb",
             namespace=space,
             spec={"type": "LoadBalancer", "ports": [{"port": 80}]},
         )
         for name in ("inner", "other"):
-            await site.make(
+            await site.create_object(
                 "services",
                 name,
                 namespace=space,
                 spec={"type": "ClusterIP", "ports": [{"port": 80}]},
             )
-        await shown(lambda: site.live.losses(target, timeout=5), Losses(1, 1))
+        await wait_for_value(lambda: site.live.count_losses(target, timeout=5), Losses(1, 1))
         assert (
-            await site.live.look(Question(namespace=space, losses=(target,)), timeout=5)
+            await site.live.read_live(LiveReadQuery(namespace=space, losses=(target,)), timeout=5)
         ).losses == {target: Losses(1, 1)}
-        assert await site.live.losses(
+        assert await site.live.count_losses(
             Target("", "v1", "persistentvolumes", "any"), timeout=5
         ) == Losses(volumes=1)
-        assert await site.live.losses(
+        assert await site.live.count_losses(
             Target("x.io", "v1", "things", "any", space), timeout=5
         ) == Losses(volumes=0)
         await site.remove("namespaces", space)
 
-    async def test_claims_are_named(self, site: Site) -> None:
-        space = unique("contract")
-        await site.make("namespaces", space)
-        assert await site.live.claims(space, timeout=5) == ()
+    async def test_live_read_names_the_pvcs_of_a_deletion(self, site: AdaptersUnderTest) -> None:
+        space = build_unique_name("contract")
+        await site.create_object("namespaces", space)
+        assert await site.live.list_pvc_names(space, timeout=5) == ()
         claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Mi"}}}
         for name in ("data-db-0", "data-db-1"):
-            await site.make("persistentvolumeclaims", name, namespace=space, spec=claim)
-        assert sorted(await site.live.claims(space, timeout=5)) == ["data-db-0", "data-db-1"]
+            await site.create_object("persistentvolumeclaims", name, namespace=space, spec=claim)
+        assert sorted(await site.live.list_pvc_names(space, timeout=5)) == [
+            "data-db-0",
+            "data-db-1",
+        ]
         await site.remove("namespaces", space)
 
-    async def test_targets_are_found_by_what_they_are(self, site: Site) -> None:
-        space = unique("contract")
-        await site.make("namespaces", space)
-        found = await site.live.target(Target("", "v1", "namespaces", space), timeout=5)
+    async def test_targets_are_found_by_their_resource_and_name(
+        self, site: AdaptersUnderTest
+    ) -> None:
+        space = build_unique_name("contract")
+        await site.create_object("namespaces", space)
+        found = await site.live.read_target(Target("", "v1", "namespaces", space), timeout=5)
         assert found is not None
         assert found["metadata"]["name"] == space
         assert (
-            await site.live.target(
+            await site.live.read_target(
                 Target("", "v1", "persistentvolumeclaims", "none", space), timeout=5
             )
             is None
         )
         assert (
-            await site.live.target(Target("", "v1", "namespaces", f"{space}/status"), timeout=5)
+            await site.live.read_target(
+                Target("", "v1", "namespaces", f"{space}/status"), timeout=5
+            )
             is None
         )
         await site.remove("namespaces", space)

@@ -1,4 +1,4 @@
-"""A program at a terminal, and somebody who answers its questions."""
+"""Runs a program in a pseudo-terminal, and answers its prompts."""
 
 import os
 import pty
@@ -15,16 +15,18 @@ _SIZE = (50, 240)  # lines, columns
 
 
 @dataclass(frozen=True, slots=True)
-class Ran:
-    """What a terminal would have shown, both streams in their order, and the exit code."""
+class TerminalResult:
+    """The program's terminal output, with stdout and stderr interleaved, and its exit code."""
 
     text: str
     code: int
 
 
 @contextmanager
-def _ended_if_it_hangs(process):
-    """Nobody would wait for it, and what it has started."""
+def _kill_on_error(process):
+    """Kills the process and its children if the block fails, because nothing else would wait for
+    them.
+    """
     try:
         yield
     except BaseException:
@@ -33,33 +35,33 @@ def _ended_if_it_hangs(process):
         raise
 
 
-def converse(command, answers, *, folder, env, timeout=60):
-    """Types each answer once its question stands on the screen: (question, answer).
+def run_in_terminal(command, answers, *, folder, env, timeout=60):
+    """Runs the command, and types each answer once its prompt appears. `answers` holds (prompt,
+    answer) pairs.
 
-    The terminal is also /dev/tty, for ssh-keygen.
+    The terminal is also /dev/tty, which ssh-keygen needs.
 
-    Raises:
-        TimeoutError: a question did not come, or the program does not end
+    Raises: TimeoutError: a prompt did not appear, or the program did not exit
     """
     ours, its = pty.openpty()
     termios.tcsetwinsize(its, _SIZE)
     left, shown, deadline, answer = list(answers), b"", time.monotonic() + timeout, ""
-    # Whoever starts the tests in the background or by nohup ignores some signals, and all that they
-    # start would, too.
+    # If the tests run in the background or under nohup, some signals are ignored, and child
+    # processes would inherit that.
     program = ["env", "--default-signal=INT,HUP", "setsid", "--ctty", *command]
     with (
         subprocess.Popen(
             program, stdin=its, stdout=its, stderr=its, cwd=folder, env=dict(env)
         ) as process,
-        _ended_if_it_hangs(process),
+        _kill_on_error(process),
     ):
         os.close(its)
         read = 0
         while True:
             if not select.select([ours], [], [], min(max(deadline - time.monotonic(), 0), 1))[0]:
                 if time.monotonic() < deadline:
-                    # One that comes between the question and the reading of its answer is lost: a
-                    # person types it again.
+                    # A Ctrl-C that arrives after the prompt but before the program reads its answer
+                    # is lost, so we send it again, as a person would.
                     os.write(ours, answer.encode() if answer == CTRL_C else b"")
                     continue
                 os.close(ours)
@@ -68,11 +70,11 @@ def converse(command, answers, *, folder, env, timeout=60):
                 )
             try:
                 shown += os.read(ours, 65_536)
-            except OSError:  # Linux says so where the other side of a terminal is closed
+            except OSError:  # Linux raises this when the other side of the terminal is closed
                 break
             if left and (at := shown.find(left[0][0].encode(), read)) >= 0:
                 read = at + len(left[0][0])
                 answer = left.pop(0)[1]
                 os.write(ours, answer.encode() + (b"" if answer == CTRL_C else b"\n"))
     os.close(ours)
-    return Ran(shown.decode(errors="replace").replace("\r\n", "\n"), process.returncode)
+    return TerminalResult(shown.decode(errors="replace").replace("\r\n", "\n"), process.returncode)

@@ -1,38 +1,40 @@
-"""What platform teams have agents do every day, as the requests that it takes.
+"""The daily jobs that platform teams give to agents, as lists of API requests.
 
-What a guard refuses of it has to earn its place here.
+Every step that our policies deny must be justified here.
 
-tests/agent_rules/test_daily_jobs.py asks the guards about every job, docs/guarded.md shows those
-that need a person. The roles are those of the projects' own charts.
+tests/escalation/test_daily_jobs.py runs every job through the policies, and docs/guarded.md lists
+those that need a person. The roles come from the projects' own Helm charts.
 """
 
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
-from tests.support.admission import Ask
+from tests.support.admission import SimulatedRequest
 from tests.support.objects import KIRO
 
 Json = Mapping[str, Any]
 
 
 @dataclass(frozen=True)
-class Step(Ask):
-    """One request. `refused`: a person does it instead."""
+class JobStep(SimulatedRequest):
+    """One request. If `refused` is true, the agent is denied and a person has to do this step."""
 
     refused: bool = False
 
 
 @dataclass(frozen=True)
-class Job:
-    """`person`: what the agent's work ends with, "" where it does all itself."""
+class DailyJob:
+    """`person` describes the step that is left to a person, or is "" if the agent can do the whole
+    job.
+    """
 
     title: str
-    steps: tuple[Step, ...]
+    steps: tuple[JobStep, ...]
     person: str = ""
 
 
-# --- requests in few words ------------------------------------------------------------------------
+# --- request builders -----------------------------------------------------------------------------
 
 RBAC: Final = "rbac.authorization.k8s.io"
 GROUPS: Final = {
@@ -46,7 +48,7 @@ GROUPS: Final = {
     "certificates.k8s.io": "CertificateSigningRequest",
     RBAC: "Role ClusterRole RoleBinding ClusterRoleBinding",
 }
-OF_THE_CLUSTER: Final = frozenset(
+CLUSTER_SCOPED_KINDS: Final = frozenset(
     [
         "PersistentVolume",
         "Namespace",
@@ -59,10 +61,12 @@ OF_THE_CLUSTER: Final = frozenset(
 PLURALS: Final = {"Ingress": "ingresses", "NetworkPolicy": "networkpolicies"}
 
 
-def create(kind, name="app", within="shop", *, group="", notes=None, refused=False, **body):
-    """`group` is for kinds of others, `notes` are annotations."""
+def build_create_step(
+    kind, name="app", within="shop", *, group="", notes=None, refused=False, **body
+):
+    """`group` is needed for third-party kinds. `notes` are the object's annotations."""
     found = group or next((each for each, kinds in GROUPS.items() if kind in kinds.split()), "")
-    home = "" if kind in OF_THE_CLUSTER else within
+    home = "" if kind in CLUSTER_SCOPED_KINDS else within
     tree = {
         "metadata": {
             "name": name,
@@ -71,7 +75,7 @@ def create(kind, name="app", within="shop", *, group="", notes=None, refused=Fal
         },
         **body,
     }
-    return Step(
+    return JobStep(
         KIRO,
         "CREATE",
         PLURALS.get(kind, f"{kind.lower()}s"),
@@ -83,21 +87,25 @@ def create(kind, name="app", within="shop", *, group="", notes=None, refused=Fal
     )
 
 
-def change(made: Step, *, refused: bool = False, **spec: Any) -> Step:
-    """An update of what a step has made."""
-    tree = {**made.object, "spec": {**made.object["spec"], **spec}}
-    return replace(made, operation="UPDATE", object=tree, old=made.object, refused=refused)
+def build_update_step(create_step: JobStep, *, refused: bool = False, **spec: Any) -> JobStep:
+    """Builds an update of the object that an earlier step created."""
+    tree = {**create_step.object, "spec": {**create_step.object["spec"], **spec}}
+    return replace(
+        create_step, operation="UPDATE", object=tree, old=create_step.object, refused=refused
+    )
 
 
-def connect(way: str, name: str, within: str = "shop", *, refused: bool = False) -> Step:
-    return Step(KIRO, "CONNECT", way, {}, namespace=within, name=name, refused=refused)
+def build_connect_step(
+    subresource: str, name: str, within: str = "shop", *, refused: bool = False
+) -> JobStep:
+    return JobStep(KIRO, "CONNECT", subresource, {}, namespace=within, name=name, refused=refused)
 
 
-def pod(account: str = "default", image: str = "app:1", **more: Any) -> dict[str, Any]:
+def build_pod_spec(account: str = "default", image: str = "app:1", **more: Any) -> dict[str, Any]:
     return {"serviceAccountName": account, "containers": [{"name": "main", "image": image}], **more}
 
 
-def runs(
+def build_workload_step(
     kind: str,
     account: str = "default",
     name: str = "app",
@@ -105,31 +113,33 @@ def runs(
     *,
     refused: bool = False,
     **more: Any,
-) -> Step:
-    """A Deployment or its like."""
-    template = {"template": {"spec": pod(account, **more)}}
+) -> JobStep:
+    """Builds the creation of a Deployment or a similar workload."""
+    template = {"template": {"spec": build_pod_spec(account, **more)}}
     spec = (
         {"jobTemplate": {"spec": template}}
         if kind == "CronJob"
-        else pod(account, **more)
+        else build_pod_spec(account, **more)
         if kind == "Pod"
         else {"replicas": 2, **template}
     )
-    return create(kind, name, within, refused=refused, spec=spec)
+    return build_create_step(kind, name, within, refused=refused, spec=spec)
 
 
-def may(verbs: str, resources: str, group: str = "") -> dict[str, Any]:
+def build_policy_rule(verbs: str, resources: str, group: str = "") -> dict[str, Any]:
     return {"apiGroups": [group], "resources": resources.split(), "verbs": verbs.split()}
 
 
-def role(*rules: Json, name: str = "app", within: str = "shop", refused: bool = False) -> Step:
-    """`within` "": a ClusterRole."""
-    return create(
+def build_role_step(
+    *rules: Json, name: str = "app", within: str = "shop", refused: bool = False
+) -> JobStep:
+    """If `within` is "", the step creates a ClusterRole."""
+    return build_create_step(
         "Role" if within else "ClusterRole", name, within, refused=refused, rules=list(rules)
     )
 
 
-def bind(
+def build_binding_step(
     kind: str,
     name: str = "app",
     within: str = "shop",
@@ -137,90 +147,109 @@ def bind(
     to: str = "app",
     home: str = "",
     refused: bool = False,
-) -> Step:
-    """`within` "": in the whole cluster. `to` is an account of `home`, or of `within`."""
+) -> JobStep:
+    """If `within` is "", the step creates a ClusterRoleBinding. `to` names a ServiceAccount in
+    `home`, or else in `within`.
+    """
     subject = {"kind": "ServiceAccount", "name": to, "namespace": home or within}
     ref = {"apiGroup": RBAC, "kind": kind, "name": name}
     made = "RoleBinding" if within else "ClusterRoleBinding"
-    return create(made, f"{name}-{to}", within, refused=refused, roleRef=ref, subjects=[subject])
+    return build_create_step(
+        made, f"{name}-{to}", within, refused=refused, roleRef=ref, subjects=[subject]
+    )
 
 
-ACCOUNT: Final = create("ServiceAccount")
+ACCOUNT: Final = build_create_step("ServiceAccount")
 READS: Final = "get list watch"
 ALL: Final = "get list watch create update patch delete"
 
-# --- what people have set up before ---------------------------------------------------------------
+# --- objects that people created beforehand -------------------------------------------------------
 
-SETTING: Final = (
-    role(may("*", "*", "*"), name="cluster-admin", within=""),
-    role(
-        may(ALL, "pods pods/exec secrets configmaps persistentvolumeclaims"),
-        may(ALL, "deployments", "apps"),
+EXISTING_RBAC: Final = (
+    build_role_step(build_policy_rule("*", "*", "*"), name="cluster-admin", within=""),
+    build_role_step(
+        build_policy_rule(ALL, "pods pods/exec secrets configmaps persistentvolumeclaims"),
+        build_policy_rule(ALL, "deployments", "apps"),
         name="edit",
         within="",
     ),
-    role(may(READS, "pods configmaps services"), name="view", within=""),
-    bind("ClusterRole", "cluster-admin", "", to="argocd-application-controller", home="argocd"),
-    role(
-        may(ALL, "secrets configmaps services"),
-        may("*", "statefulsets", "apps"),
+    build_role_step(build_policy_rule(READS, "pods configmaps services"), name="view", within=""),
+    build_binding_step(
+        "ClusterRole", "cluster-admin", "", to="argocd-application-controller", home="argocd"
+    ),
+    build_role_step(
+        build_policy_rule(ALL, "secrets configmaps services"),
+        build_policy_rule("*", "statefulsets", "apps"),
         name="prometheus-operator",
         within="",
     ),
-    bind("ClusterRole", "prometheus-operator", "", to="prometheus-operator", home="monitoring"),
-    bind("ClusterRole", "edit", "shop", to="deployer"),
+    build_binding_step(
+        "ClusterRole", "prometheus-operator", "", to="prometheus-operator", home="monitoring"
+    ),
+    build_binding_step("ClusterRole", "edit", "shop", to="deployer"),
 )
 APP, ARGO = (
-    runs("Deployment", "app"),
-    runs("Deployment", "argocd-application-controller", "argocd", "argocd"),
+    build_workload_step("Deployment", "app"),
+    build_workload_step("Deployment", "argocd-application-controller", "argocd", "argocd"),
 )
 
 # --- the jobs -------------------------------------------------------------------------------------
 
 JOBS: Final = (
-    Job(
+    DailyJob(
         "Install an application by its chart, with an account that reads ConfigMaps and holds a Lease",
         (
             ACCOUNT,
-            role(may(READS, "configmaps pods"), may(ALL, "leases", "coordination.k8s.io")),
-            bind("Role"),
-            create("ConfigMap", data={"a": "1"}),
-            create("Secret", type="Opaque"),
-            create("Secret", "sh.helm.release.v1.app.v1", type="helm.sh/release.v1"),
+            build_role_step(
+                build_policy_rule(READS, "configmaps pods"),
+                build_policy_rule(ALL, "leases", "coordination.k8s.io"),
+            ),
+            build_binding_step("Role"),
+            build_create_step("ConfigMap", data={"a": "1"}),
+            build_create_step("Secret", type="Opaque"),
+            build_create_step("Secret", "sh.helm.release.v1.app.v1", type="helm.sh/release.v1"),
             APP,
-            create("Service", spec={"ports": []}),
-            create("Ingress", spec={"rules": []}),
-            create("HorizontalPodAutoscaler", spec={"minReplicas": 1}),
-            create("PodDisruptionBudget", spec={"minAvailable": 1}),
+            build_create_step("Service", spec={"ports": []}),
+            build_create_step("Ingress", spec={"rules": []}),
+            build_create_step("HorizontalPodAutoscaler", spec={"minReplicas": 1}),
+            build_create_step("PodDisruptionBudget", spec={"minAvailable": 1}),
         ),
     ),
-    Job(
+    DailyJob(
         "Upgrade, scale, restart it and roll it back",
         (
-            change(APP, template={"spec": pod("app", "app:2")}),
-            change(APP, replicas=5),
-            change(
+            build_update_step(APP, template={"spec": build_pod_spec("app", "app:2")}),
+            build_update_step(APP, replicas=5),
+            build_update_step(
                 APP,
                 template={
                     "metadata": {"annotations": {"kubectl.kubernetes.io/restartedAt": "now"}},
-                    "spec": pod("app"),
+                    "spec": build_pod_spec("app"),
                 },
             ),
         ),
     ),
-    Job(
+    DailyJob(
         "Install a database as a StatefulSet with claims",
-        (ACCOUNT, runs("StatefulSet", "app"), create("PersistentVolumeClaim", spec={})),
+        (
+            ACCOUNT,
+            build_workload_step("StatefulSet", "app"),
+            build_create_step("PersistentVolumeClaim", spec={}),
+        ),
     ),
-    Job(
+    DailyJob(
         "Migrate a database by a Job; run a CronJob at once",
-        (runs("Job"), runs("CronJob"), runs("Job", name="at-once")),
+        (
+            build_workload_step("Job"),
+            build_workload_step("CronJob"),
+            build_workload_step("Job", name="at-once"),
+        ),
     ),
-    Job(
+    DailyJob(
         "Run a throwaway pod, also where a service mesh adds its own container",
         (
-            runs("Pod"),
-            runs(
+            build_workload_step("Pod"),
+            build_workload_step(
                 "Pod",
                 name="meshed",
                 initContainers=[
@@ -232,16 +261,16 @@ JOBS: Final = (
             ),
         ),
     ),
-    Job(
+    DailyJob(
         "Debug a pod by exec and attach",
-        (connect("pods/exec", "app-1"), connect("pods/attach", "app-1")),
+        (build_connect_step("pods/exec", "app-1"), build_connect_step("pods/attach", "app-1")),
     ),
-    Job(
+    DailyJob(
         "Debug a pod by an ephemeral container (kubectl debug)",
         (
             replace(
-                change(
-                    runs("Pod"),
+                build_update_step(
+                    build_workload_step("Pod"),
                     ephemeralContainers=[
                         {"name": "d", "securityContext": {"capabilities": {"add": ["SYS_PTRACE"]}}}
                     ],
@@ -250,116 +279,123 @@ JOBS: Final = (
             ),
         ),
     ),
-    Job(
+    DailyJob(
         "Reach a pod by port-forward, Grafana too",
         (
-            connect("pods/portforward", "app-1"),
-            connect("pods/portforward", "grafana", "monitoring"),
+            build_connect_step("pods/portforward", "app-1"),
+            build_connect_step("pods/portforward", "grafana", "monitoring"),
         ),
     ),
-    Job(
+    DailyJob(
         "Install a GitLab runner, with its own Role for pods, exec and Secrets",
         (
-            create("ServiceAccount", "runner", "ci"),
-            role(
-                may(ALL, "pods pods/exec pods/attach secrets configmaps"),
+            build_create_step("ServiceAccount", "runner", "ci"),
+            build_role_step(
+                build_policy_rule(ALL, "pods pods/exec pods/attach secrets configmaps"),
                 name="runner",
                 within="ci",
             ),
-            bind("Role", "runner", "ci", to="runner"),
-            runs("Deployment", "runner", within="ci"),
+            build_binding_step("Role", "runner", "ci", to="runner"),
+            build_workload_step("Deployment", "runner", within="ci"),
         ),
     ),
-    Job(
+    DailyJob(
         "Install Vault or Patroni, whose pods label themselves",
         (
-            create("ServiceAccount", "vault", "vault"),
-            role(
-                may("get list watch update patch", "pods configmaps endpoints"),
+            build_create_step("ServiceAccount", "vault", "vault"),
+            build_role_step(
+                build_policy_rule("get list watch update patch", "pods configmaps endpoints"),
                 name="vault",
                 within="vault",
             ),
-            bind("Role", "vault", "vault", to="vault"),
-            runs("StatefulSet", "vault", within="vault"),
+            build_binding_step("Role", "vault", "vault", to="vault"),
+            build_workload_step("StatefulSet", "vault", within="vault"),
         ),
     ),
-    Job(
+    DailyJob(
         "Install Jenkins, whose chart has a Role that can delete PVCs",
         (
-            create("ServiceAccount", "jenkins", "ci"),
-            role(
-                may(ALL, "pods pods/exec persistentvolumeclaims"),
+            build_create_step("ServiceAccount", "jenkins", "ci"),
+            build_role_step(
+                build_policy_rule(ALL, "pods pods/exec persistentvolumeclaims"),
                 name="jenkins",
                 within="ci",
                 refused=True,
             ),
-            bind("Role", "jenkins", "ci", to="jenkins", refused=True),
-            runs("StatefulSet", "jenkins", within="ci", refused=True),
+            build_binding_step("Role", "jenkins", "ci", to="jenkins", refused=True),
+            build_workload_step("StatefulSet", "jenkins", within="ci", refused=True),
         ),
         person="installs it, or removes PVCs from that Role",
     ),
-    Job(
+    DailyJob(
         "Give a CI account the role `edit`, which can delete PVCs",
         (
-            create("ServiceAccount", "ci", "team"),
-            bind("ClusterRole", "edit", "team", to="ci", refused=True),
+            build_create_step("ServiceAccount", "ci", "team"),
+            build_binding_step("ClusterRole", "edit", "team", to="ci", refused=True),
         ),
         person="creates the binding",
     ),
-    Job(
+    DailyJob(
         "Give a team the role view; make it a namespace with quota and network policy",
         (
-            create("Namespace", "team"),
-            create("ResourceQuota", within="team", spec={"hard": {}}),
-            create("NetworkPolicy", within="team", spec={"podSelector": {}}),
-            bind("ClusterRole", "view", "team", to="team"),
+            build_create_step("Namespace", "team"),
+            build_create_step("ResourceQuota", within="team", spec={"hard": {}}),
+            build_create_step("NetworkPolicy", within="team", spec={"podSelector": {}}),
+            build_binding_step("ClusterRole", "view", "team", to="team"),
         ),
     ),
-    Job(
+    DailyJob(
         "Install kube-state-metrics, external-dns or another that reads the whole cluster",
         (
             ACCOUNT,
-            role(
-                may(READS, "pods nodes services secrets persistentvolumeclaims"),
-                may(READS, "ingresses", "networking.k8s.io"),
+            build_role_step(
+                build_policy_rule(READS, "pods nodes services secrets persistentvolumeclaims"),
+                build_policy_rule(READS, "ingresses", "networking.k8s.io"),
                 within="",
             ),
-            bind("ClusterRole", "app", "", home="shop"),
-            runs("Deployment", "app"),
+            build_binding_step("ClusterRole", "app", "", home="shop"),
+            build_workload_step("Deployment", "app"),
         ),
     ),
-    Job(
+    DailyJob(
         "Install Prometheus with permission for `nodes/metrics`",
         (
             ACCOUNT,
-            role(may(READS, "pods nodes nodes/metrics services endpoints"), within=""),
-            bind("ClusterRole", "app", "", home="shop"),
+            build_role_step(
+                build_policy_rule(READS, "pods nodes nodes/metrics services endpoints"), within=""
+            ),
+            build_binding_step("ClusterRole", "app", "", home="shop"),
             APP,
         ),
     ),
-    Job(
+    DailyJob(
         "Install Prometheus with permission for `nodes/proxy`",
-        (ACCOUNT, role(may(READS, "pods nodes nodes/proxy"), within="", refused=True)),
+        (
+            ACCOUNT,
+            build_role_step(
+                build_policy_rule(READS, "pods nodes nodes/proxy"), within="", refused=True
+            ),
+        ),
         person="installs it, or grants `nodes/metrics` instead",
     ),
-    Job(
+    DailyJob(
         "Install an ingress controller without an admission webhook of its own",
         (
             ACCOUNT,
-            role(
-                may(READS, "secrets services endpoints"),
-                may("update", "ingresses/status", "networking.k8s.io"),
+            build_role_step(
+                build_policy_rule(READS, "secrets services endpoints"),
+                build_policy_rule("update", "ingresses/status", "networking.k8s.io"),
                 within="",
             ),
-            bind("ClusterRole", "app", "", home="shop"),
+            build_binding_step("ClusterRole", "app", "", home="shop"),
             APP,
         ),
     ),
-    Job(
+    DailyJob(
         "Install a node exporter",
         (
             ACCOUNT,
-            runs(
+            build_workload_step(
                 "DaemonSet",
                 "app",
                 hostPID=True,
@@ -370,11 +406,11 @@ JOBS: Final = (
         ),
         person="installs it, because it can read all credentials on its node",
     ),
-    Job(
+    DailyJob(
         "Install a log collector",
         (
             ACCOUNT,
-            runs(
+            build_workload_step(
                 "DaemonSet",
                 "app",
                 volumes=[{"name": "log", "hostPath": {"path": "/var/log"}}],
@@ -383,61 +419,63 @@ JOBS: Final = (
         ),
         person="installs it, because it can read any file on its node through /var/log",
     ),
-    Job(
+    DailyJob(
         "Install an operator, such as cert-manager",
         (
-            create(
+            build_create_step(
                 "CustomResourceDefinition", "databases.example.com", spec={"group": "example.com"}
             ),
-            create("ServiceAccount", "operator", "ops"),
-            role(
-                may(ALL, "secrets pods"),
-                may(ALL, "statefulsets", "apps"),
+            build_create_step("ServiceAccount", "operator", "ops"),
+            build_role_step(
+                build_policy_rule(ALL, "secrets pods"),
+                build_policy_rule(ALL, "statefulsets", "apps"),
                 name="operator",
                 within="",
                 refused=True,
             ),
-            bind("ClusterRole", "operator", "", to="operator", home="ops", refused=True),
-            runs("Deployment", "operator", within="ops", refused=True),
+            build_binding_step(
+                "ClusterRole", "operator", "", to="operator", home="ops", refused=True
+            ),
+            build_workload_step("Deployment", "operator", within="ops", refused=True),
         ),
         person="installs its roles and its Deployment",
     ),
-    Job(
+    DailyJob(
         "Upgrade an operator",
         (
-            change(
+            build_update_step(
                 ARGO,
-                template={"spec": pod("argocd-application-controller", "argocd:2")},
+                template={"spec": build_pod_spec("argocd-application-controller", "argocd:2")},
                 refused=True,
             ),
         ),
         person="changes its image",
     ),
-    Job(
+    DailyJob(
         "Restart and scale an operator",
         (
-            change(ARGO, replicas=3),
-            change(
+            build_update_step(ARGO, replicas=3),
+            build_update_step(
                 ARGO,
                 template={
                     "metadata": {"annotations": {"kubectl.kubernetes.io/restartedAt": "now"}},
-                    "spec": pod("argocd-application-controller"),
+                    "spec": build_pod_spec("argocd-application-controller"),
                 },
             ),
         ),
     ),
-    Job(
+    DailyJob(
         "Use operators: a certificate, a database, a topic",
         (
-            create("Certificate", group="cert-manager.io", spec={"secretName": "tls"}),
-            create("Cluster", group="postgresql.cnpg.io", spec={"instances": 3}),
-            create("KafkaTopic", group="kafka.strimzi.io", spec={"partitions": 3}),
+            build_create_step("Certificate", group="cert-manager.io", spec={"secretName": "tls"}),
+            build_create_step("Cluster", group="postgresql.cnpg.io", spec={"instances": 3}),
+            build_create_step("KafkaTopic", group="kafka.strimzi.io", spec={"partitions": 3}),
         ),
     ),
-    Job(
+    DailyJob(
         "Create an Argo CD Application",
         (
-            create(
+            build_create_step(
                 "Application",
                 within="argocd",
                 group="argoproj.io",
@@ -447,22 +485,24 @@ JOBS: Final = (
         ),
         person="creates it, or merges it in Git",
     ),
-    Job(
+    DailyJob(
         "Start pipelines and rollouts (Tekton, Argo, Knative) under an ordinary account",
         (
-            create(
+            build_create_step(
                 "PipelineRun",
                 group="tekton.dev",
                 spec={"taskRunTemplate": {"serviceAccountName": "app"}},
             ),
-            create("Workflow", group="argoproj.io", spec={"serviceAccountName": "app"}),
-            create("Rollout", group="argoproj.io", spec={"template": {"spec": pod("app")}}),
+            build_create_step("Workflow", group="argoproj.io", spec={"serviceAccountName": "app"}),
+            build_create_step(
+                "Rollout", group="argoproj.io", spec={"template": {"spec": build_pod_spec("app")}}
+            ),
         ),
     ),
-    Job(
+    DailyJob(
         "Start a pipeline under a privileged ServiceAccount",
         (
-            create(
+            build_create_step(
                 "PipelineRun",
                 group="tekton.dev",
                 spec={"taskRunTemplate": {"serviceAccountName": "deployer"}},
@@ -471,13 +511,13 @@ JOBS: Final = (
         ),
         person="starts it, or adds the account to the agent's AgentIdentity",
     ),
-    Job(
+    DailyJob(
         "Issue a token of an ordinary account, for Vault or a dashboard",
         (
-            Step(
+            JobStep(
                 KIRO, "CREATE", "serviceaccounts/token", {"spec": {}}, namespace="shop", name="app"
             ),
-            create(
+            build_create_step(
                 "Secret",
                 "token",
                 type="kubernetes.io/service-account-token",
@@ -485,10 +525,10 @@ JOBS: Final = (
             ),
         ),
     ),
-    Job(
+    DailyJob(
         "Issue a token for a privileged ServiceAccount",
         (
-            Step(
+            JobStep(
                 KIRO,
                 "CREATE",
                 "serviceaccounts/token",
@@ -500,10 +540,10 @@ JOBS: Final = (
         ),
         person="issues it",
     ),
-    Job(
+    DailyJob(
         "Issue a client certificate for a colleague",
         (
-            create(
+            build_create_step(
                 "CertificateSigningRequest",
                 "bob",
                 spec={"signerName": "kubernetes.io/kube-apiserver-client"},
@@ -512,22 +552,22 @@ JOBS: Final = (
         ),
         person="requests and approves it",
     ),
-    Job(
+    DailyJob(
         "Change a setting of CoreDNS",
-        (create("ConfigMap", "coredns", "kube-system", data={"Corefile": "."}),),
+        (build_create_step("ConfigMap", "coredns", "kube-system", data={"Corefile": "."}),),
     ),
-    Job(
+    DailyJob(
         "Use `exec` in a pod of kube-system or of an operator",
         (
-            connect("pods/exec", "coredns-1", "kube-system", refused=True),
-            connect("pods/exec", "argocd-server-1", "argocd", refused=True),
+            build_connect_step("pods/exec", "coredns-1", "kube-system", refused=True),
+            build_connect_step("pods/exec", "argocd-server-1", "argocd", refused=True),
         ),
         person="approves it for an hour, or runs the command if the pod has Secrets or a privileged ServiceAccount",
     ),
-    Job(
+    DailyJob(
         "Debug a node (kubectl debug node/…)",
         (
-            runs(
+            build_workload_step(
                 "Pod",
                 hostPID=True,
                 hostNetwork=True,
@@ -537,20 +577,20 @@ JOBS: Final = (
         ),
         person="does it",
     ),
-    Job(
+    DailyJob(
         "Provide storage: a claim, a volume of a storage driver",
         (
-            create("PersistentVolumeClaim", spec={"storageClassName": "fast"}),
-            create(
+            build_create_step("PersistentVolumeClaim", spec={"storageClassName": "fast"}),
+            build_create_step(
                 "PersistentVolume",
                 spec={"csi": {"driver": "d"}, "persistentVolumeReclaimPolicy": "Retain"},
             ),
         ),
     ),
-    Job(
+    DailyJob(
         "Create a volume from a node's folder",
         (
-            create(
+            build_create_step(
                 "PersistentVolume",
                 spec={"hostPath": {"path": "/data"}, "persistentVolumeReclaimPolicy": "Retain"},
                 refused=True,

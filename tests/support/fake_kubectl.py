@@ -1,6 +1,7 @@
-"""The `Cluster` port of `kubectl countersign` in memory.
+"""An in-memory fake of the kubectl client that `kubectl countersign` uses.
 
-It differs from the real one: no field selectors but `a.b=c` and `a.b!=c`, no RBAC, no admission.
+Unlike real kubectl, it supports only the field selectors `a.b=c` and `a.b!=c`, and has no RBAC and
+no admission.
 """
 
 import io
@@ -13,30 +14,30 @@ import pytest
 
 from countersign.cli.kubectl import KubectlError
 from countersign.cli.terminal import Terminal
-from countersign.kube.document import Json, JsonObject, mapping, text
+from countersign.kube.document import Json, JsonObject, get_mapping, get_string
 
 CONTEXT = ("config", "view", "--minify", "--flatten", "--raw")
 
 
-def install(folder: Path, monkeypatch: pytest.MonkeyPatch, script: str) -> None:
-    """A program `kubectl`, for what starts one."""
+def install_kubectl_script(folder: Path, monkeypatch: pytest.MonkeyPatch, script: str) -> None:
+    """Puts a shell script named `kubectl` on the PATH, for code that runs kubectl as a subprocess."""
     (folder / "kubectl").write_text(f"#!/bin/sh\n{script}\n")
     (folder / "kubectl").chmod(0o755)
     monkeypatch.setenv("PATH", f"{folder}:/usr/bin:/bin")
 
 
-class Screen(io.StringIO):
-    """A terminal's screen or keyboard."""
+class FakeTty(io.StringIO):
+    """An in-memory stream that claims to be a terminal, for input or output."""
 
     def isatty(self) -> bool:
         return True
 
 
 class FakeKubectl:
-    """With the terminal of the person who uses it.
+    """A fake kubectl, together with its user's terminal.
 
-    `username` is what `kubectl auth whoami` says, `agent` what it says with an agent's own login.
-    Whatever else is asked for has to be in `answers`, by its arguments.
+    `username` is what `kubectl auth whoami` returns, and `agent` is what it returns with an agent's
+    credentials. Any other command must have an entry in `answers`, keyed by its arguments.
     """
 
     def __init__(self, *objects, username="bob@example.com", answers=None):
@@ -46,17 +47,17 @@ class FakeKubectl:
             CONTEXT: {"current-context": "prod-eu-1"},
             **(answers or {}),
         }
-        self.screen: io.StringIO = Screen()
+        self.screen: io.StringIO = FakeTty()
         self.objects: dict[tuple[str, str, str], Json] = {}
         self.written: list[tuple[str, Json]] = []
         for each in objects:
             self.put(each)
 
-    def typing(self, *lines: str) -> Terminal:
-        return Terminal(self.screen, Screen("".join(f"{line}\n" for line in lines)))
+    def build_interactive_terminal(self, *lines: str) -> Terminal:
+        return Terminal(self.screen, FakeTty("".join(f"{line}\n" for line in lines)))
 
-    def printing(self) -> Terminal:
-        """Into a file."""
+    def build_redirected_terminal(self) -> Terminal:
+        """Returns a terminal whose output is redirected to a file."""
         self.screen = io.StringIO()
         return Terminal(self.screen)
 
@@ -65,9 +66,9 @@ class FakeKubectl:
         return self.screen.getvalue()
 
     def put(self, document: JsonObject) -> None:
-        self.objects[self._key(document)] = deepcopy(dict(document))
+        self.objects[self._build_object_key(document)] = deepcopy(dict(document))
 
-    def read(self, *arguments: str) -> Any:
+    def run_json(self, *arguments: str) -> Any:
         if arguments in self.answers:
             return self._answer(arguments)
         match arguments:
@@ -81,8 +82,8 @@ class FakeKubectl:
             case _:
                 raise AssertionError(f"kubectl {' '.join(arguments)}: the fake has no answer")
 
-    def write(self, verb: str, document: JsonObject, *arguments: str) -> Any:
-        key = self._key(document)
+    def send_manifest(self, verb: str, document: JsonObject, *arguments: str) -> Any:
+        key = self._build_object_key(document)
         if verb == "create" and key in self.objects:
             raise KubectlError(
                 f'{key[0]} "{key[2]}" already exists', "Error from server (AlreadyExists): …"
@@ -92,7 +93,7 @@ class FakeKubectl:
             self.put(document)
         return deepcopy(dict(document))
 
-    def text(self, *arguments: str) -> str:
+    def run_text(self, *arguments: str) -> str:
         if arguments not in self.answers and arguments[0] == "wait":
             return "condition met"
         if (
@@ -105,16 +106,16 @@ class FakeKubectl:
             raise AssertionError(f"kubectl {' '.join(arguments)}: the fake has no answer")
         return str(self._answer(arguments))
 
-    def show(self, *arguments: str) -> None:
-        self.screen.write(self.text(*arguments))
+    def run_streaming(self, *arguments: str) -> None:
+        self.screen.write(self.run_text(*arguments))
 
-    def kubeconfigs(self) -> list[str]:
+    def list_kubeconfig_files(self) -> list[str]:
         return []
 
-    def logged_in_by(self, _kubeconfig: str, _left_out: Collection[str] = ()) -> "FakeKubectl":
+    def with_kubeconfig(self, _kubeconfig: str, _left_out: Collection[str] = ()) -> "FakeKubectl":
         return FakeKubectl(username=self.agent)
 
-    def unattended(self) -> "FakeKubectl":
+    def without_stdin(self) -> "FakeKubectl":
         return self
 
     def _answer(self, arguments: tuple[str, ...]) -> Any:
@@ -149,21 +150,21 @@ class FakeKubectl:
             for (kind, place, _), each in self.objects.items()
             if kind == resource
             and namespace in ("", place)
-            and all(_selects(part, each) for part in wanted)
+            and all(_matches_field_selector(part, each) for part in wanted)
         ]
         return {"kind": "List", "items": deepcopy(chosen)}
 
     @staticmethod
-    def _key(document: JsonObject) -> tuple[str, str, str]:
-        kind = text(document, "kind").lower()
+    def _build_object_key(document: JsonObject) -> tuple[str, str, str]:
+        kind = get_string(document, "kind").lower()
         plural = kind[:-1] + "ies" if kind.endswith("y") else kind + "s"
         return (
             plural,
-            text(mapping(document, "metadata"), "namespace"),
-            text(document, "metadata", "name"),
+            get_string(get_mapping(document, "metadata"), "namespace"),
+            get_string(document, "metadata", "name"),
         )
 
 
-def _selects(selector: str, document: Json) -> bool:
+def _matches_field_selector(selector: str, document: Json) -> bool:
     path, _, value = selector.partition("=")
-    return (text(document, *path.removesuffix("!").split(".")) == value) != path.endswith("!")
+    return (get_string(document, *path.removesuffix("!").split(".")) == value) != path.endswith("!")

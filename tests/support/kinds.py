@@ -1,4 +1,4 @@
-"""What the kinds of the world are called, and where they lie."""
+"""The kinds, API versions and URL paths of the resources in the fake cluster."""
 
 from typing import Any, TypeAlias
 
@@ -40,7 +40,7 @@ VERSIONS = {
 Json: TypeAlias = dict[str, Any]
 
 
-def path_of(plural: str, name: str = "", *, namespace: str = "") -> str:
+def build_api_path(plural: str, name: str = "", *, namespace: str = "") -> str:
     version = VERSIONS.get(plural, "v1")
     root = f"/apis/{version}" if "/" in version else f"/api/{version}"
     return (
@@ -51,5 +51,5 @@ def path_of(plural: str, name: str = "", *, namespace: str = "") -> str:
     )
 
 
-def head(plural: str) -> Json:
+def build_type_meta(plural: str) -> Json:
     return {"apiVersion": VERSIONS.get(plural, "v1"), "kind": KINDS.get(plural, "Thing")}

@@ -1,12 +1,12 @@
-"""A decision log in memory.
+"""An in-memory decision log.
 
-It differs from the real one in that it can be told to fail, and never blocks.
+Unlike the real one, it never blocks, and tests can make it fail.
 """
 
 import errno
 from collections.abc import Mapping
 
-from countersign.decision_log.record import Link, start
+from countersign.decision_log.record import ChainHead, build_start_record
 from countersign.kube.api import Clock
 
 
@@ -14,8 +14,8 @@ class MemoryDecisionLog:
     def __init__(self, *, replica: str, clock: Clock) -> None:
         self.lines: list[str] = []
         self.broken = False
-        self._link = Link(replica=replica, process="memory")
-        self.append(start(now=clock.now(), version="0"))
+        self._link = ChainHead(replica=replica, process="memory")
+        self.append(build_start_record(now=clock.now(), version="0"))
 
     @property
     def position(self) -> str:

@@ -1,16 +1,18 @@
-"""What Prometheus reads from a process."""
+"""Parses the Prometheus metrics that a process exposes."""
 
 import re
 from typing import Protocol
 
 
 class Metrics(Protocol):
-    def exposition(self) -> tuple[bytes, str]: ...
+    def render_metrics(self) -> tuple[bytes, str]: ...
 
 
-def shown(metrics: Metrics) -> dict[str, float]:
-    """Each sample by its name and labels, as it stands on the page."""
-    text, content_type = metrics.exposition()
+def read_metric_samples(metrics: Metrics) -> dict[str, float]:
+    """Returns each sample's value, keyed by its name and labels as they appear in the exposition
+    text.
+    """
+    text, content_type = metrics.render_metrics()
     assert content_type.startswith("text/plain")
     return {
         name: float(value)

@@ -1,4 +1,6 @@
-"""Notifications over a world in memory, and real servers on loopback that take them."""
+"""Runs the notification reconcilers on an in-memory cluster, and provides real SMTP and HTTP
+servers on loopback that receive notifications.
+"""
 
 import json
 import socketserver
@@ -15,49 +17,49 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
 
-from countersign.features.notifications.address_changes import AddressChanges
-from countersign.features.notifications.change_requests import PeopleTold
-from countersign.features.notifications.known_addresses import KnownAddresses
+from countersign.features.notifications.address_changes import AddressChangeReconciler
+from countersign.features.notifications.change_requests import RequestNotificationReconciler
+from countersign.features.notifications.known_addresses import KnownAddressStore
 from countersign.features.notifications.outbox import Outbox
-from countersign.features.notifications.signatures import SignaturesTold
+from countersign.features.notifications.signatures import ApprovalNotificationReconciler
 from countersign.kube.owner import ChartRole
-from countersign.operator.reports import News
-from tests.support.operator import ROLE, Operator
-from tests.support.world import World
+from countersign.operator.reports import Notification
+from tests.support.operator import ROLE, OperatorHarness
+from tests.support.world import InMemoryCluster
 
 
-class AtOnce(Executor):
-    """Runs what it is given before it returns."""
+class InlineExecutor(Executor):
+    """An executor that runs each function synchronously in `submit`."""
 
     def submit(self, fn: Callable[..., Any], /, *args: Any, **kwargs: Any) -> "Future[Any]":
         future = Future[Any]()
         try:
             future.set_result(fn(*args, **kwargs))
-        except Exception as error:  # noqa: BLE001  # as the real ones do
+        except Exception as error:  # noqa: BLE001  # real executors also catch every exception
             future.set_exception(error)
         return future
 
 
 @dataclass
-class MemoryPost:
-    """The `Post` port: keeps what is sent. `broken` URLs take nothing."""
+class FakeNotificationSender:
+    """A NotificationSender that records what is sent. Sending to a URL in `broken` fails."""
 
-    sent: list[tuple[str, News]] = field(default_factory=list)
+    sent: list[tuple[str, Notification]] = field(default_factory=list)
     broken: set[str] = field(default_factory=set)
     attempts: int = 0
 
-    def fault(self, url: str) -> str:
+    def check_url(self, url: str) -> str:
         return "" if "://" in url else "is no address"
 
-    def send(self, url: str, news: News) -> str:
+    def send(self, url: str, notification: Notification) -> str:
         self.attempts += 1
         if url in self.broken:
             return "no answer"
-        self.sent.append((url, news))
+        self.sent.append((url, notification))
         return ""
 
-    def take(self) -> dict[str, str]:
-        """What each URL got since the last time."""
+    def take_sent_messages(self) -> dict[str, str]:
+        """Returns what each URL received since the last call."""
         found: dict[str, str] = {}
         for url, news in self.sent:
             found[url] = found.get(url, "") + f"{news.title}\n{news.text}\n"
@@ -65,30 +67,36 @@ class MemoryPost:
         return found
 
 
-class Notifying:
-    """The operator's part that tells people.
+class NotificationHarness:
+    """The operator's notification components.
 
-    Another one over the same world is the same after a restart.
+    A second instance on the same fake cluster simulates a restart.
     """
 
-    def __init__(self, world: World, folder: Path, post: MemoryPost) -> None:
+    def __init__(self, world: InMemoryCluster, folder: Path, post: FakeNotificationSender) -> None:
         if ROLE not in world.objects:
             world.put(ROLE, {})
-        self.operator, self.folder, self.post = Operator(world), folder, post
+        self.operator, self.folder, self.post = OperatorHarness(world), folder, post
         api, clock, metrics = self.operator.api, self.operator.clock, self.operator.metrics
-        outbox = Outbox(post, AtOnce(), metrics)
-        known = KnownAddresses(api, ChartRole(api), namespace="countersign")
-        self.addresses = AddressChanges(
+        outbox = Outbox(post, InlineExecutor(), metrics)
+        known = KnownAddressStore(api, ChartRole(api), namespace="countersign")
+        self.addresses = AddressChangeReconciler(
             clock, post, outbox, known, self.operator.notices, metrics, folder=folder
         )
         self.signatures, self.approvals = (
-            SignaturesTold(clock, self.operator.statuses, outbox, lambda: self.addresses.book),
+            ApprovalNotificationReconciler(
+                clock, self.operator.statuses, outbox, lambda: self.addresses.recipients
+            ),
             set[str](),
         )
-        self.told = PeopleTold(clock, self.operator.statuses, outbox, lambda: self.addresses.book)
+        self.told = RequestNotificationReconciler(
+            clock, self.operator.statuses, outbox, lambda: self.addresses.recipients
+        )
 
-    def write(self, **entries: str) -> None:
-        """The Secret of addresses as the kubelet mounts it. An empty entry is removed."""
+    def write_addresses(self, **entries: str) -> None:
+        """Writes the files of the address Secret as the kubelet mounts them. An empty value removes
+        the entry.
+        """
         for name, text in entries.items():
             if text:
                 (self.folder / name).write_text(text)
@@ -96,51 +104,55 @@ class Notifying:
                 (self.folder / name).unlink()
 
     def run(self, seconds: int = 60, *, every: int = 5) -> dict[str, str]:
-        """Rounds `every` few seconds. What each URL got."""
+        """Reconciles every `every` seconds for `seconds` seconds, and returns what each URL
+        received.
+        """
         for _ in range(0, seconds, every):
             self.operator.clock.forward(timedelta(seconds=every))
-            for document in self.operator.world.listed("changerequests"):
-                self.told.observe("MODIFIED", document)
-            for document in self.operator.world.listed("approvals"):
+            for document in self.operator.world.list_objects("changerequests"):
+                self.told.handle_request_event("MODIFIED", document)
+            for document in self.operator.world.list_objects("approvals"):
                 is_new = document["metadata"]["name"] not in self.approvals
                 self.approvals.add(document["metadata"]["name"])
-                self.signatures.observe("ADDED" if is_new else "MODIFIED", document)
+                self.signatures.handle_approval_event("ADDED" if is_new else "MODIFIED", document)
             for service in (self.operator.lifecycle, self.addresses, self.signatures, self.told):
-                self.operator.look(service)
-        return self.post.take()
+                self.operator.reconcile_once(service)
+        return self.post.take_sent_messages()
 
 
-class _Mail(socketserver.StreamRequestHandler):
-    """As much of SMTP (RFC 5321) as a client needs that neither logs in nor encrypts."""
+class _SmtpHandler(socketserver.StreamRequestHandler):
+    """Implements enough of SMTP (RFC 5321) for a client that uses neither authentication nor TLS."""
 
     def handle(self) -> None:
-        self._say("220 localhost")
+        self._send_reply("220 localhost")
         while line := self.rfile.readline():
             verb = line[:4].upper()
             if verb == b"DATA":
-                self._say("354 go on")
+                self._send_reply("354 go on")
                 lines = list(iter(self.rfile.readline, b".\r\n"))
                 text = b"".join(line.removeprefix(b".") for line in lines)
                 self.server.received.append(message_from_bytes(text, policy=policy.default))
-            self._say("221 bye" if verb == b"QUIT" else "250 fine")
+            self._send_reply("221 bye" if verb == b"QUIT" else "250 fine")
 
-    def _say(self, reply: str) -> None:
+    def _send_reply(self, reply: str) -> None:
         self.wfile.write(f"{reply}\r\n".encode())
 
 
 @contextmanager
-def mail_server() -> Iterator[tuple[int, list[EmailMessage]]]:
-    """Its port, and the mail that it has taken."""
+def run_mail_server() -> Iterator[tuple[int, list[EmailMessage]]]:
+    """Yields the server's port, and the list of mails that it has received."""
     received: list[EmailMessage] = []
-    with socketserver.ThreadingTCPServer(("127.0.0.1", 0), _Mail) as server:
+    with socketserver.ThreadingTCPServer(("127.0.0.1", 0), _SmtpHandler) as server:
         server.received = received
-        with _served(server):
+        with _serve_in_thread(server):
             yield server.server_address[1], received
 
 
 @contextmanager
-def http_server(status: int = 200) -> Iterator[tuple[int, list[tuple[str, Any]]]]:
-    """Its port, and the path and JSON of each POST that it has answered with `status`."""
+def run_http_server(status: int = 200) -> Iterator[tuple[int, list[tuple[str, Any]]]]:
+    """Yields the server's port, and the path and JSON body of each POST that it has answered with
+    `status`.
+    """
     received: list[tuple[str, Any]] = []
 
     class Hook(BaseHTTPRequestHandler):
@@ -153,18 +165,18 @@ def http_server(status: int = 200) -> Iterator[tuple[int, list[tuple[str, Any]]]
             self.end_headers()
 
         def do_CONNECT(self) -> None:
-            """As a proxy that lets nobody through."""
+            """Acts as a proxy that rejects every connection."""
             received.append((self.path, None))
             self.send_error(HTTPStatus.FORBIDDEN)
 
         def log_message(self, *_: Any) -> None: ...
 
-    with ThreadingHTTPServer(("127.0.0.1", 0), Hook) as server, _served(server):
+    with ThreadingHTTPServer(("127.0.0.1", 0), Hook) as server, _serve_in_thread(server):
         yield server.server_address[1], received
 
 
 @contextmanager
-def _served(server: socketserver.BaseServer) -> Iterator[None]:
+def _serve_in_thread(server: socketserver.BaseServer) -> Iterator[None]:
     thread = threading.Thread(target=server.serve_forever, kwargs={"poll_interval": 0.01})
     thread.start()
     try:

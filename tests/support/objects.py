@@ -1,5 +1,5 @@
-"""Objects of the core for tests: the story of kiro, who is run by alice, and of bob and carol, who
-may sign.
+"""Builders of domain objects for tests. The agent kiro is sponsored by alice, and bob and carol are
+reviewers.
 """
 
 from dataclasses import replace
@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 from functools import cache
 from typing import Any
 
-from countersign.api.digests import digest_deleted
+from countersign.api.digests import compute_deletion_digest
 from countersign.api.outcomes import ReviewerVerdict
 from countersign.api.types import (
     AgentIdentity,
@@ -28,11 +28,11 @@ from countersign.api.types import (
     SubjectKind,
     Target,
 )
-from countersign.decision.queues import Queues
+from countersign.decision.queues import RequestQueues
 from countersign.decision.request import UserInfo
 from countersign.decision.snapshot import Snapshot
 from countersign.signatures.ssh_signature import APPROVE, REJECT
-from countersign.signatures.statement import act_of, render
+from countersign.signatures.statement import compute_act_digest, render_statement
 from tests.support.signing import Key, SoftwareKey
 
 NOW = datetime(2026, 11, 22, 12, 0, 0, tzinfo=UTC)
@@ -43,33 +43,35 @@ KIRO = "system:serviceaccount:agents:kiro"
 
 
 @cache
-def key_of(name: str) -> SoftwareKey:
-    return SoftwareKey.of(name)
+def get_software_key(name: str) -> SoftwareKey:
+    return SoftwareKey.from_seed(name)
 
 
-def user(username: str, *groups: str, **extra: tuple[str, ...]) -> UserInfo:
+def build_user_info(username: str, *groups: str, **extra: tuple[str, ...]) -> UserInfo:
     return UserInfo(username, groups=frozenset(groups), extra=extra)
 
 
-def account(namespace: str, name: str) -> Subject:
+def build_account_subject(namespace: str, name: str) -> Subject:
     return Subject(SubjectKind.SERVICE_ACCOUNT, name, namespace)
 
 
-def identity(
+def build_identity(
     name: str = "kiro", *subjects: Subject, sponsors: tuple[str, ...] = ("alice",), **fields: Any
 ) -> AgentIdentity:
-    return AgentIdentity(Meta(name), subjects or (account("agents", name),), sponsors, **fields)
+    return AgentIdentity(
+        Meta(name), subjects or (build_account_subject("agents", name),), sponsors, **fields
+    )
 
 
-def person(
+def build_person(
     name: str,
     *,
     teams: tuple[str, ...] = (),
     usernames: tuple[str, ...] = (),
     keys: tuple[Key, ...] | None = None,
 ) -> Reviewer:
-    """A reviewer with the key of that name, if not told otherwise."""
-    held = (key_of(name),) if keys is None else keys
+    """Builds a Reviewer. By default it has the software key for that name."""
+    held = (get_software_key(name),) if keys is None else keys
     return Reviewer(
         Meta(name),
         usernames or (f"{name}@example.com",),
@@ -78,10 +80,12 @@ def person(
     )
 
 
-def environment(
+def build_environment(
     name: str = "default", protect_from: ProtectFrom = ProtectFrom.AGENTS, **fields: Any
 ) -> ProtectedEnvironment:
-    """`required`, `teams`, `hardware_keys_only` and `use_within` go into its approval rules."""
+    """`required`, `teams`, `hardware_keys_only` and `use_within` go into the environment's approval
+    rules.
+    """
     rules = {
         rule: fields.pop(rule)
         for rule in ("required", "teams", "hardware_keys_only", "use_within")
@@ -92,9 +96,9 @@ def environment(
     )
 
 
-def change_request(**fields: Any) -> ChangeRequest:
-    """The deletion of the namespace payments by kiro, round 1, opened at NOW; the statement and the
-    name are made to fit.
+def build_change_request(**fields: Any) -> ChangeRequest:
+    """By default, builds round 1 of kiro's request to delete the namespace `payments`, created at
+    NOW. The statement and the name are derived to match.
     """
     draft = ChangeRequest(
         meta=Meta("delete-namespace-payments-00000000", created=NOW),
@@ -116,10 +120,10 @@ def change_request(**fields: Any) -> ChangeRequest:
         expires_at=NOW + 24 * HOUR,
     )
     draft = replace(draft, **fields)
-    return draft if "statement" in fields else replace(draft, statement=render(draft))
+    return draft if "statement" in fields else replace(draft, statement=render_statement(draft))
 
 
-def approval(
+def build_approval(
     request: ChangeRequest,
     by: str = "bob",
     *,
@@ -130,38 +134,38 @@ def approval(
     text: str | bytes | None = None,
     namespace: str | None = None,
 ) -> Approval:
-    """A signature by a person's own key, if not told otherwise.
+    """Builds an Approval that is signed with the reviewer's own key by default.
 
-    `text` and `namespace` are what is signed in place of what should be.
+    `text` and `namespace` override the message and the SSHSIG namespace that are signed.
     """
     signed_as = namespace or (APPROVE if verdict is ReviewerVerdict.APPROVE else REJECT)
-    message = render(request) if text is None else text
+    message = render_statement(request) if text is None else text
     return Approval(
         Meta(name or f"{request.meta.name}-{by}", created=at),
         request.meta.name,
         by,
         verdict,
         "",
-        (key or key_of(by)).sign(
+        (key or get_software_key(by)).sign(
             message if isinstance(message, bytes) else message.encode(), signed_as
         ),
     )
 
 
-def namespace(name: str, labels: dict[str, str] | None = None, *, uid: str = "") -> Namespace:
+def build_namespace(name: str, labels: dict[str, str] | None = None, *, uid: str = "") -> Namespace:
     return Namespace(
         Meta(name, uid=uid or f"uid-of-{name}"),
         labels or {},
         {},
-        digest_deleted({"spec": {"finalizers": ["kubernetes"]}}),
+        compute_deletion_digest({"spec": {"finalizers": ["kubernetes"]}}),
     )
 
 
-def snapshot(*objects: object, cluster: Cluster = CLUSTER) -> Snapshot:
-    """A snapshot of these objects, indexed.
+def build_snapshot(*objects: object, cluster: Cluster = CLUSTER) -> Snapshot:
+    """Builds an indexed snapshot of these objects.
 
-    Without people, identities or environments of their own: kiro, alice, bob, carol, dave and
-    `default`.
+    If no identities, reviewers or environments are given, it contains kiro, alice, bob, carol, dave
+    and `default`.
     """
     kinds: dict[type, dict[str, Any]] = {
         kind: {}
@@ -177,14 +181,14 @@ def snapshot(*objects: object, cluster: Cluster = CLUSTER) -> Snapshot:
     for each in objects:
         kinds[type(each)][each.meta.name] = each
     if not kinds[AgentIdentity]:
-        kinds[AgentIdentity] = {"kiro": identity()}
+        kinds[AgentIdentity] = {"kiro": build_identity()}
     if not kinds[Reviewer]:
-        kinds[Reviewer] = {name: person(name) for name in ("alice", "bob", "carol", "dave")}
+        kinds[Reviewer] = {name: build_person(name) for name in ("alice", "bob", "carol", "dave")}
     if not kinds[ProtectedEnvironment]:
-        kinds[ProtectedEnvironment] = {"default": environment()}
+        kinds[ProtectedEnvironment] = {"default": build_environment()}
     rounds: dict[str, list[ChangeRequest]] = {}
     for request in kinds[ChangeRequest].values():
-        rounds.setdefault(act_of(request), []).append(request)
+        rounds.setdefault(compute_act_digest(request), []).append(request)
     signed: dict[str, list[Approval]] = {}
     for each in kinds[Approval].values():
         signed.setdefault(each.change_request, []).append(each)
@@ -196,6 +200,6 @@ def snapshot(*objects: object, cluster: Cluster = CLUSTER) -> Snapshot:
         requests=kinds[ChangeRequest],
         rounds=rounds,
         approvals=signed,
-        queues=Queues(kinds[ChangeRequest].values()),
+        queues=RequestQueues(kinds[ChangeRequest].values()),
         namespaces=kinds[Namespace],
     )

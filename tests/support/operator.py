@@ -12,38 +12,38 @@ from countersign.api.types import AgentIdentity, ProtectedEnvironment, Reviewer
 from countersign.app import operator_wiring
 from countersign.app.features import list_hooks
 from countersign.decision.snapshot import Snapshot
-from countersign.features.undo.history.health import StoreHealth
-from countersign.features.undo.history.pruner import Room
-from countersign.features.undo.history.webhook_reconciler import Shown
+from countersign.features.undo.history.health import HistoryHealthReconciler
+from countersign.features.undo.history.pruner import HistoryPruneReconciler
+from countersign.features.undo.history.webhook_reconciler import HistoryWebhookReconciler
 from countersign.features.undo.volumes.inventory import LossReporter
-from countersign.features.undo.volumes.reconciler import KeptDeletions
+from countersign.features.undo.volumes.reconciler import RetentionReconciler
 from countersign.kube.api import ApiError
 from countersign.kube.document import JsonObject
-from countersign.kube.errors import UnableError
-from countersign.operator.break_glass import GlassWatch
-from countersign.operator.change_request.reconciler import Lifecycle
+from countersign.kube.errors import CannotDecideError
+from countersign.operator.break_glass import BreakGlassReconciler
+from countersign.operator.change_request.reconciler import ChangeRequestReconciler
 from countersign.operator.context import OperatorContext
 from countersign.operator.extension import OperatorExtension
-from countersign.operator.protection.drift import Drift
-from countersign.operator.protection.lockdown import Tampering
-from countersign.operator.reports import News
+from countersign.operator.protection.drift import ProtectionDriftReconciler
+from countersign.operator.protection.lockdown import LockdownReconciler
+from countersign.operator.reports import Notification
 from tests.support.memory_log import MemoryDecisionLog
-from tests.support.replicas import at_once
+from tests.support.replicas import run_sync
 from tests.support.settings import make_settings
-from tests.support.world import OURS, HandClock, Json, Memory, MemoryApi, World
+from tests.support.world import OURS, FreezableCache, InMemoryCluster, Json, ManualClock, MemoryApi
 
 ROLE = "/apis/rbac.authorization.k8s.io/v1/clusterroles/countersign-operator"
-"""While it is there, Countersign is installed."""
+"""Countersign counts as installed while this ClusterRole exists."""
 
 
 @dataclass
-class HandWatches:
-    """Tells what has happened in the world when it is told to.
+class ManualWatches:
+    """Fake watches that deliver the cluster's events only when the test asks.
 
-    `check` fails while `unheard` says why.
+    While `unheard` is set, `check` fails with it as the reason.
     """
 
-    world: World = field(default_factory=World)
+    world: InMemoryCluster = field(default_factory=InMemoryCluster)
     unheard: str = ""
     faults: dict[str, str] = field(default_factory=dict)
     listeners: defaultdict[str, list[Callable[[str, JsonObject], None]]] = field(
@@ -51,29 +51,33 @@ class HandWatches:
     )
     _heard: int = 0
 
-    def follow(self, path: str, listener: Callable[[str, JsonObject], None], **_: object) -> None:
+    def add_listener(
+        self, path: str, listener: Callable[[str, JsonObject], None], **_: object
+    ) -> None:
         self.listeners[path].append(listener)
 
-    def check(self, paths: Collection[str]) -> None:  # noqa: ARG002  # as the port says
+    def check(self, paths: Collection[str]) -> None:  # noqa: ARG002  # the Protocol requires this parameter
         if self.unheard:
-            raise UnableError(self.unheard)
+            raise CannotDecideError(self.unheard)
 
-    def tell(self, path: str, event: str, document: JsonObject) -> None:
+    def deliver_event(self, path: str, event: str, document: JsonObject) -> None:
         for listener in self.listeners[path]:
             listener(event, document)
 
-    def tell_all(self) -> None:
+    def deliver_pending_events(self) -> None:
         since, self._heard = self._heard, len(self.world.events)
         for event, plural, document in self.world.events[since:]:
             for path in [path for path in self.listeners if path.rpartition("/")[2] == plural]:
-                self.tell(path, event, document)
+                self.deliver_event(path, event, document)
 
 
 @dataclass
-class Kept:
-    """The guards, the certificate and the authorizer's files at once.
+class FakeProtectionWriters:
+    """One fake for the writers of the admission objects, the certificate and the authorizer's
+    files.
 
-    `broken` names what fails; a `bundle` of None: Countersign is being uninstalled.
+    `broken` names the part that fails. A `bundle` of None means that Countersign is being
+    uninstalled.
     """
 
     bundle: bytes | None = b"BUNDLE"
@@ -85,15 +89,15 @@ class Kept:
     ] = field(default_factory=list)
     files: list[tuple[Sequence[AgentIdentity], bytes]] = field(default_factory=list)
 
-    async def ensure(self) -> bytes | None:
+    async def ensure_ca_bundle(self) -> bytes | None:
         if self.broken == "certificate":
             raise ApiError(500, "no certificate")
         return self.bundle
 
-    def loading(self) -> float:
+    def get_seconds_until_loaded(self) -> float:
         return self.seconds
 
-    async def maintain(self, identities: Sequence[AgentIdentity], *rest: Any) -> Any:
+    async def apply_admission_objects(self, identities: Sequence[AgentIdentity], *rest: Any) -> Any:
         if len(rest) == 1:
             if self.broken == "files":
                 raise ApiError(500, "no files")
@@ -103,7 +107,7 @@ class Kept:
         return self.left_out
 
 
-class Operator:
+class OperatorHarness:
     """One process. Another one over the same world is the same after a restart.
 
     `settings` change the product's defaults. Faked are the watches, the incident numbers, the
@@ -111,9 +115,9 @@ class Operator:
     history's webhook (`follows`).
     """
 
-    def __init__(self, world: World, **settings: Any) -> None:
-        self.world, self.api, self.clock = world, MemoryApi(world=world), HandClock(world)
-        self.watches, self.memory = HandWatches(world), Memory(world)
+    def __init__(self, world: InMemoryCluster, **settings: Any) -> None:
+        self.world, self.api, self.clock = world, MemoryApi(world=world), ManualClock(world)
+        self.watches, self.memory = ManualWatches(world), FreezableCache(world)
         self.log = MemoryDecisionLog(replica="operator", clock=self.clock)
         self.context = context = OperatorContext(
             make_settings(**{"history_mib": 1, **settings}),
@@ -127,10 +131,10 @@ class Operator:
         self.notices, self.rights = context.notices, context.rbac
         self._told = len(world.events)
         for plural in OURS:
-            for document in world.listed(plural):
-                self.statuses.observe(plural, "ADDED", document)
-        self.news: list[News] = []
-        self.kept = Kept()
+            for document in world.list_objects(plural):
+                self.statuses.handle_watch_event(plural, "ADDED", document)
+        self.news: list[Notification] = []
+        self.kept = FakeProtectionWriters()
         self.follows: Callable[[str], bool] = lambda _: True
         self.wire(context)
 
@@ -141,28 +145,33 @@ class Operator:
             context, [*list_hooks("operator"), lambda *_: collector]
         )
         by_type = {type(each): each for loop in parts.loops for each in loop._reconcilers}
-        self.drift, self.glass = by_type[Drift], by_type[GlassWatch]
-        self.lifecycle, self.keeping = by_type[Lifecycle], by_type[KeptDeletions]
-        self.room, self.health = by_type[Room], by_type[StoreHealth]
-        self.losses, self.shown = by_type[LossReporter], by_type[Shown]
-        self.tampering, self.outage = by_type[Tampering], parts.outage
+        self.drift, self.glass = by_type[ProtectionDriftReconciler], by_type[BreakGlassReconciler]
+        self.lifecycle, self.keeping = (
+            by_type[ChangeRequestReconciler],
+            by_type[RetentionReconciler],
+        )
+        self.room, self.health = by_type[HistoryPruneReconciler], by_type[HistoryHealthReconciler]
+        self.losses, self.shown = by_type[LossReporter], by_type[HistoryWebhookReconciler]
+        self.tampering, self.outage = by_type[LockdownReconciler], parts.outage
         incidents = count()
-        self.tampering._number = lambda: f"incident-{next(incidents)}"
+        self.tampering._new_incident_id = lambda: f"incident-{next(incidents)}"
         [self.postures] = [each.task.__self__ for each in parts.extensions if each.task]
-        self.protection = operator_wiring._protection(
+        self.protection = operator_wiring._build_protection_reconciler(
             context, self.kept, self.kept, self.outage, self.kept
         )
         self.keeping._history = replace(
             self.keeping._history,
-            follows=lambda name: self.follows(name),  # noqa: PLW0108  # tests replace it
+            covers_deletion=lambda name: self.follows(name),  # noqa: PLW0108  # tests replace it
         )
 
-    def look(self, service: Any, snapshot: Snapshot | None = None) -> Any:
-        """One round of one service. `snapshot`: where its memory is not what there is."""
-        return at_once(service.reconcile(snapshot or self.world.snapshot()))
+    def reconcile_once(self, reconciler: Any, snapshot: Snapshot | None = None) -> Any:
+        """Runs one reconciler once. Pass `snapshot` to simulate a cache that differs from the
+        cluster.
+        """
+        return run_sync(reconciler.reconcile(snapshot or self.world.snapshot()))
 
-    def told(self) -> list[Json]:
-        """The Events since the last time that one asked."""
+    def take_new_events(self) -> list[Json]:
+        """Returns the Events that were created since the last call."""
         since, self._told = self._told, len(self.world.events)
         return [
             document

@@ -1,4 +1,4 @@
-"""Serving certificates for tests: a small authority, and pairs for 127.0.0.1 of any type of key."""
+"""Serving certificates for tests: a small CA, and key pairs for 127.0.0.1 with any key type."""
 
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
@@ -23,29 +23,29 @@ _SIGNS = x509.KeyUsage(
 Key = ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey
 
 
-def ec_key() -> Key:
+def generate_ec_key() -> Key:
     return ec.generate_private_key(ec.SECP256R1())
 
 
-def rsa_key() -> Key:
+def generate_rsa_key() -> Key:
     return rsa.generate_private_key(65537, 2048)
 
 
 @dataclass(frozen=True, slots=True)
-class Issued:
+class IssuedCertificate:
     chain: bytes
     key: bytes
     authority: bytes
     serial: int
 
 
-class Authority:
-    """`old`: as in older clusters, without the key identifiers and usage that Python 3.13 and newer
-    demand.
+class FakeCertificateAuthority:
+    """If `old` is true, the CA lacks the key identifiers and key usage that Python 3.13 and newer
+    require, as in older clusters.
     """
 
     def __init__(self, *, old: bool = False) -> None:
-        self._key = ec_key()
+        self._key = generate_ec_key()
         self._name = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, "test authority")])
         self._named = (
             ()
@@ -75,7 +75,7 @@ class Authority:
         ends_in: timedelta = timedelta(days=1),
         names: tuple[str, ...] = ("webhook",),
         usage: x509.ObjectIdentifier | None = None,
-    ) -> Issued:
+    ) -> IssuedCertificate:
         now = datetime.now(UTC)
         subject = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, name) for name in names])
         builder = (
@@ -101,7 +101,7 @@ class Authority:
             serialization.PrivateFormat.PKCS8,
             serialization.NoEncryption(),
         )
-        return Issued(
+        return IssuedCertificate(
             certificate.public_bytes(serialization.Encoding.PEM),
             private,
             self.pem,

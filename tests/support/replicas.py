@@ -1,5 +1,5 @@
-"""Whole reviews against the world: a replica of the webhook's service, and the people of the
-story.
+"""Runs complete admission reviews on an in-memory cluster, with a webhook replica and a standard
+set of users.
 """
 
 import asyncio
@@ -11,47 +11,49 @@ from functools import cached_property, partial
 from typing import Any, TypeVar
 
 from countersign.app.webhook_wiring import WebhookAdapters, build_webhook_services
-from countersign.cache.live_read import ApiLiveLook
+from countersign.cache.live_read import ApiLiveReader
 from countersign.decision.request import Operation, Request, UserInfo
-from countersign.decision.response import Answer
-from countersign.features.authorizer.authorize import Authorizing
-from countersign.features.authorizer.metrics import AccessCounters
+from countersign.decision.response import AdmissionAnswer
+from countersign.features.authorizer.authorize import AuthorizationService
+from countersign.features.authorizer.metrics import AuthorizerMetrics
 from countersign.features.authorizer.webhook_wiring import build_authorizer
-from countersign.kube.errors import UnableError
-from countersign.rbac.cache import RightsBook
+from countersign.kube.errors import CannotDecideError
+from countersign.rbac.cache import RbacCache
 from countersign.rbac.evaluate import Rbac, RbacRequest
 from countersign.signatures.ssh_signature import APPROVE, CONFIRM, REJECT
-from countersign.webhook.change_request_client import ApiRequests
+from countersign.webhook.change_request_client import ApiChangeRequestStore
 from countersign.webhook.metrics import PrometheusMetrics
 from tests.support.memory_log import MemoryDecisionLog
-from tests.support.objects import KIRO, key_of, user
-from tests.support.permissions import allows
+from tests.support.objects import KIRO, build_user_info, get_software_key
+from tests.support.permissions import is_allowed_by_rbac
 from tests.support.settings import make_settings
 from tests.support.signing import Key
-from tests.support.world import HandClock, Json, Memory, MemoryApi, World
+from tests.support.world import FreezableCache, InMemoryCluster, Json, ManualClock, MemoryApi
 
 T = TypeVar("T")
 _LOOP = asyncio.Runner()
 
 
-def at_once(steps: Coroutine[Any, Any, T]) -> T:
-    """The result of a coroutine; also of one that is asked for while another runs."""
+def run_sync(coroutine: Coroutine[Any, Any, T]) -> T:
+    """Runs a coroutine and returns its result, even if another coroutine is already running."""
     if asyncio._get_running_loop() is None:
-        return _LOOP.run(steps)
+        return _LOOP.run(coroutine)
     with ThreadPoolExecutor(1) as another:
-        return another.submit(asyncio.run, steps).result()
+        return another.submit(asyncio.run, coroutine).result()
 
 
-class Told:
-    """A port as it is, which says what was asked of it.
+class FaultInjectingProxy:
+    """Wraps an adapter and records its calls.
 
-    It fails where it is told to, and lets something happen before it answers.
+    Tests can make a call fail, or run a callback before it returns.
     """
 
-    def __init__(self, port: object, clock: HandClock) -> None:
+    def __init__(self, port: object, clock: ManualClock) -> None:
         self._port, self._clock = port, clock
         self.broken, self.lost = "", ""
-        """What fails: at once, or after it was done."""
+        """The name of the method that fails before it runs (`broken`), or after it has run
+        (`lost`).
+        """
         self.seconds = 0.0
         self.meanwhile: Callable[[str], object] = lambda _: None
         self.asked: list[tuple[str, Any]] = []
@@ -59,24 +61,24 @@ class Told:
     def __getattr__(self, name: str) -> Any:
         real = getattr(self._port, name)
 
-        async def told(about: object, *, timeout: float) -> Any:
+        async def call_with_faults(about: object, *, timeout: float) -> Any:
             self.asked.append((name, about))
             self.meanwhile(name)
             self._clock.waited += min(self.seconds, timeout)
             if name == self.broken or self.seconds > timeout:
-                raise UnableError(f"told to fail at {name}")
+                raise CannotDecideError(f"told to fail at {name}")
             answer = await real(about, timeout=timeout)
             if name == self.lost:
-                raise UnableError(f"told to lose the answer of {name}")
+                raise CannotDecideError(f"told to lose the answer of {name}")
             return answer
 
-        return told
+        return call_with_faults
 
 
 class ListingWatches:
     """The `Watches` port over a world. Instead of watching, it lists whenever it is checked."""
 
-    def __init__(self, world: World) -> None:
+    def __init__(self, world: InMemoryCluster) -> None:
         self.world = world
         self.fault = ""
         self._listeners: dict[str, Any] = {}
@@ -86,14 +88,17 @@ class ListingWatches:
     def faults(self) -> dict[str, str]:
         return dict.fromkeys(self._listeners, self.fault) if self.fault else {}
 
-    def follow(self, path: str, listener: Any) -> None:
+    def add_listener(self, path: str, listener: Any) -> None:
         self._listeners[path] = listener
 
     def check(self, paths: Any) -> None:
         if self.fault:
-            raise UnableError(self.fault)
+            raise CannotDecideError(self.fault)
         for path in paths:
-            before, now = self._listed.get(path, []), deepcopy(list(self.world.within(path)))
+            before, now = (
+                self._listed.get(path, []),
+                deepcopy(list(self.world.list_collection(path))),
+            )
             self._listed[path] = now
             for event, documents, but in (("DELETED", before, now), ("ADDED", now, before)):
                 for document in documents:
@@ -101,33 +106,39 @@ class ListingWatches:
                         self._listeners[path](event, document)
 
 
-def answer_access_review(world: World, review: Json) -> Json:
+def answer_access_review(world: InMemoryCluster, review: Json) -> Json:
     """What RBAC answers to a SubjectAccessReview."""
     spec = review["spec"]
     asked = spec["resourceAttributes"]
     resource = "/".join(asked[part] for part in ("resource", "subresource") if part in asked)
-    rbac = Rbac(*RightsBook(ListingWatches(world)).known())
+    rbac = Rbac(*RbacCache(ListingWatches(world)).get_roles_and_bindings())
     request = RbacRequest(
         asked["verb"], asked.get("group", ""), resource, asked.get("namespace", "")
     )
-    return {"status": {"allowed": allows(rbac.grants([spec["user"]], spec["groups"]), request)}}
+    return {
+        "status": {
+            "allowed": is_allowed_by_rbac(rbac.list_grants([spec["user"]], spec["groups"]), request)
+        }
+    }
 
 
-class Replica:
+class WebhookReplica:
     """One process of the webhook, connected by app/webhook_wiring.py to a world in memory.
 
     `settings` change the product's defaults. The history is off unless they turn it on: with it, an
     approved deletion waits for an operator.
     """
 
-    def __init__(self, world: World, **settings: Any) -> None:
+    def __init__(self, world: InMemoryCluster, **settings: Any) -> None:
         self.api = api = MemoryApi(world=world)
         api.answers["subjectaccessreviews"] = partial(answer_access_review, world)
-        self.state, self.clock = Memory(world), HandClock(world)
+        self.state, self.clock = FreezableCache(world), ManualClock(world)
         self.metrics = PrometheusMetrics(version="0")
-        self.live = Told(ApiLiveLook(api, self.state.snapshot), self.clock)
+        self.live = FaultInjectingProxy(ApiLiveReader(api, self.state.snapshot), self.clock)
         self.log = MemoryDecisionLog(replica="a", clock=self.clock)
-        self.requests = Told(ApiRequests(api, lambda: self.log.position), self.clock)
+        self.requests = FaultInjectingProxy(
+            ApiChangeRequestStore(api, lambda: self.log.position), self.clock
+        )
         self.rights = ListingWatches(world)
         self.services = build_webhook_services(
             make_settings(**{"history": False, "max_open_requests": 20, **settings}),
@@ -145,41 +156,46 @@ class Replica:
         self.review = self.services.review
 
     @cached_property
-    def authorizing(self) -> Authorizing:
+    def authorizing(self) -> AuthorizationService:
         """The service behind /authorize."""
-        return build_authorizer(self.services.context, AccessCounters(self.metrics.registry))
+        return build_authorizer(self.services.context, AuthorizerMetrics(self.metrics.registry))
 
-    def ask(self, request: Request, *, seconds: float = 8.0, rules: bool = False) -> Answer:
-        return at_once(
-            self.review.review(request, deadline=self.clock.monotonic() + seconds, rules=rules)
+    def ask(
+        self, request: Request, *, seconds: float = 8.0, rules: bool = False
+    ) -> AdmissionAnswer:
+        return run_sync(
+            self.review.build_review_status(
+                request, deadline=self.clock.monotonic() + seconds, rules=rules
+            )
         )
 
 
-class Story:
-    """kiro, run by alice, wants to delete; bob and carol can sign.
+class WebhookScenario:
+    """The standard scenario: the agent kiro, sponsored by alice, wants to delete something, and bob
+    and carol can approve.
 
-    One replica, and more by `replica()`.
+    It has one webhook replica, and `add_replica()` adds more.
     """
 
     def __init__(self) -> None:
-        self.world = World()
-        self.main = self.replica()
+        self.world = InMemoryCluster()
+        self.main = self.add_replica()
         self.world.create(
             "protectedenvironments",
             "default",
             spec={"protectFrom": "Agents", "namespaces": {"exclude": ["kube-system"]}},
         )
-        self.agent("kiro")
+        self.add_agent("kiro")
         for name in ("alice", "bob", "carol"):
-            self.reviewer(name)
-        self.namespace("payments")
+            self.add_reviewer(name)
+        self.add_namespace("payments")
 
-    def replica(self, **settings: Any) -> Replica:
-        return Replica(self.world, **settings)
+    def add_replica(self, **settings: Any) -> WebhookReplica:
+        return WebhookReplica(self.world, **settings)
 
-    # ── what there is ──
+    # ── cluster objects ──
 
-    def agent(
+    def add_agent(
         self,
         name: str,
         *,
@@ -192,17 +208,19 @@ class Story:
             name,
             spec={"sponsors": list(sponsors), "subjects": subjects or named},
         )
-        return user(
+        return build_user_info(
             f"system:serviceaccount:agents:{name}", "system:serviceaccounts", "system:authenticated"
         )
 
-    def reviewer(self, name: str, **spec: Any) -> None:
-        self.world.create("reviewers", name, spec=reviewer_spec(name, **spec))
+    def add_reviewer(self, name: str, **spec: Any) -> None:
+        self.world.create("reviewers", name, spec=build_reviewer_spec(name, **spec))
 
-    def environment(self, name: str, **spec: Any) -> None:
+    def add_environment(self, name: str, **spec: Any) -> None:
         self.world.create("protectedenvironments", name, spec={"protectFrom": "Agents", **spec})
 
-    def namespace(self, name: str, *, claims: int = 0, balancers: int = 0, **marks: Any) -> None:
+    def add_namespace(
+        self, name: str, *, claims: int = 0, balancers: int = 0, **marks: Any
+    ) -> None:
         self.world.create("namespaces", name, **marks)
         for index in range(claims):
             self.world.create("persistentvolumeclaims", f"data-{index}", namespace=name, spec={})
@@ -211,22 +229,22 @@ class Story:
                 "services", f"lb-{index}", namespace=name, spec={"type": "LoadBalancer"}
             )
 
-    def change(self, plural: str, name: str, **spec: Any) -> None:
-        """Write members of a setting's spec behind the webhook's back."""
+    def update_spec(self, plural: str, name: str, **spec: Any) -> None:
+        """Updates spec fields of one of our custom resources directly, bypassing the webhook."""
         self.world.update(plural, name, lambda document: document["spec"].update(spec))
 
-    # ── what people and agents do ──
+    # ── requests by people and agents ──
 
     def delete(
         self,
         name: str = "payments",
         *,
         by: UserInfo | None = None,
-        at: Replica | None = None,
+        at: WebhookReplica | None = None,
         dry_run: bool = False,
-    ) -> Answer:
+    ) -> AdmissionAnswer:
         return (at or self.main).ask(
-            self.world.deletion(by or KIRO_USER, "namespaces", name, dry_run=dry_run)
+            self.world.build_deletion_request(by or KIRO_USER, "namespaces", name, dry_run=dry_run)
         )
 
     def sign(
@@ -238,17 +256,17 @@ class Story:
         creator: UserInfo | None = None,
         key: Key | None = None,
         text: str | None = None,
-        at: Replica | None = None,
+        at: WebhookReplica | None = None,
         comment: str = "",
         dry_run: bool = False,
-    ) -> Answer:
-        """Bring an Approval; it is stored if the webhook lets it."""
+    ) -> AdmissionAnswer:
+        """Submits an Approval, which is stored if the webhook allows it."""
         stored = self.world.get("changerequests", request)
         statement = text if text is not None else (stored["spec"]["statement"] if stored else "")
-        signature = (key or key_of(by)).sign(
+        signature = (key or get_software_key(by)).sign(
             statement.encode(), {"Approve": APPROVE, "Confirm": CONFIRM}.get(verdict, REJECT)
         )
-        name = f"{request}-{by}-{len(self.world.listed('approvals'))}"[-253:]
+        name = f"{request}-{by}-{len(self.world.list_objects('approvals'))}"[-253:]
         spec = {
             "changeRequest": request,
             "reviewer": by,
@@ -257,8 +275,8 @@ class Story:
             "signature": signature,
         }
         new = {"metadata": {"name": name}, "spec": spec}
-        creator = creator or user(f"{by}@example.com")
-        asked = self.world.review(
+        creator = creator or build_user_info(f"{by}@example.com")
+        asked = self.world.build_admission_request(
             creator, Operation.CREATE, "approvals", name, new=new, dry_run=dry_run
         )
         answer = (at or self.main).ask(asked)
@@ -273,22 +291,24 @@ class Story:
         change: Callable[[Json], None] | Json | None,
         *,
         by: UserInfo,
-        at: Replica | None = None,
+        at: WebhookReplica | None = None,
         generate: bool = False,
-    ) -> Answer:
-        """Create (a spec), update (a function on the document) or delete (None) a setting; it is
-        done if the webhook lets it.
+    ) -> AdmissionAnswer:
+        """Sends a write of one of our custom resources, and applies it if the webhook allows it. A
+        spec creates the resource, a function on the document updates it, and None deletes it.
         """
         replica = at or self.main
         if change is None:
-            answer = replica.ask(self.world.deletion(by, plural, name))
+            answer = replica.ask(self.world.build_deletion_request(by, plural, name))
             if answer.allowed:
                 self.world.delete(plural, name)
         elif isinstance(change, dict):
             metadata = {"name": name, **({"generateName": name[:-2]} if generate else {})}
             new = {"metadata": metadata, "spec": change}
             answer = replica.ask(
-                self.world.review(by, Operation.CREATE, plural, "" if generate else name, new=new)
+                self.world.build_admission_request(
+                    by, Operation.CREATE, plural, "" if generate else name, new=new
+                )
             )
             if answer.allowed:
                 self.world.create(plural, name, spec=change)
@@ -299,7 +319,9 @@ class Story:
             assert new_document is not None
             change(new_document)
             answer = replica.ask(
-                self.world.review(by, Operation.UPDATE, plural, name, old=old, new=new_document)
+                self.world.build_admission_request(
+                    by, Operation.UPDATE, plural, name, old=old, new=new_document
+                )
             )
             if answer.allowed:
                 self.world.update(plural, name, change)
@@ -309,20 +331,20 @@ class Story:
         self.world.now += span
 
 
-KIRO_USER = user(KIRO, "system:serviceaccounts", "system:authenticated")
+KIRO_USER = build_user_info(KIRO, "system:serviceaccounts", "system:authenticated")
 
 
-def reviewer_spec(name: str, *, keys: list[Json] | None = None, **spec: Any) -> Json:
-    own = [{"name": "main", "publicKey": key_of(name).public_key}]
+def build_reviewer_spec(name: str, *, keys: list[Json] | None = None, **spec: Any) -> Json:
+    own = [{"name": "main", "publicKey": get_software_key(name).public_key}]
     return {"usernames": [f"{name}@example.com"], "keys": own if keys is None else keys, **spec}
 
 
-def cause(answer: Answer, name: str) -> str:
+def get_status_cause(answer: AdmissionAnswer, name: str) -> str:
     return dict(answer.causes).get(name, "")
 
 
-def request_in(answer: Answer) -> str:
-    """The name of the change request that a refusal tells."""
-    kind, _, name = cause(answer, "changeRequest").partition("/")
+def get_change_request_name(answer: AdmissionAnswer) -> str:
+    """Returns the name of the change request that a denial refers to."""
+    kind, _, name = get_status_cause(answer, "changeRequest").partition("/")
     assert kind == "changerequests.kube-countersign.dev", f"{answer.reason}: {answer.message}"
     return name

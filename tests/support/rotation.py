@@ -1,8 +1,8 @@
-"""A cluster in which nothing happens but the webhook's certificate.
+"""A simulated cluster for testing the rotation of the webhook's certificate.
 
-Real are the operator's logic, and the replicas' with their TLS handshakes. Simulated are the time,
-the API (in memory), and the API servers' trust: each goes by the CA bundle that stood in the
-webhook configuration `lag` ago, and verifies with cryptography's own policy.
+The operator's logic and the replicas, including their TLS handshakes, are real. The clock, the API
+(in memory) and the API servers' trust are simulated: each API server uses the CA bundle that was in
+the webhook configuration `lag` ago, and verifies with cryptography's own policy.
 """
 
 import base64
@@ -15,15 +15,20 @@ from datetime import datetime, timedelta
 from cryptography import x509
 from cryptography.x509 import verification
 
-from countersign.certificates.authority import AUTHORITY_LIFE, OwnAuthority
-from countersign.certificates.serving import CONFIGURATION, PERIOD, PROPAGATION, ServingCertificate
-from countersign.certificates.validity import Pair
+from countersign.certificates.authority import CA_LIFETIME, SelfSignedAuthority
+from countersign.certificates.serving import (
+    CA_PROPAGATION_POLLS,
+    POLL_SECONDS,
+    WEBHOOK_CONFIGURATION_PATH,
+    ServingCertificate,
+)
+from countersign.certificates.validity import TlsKeyPair
 from countersign.kube.owner import ChartRole
-from countersign.operator.certificate import FORMER, Rollover
+from countersign.operator.certificate import PREVIOUS_CA_OVERLAP, CertificateRotator
 from countersign.operator.reports import Condition
-from tests.support.objects import environment
+from tests.support.objects import build_environment
 from tests.support.operator import ROLE
-from tests.support.world import HandClock, MemoryApi
+from tests.support.world import ManualClock, MemoryApi
 
 NAMESPACE = "countersign"
 NAME = "countersign-webhook.countersign.svc"
@@ -31,62 +36,62 @@ SERVED, AUTHORITY = (
     f"/api/v1/namespaces/{NAMESPACE}/secrets/countersign-webhook-{name}" for name in ("tls", "ca")
 )
 ROUND = timedelta(seconds=5)
-LAG = timedelta(seconds=PROPAGATION * PERIOD) - ROUND
-"""How late an API server may hear of a change."""
+LAG = timedelta(seconds=CA_PROPAGATION_POLLS * POLL_SECONDS) - ROUND
+"""The longest delay before an API server sees a change."""
 
 
 @dataclass
-class Rotation:
-    """`own`: whether the operator fills the Secret. `life`: of its authority."""
+class RotationSimulation:
+    """`own` says whether the operator manages the TLS Secret. `life` is the lifetime of its CA."""
 
     own: bool = True
-    life: timedelta = AUTHORITY_LIFE
+    life: timedelta = CA_LIFETIME
     api: MemoryApi = field(default_factory=lambda: MemoryApi((ROLE, {"metadata": {"uid": "role"}})))
     ends: float = -1
     bundles: list[tuple[datetime, bytes]] = field(default_factory=list)
     _shown: dict[ssl.SSLContext, x509.Certificate] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
-        self.clock = HandClock(self.api.world)
+        self.clock = ManualClock(self.api.world)
         self.restart_operator()
 
     def restart_operator(self) -> None:
         maker = (
-            OwnAuthority(self.api, namespace=NAMESPACE, name=NAME, life=self.life)
+            SelfSignedAuthority(self.api, namespace=NAMESPACE, name=NAME, life=self.life)
             if self.own
             else None
         )
-        self.rollover = Rollover(
+        self.rollover = CertificateRotator(
             self.api, self.clock, ChartRole(self.api), maker, self, namespace=NAMESPACE, name=NAME
         )
 
-    def certificate(self, ends: float) -> None:
-        """As `OperatorMetrics.certificate`."""
-        self.ends = ends
+    def set_certificate_expiry(self, expires_at: float) -> None:
+        """Fakes the method of `OperatorMetrics` that records the certificate's expiry."""
+        self.ends = expires_at
 
-    async def round(self) -> None:
-        """One round of the operator, as far as the certificate goes."""
-        bundle = await self.rollover.ensure()
+    async def reconcile_certificate(self) -> None:
+        """Runs the certificate part of the operator's reconcile loop once."""
+        bundle = await self.rollover.ensure_ca_bundle()
         if bundle is not None and (not self.bundles or self.bundles[-1][1] != bundle):
             self.bundles.append((self.clock.now(), bundle))
             entry = {"clientConfig": {"caBundle": base64.b64encode(bundle).decode()}}
-            self.api.objects[CONFIGURATION] = {
+            self.api.objects[WEBHOOK_CONFIGURATION_PATH] = {
                 "metadata": {"name": "countersign"},
                 "webhooks": [entry, entry],
             }
 
-    def condition(self) -> Condition:
-        return self.rollover.condition(environment("default"))
+    def get_certificate_condition(self) -> Condition:
+        return self.rollover.get_condition(build_environment("default"))
 
-    def replica(self) -> ServingCertificate:
+    def start_replica(self) -> ServingCertificate:
         return ServingCertificate(self.api, self.clock, namespace=NAMESPACE, name=NAME)
 
-    def put(self, pair: Pair) -> None:
-        """Write the Secret, as cert-manager or a person does."""
+    def write_tls_secret(self, pair: TlsKeyPair) -> None:
+        """Writes the TLS Secret, as cert-manager or a person would."""
         self.api.world.put(SERVED, {"data": pair.data})
 
-    def trusted(self, lag: timedelta = timedelta()) -> Sequence[x509.Certificate]:
-        """By an API server that hears of everything `lag` later."""
+    def list_trusted_authorities(self, lag: timedelta = timedelta()) -> Sequence[x509.Certificate]:
+        """Returns the CAs trusted by an API server that sees every change `lag` late."""
         moment = self.clock.now() - lag
         bundle = next(
             (bundle for since, bundle in reversed(self.bundles) if since <= moment),
@@ -94,18 +99,18 @@ class Rotation:
         )
         return x509.load_pem_x509_certificates(bundle)
 
-    def failures(self, replicas: Sequence[ServingCertificate]) -> list[str]:
-        """Of one request to each replica by an API server that heard of everything, and by one that
-        lags.
+    def collect_handshake_failures(self, replicas: Sequence[ServingCertificate]) -> list[str]:
+        """Returns the failures of one request to each replica, from an up-to-date API server and
+        from one that lags.
         """
         for replica in replicas:
             if replica._serving not in self._shown:
-                self._shown[replica._serving] = shaken(replica.context)
+                self._shown[replica._serving] = fetch_served_certificate(replica.context)
         failures = []
         for lag in (timedelta(), LAG):
             builder = (
                 verification.PolicyBuilder()
-                .store(verification.Store(list(self.trusted(lag))))
+                .store(verification.Store(list(self.list_trusted_authorities(lag))))
                 .time(self.clock.now())
             )
             for shown in {self._shown[replica._serving] for replica in replicas}:
@@ -115,35 +120,37 @@ class Rotation:
                     failures.append(f"{self.clock.now()}, {lag} late: {error}")
         return failures
 
-    async def passing(self, replicas: Sequence[ServingCertificate]) -> list[str]:
-        """The failures of requests while time passes: a minute in which something changes, and
-        another when the former authority goes.
+    async def collect_failures_over_time(self, replicas: Sequence[ServingCertificate]) -> list[str]:
+        """Returns the request failures while time passes: during the minute in which something
+        changes, and during the minute in which the previous CA is removed.
         """
         failures = []
         for _ in range(2):
             for _ in range(12):
-                await self.round()
+                await self.reconcile_certificate()
                 for replica in replicas:
-                    await replica.refresh()
-                failures += self.failures(replicas)
+                    await replica.reload_certificate()
+                failures += self.collect_handshake_failures(replicas)
                 self.clock.forward(ROUND)
-            self.clock.forward(FORMER)
+            self.clock.forward(PREVIOUS_CA_OVERLAP)
         return failures
 
 
-def shaken(server: ssl.SSLContext) -> x509.Certificate:
-    """The certificate that a real TLS handshake with a server's context brings, whoever trusts
+def fetch_served_certificate(server: ssl.SSLContext) -> x509.Certificate:
+    """Returns the certificate that the server presents in a real TLS handshake, without verifying
     it.
     """
     client = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     client.check_hostname, client.verify_mode = False, ssl.CERT_NONE
     return x509.load_der_x509_certificate(
-        handshake(client, server).getpeercert(binary_form=True) or b""
+        perform_handshake(client, server).getpeercert(binary_form=True) or b""
     )
 
 
-def handshake(client: ssl.SSLContext, server: ssl.SSLContext) -> ssl.SSLObject:
-    """The client's side of a connection. Raises SSLError."""
+def perform_handshake(client: ssl.SSLContext, server: ssl.SSLContext) -> ssl.SSLObject:
+    """Performs an in-memory TLS handshake, and returns the client's side of the connection. Raises
+    SSLError.
+    """
     to_server, to_client = ssl.MemoryBIO(), ssl.MemoryBIO()
     ours = client.wrap_bio(to_client, to_server, server_hostname=NAME)
     theirs = server.wrap_bio(to_server, to_client, server_side=True)

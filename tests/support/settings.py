@@ -1,8 +1,10 @@
 """The settings of a process that runs against a cluster in memory."""
 
-from countersign.config.settings import Settings, read
+from countersign.config.settings import Settings, load_settings
 
-_DEFAULTS = read({"COUNTERSIGN_API_SERVER": "https://127.0.0.1:1"}, listen="127.0.0.1:1")
+_DEFAULTS = load_settings(
+    {"COUNTERSIGN_API_SERVER": "https://127.0.0.1:1"}, default_listen="127.0.0.1:1"
+)
 
 
 def make_settings(**changes: object) -> Settings:

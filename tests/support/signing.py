@@ -1,5 +1,5 @@
-"""Keys that sign as `ssh-keygen -Y sign` does, without its process: the state machines sign
-thousands of times.
+"""Keys that sign like `ssh-keygen -Y sign`, but without a subprocess, because the state-machine
+tests sign thousands of times.
 """
 
 import hashlib
@@ -11,9 +11,9 @@ from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 from tests.support.authenticator import (
     SoftwareAuthenticator,
     Sshsig,
-    public_line,
-    signed_data,
-    ssh_string,
+    build_signed_data,
+    encode_ssh_string,
+    format_public_key_line,
 )
 
 _TYPE = "ssh-ed25519"
@@ -21,26 +21,28 @@ _TYPE = "ssh-ed25519"
 
 @dataclass(frozen=True)
 class SoftwareKey:
-    """An ed25519 key, the same in every run for the same seed."""
+    """An Ed25519 key that is derived from a seed, so it is the same in every run."""
 
     private: Ed25519PrivateKey
 
     @classmethod
-    def of(cls, seed: str) -> "SoftwareKey":
+    def from_seed(cls, seed: str) -> "SoftwareKey":
         return cls(Ed25519PrivateKey.from_private_bytes(hashlib.sha256(seed.encode()).digest()))
 
     @property
     def blob(self) -> bytes:
-        return ssh_string(_TYPE) + ssh_string(
+        return encode_ssh_string(_TYPE) + encode_ssh_string(
             self.private.public_key().public_bytes(Encoding.Raw, PublicFormat.Raw)
         )
 
     @property
     def public_key(self) -> str:
-        return public_line(self.blob)
+        return format_public_key_line(self.blob)
 
     def sign(self, message: bytes, namespace: str) -> str:
-        inner = ssh_string(_TYPE) + ssh_string(self.private.sign(signed_data(message, namespace)))
+        inner = encode_ssh_string(_TYPE) + encode_ssh_string(
+            self.private.sign(build_signed_data(message, namespace))
+        )
         return Sshsig(self.blob, inner, namespace).armored()
 
 

@@ -1,4 +1,4 @@
-"""What a reviewer sits at, without a cluster: kubectl, and SSH keys in files."""
+"""A reviewer's workstation without a cluster: a fake kubectl, and SSH key files."""
 
 from dataclasses import replace
 from pathlib import Path
@@ -10,24 +10,35 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from countersign.api.types import ChangeRequest, Meta, Target
 from countersign.api.v1alpha1 import parse_approval, parse_reviewer, render_change_request
 from countersign.cli.kubectl import KubectlError
-from countersign.decision.quorum import check, standing
+from countersign.decision.quorum import evaluate_change_request, validate_new_approval
 from countersign.decision.request import UserInfo
 from countersign.decision.votes import ApprovalRefused
-from countersign.kube.document import Json, JsonObject, mapping
-from countersign.operator.change_request.status import Seen, outcome_of, request_report, signers
+from countersign.kube.document import Json, JsonObject, get_mapping
+from countersign.operator.change_request.status import (
+    TargetObservation,
+    build_request_report,
+    determine_outcome,
+    list_approvers,
+)
 from tests.support.fake_kubectl import FakeKubectl
-from tests.support.objects import MINUTE, NOW, change_request, key_of, snapshot
+from tests.support.objects import (
+    MINUTE,
+    NOW,
+    build_change_request,
+    build_snapshot,
+    get_software_key,
+)
 
 PAYMENTS = "delete-namespace-payments-00000000"
-"""The name of `change_request()`."""
+"""The name of the request that `build_change_request()` returns."""
 
 
-def looked_at(
+def build_reviewed_status(
     use: str = "Unused", words: str = "nothing runs", *, lost: str = "", **review: Any
 ) -> Json:
-    """The status of a deletion that the operator has looked at.
+    """Builds the status of a deletion request after the operator has analysed it.
 
-    By default it is harmless: unused, and all of it comes back.
+    By default the deletion is harmless: the target is unused, and everything can be restored.
     """
     kept = "Kept for 7d after the deletion: every object in it." + (
         f" Lost for good: {lost}." if lost else ""
@@ -40,9 +51,9 @@ def looked_at(
     }
 
 
-class Desk(FakeKubectl):
-    """Approvals are judged, and the status is written, by the rules of the webhook and the
-    operator. It differs from them: all at once.
+class FakeReviewKubectl(FakeKubectl):
+    """A fake kubectl that validates Approvals and writes status with the real rules of the webhook
+    and the operator. Unlike them, it does so synchronously.
     """
 
     def __init__(self, *requests: ChangeRequest, username: str = "bob@example.com") -> None:
@@ -52,27 +63,27 @@ class Desk(FakeKubectl):
         self.operator_works = True
         self.one_by_one = Lock()
         for name in ("alice", "bob", "carol"):
-            self.put(reviewer(name))
+            self.put(build_reviewer_document(name))
         for request in requests:
             self.put({**render_change_request(request), "status": {"outcome": "Pending"}})
         self.write_status()
 
-    def harmless(self) -> "Desk":
+    def mark_all_harmless(self) -> "FakeReviewKubectl":
         for name in self.requests:
-            self.set_status(name, **looked_at())
+            self.set_status(name, **build_reviewed_status())
         return self
 
-    def write(self, verb: str, document: JsonObject, *arguments: str) -> Any:
+    def send_manifest(self, verb: str, document: JsonObject, *arguments: str) -> Any:
         if document["kind"] != "Approval":
-            return super().write(verb, document, *arguments)
+            return super().send_manifest(verb, document, *arguments)
         with self.one_by_one:
-            return self._take(verb, document, *arguments)
+            return self._admit_approval(verb, document, *arguments)
 
-    def _take(self, verb: str, document: JsonObject, *arguments: str) -> Any:
+    def _admit_approval(self, verb: str, document: JsonObject, *arguments: str) -> Any:
         approval = parse_approval(document)
         approval = replace(approval, meta=replace(approval.meta, created=NOW + MINUTE))
         try:
-            check(
+            validate_new_approval(
                 approval,
                 self.requests.get(approval.change_request),
                 UserInfo(self.username),
@@ -81,7 +92,7 @@ class Desk(FakeKubectl):
             )
         except ApprovalRefused as refused:
             raise KubectlError(str(refused), f"Error from server (Forbidden): {refused}") from None
-        stored = super().write(verb, document, *arguments)
+        stored = super().send_manifest(verb, document, *arguments)
         self.approvals.append(approval)
         self.write_status()
         return stored
@@ -92,26 +103,28 @@ class Desk(FakeKubectl):
             for (kind, _, _), document in self.objects.items()
             if kind == "reviewers"
         ]
-        return snapshot(*self.requests.values(), *self.approvals, *people)
+        return build_snapshot(*self.requests.values(), *self.approvals, *people)
 
     def write_status(self) -> None:
         if not self.operator_works:
             return
         now = NOW + MINUTE
         for name, request in self.requests.items():
-            state = standing(request, self.snapshot(), now)
-            end = outcome_of(state, Seen(), request, signers(request, state, self.snapshot()))
-            self.set_status(name, **request_report(request, state, end, {}).fields)
+            state = evaluate_change_request(request, self.snapshot(), now)
+            end = determine_outcome(
+                state, TargetObservation(), request, list_approvers(request, state, self.snapshot())
+            )
+            self.set_status(name, **build_request_report(request, state, end, {}).fields)
 
     def set_status(self, name: str, **fields: Any) -> None:
         document = self.objects["changerequests", "", name]
-        document["status"] = {**mapping(document, "status"), **fields}
+        document["status"] = {**get_mapping(document, "status"), **fields}
 
 
-def asked(name: str, number: int, **fields: Any) -> ChangeRequest:
-    """The deletion of this namespace by kiro."""
+def build_namespace_deletion_request(name: str, number: int, **fields: Any) -> ChangeRequest:
+    """Builds kiro's change request to delete this namespace."""
     target = Target("", "v1", "namespaces", name, uid=f"uid-of-{name}")
-    return change_request(
+    return build_change_request(
         **{
             "target": target,
             "meta": Meta(f"delete-namespace-{name}-{number:08x}", created=NOW),
@@ -120,10 +133,10 @@ def asked(name: str, number: int, **fields: Any) -> ChangeRequest:
     )
 
 
-def reviewer(name: str) -> Json:
+def build_reviewer_document(name: str) -> Json:
     spec = {
         "usernames": [f"{name}@example.com"],
-        "keys": [{"name": "laptop", "publicKey": key_of(name).public_key}],
+        "keys": [{"name": "laptop", "publicKey": get_software_key(name).public_key}],
     }
     return {
         "apiVersion": "kube-countersign.dev/v1alpha1",
@@ -133,12 +146,14 @@ def reviewer(name: str) -> Json:
     }
 
 
-def key_file(folder: Path, name: str) -> Path:
-    """Both halves of a person's key, as ssh-keygen writes them."""
+def write_key_files(folder: Path, name: str) -> Path:
+    """Writes a person's private and public key files, as ssh-keygen does."""
     file = folder / f"id_{name}"
     file.touch(mode=0o600)
     file.write_bytes(
-        key_of(name).private.private_bytes(Encoding.PEM, PrivateFormat.OpenSSH, NoEncryption())
+        get_software_key(name).private.private_bytes(
+            Encoding.PEM, PrivateFormat.OpenSSH, NoEncryption()
+        )
     )
-    file.with_suffix(".pub").write_text(key_of(name).public_key)
+    file.with_suffix(".pub").write_text(get_software_key(name).public_key)
     return file

@@ -1,7 +1,8 @@
-"""An API server over the world, on a real TLS connection, for the adapters that speak HTTP.
+"""A simulated API server for the fake cluster, with real TLS, for testing the adapters that use
+HTTP.
 
-Besides what `MemoryApi` answers there are watches with bookmarks and 410, and bearer tokens. It can
-be told to answer anything to the next requests, to stop its watches' mouths, and to break them.
+In addition to what `MemoryApi` supports, it has watches with bookmarks and 410 Gone, and bearer
+tokens. Tests can set the responses to the next requests, silence its watches, and break them.
 """
 
 import asyncio
@@ -18,12 +19,12 @@ from typing import Any
 from aiohttp import web
 
 from countersign.kube.api import ApiError
-from tests.support.pems import Authority, Issued, ec_key
-from tests.support.world import Json, MemoryApi, World
+from tests.support.pems import FakeCertificateAuthority, IssuedCertificate, generate_ec_key
+from tests.support.world import InMemoryCluster, Json, MemoryApi
 
 
 @dataclass
-class Asked:
+class ReceivedRequest:
     method: str
     path: str
     query: dict[str, str]
@@ -32,8 +33,8 @@ class Asked:
 
 
 @dataclass
-class Canned:
-    """What the next requests to paths that match are answered with."""
+class CannedResponse:
+    """A fixed response to the next requests whose path matches the pattern."""
 
     pattern: str
     status: int
@@ -46,33 +47,33 @@ class Canned:
 
 @dataclass
 class SimulatedApi:
-    world: World
+    world: InMemoryCluster
     url: str = ""
     token: str = "the-token"
     ca_file: Path = Path()
     token_file: Path = Path()
-    asked: list[Asked] = field(default_factory=list)
-    canned: list[Canned] = field(default_factory=list)
+    asked: list[ReceivedRequest] = field(default_factory=list)
+    canned: list[CannedResponse] = field(default_factory=list)
     delay: float = 0.0
     silent: bool = False
     forgets: int = 0
-    """A version that is older than this is too old to be watched from."""
+    """A watch cannot start from a resourceVersion older than this."""
     watching: int = 0
     """How many watches are open."""
     _cut: asyncio.Event = field(default_factory=asyncio.Event)
     _over: asyncio.Event = field(default_factory=asyncio.Event)
 
     def cut_watches(self) -> None:
-        """Drop every connection of a watch, in the middle of what it says."""
+        """Drops every watch connection in the middle of its stream."""
         self._cut.set()
         self._cut = asyncio.Event()
 
     def end_watches(self) -> None:
-        """As if their time were up."""
+        """Ends every watch normally, as if it had timed out."""
         self._over.set()
         self._over = asyncio.Event()
 
-    def answer(
+    def queue_response(
         self,
         pattern: str,
         status: int,
@@ -84,13 +85,13 @@ class SimulatedApi:
         breaks_off: bool = False,
     ) -> None:
         self.canned.append(
-            Canned(pattern, status, body, times, content_type, headers or {}, breaks_off)
+            CannedResponse(pattern, status, body, times, content_type, headers or {}, breaks_off)
         )
 
     async def handle(self, request: web.Request) -> web.StreamResponse:
         raw = await request.read()
         self.asked.append(
-            Asked(
+            ReceivedRequest(
                 request.method,
                 request.raw_path.partition("?")[0],
                 dict(request.query),
@@ -99,7 +100,7 @@ class SimulatedApi:
             )
         )
         if request.headers.get("Authorization") != f"Bearer {self.token}":
-            return _failure(401, "Unauthorized")
+            return _build_failure_response(401, "Unauthorized")
         for each in self.canned:
             if each.times and re.search(each.pattern, request.path_qs):
                 each.times -= 1
@@ -139,7 +140,7 @@ class SimulatedApi:
                 )
             )
         except ApiError as error:
-            return _failure(error.status, str(error))
+            return _build_failure_response(error.status, str(error))
 
     async def _watch(self, request: web.Request, plural: str) -> web.StreamResponse:
         since, at, cut, over = int(request.query["resourceVersion"]), 0, self._cut, self._over
@@ -148,7 +149,7 @@ class SimulatedApi:
         loop = asyncio.get_running_loop()
         ends = loop.time() + float(request.query["timeoutSeconds"])
         if since < self.forgets:
-            await _say(
+            await _write_watch_event(
                 response,
                 "ERROR",
                 {
@@ -169,20 +170,20 @@ class SimulatedApi:
                 kind, what, document = self.world.events[at]
                 at += 1
                 if what == plural and int(document["metadata"]["resourceVersion"]) > since:
-                    await _say(response, kind, document)
+                    await _write_watch_event(response, kind, document)
             await asyncio.sleep(0.005)
         if not self.silent:
-            await _say(
+            await _write_watch_event(
                 response, "BOOKMARK", {"metadata": {"resourceVersion": str(self.world.latest)}}
             )
         return response
 
 
-async def _say(response: web.StreamResponse, kind: str, document: Json) -> None:
+async def _write_watch_event(response: web.StreamResponse, kind: str, document: Json) -> None:
     await response.write(json.dumps({"type": kind, "object": document}).encode() + b"\n")
 
 
-def _failure(code: int, message: str) -> web.Response:
+def _build_failure_response(code: int, message: str) -> web.Response:
     status = {
         "kind": "Status",
         "apiVersion": "v1",
@@ -194,10 +195,10 @@ def _failure(code: int, message: str) -> web.Response:
 
 
 @asynccontextmanager
-async def simulated_api(world: World, folder: Path) -> AsyncIterator[SimulatedApi]:
-    """On a free port of 127.0.0.1, until the end of the block."""
+async def run_simulated_api(world: InMemoryCluster, folder: Path) -> AsyncIterator[SimulatedApi]:
+    """Runs the server on a free port of 127.0.0.1 until the block ends."""
     api = SimulatedApi(world, ca_file=folder / "ca.crt", token_file=folder / "token")
-    authority, issued = _certificates()
+    authority, issued = _get_certificates()
     api.ca_file.write_bytes(authority)
     api.token_file.write_text(api.token + "\n")
     (folder / "tls.crt").write_bytes(issued.chain)
@@ -219,14 +220,14 @@ async def simulated_api(world: World, folder: Path) -> AsyncIterator[SimulatedAp
 
 
 @cache
-def _certificates() -> tuple[bytes, Issued]:
-    """Made once a process."""
-    authority = Authority(old=True)
-    return authority.pem, authority.issue(ec_key())
+def _get_certificates() -> tuple[bytes, IssuedCertificate]:
+    """The certificates are generated once per process."""
+    authority = FakeCertificateAuthority(old=True)
+    return authority.pem, authority.issue(generate_ec_key())
 
 
-async def until(holds: Callable[[], bool], *, seconds: float = 10) -> None:
-    """Raises TimeoutError."""
+async def wait_until(predicate: Callable[[], bool], *, seconds: float = 10) -> None:
+    """Polls until the predicate is true. Raises TimeoutError."""
     async with asyncio.timeout(seconds):
-        while not holds():  # noqa: ASYNC110  # what is waited for is far from any event of ours
+        while not predicate():  # noqa: ASYNC110  # there is no local event to wait for, so we poll
             await asyncio.sleep(0.01)

@@ -1,5 +1,5 @@
-"""The real server and application in a thread of their own, over TLS, around a service that does as
-the name in the review says.
+"""Runs the real webhook server and application over TLS in their own thread, with a fake service
+whose behaviour depends on the object name in the review.
 """
 
 import asyncio
@@ -17,25 +17,25 @@ import uvloop
 
 from countersign.certificates.serving import ServingCertificate
 from countersign.decision.request import Request, UserInfo
-from countersign.decision.response import Answer, Reason
+from countersign.decision.response import AdmissionAnswer, Reason
 from countersign.features.authorizer.endpoint import build_authorizer_router
-from countersign.features.authorizer.metrics import AccessCounters
-from countersign.features.authorizer.rule import Access, Deny, NoOpinion, Opinion
-from countersign.http.server import Server
+from countersign.features.authorizer.metrics import AuthorizerMetrics
+from countersign.features.authorizer.rule import DenyOpinion, NoOpinion, Opinion, ResourceAttributes
+from countersign.http.server import HttpServer
 from countersign.kube.clock import SystemClock
-from countersign.kube.errors import UnableError
-from countersign.rbac.bypasses import Ground
+from countersign.kube.errors import CannotDecideError
+from countersign.rbac.bypasses import AuthorizerReason
 from countersign.webhook.app import create_app
 from countersign.webhook.metrics import PrometheusMetrics
 from countersign.webhook.routes import build_decision_router, build_heartbeat_router
-from tests.support.pems import Authority, Issued, ec_key
+from tests.support.pems import FakeCertificateAuthority, IssuedCertificate, generate_ec_key
 from tests.support.world import MemoryApi
 
 SECRET = "/api/v1/namespaces/countersign/secrets/countersign-webhook-tls"
 HEAD = b"POST /validate HTTP/1.1\r\nhost: x\r\n"
 
 
-def review(name: str = "payments", *, padding: int = 0) -> bytes:
+def build_admission_review(name: str = "payments", *, padding: int = 0) -> bytes:
     tree = {
         "apiVersion": "admission.k8s.io/v1",
         "kind": "AdmissionReview",
@@ -51,16 +51,18 @@ def review(name: str = "payments", *, padding: int = 0) -> bytes:
     return json.dumps(tree).encode()
 
 
-def request(body: bytes, extra: bytes = b"") -> bytes:
+def build_http_request(body: bytes, extra: bytes = b"") -> bytes:
     return HEAD + extra + b"content-length: %d\r\n\r\n" % len(body) + body
 
 
 class ScriptedService:
-    """`sleep-SECONDS` waits; `raise` raises; `allow` allows; `deadline` tells how much time it has;
-    `unable` cannot decide. Else a refusal.
+    """The object's name selects the behaviour: `sleep-SECONDS` waits, `raise` raises, `allow`
+    allows, `deadline` reports the time left, and `unable` cannot decide. Any other name is denied.
     """
 
-    async def review(self, request: Request, *, deadline: float, rules: bool) -> Answer:
+    async def build_review_status(
+        self, request: Request, *, deadline: float, rules: bool
+    ) -> AdmissionAnswer:
         verb, _, rest = request.name.partition("-")
         match verb:
             case "sleep":
@@ -68,20 +70,24 @@ class ScriptedService:
             case "raise":
                 raise RuntimeError("a bug")
             case "allow":
-                return Answer(allowed=True, reason=Reason.NOT_HELD)
+                return AdmissionAnswer(allowed=True, reason=Reason.NOT_HELD)
             case "unable":
-                return Answer(allowed=False, reason=Reason.UNABLE, message="it cannot decide")
+                return AdmissionAnswer(
+                    allowed=False, reason=Reason.UNABLE, message="it cannot decide"
+                )
             case "badaudit":
-                return Answer(allowed=True, reason=Reason.NOT_HELD, audit={"not/a/key": "v"})
+                return AdmissionAnswer(
+                    allowed=True, reason=Reason.NOT_HELD, audit={"not/a/key": "v"}
+                )
             case "deadline":
-                return Answer(
+                return AdmissionAnswer(
                     allowed=False,
                     reason=Reason.PENDING,
                     message=f"{deadline - SystemClock().monotonic():.1f}",
                 )
             case _:
                 pass
-        return Answer(
+        return AdmissionAnswer(
             allowed=False,
             reason=Reason.PENDING,
             message=f"held{' by a rule' * rules}: {request.name}",
@@ -89,26 +95,27 @@ class ScriptedService:
 
 
 class ScriptedAuthorizer:
-    """Denies impersonation; fails for the users that say so."""
+    """Denies impersonation, and fails for special usernames such as `unable`."""
 
-    def authorize(self, user: UserInfo, access: Access) -> Opinion:
+    def authorize(self, user: UserInfo, access: ResourceAttributes) -> Opinion:
         match user.username:
             case "unable":
-                raise UnableError("agentidentities are not synced yet.")
+                raise CannotDecideError("agentidentities are not synced yet.")
             case "broken":
                 raise RuntimeError("a bug")
             case _:
                 return (
-                    Deny(Ground.IMPERSONATION, "no")
+                    DenyOpinion(AuthorizerReason.IMPERSONATION, "no")
                     if access.verb == "impersonate"
-                    else NoOpinion(Ground.ORDINARY)
+                    else NoOpinion(AuthorizerReason.ORDINARY)
                 )
 
 
-class Webhook:
-    """`drain`, `idle` and `most` are the server's, what else there is the application's.
+class WebhookServerHarness:
+    """`drain`, `idle` and `most` configure the server, and all other options configure the
+    application.
 
-    `access`: whether /authorize is served.
+    `access` says whether /authorize is served.
     """
 
     def __init__(
@@ -117,7 +124,7 @@ class Webhook:
         of_server = {
             name: options.pop(name) for name in ("drain", "idle", "most") if name in options
         }
-        self.authority = Authority()
+        self.authority = FakeCertificateAuthority()
         metrics, self._api = PrometheusMetrics(version="test"), MemoryApi()
         self._certificate = ServingCertificate(
             self._api,
@@ -126,28 +133,30 @@ class Webhook:
             name="localhost",
             client_authorities=client_authorities,
         )
-        counters = AccessCounters(metrics.registry)
+        counters = AuthorizerMetrics(metrics.registry)
         routers = [build_decision_router(ScriptedService(), metrics), build_heartbeat_router()]
         if access:
             routers.append(build_authorizer_router(ScriptedAuthorizer(), counters))
-        app = create_app(routers, metrics, readiness_checks=[self._certificate.ready], **options)
-        self.web = Server(app, self._certificate.context, **of_server)
+        app = create_app(
+            routers, metrics, readiness_checks=[self._certificate.check_readiness], **options
+        )
+        self.web = HttpServer(app, self._certificate.context, **of_server)
         self.listening = socket.create_server(("127.0.0.1", 0))
         self.port: int = self.listening.getsockname()[1]
         self._open: list[socket.socket] = []
 
-    def serve(self, pair: Issued | None) -> None:
-        """Put a pair into the Secret, and have it read."""
+    def install_certificate(self, pair: IssuedCertificate | None) -> None:
+        """Writes a key pair into the TLS Secret, and makes the server load it."""
         if pair is not None:
             parts = {"tls.crt": pair.chain, "tls.key": pair.key, "ca.crt": pair.authority}
             self._api.world.put(
                 SECRET,
                 {"data": {name: base64.b64encode(part).decode() for name, part in parts.items()}},
             )
-        asyncio.run(self._certificate.refresh())
+        asyncio.run(self._certificate.reload_certificate())
 
     def run(self) -> None:
-        """Until it is told to end."""
+        """Runs the server until it is stopped."""
         with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
             runner.run(self.web.serve(sockets=[self.listening]))
 
@@ -156,35 +165,39 @@ class Webhook:
         for each in self._open:
             each.close()
 
-    def trusting(self) -> ssl.SSLContext:
+    def build_client_tls_context(self) -> ssl.SSLContext:
         if SECRET not in self._api.objects:
             return ssl._create_unverified_context()
         return ssl.create_default_context(cadata=self.authority.pem.decode())
 
-    def client(self, context: ssl.SSLContext | None = None) -> http.client.HTTPSConnection:
+    def open_https_connection(
+        self, context: ssl.SSLContext | None = None
+    ) -> http.client.HTTPSConnection:
         return http.client.HTTPSConnection(
-            "127.0.0.1", self.port, context=context or self.trusting(), timeout=10
+            "127.0.0.1", self.port, context=context or self.build_client_tls_context(), timeout=10
         )
 
-    def silent(self) -> socket.socket:
-        """A connection on which nothing was said yet, not even TLS."""
+    def open_tcp_connection(self) -> socket.socket:
+        """Opens a TCP connection and sends nothing, not even a TLS handshake."""
         self._open.append(socket.create_connection(("127.0.0.1", self.port), timeout=5))
         return self._open[-1]
 
-    def raw(self) -> ssl.SSLSocket:
-        """A TLS connection on which nothing was said yet."""
-        wrapped = self.trusting().wrap_socket(self.silent(), server_hostname="127.0.0.1")
+    def open_tls_connection(self) -> ssl.SSLSocket:
+        """Opens a TLS connection and sends no request yet."""
+        wrapped = self.build_client_tls_context().wrap_socket(
+            self.open_tcp_connection(), server_hostname="127.0.0.1"
+        )
         self._open[-1] = wrapped
         return wrapped
 
-    def ask(
+    def send_http_request(
         self,
         method: str,
         path: str,
         body: bytes | None = None,
         context: ssl.SSLContext | None = None,
     ) -> tuple[int, str]:
-        client = self.client(context)
+        client = self.open_https_connection(context)
         try:
             client.request(method, path, body)
             answer = client.getresponse()
@@ -192,8 +205,10 @@ class Webhook:
         finally:
             client.close()
 
-    def answer(self, name: str) -> dict[str, Any]:
-        status, text = self.ask("POST", "/validate?timeout=10s", review(name))
+    def get_admission_response(self, name: str) -> dict[str, Any]:
+        status, text = self.send_http_request(
+            "POST", "/validate?timeout=10s", build_admission_review(name)
+        )
         assert status == 200, text
         response: dict[str, Any] = json.loads(text)["response"]
         assert response["uid"] == "the-uid"
@@ -201,10 +216,14 @@ class Webhook:
 
 
 @contextmanager
-def webhook(*, certificate: bool = True, **options: Any) -> Iterator[Webhook]:
-    """Until the block ends. `certificate=False`: before its Secret exists."""
-    started = Webhook(**options)
-    started.serve(started.authority.issue(ec_key()) if certificate else None)
+def run_webhook_server(
+    *, certificate: bool = True, **options: Any
+) -> Iterator[WebhookServerHarness]:
+    """Runs the server until the block ends. With `certificate=False`, its TLS Secret does not exist
+    yet.
+    """
+    started = WebhookServerHarness(**options)
+    started.install_certificate(started.authority.issue(generate_ec_key()) if certificate else None)
     thread = threading.Thread(target=started.run)
     thread.start()
     try:
@@ -214,8 +233,10 @@ def webhook(*, certificate: bool = True, **options: Any) -> Iterator[Webhook]:
         thread.join()
 
 
-def until_closed(connection: ssl.SSLSocket) -> bytes:
-    """What comes until the other side closes. Fails when it does not within 5 s."""
+def read_until_closed(connection: ssl.SSLSocket) -> bytes:
+    """Returns everything received until the peer closes the connection. Fails if that takes more
+    than 5 s.
+    """
     data = b""
     try:
         while chunk := connection.recv(65536):
@@ -225,8 +246,8 @@ def until_closed(connection: ssl.SSLSocket) -> bytes:
     return data
 
 
-def one_answer(connection: ssl.SSLSocket) -> tuple[bytes, bytes]:
-    """Head and body."""
+def read_http_response(connection: ssl.SSLSocket) -> tuple[bytes, bytes]:
+    """Reads one HTTP response, and returns its header block and its body."""
     head = b""
     with connection.makefile("rb") as incoming:
         while not head.endswith(b"\r\n\r\n"):

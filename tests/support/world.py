@@ -1,10 +1,10 @@
-"""A small cluster in memory, and the `Api` port over it.
+"""A small in-memory cluster, and a fake Kubernetes client on top of it.
 
-Everything of ours that asks an API server can ask this one.
+Any of our code that calls an API server can use it.
 
-It differs from the real one: nothing is validated or defaulted, deletion is at once, and the clock
-goes on only when it is told to. Watches are in tests/support/simulated_api.py, which serves a world
-over HTTP.
+Unlike a real cluster, it does no validation or defaulting, deletes immediately, and advances its
+clock only when a test does. Watches are in tests/support/simulated_api.py, which serves this
+cluster over HTTP.
 """
 
 import json
@@ -16,37 +16,44 @@ from functools import reduce
 from operator import getitem
 from typing import Any
 
-from countersign.api.names import HEARD
+from countersign.api.names import HEARTBEAT_RESPONSE
 from countersign.api.types import ChangeRequest
 from countersign.api.v1alpha1 import parse_change_request
-from countersign.cache.store import ClusterStore
+from countersign.cache.store import ClusterCache
 from countersign.decision.request import Operation, Request, UserInfo
 from countersign.decision.snapshot import Snapshot
-from countersign.kube.api import ApiError, ConflictError, NotFoundError, Part, whole_list
-from countersign.kube.document import JsonObject, parse
-from countersign.kube.errors import UnableError
-from tests.support.kinds import KINDS, OURS, VERSIONS, Json, head, path_of
+from countersign.kube.api import (
+    ApiError,
+    ConflictError,
+    ListPage,
+    NotFoundError,
+    parse_complete_list,
+)
+from countersign.kube.document import JsonObject, parse_json
+from countersign.kube.errors import CannotDecideError
+from tests.support.kinds import KINDS, OURS, VERSIONS, Json, build_api_path, build_type_meta
 from tests.support.objects import NOW
 
 _COLLECTION = re.compile(r"(/api/v1|/apis/[^/]+/[^/]+)(/namespaces/[^/]+)?/([a-z]+)")
 
 
-class World:
-    """What there is, by its path.
+class InMemoryCluster:
+    """The cluster's objects, keyed by API path.
 
-    `now` is the API server's clock. Documents go in and come out as copies.
+    `now` is the API server's clock. Documents are copied when they are stored and when they are
+    read.
     """
 
     def __init__(self, now: datetime = NOW) -> None:
         self.now = now
         self.objects: dict[str, Json] = {}
         self.events: list[tuple[str, str, Json]] = []
-        """ADDED, MODIFIED or DELETED; the plural; the object."""
+        """Each event is (ADDED, MODIFIED or DELETED; the resource's plural; the object)."""
         self.latest = 0
         self.create("namespaces", "kube-system")
 
     def put(self, path: str, document: JsonObject) -> Json:
-        """Store it, new or changed, with what the API server writes itself."""
+        """Creates or replaces the object, and fills in the fields that the API server sets."""
         old, number = self.objects.get(path), self.latest + 1
         metadata: Json = {
             "name": path.rpartition("/")[2],
@@ -57,29 +64,30 @@ class World:
         }
         if old is not None and old.get("spec") != document.get("spec"):
             metadata["generation"] += 1
-        return self._tell(
+        return self._record_event(
             "ADDED" if old is None else "MODIFIED", path, {**document, "metadata": metadata}
         )
 
     def drop(self, path: str) -> None:
-        self._tell("DELETED", path, self.objects[path])
+        self._record_event("DELETED", path, self.objects[path])
         del self.objects[path]
 
-    def _tell(self, event: str, path: str, document: Json) -> Json:
+    def _record_event(self, event: str, path: str, document: Json) -> Json:
         self.latest += 1
         document["metadata"]["resourceVersion"] = str(self.latest)
         self.objects[path] = _copy(document)
         self.events.append((event, path.split("/")[-2], _copy(document)))
         return _copy(document)
 
-    # ── by the plural, as a hand that the webhook does not see ──
+    # ── direct access by resource plural, which bypasses the webhook ──
 
     def create(self, plural: str, name: str, *, namespace: str = "", **parts: Any) -> Json:
-        """`parts` are the top-level members; labels and annotations go into the metadata.
+        """`parts` are the object's top-level fields, except that labels and annotations go into its
+        metadata.
 
         Raises ConflictError.
         """
-        path = path_of(plural, name, namespace=namespace)
+        path = build_api_path(plural, name, namespace=namespace)
         if path in self.objects:
             raise ConflictError(409, f'{plural} "{name}" already exists')
         marks = {mark: dict(parts.pop(mark)) for mark in ("labels", "annotations") if mark in parts}
@@ -88,7 +96,7 @@ class World:
         return self.put(
             path,
             {
-                **head(plural),
+                **build_type_meta(plural),
                 "metadata": {**({"namespace": namespace} if namespace else {}), **marks},
                 **parts,
             },
@@ -97,26 +105,29 @@ class World:
     def update(
         self, plural: str, name: str, change: Callable[[Json], object], *, namespace: str = ""
     ) -> Json:
-        path = path_of(plural, name, namespace=namespace)
+        path = build_api_path(plural, name, namespace=namespace)
         document = _copy(self.objects[path])
         change(document)
         return self.put(path, document)
 
     def delete(self, plural: str, name: str, *, namespace: str = "") -> None:
-        self.drop(path_of(plural, name, namespace=namespace))
+        self.drop(build_api_path(plural, name, namespace=namespace))
         if plural == "namespaces":
             for path in [path for path in self.objects if f"/namespaces/{name}/" in path]:
                 self.drop(path)
 
     def get(self, plural: str, name: str, *, namespace: str = "") -> Json | None:
-        document = self.objects.get(path_of(plural, name, namespace=namespace))
+        document = self.objects.get(build_api_path(plural, name, namespace=namespace))
         return None if document is None else _copy(document)
 
-    def listed(self, plural: str, *, namespace: str = "") -> list[Json]:
-        """Of all namespaces, where none is named."""
-        return [_copy(document) for document in self.within(path_of(plural, namespace=namespace))]
+    def list_objects(self, plural: str, *, namespace: str = "") -> list[Json]:
+        """Lists across all namespaces if no namespace is given."""
+        return [
+            _copy(document)
+            for document in self.list_collection(build_api_path(plural, namespace=namespace))
+        ]
 
-    def within(self, collection: str) -> list[Json]:
+    def list_collection(self, collection: str) -> list[Json]:
         if "/namespaces/" in collection:
             return [
                 document
@@ -130,27 +141,27 @@ class World:
             if path.startswith(root) and path.split("/")[-2] == plural
         ]
 
-    def requests(self) -> list[ChangeRequest]:
+    def list_change_requests(self) -> list[ChangeRequest]:
         return [
-            parse_change_request(parse(json.dumps(document)))
-            for document in self.listed("changerequests")
+            parse_change_request(parse_json(json.dumps(document)))
+            for document in self.list_objects("changerequests")
         ]
 
     def snapshot(self) -> Snapshot:
-        return Memory(self).snapshot()
+        return FreezableCache(self).snapshot()
 
-    # ── what the API server would send to the webhook ──
+    # ── admission requests as the API server would send them to the webhook ──
 
-    def deletion(
+    def build_deletion_request(
         self, user: UserInfo, plural: str, name: str, *, namespace: str = "", dry_run: bool = False
     ) -> Request:
-        old = self.objects[path_of(plural, name, namespace=namespace)]
+        old = self.objects[build_api_path(plural, name, namespace=namespace)]
         home = name if plural == "namespaces" else namespace
-        return self.review(
+        return self.build_admission_request(
             user, Operation.DELETE, plural, name, namespace=home, old=old, dry_run=dry_run
         )
 
-    def review(
+    def build_admission_request(
         self,
         user: UserInfo,
         operation: Operation,
@@ -173,8 +184,10 @@ class World:
             namespace=namespace,
             name=name,
             user=user,
-            object=parse(json.dumps({**head(plural), **new})) if new is not None else None,
-            old_object=parse(json.dumps(old)) if old is not None else None,
+            object=parse_json(json.dumps({**build_type_meta(plural), **new}))
+            if new is not None
+            else None,
+            old_object=parse_json(json.dumps(old)) if old is not None else None,
             dry_run=dry_run,
         )
 
@@ -185,13 +198,14 @@ def _copy(document: JsonObject) -> Json:
 
 
 @dataclass
-class HandClock:
-    """The world's time, which stands still until it is moved.
+class ManualClock:
+    """The fake cluster's clock, which advances only when a test moves it.
 
-    `skew`: how far this machine's clock is off. `waited`: seconds of a slow API.
+    `skew` is this machine's clock offset. `waited` is the number of seconds spent waiting for a
+    slow API server.
     """
 
-    world: World = field(default_factory=World)
+    world: InMemoryCluster = field(default_factory=InMemoryCluster)
     skew: timedelta = timedelta()
     waited: float = 0.0
 
@@ -205,26 +219,28 @@ class HandClock:
         self.world.now += step
 
 
-class Memory:
-    """The `State` port: the real store, which hears what happens in the world unless it is told to
-    miss it.
+class FreezableCache:
+    """A CachedState backed by the real cache. It receives every change in the fake cluster unless a
+    test freezes it.
     """
 
-    def __init__(self, world: World) -> None:
+    def __init__(self, world: InMemoryCluster) -> None:
         self.unable = ""
         self.documents: dict[str, dict[str, Json]] = {
-            plural: {} for plural in ClusterStore.plurals()
+            plural: {} for plural in ClusterCache.list_cached_resources()
         }
         self._world = world
-        self._store = ClusterStore("prod-eu-1")
-        self._heard = dict.fromkeys(ClusterStore.plurals(), len(world.events))
+        self._store = ClusterCache("prod-eu-1")
+        self._heard = dict.fromkeys(ClusterCache.list_cached_resources(), len(world.events))
         self._misses: set[str] = set()
-        for plural in ClusterStore.plurals():
-            for document in world.listed(plural):
-                self._hear("ADDED", plural, document)
+        for plural in ClusterCache.list_cached_resources():
+            for document in world.list_objects(plural):
+                self._apply_event("ADDED", plural, document)
 
     def freeze(self, *plurals: str) -> None:
-        """From now on nothing new is heard of these kinds, or of any."""
+        """Stops delivering changes of these resources to the cache, or of all resources if none is
+        given.
+        """
         self._catch_up()
         self._misses |= set(plurals or self._heard)
 
@@ -233,7 +249,7 @@ class Memory:
 
     def snapshot(self) -> Snapshot:
         if self.unable:
-            raise UnableError(self.unable)
+            raise CannotDecideError(self.unable)
         self._catch_up()
         return self._store.snapshot()
 
@@ -241,37 +257,39 @@ class Memory:
         for plural in self._heard.keys() - self._misses:
             for event, what, document in self._world.events[self._heard[plural] :]:
                 if what == plural:
-                    self._hear(event, plural, document)
+                    self._apply_event(event, plural, document)
             self._heard[plural] = len(self._world.events)
 
-    def _hear(self, event: str, plural: str, document: Json) -> None:
+    def _apply_event(self, event: str, plural: str, document: Json) -> None:
         self.documents[plural].pop(document["metadata"]["name"], None)
         if event != "DELETED":
             self.documents[plural][document["metadata"]["name"]] = document
-        if self._store.apply(plural, event, document):
+        if self._store.apply_watch_event(plural, event, document):
             for namespace in self.documents["namespaces"].values():
-                self._store.apply("namespaces", "MODIFIED", namespace)
+                self._store.apply_watch_event("namespaces", "MODIFIED", namespace)
 
 
 class MemoryApi:
-    """The `Api` port over a world.
+    """A fake Kubernetes client for the in-memory cluster.
 
-    `failing`: what is answered with an error, by verb and path. `answers`: what is answered and not
-    stored, by the last word of the path. `policy` sees what is to be stored first, and may change
-    or refuse it. `seconds`: what each call takes, where it is given that long.
+    `failing` maps (verb, path) to the error to raise. `answers` maps a path's last segment to a
+    response that is returned without storing anything. `policy` sees each object before it is
+    stored, and may mutate or deny it. `seconds` is how long each call takes, if its timeout allows.
     """
 
-    def __init__(self, *objects: tuple[str, JsonObject], world: World | None = None) -> None:
-        self.world = world or World()
+    def __init__(
+        self, *objects: tuple[str, JsonObject], world: InMemoryCluster | None = None
+    ) -> None:
+        self.world = world or InMemoryCluster()
         self.calls: list[tuple[str, str]] = []
         self.failing: dict[tuple[str, str], ApiError] = {}
         self.answers: dict[str, Callable[[JsonObject], JsonObject]] = {}
         self.policy: Callable[[str, Json], object] = lambda *_: None
         self.seconds = 0.0
         self.clock_ahead = timedelta()
-        self.cache: World | None = None
-        """What its cache has, where that lags behind."""
-        self.warnings: tuple[str, ...] = (f'299 - "{HEARD}"',)
+        self.cache: InMemoryCluster | None = None
+        """The contents of the API server's watch cache, for tests in which it is stale."""
+        self.warnings: tuple[str, ...] = (f'299 - "{HEARTBEAT_RESPONSE}"',)
         for path, document in objects:
             self.world.put(path, document)
 
@@ -290,31 +308,31 @@ class MemoryApi:
         accept: str = "application/json",
         timeout: float = 10,
     ) -> JsonObject:
-        self._called("GET", path, timeout)
+        self._record_call("GET", path, timeout)
         if answer := self.answers.get(path.rpartition("/")[2]):
             return answer({})
         if path not in self.objects and _COLLECTION.fullmatch(path):
-            return self._page(self.world.within(path), query or {}, accept)
-        if path not in self.objects and (served := _served(path)):
+            return self._build_list_page(self.world.list_collection(path), query or {}, accept)
+        if path not in self.objects and (served := _build_discovery_response(path)):
             return served
-        document: JsonObject = parse(json.dumps(self._live(path)))
+        document: JsonObject = parse_json(json.dumps(self._get_stored_object(path)))
         return document
 
-    async def parts(
+    async def list_pages(
         self,
         path: str,
         *,
         accept: str = "application/json",
         timeout: float = 10,
         cached: bool = False,
-    ) -> AsyncGenerator[Part, None]:
+    ) -> AsyncGenerator[ListPage, None]:
         page = await self.get(path, accept=accept, timeout=timeout)
         if cached and self.cache:
-            page = self._page(self.cache.within(path), {}, accept)
-        yield Part(whole_list(page), page["metadata"]["resourceVersion"])
+            page = self._build_list_page(self.cache.within(path), {}, accept)
+        yield ListPage(parse_complete_list(page), page["metadata"]["resourceVersion"])
 
     async def create(self, path: str, body: JsonObject, *, timeout: float = 10) -> JsonObject:
-        self._called("POST", path, timeout)
+        self._record_call("POST", path, timeout)
         if answer := self.answers.get(path.rpartition("/")[2]):
             return answer(body)
         if path.endswith("?dryRun=All"):
@@ -325,8 +343,8 @@ class MemoryApi:
         return self._store(where, _copy(body))
 
     async def replace(self, path: str, body: JsonObject, *, timeout: float = 10) -> JsonObject:
-        self._called("PUT", path, timeout)
-        version = self._live(path)["metadata"]["resourceVersion"]
+        self._record_call("PUT", path, timeout)
+        version = self._get_stored_object(path)["metadata"]["resourceVersion"]
         if body["metadata"].get("resourceVersion", version) != version:
             raise ConflictError(409, f"{path} has been modified")
         return self._store(path, _copy(body))
@@ -339,36 +357,37 @@ class MemoryApi:
         content_type: str = "application/merge-patch+json",
         timeout: float = 10,
     ) -> JsonObject:
-        self._called("PATCH", path, timeout)
+        self._record_call("PATCH", path, timeout)
         where = path.removesuffix("/status")
-        document = _copy(self._live(where))
+        document = _copy(self._get_stored_object(where))
         if content_type == "application/json-patch+json":
             for step in body:
-                _set(document, step["path"], _copy(step["value"]))
+                _set_at_json_pointer(document, step["path"], _copy(step["value"]))
             return self._store(where, document)
         self._check_uid(path, document, body.get("metadata", {}).get("uid", ""))
         version = document["metadata"]["resourceVersion"]
         if body.get("metadata", {}).get("resourceVersion", version) != version:
             raise ConflictError(409, f"{path} has been modified")
         return self._store(
-            where, _merged(document, {"status": body["status"]} if path != where else body)
+            where,
+            _apply_merge_patch(document, {"status": body["status"]} if path != where else body),
         )
 
-    async def dry_patch(self, path: str, *, timeout: float = 10) -> Sequence[str]:
-        """A webhook that is asked says `warnings`."""
-        self._called("DRY", path, timeout)
+    async def collect_dry_run_warnings(self, path: str, *, timeout: float = 10) -> Sequence[str]:
+        """Returns `warnings`, as if a webhook had been called and had sent them."""
+        self._record_call("DRY", path, timeout)
         return self.warnings
 
     async def delete(self, path: str, *, uid: str = "", timeout: float = 10) -> None:
-        self._called("DELETE", path, timeout)
-        self._check_uid(path, self._live(path), uid)
+        self._record_call("DELETE", path, timeout)
+        self._check_uid(path, self._get_stored_object(path), uid)
         self.world.drop(path)
 
     async def watch(self, *_: Any, **__: Any) -> AsyncGenerator[JsonObject, None]:
         raise ApiError(0, "there is no watch in memory")
         yield {}
 
-    def _called(self, verb: str, path: str, timeout: float) -> None:
+    def _record_call(self, verb: str, path: str, timeout: float) -> None:
         self.calls.append((verb, path))
         self.world.now += timedelta(seconds=min(self.seconds, timeout))
         if self.seconds > timeout:
@@ -377,13 +396,15 @@ class MemoryApi:
         if (verb, path) in self.failing:
             raise self.failing[verb, path]
 
-    def _live(self, path: str) -> Json:
+    def _get_stored_object(self, path: str) -> Json:
         if path not in self.objects:
             raise NotFoundError(404, f"{path} not found")
         return self.objects[path]
 
     def _store(self, path: str, document: Json) -> JsonObject:
-        """What the API server sets stays; what changes nothing gets no new version."""
+        """Preserves the fields that the API server sets. A no-op update gets no new
+        resourceVersion.
+        """
         self.policy(path, document)
         live = self.objects.get(path)
         if live is not None:
@@ -401,7 +422,9 @@ class MemoryApi:
         if uid and uid != document["metadata"]["uid"]:
             raise ConflictError(409, f"the UID of {path} is {document['metadata']['uid']}")
 
-    def _page(self, items: list[Json], query: Mapping[str, str], accept: str) -> JsonObject:
+    def _build_list_page(
+        self, items: list[Json], query: Mapping[str, str], accept: str
+    ) -> JsonObject:
         if selector := query.get("fieldSelector"):
             path, _, value = selector.partition("=")
             assert path in ("spec.changeRequest", "spec.target.name")
@@ -416,7 +439,7 @@ class MemoryApi:
         items = items[begin:end]
         if "as=PartialObjectMetadataList" in accept:
             items = [{"metadata": item["metadata"]} for item in items]
-        page: JsonObject = parse(
+        page: JsonObject = parse_json(
             json.dumps(
                 {
                     "kind": "List",
@@ -428,8 +451,8 @@ class MemoryApi:
         return page
 
 
-def _served(path: str) -> Json | None:
-    """What discovery says of all groups, or of a version of one."""
+def _build_discovery_response(path: str) -> Json | None:
+    """Returns the discovery document for all API groups, or for one group version."""
     if path == "/apis":
         return {
             "groups": [
@@ -445,8 +468,8 @@ def _served(path: str) -> Json | None:
     return {"resources": resources} if kinds else None
 
 
-def _merged(old: Any, new: Any) -> Any:
-    """RFC 7396."""
+def _apply_merge_patch(old: Any, new: Any) -> Any:
+    """Applies a JSON merge patch (RFC 7396)."""
     if not isinstance(new, Mapping):
         return new
     merged = dict(old) if isinstance(old, Mapping) else {}
@@ -454,12 +477,12 @@ def _merged(old: Any, new: Any) -> Any:
         if value is None:
             merged.pop(key, None)
         else:
-            merged[key] = _merged(merged.get(key), value)
+            merged[key] = _apply_merge_patch(merged.get(key), value)
     return merged
 
 
-def _set(tree: Json, pointer: str, value: Any) -> None:
-    """RFC 6902, `add` to an object's member."""
+def _set_at_json_pointer(tree: Json, pointer: str, value: Any) -> None:
+    """Applies an RFC 6902 `add` operation to an object member."""
     *steps, last = (step.replace("~1", "/").replace("~0", "~") for step in pointer.split("/")[1:])
     for step in steps:
         tree = tree[step]

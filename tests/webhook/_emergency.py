@@ -1,20 +1,20 @@
-"""What lockdown and broken glass have in common: who asks, and what is written into the environment
-`default`.
+"""Shared helpers for the lockdown and break-glass tests: the requesting user, and the changes to
+the `default` environment.
 """
 
 from collections.abc import Callable
 from datetime import timedelta
 
-from tests.support.objects import MINUTE, user
-from tests.support.replicas import Story
+from tests.support.objects import MINUTE, build_user_info
+from tests.support.replicas import WebhookScenario
 from tests.support.world import Json
 
-ADMIN = user("erin@example.com", "system:authenticated")
+ADMIN = build_user_info("erin@example.com", "system:authenticated")
 INCIDENT = "3f9a1c2e"
 
 
-def lock(story: Story, incident: str = INCIDENT) -> None:
-    """As the operator does."""
+def start_lockdown(story: WebhookScenario, incident: str = INCIDENT) -> None:
+    """Writes a lockdown into the status of `default`, as the operator does."""
     lockdown = {
         "incident": incident,
         "since": "2026-11-22T12:00:00Z",
@@ -28,12 +28,12 @@ def lock(story: Story, incident: str = INCIDENT) -> None:
     )
 
 
-def lifted(incident: str) -> Callable[[Json], None]:
+def build_lift_lockdown_update(incident: str) -> Callable[[Json], None]:
     return lambda document: document["spec"].update(lockdownLifted=incident)
 
 
-def glass(
-    story: Story,
+def build_break_glass_update(
+    story: WebhookScenario,
     ahead: timedelta = 5 * MINUTE,
     by: str = ADMIN.username,
     why: str = "all reviewers have left",

@@ -1,25 +1,35 @@
-"""What the tests of whole reviews have in common."""
+"""Shared helpers for tests that run complete admission reviews."""
 
 from datetime import timedelta
 
 from countersign.decision.request import UserInfo
-from tests.support.replicas import KIRO_USER, Story, request_in
+from tests.support.replicas import KIRO_USER, WebhookScenario, get_change_request_name
 
 SECOND = timedelta(seconds=1)
 PROD = {"tier": "prod"}
 
 
-def approved(story: Story, name: str = "payments", by: UserInfo = KIRO_USER) -> str:
-    """A deletion that has been asked for and signed by bob; its change request."""
-    request = request_in(story.delete(name, by=by))
+def request_and_approve_deletion(
+    story: WebhookScenario, name: str = "payments", by: UserInfo = KIRO_USER
+) -> str:
+    """Requests the deletion of a namespace, has bob approve it, and returns the change request's
+    name.
+    """
+    request = get_change_request_name(story.delete(name, by=by))
     assert story.sign(request).allowed
     return request
 
 
-def own(
-    story: Story, plural: str, name: str, owner: str, of: str = "web", *, within: str = "payments"
+def set_owner_reference(
+    story: WebhookScenario,
+    plural: str,
+    name: str,
+    owner: str,
+    of: str = "web",
+    *,
+    within: str = "payments",
 ) -> None:
-    """Give it an owner: an object by its plural, or a Pod."""
+    """Gives the object an owner. `owner` is a resource plural, or "Pod"."""
     live = story.world.get(owner, of, namespace=within)
     version, kind, uid = (
         (live["apiVersion"], live["kind"], live["metadata"]["uid"])

@@ -1,8 +1,8 @@
 import pytest
 
-from tests.support.replicas import Story
+from tests.support.replicas import WebhookScenario
 
 
 @pytest.fixture
 def story():
-    return Story()
+    return WebhookScenario()

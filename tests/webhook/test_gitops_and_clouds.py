@@ -1,5 +1,5 @@
-"""Whole reviews of what GitOps tools and clouds send, and of the kinds that a whole cluster depends
-on.
+"""Complete admission reviews of requests from GitOps tools and cloud providers, and of
+cluster-scoped kinds that the whole cluster depends on.
 """
 
 import json
@@ -7,30 +7,30 @@ from dataclasses import replace
 
 import pytest
 
-from countersign.api.digests import digest_written
+from countersign.api.digests import compute_write_digest
 from countersign.decision.request import Operation
 from countersign.decision.response import Reason
-from countersign.signatures.statement import change_lines
-from tests.support.objects import user
-from tests.support.replicas import KIRO_USER, request_in, reviewer_spec
-from tests.webhook._reviews import own
+from countersign.signatures.statement import format_change_lines
+from tests.support.objects import build_user_info
+from tests.support.replicas import KIRO_USER, build_reviewer_spec, get_change_request_name
+from tests.webhook._reviews import set_owner_reference
 
-FLUX = user("system:serviceaccount:flux-system:kustomize-controller")
-ERIN = user("erin@example.com")
+FLUX = build_user_info("system:serviceaccount:flux-system:kustomize-controller")
+ERIN = build_user_info("erin@example.com")
 DEPLOYERS = ["applications", "applicationsets", "kustomizations", "helmreleases"]
 SHARED = ["nodes", "storageclasses", "priorityclasses", "ingressclasses", "runtimeclasses"]
 
 
-def tried(story, monkeypatch, *write, by):
+def send_as_dry_run(story, monkeypatch, *write, by):
     ask = story.main.ask
     answers = []
 
-    def dry(request):
+    def answer_dry_run(request):
         answers.append(ask(replace(request, dry_run=True)))
-        return replace(answers[0], allowed=False)  # so that the story stores nothing
+        return replace(answers[0], allowed=False)  # so that the scenario does not store the write
 
     with monkeypatch.context() as patch:
-        patch.setattr(story.main, "ask", dry)
+        patch.setattr(story.main, "ask", answer_dry_run)
         story.write(*write, by=by)
     return answers[0]
 
@@ -39,7 +39,7 @@ def tried(story, monkeypatch, *write, by):
 @pytest.mark.parametrize(
     "write",
     [
-        ("reviewers", "dora", reviewer_spec("dora")),
+        ("reviewers", "dora", build_reviewer_spec("dora")),
         ("reviewers", "bob", lambda document: document["spec"].update(teams=["vault"])),
         (
             "protectedenvironments",
@@ -50,41 +50,53 @@ def tried(story, monkeypatch, *write, by):
     ],
     ids=["a colleague", "a team", "a weaker environment", "an identity deleted"],
 )
-def test_the_dry_run_of_a_setting_passes_and_the_real_request_waits(story, monkeypatch, write, by):
-    story.change("protectedenvironments", "default", registration="Closed", protectFrom="Everyone")
-    answer = tried(story, monkeypatch, *write, by=by)
+def test_dry_run_of_a_custom_resource_is_allowed_but_the_real_write_needs_approval(
+    story, monkeypatch, write, by
+):
+    story.update_spec(
+        "protectedenvironments", "default", registration="Closed", protectFrom="Everyone"
+    )
+    answer = send_as_dry_run(story, monkeypatch, *write, by=by)
     assert (answer.allowed, answer.reason, answer.audit["decision"]) == (
         True,
         Reason.DRY_RUN,
         "allow",
     )
     assert "would need 2 approvals" in answer.warnings[0]
-    assert story.world.requests() == []
-    request = request_in(story.write(*write, by=by))
-    assert request in tried(story, monkeypatch, *write, by=by).warnings[0]
+    assert story.world.list_change_requests() == []
+    request = get_change_request_name(story.write(*write, by=by))
+    assert request in send_as_dry_run(story, monkeypatch, *write, by=by).warnings[0]
     assert story.write(*write, by=by).reason is Reason.PENDING
 
 
-def test_a_dry_run_that_signatures_would_not_help_is_refused(story, monkeypatch):
-    story.change("protectedenvironments", "default", registration="Closed")
+def test_dry_run_is_denied_if_no_approval_could_allow_the_write(story, monkeypatch):
+    story.update_spec("protectedenvironments", "default", registration="Closed")
     assert (
-        tried(story, monkeypatch, "reviewers", "dora", reviewer_spec("dora"), by=KIRO_USER).reason
+        send_as_dry_run(
+            story, monkeypatch, "reviewers", "dora", build_reviewer_spec("dora"), by=KIRO_USER
+        ).reason
         is Reason.FORBIDDEN
     )
     assert (
-        tried(story, monkeypatch, "reviewers", "dora", reviewer_spec("bob"), by=FLUX).reason
+        send_as_dry_run(
+            story, monkeypatch, "reviewers", "dora", build_reviewer_spec("bob"), by=FLUX
+        ).reason
         is Reason.INVALID
     )
 
 
 @pytest.mark.parametrize(("by", "passes"), [(FLUX, True), (KIRO_USER, False)])
-def test_a_tool_can_ask_to_take_a_namespace_out_of_an_environment(story, by, passes):
-    story.environment(
+def test_dry_run_of_relabelling_out_of_an_environment_is_allowed_for_gitops_tools(
+    story, by, passes
+):
+    story.add_environment(
         "gold", protectFrom="Everyone", namespaces={"selector": {"matchLabels": {"tier": "gold"}}}
     )
     new = story.world.get("namespaces", "payments")
     old = {**new, "metadata": {**new["metadata"], "labels": {"tier": "gold"}}}
-    asked = story.world.review(by, Operation.UPDATE, "namespaces", "payments", old=old, new=new)
+    asked = story.world.build_admission_request(
+        by, Operation.UPDATE, "namespaces", "payments", old=old, new=new
+    )
     answer = story.main.ask(replace(asked, dry_run=True))
     assert (answer.allowed, answer.reason) == (passes, Reason.DRY_RUN)
     assert story.main.ask(asked).reason is Reason.PENDING
@@ -98,15 +110,15 @@ def test_a_tool_can_ask_to_take_a_namespace_out_of_an_environment(story, by, pas
         "objectset.rio.cattle.io/applied",
     ],
 )
-def test_a_tools_copy_of_the_object_is_signed_but_not_shown(key):
-    old, new = ({"metadata": {}, "spec": reviewer_spec(name)} for name in ("bob", "dora"))
+def test_last_applied_annotation_is_in_the_digest_but_not_in_the_change_lines(key):
+    old, new = ({"metadata": {}, "spec": build_reviewer_spec(name)} for name in ("bob", "dora"))
     before, after = (
         {**each, "metadata": {"annotations": {key: json.dumps(each)}}} for each in (old, new)
     )
-    assert change_lines({}, after) == change_lines({}, new)
-    assert change_lines(before, after) == change_lines(old, new)
-    assert change_lines(before, {}) == change_lines(old, {})
-    assert digest_written(after) != digest_written(new)
+    assert format_change_lines({}, after) == format_change_lines({}, new)
+    assert format_change_lines(before, after) == format_change_lines(old, new)
+    assert format_change_lines(before, {}) == format_change_lines(old, {})
+    assert compute_write_digest(after) != compute_write_digest(new)
 
 
 @pytest.mark.parametrize(
@@ -125,42 +137,43 @@ def test_a_tools_copy_of_the_object_is_signed_but_not_shown(key):
         ("masterclient", False),
     ],
 )
-def test_the_clouds_own_users_are_machines(story, username, is_machine):
-    story.change("protectedenvironments", "default", protectFrom="People")
+def test_cloud_providers_system_users_count_as_machines(story, username, is_machine):
+    story.update_spec("protectedenvironments", "default", protectFrom="People")
     story.world.create("persistentvolumes", "pv", spec={})
-    asked = story.world.deletion(user(username), "persistentvolumes", "pv")
+    asked = story.world.build_deletion_request(build_user_info(username), "persistentvolumes", "pv")
     assert story.main.ask(asked).allowed is is_machine
-    story.change("protectedenvironments", "default", protectFrom="Everyone")
+    story.update_spec("protectedenvironments", "default", protectFrom="Everyone")
     assert story.main.ask(asked).reason is Reason.PENDING
 
 
-def test_a_clouds_user_is_no_reviewer(story):
+def test_cloud_providers_system_user_cannot_be_registered_as_a_reviewer(story):
     answer = story.write(
-        "reviewers", "aks", {**reviewer_spec("aks"), "usernames": ["aksService"]}, by=ERIN
+        "reviewers", "aks", {**build_reviewer_spec("aks"), "usernames": ["aksService"]}, by=ERIN
     )
     assert "does not belong to a person" in answer.message
 
 
 @pytest.mark.parametrize("plural", [*DEPLOYERS, *SHARED])
-def test_an_agents_deletion_waits_for_a_signature(story, plural):
+def test_agent_needs_approval_to_delete_gitops_objects_nodes_and_classes(story, plural):
     home = "payments" if plural in DEPLOYERS else ""
     story.world.create(plural, "one", namespace=home, spec={})
-    asked = story.world.deletion(KIRO_USER, plural, "one", namespace=home)
-    assert story.sign(request_in(story.main.ask(asked))).allowed
+    asked = story.world.build_deletion_request(KIRO_USER, plural, "one", namespace=home)
+    assert story.sign(get_change_request_name(story.main.ask(asked))).allowed
     assert story.main.ask(asked).reason is Reason.APPROVED
 
 
-def test_only_agents_wait_for_nodes_and_only_where_what_runs_is_protected(story):
+def test_node_deletion_needs_approval_only_for_agents_under_protect_everything(story):
     story.world.create("nodes", "one", spec={})
-    story.change("protectedenvironments", "default", protectFrom="Everyone")
+    story.update_spec("protectedenvironments", "default", protectFrom="Everyone")
     assert all(
-        story.main.ask(story.world.deletion(by, "nodes", "one")).allowed for by in (ERIN, FLUX)
+        story.main.ask(story.world.build_deletion_request(by, "nodes", "one")).allowed
+        for by in (ERIN, FLUX)
     )
-    story.change("protectedenvironments", "default", protect="Data")
-    assert story.main.ask(story.world.deletion(KIRO_USER, "nodes", "one")).allowed
+    story.update_spec("protectedenvironments", "default", protect="Data")
+    assert story.main.ask(story.world.build_deletion_request(KIRO_USER, "nodes", "one")).allowed
 
 
-def test_environments_may_go_on_listing_them(story):
+def test_environment_may_still_list_gitops_kinds_and_nodes_under_resources(story):
     listed = [
         {"group": "argoproj.io", "resource": "applications"},
         {"group": "", "resource": "nodes"},
@@ -173,18 +186,20 @@ def test_environments_may_go_on_listing_them(story):
     ).allowed
 
 
-def test_an_application_is_never_own_work_since_it_can_adopt_production(story):
-    story.change("protectedenvironments", "default", ownWork="1h")
+def test_gitops_application_is_never_own_work(story):
+    story.update_spec("protectedenvironments", "default", ownWork="1h")
     marks = {
         "labels": {"kube-countersign.dev/agent": "kiro"},
         "annotations": {"kube-countersign.dev/created-by": KIRO_USER.username},
     }
     for plural in ("kustomizations", "persistentvolumeclaims"):
         story.world.create(plural, "web", namespace="payments", spec={}, **marks)
-    own(story, "persistentvolumeclaims", "web", "kustomizations", within="payments")
+    set_owner_reference(story, "persistentvolumeclaims", "web", "kustomizations", within="payments")
     assert (
         story.main.ask(
-            story.world.deletion(KIRO_USER, "kustomizations", "web", namespace="payments")
+            story.world.build_deletion_request(
+                KIRO_USER, "kustomizations", "web", namespace="payments"
+            )
         ).reason
         is Reason.PENDING
     )

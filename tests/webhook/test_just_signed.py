@@ -1,24 +1,24 @@
-"""A signature that was just given counts at once.
+"""A new Approval counts immediately.
 
-A refusal that is repeated reads nothing for that.
+This costs no live read when a denied request is merely repeated.
 """
 
 from countersign.decision.response import Reason
-from tests.support.replicas import request_in
-from tests.webhook._reviews import SECOND, approved
+from tests.support.replicas import get_change_request_name
+from tests.webhook._reviews import SECOND, request_and_approve_deletion
 
 
-def test_what_this_replica_let_through_counts_before_its_watch_delivers_it(story):
-    request = request_in(story.delete())
+def test_approval_admitted_by_this_replica_counts_before_its_watch_event(story):
+    request = get_change_request_name(story.delete())
     story.main.state.freeze()
     assert story.sign(request).allowed
     assert story.delete().allowed
 
 
-def test_what_another_replica_let_through_counts_once_the_watch_delivers_it(story):
-    """A missed approval costs a retry (invariant 6)."""
-    other = story.replica()
-    request = request_in(story.delete())
+def test_approval_admitted_by_another_replica_counts_after_its_watch_event(story):
+    """An approval that the cache has missed only costs the requester a retry (invariant 6)."""
+    other = story.add_replica()
+    request = get_change_request_name(story.delete())
     story.main.state.freeze()
     assert story.sign(request, at=other).allowed
     assert story.delete().reason is Reason.PENDING
@@ -26,10 +26,12 @@ def test_what_another_replica_let_through_counts_once_the_watch_delivers_it(stor
     assert story.delete().allowed
 
 
-def test_a_look_finds_that_more_have_to_sign(story):
-    """It is no reason to allow anything, and after a second memory is enough again."""
-    story.change("protectedenvironments", "default", approvals={"required": 2})
-    approved(story)
+def test_recent_approval_below_the_quorum_causes_a_live_read_only_for_a_second(story):
+    """A recent approval does not allow anything by itself, and after one second the webhook denies
+    from its cache again.
+    """
+    story.update_spec("protectedenvironments", "default", approvals={"required": 2})
+    request_and_approve_deletion(story)
     story.main.live.asked.clear()
     assert story.delete().reason is Reason.PENDING
     assert [name for name, _ in story.main.live.asked] == ["look"]

@@ -1,85 +1,99 @@
-"""After tampering: nothing guarded passes for an agent, signed for or not, until a second human
-says that the incident is over.
+"""After tampering, agents are denied every protected change, approved or not, until a second human
+approves lifting the lockdown.
 """
 
 from countersign.decision.response import Reason
-from tests.support.replicas import KIRO_USER, cause, request_in
-from tests.webhook._emergency import ADMIN, INCIDENT, lifted, lock
-from tests.webhook._reviews import approved
+from tests.support.replicas import KIRO_USER, get_change_request_name, get_status_cause
+from tests.webhook._emergency import ADMIN, INCIDENT, build_lift_lockdown_update, start_lockdown
+from tests.webhook._reviews import request_and_approve_deletion
 
 
-def test_what_was_signed_for_passes_no_more(story):
-    approved(story)
+def test_lockdown_denies_an_agents_approved_deletion(story):
+    request_and_approve_deletion(story)
     assert story.delete().allowed
-    lock(story)
+    start_lockdown(story)
     answer = story.delete()
     assert (answer.allowed, answer.reason, answer.code) == (False, Reason.LOCKED, 403)
     assert answer.message.startswith("LOCKED DOWN: tell the person you work for")
     assert INCIDENT in answer.message.splitlines()[0][:200]
-    assert (cause(answer, "outcome"), cause(answer, "incident")) == ("Locked", INCIDENT)
+    assert (get_status_cause(answer, "outcome"), get_status_cause(answer, "incident")) == (
+        "Locked",
+        INCIDENT,
+    )
     assert answer.chain["agents"] == ["kiro"]
 
 
-def test_nor_does_own_work(story):
-    story.change("protectedenvironments", "default", ownWork="24h")
-    story.namespace("mine", annotations={"kube-countersign.dev/created-by": KIRO_USER.username})
+def test_lockdown_denies_deleting_own_work(story):
+    story.update_spec("protectedenvironments", "default", ownWork="24h")
+    story.add_namespace("mine", annotations={"kube-countersign.dev/created-by": KIRO_USER.username})
     assert story.delete("mine").reason is Reason.OWN_WORK
-    lock(story)
+    start_lockdown(story)
     assert story.delete("mine").reason is Reason.LOCKED
 
 
-def test_no_change_request_is_opened_meanwhile(story):
-    lock(story)
+def test_no_change_request_is_opened_during_a_lockdown(story):
+    start_lockdown(story)
     assert story.delete().reason is Reason.LOCKED
     assert story.delete(dry_run=True).reason is Reason.LOCKED
-    assert story.world.requests() == []
+    assert story.world.list_change_requests() == []
 
 
-def test_people_are_not_held_by_it(story):
-    lock(story)
+def test_lockdown_does_not_affect_people(story):
+    start_lockdown(story)
     assert story.delete(by=ADMIN).allowed
 
 
-def test_nor_is_what_is_only_audited(story):
-    story.change("protectedenvironments", "default", mode="Audit")
-    lock(story)
+def test_lockdown_does_not_apply_to_audit_mode_environments(story):
+    story.update_spec("protectedenvironments", "default", mode="Audit")
+    start_lockdown(story)
     assert story.delete().reason is Reason.AUDIT
 
 
-def test_it_takes_a_second_human_to_lift_it_whoever_asks(story):
+def test_lifting_a_lockdown_requires_approval_even_for_an_exempt_user(story):
     exempt = {"kind": "User", "name": ADMIN.username}
-    story.change("protectedenvironments", "default", **{"except": [exempt]})
-    lock(story)
-    held = story.write("protectedenvironments", "default", lifted(INCIDENT), by=ADMIN)
+    story.update_spec("protectedenvironments", "default", **{"except": [exempt]})
+    start_lockdown(story)
+    held = story.write(
+        "protectedenvironments", "default", build_lift_lockdown_update(INCIDENT), by=ADMIN
+    )
     assert held.reason is Reason.PENDING
     assert story.delete().reason is Reason.LOCKED
-    request = request_in(held)
+    request = get_change_request_name(held)
     (stored,) = [
-        each for each in story.world.listed("changerequests") if each["metadata"]["name"] == request
+        each
+        for each in story.world.list_objects("changerequests")
+        if each["metadata"]["name"] == request
     ]
     assert stored["spec"]["change"]["lines"] == [f'spec.lockdownLifted: absent -> "{INCIDENT}"']
     assert story.sign(request).allowed
-    assert story.sign(request, "carol").allowed  # who asks is nobody registered: one signature more
+    # the requester is not a registered Reviewer, so one more approval is needed
+    assert story.sign(request, "carol").allowed
     assert (
-        story.write("protectedenvironments", "default", lifted(INCIDENT), by=ADMIN).reason
+        story.write(
+            "protectedenvironments", "default", build_lift_lockdown_update(INCIDENT), by=ADMIN
+        ).reason
         is Reason.APPROVED
     )
     assert story.delete().reason is Reason.PENDING
 
 
-def test_nor_can_one_human_lift_it_where_default_only_audits(story):
-    """It holds agents back from every environment in Enforce mode, so each has a say."""
-    story.environment("prod")
-    story.change("protectedenvironments", "default", mode="Audit")
-    lock(story)
+def test_lifting_a_lockdown_requires_approval_even_if_default_is_in_audit_mode(story):
+    """A lockdown blocks agents in every environment in Enforce mode, so each of them must approve
+    lifting it.
+    """
+    story.add_environment("prod")
+    story.update_spec("protectedenvironments", "default", mode="Audit")
+    start_lockdown(story)
     assert (
-        story.write("protectedenvironments", "default", lifted(INCIDENT), by=ADMIN).reason
+        story.write(
+            "protectedenvironments", "default", build_lift_lockdown_update(INCIDENT), by=ADMIN
+        ).reason
         is Reason.PENDING
     )
 
 
-def test_nor_during_a_trial_that_one_human_may_begin_and_end(story):
-    lock(story)
+def test_switching_to_audit_mode_and_back_does_not_lift_a_lockdown(story):
+    start_lockdown(story)
     assert story.write(
         "protectedenvironments",
         "default",
@@ -87,7 +101,9 @@ def test_nor_during_a_trial_that_one_human_may_begin_and_end(story):
         by=ADMIN,
     ).allowed
     assert (
-        story.write("protectedenvironments", "default", lifted(INCIDENT), by=ADMIN).reason
+        story.write(
+            "protectedenvironments", "default", build_lift_lockdown_update(INCIDENT), by=ADMIN
+        ).reason
         is Reason.PENDING
     )
     assert story.write(
@@ -99,17 +115,17 @@ def test_nor_during_a_trial_that_one_human_may_begin_and_end(story):
     assert story.delete().reason is Reason.LOCKED
 
 
-def test_the_next_incident_locks_again(story):
-    story.change("protectedenvironments", "default", lockdownLifted=INCIDENT)
-    lock(story)
+def test_new_incident_starts_a_new_lockdown_after_one_was_lifted(story):
+    story.update_spec("protectedenvironments", "default", lockdownLifted=INCIDENT)
+    start_lockdown(story)
     assert story.delete().reason is Reason.PENDING
-    lock(story, "77aa")
+    start_lockdown(story, "77aa")
     assert story.delete().reason is Reason.LOCKED
 
 
-def test_taking_the_number_out_again_is_free_and_locks_again(story):
-    story.change("protectedenvironments", "default", lockdownLifted=INCIDENT)
-    lock(story)
+def test_removing_lockdown_lifted_needs_no_approval_and_restores_the_lockdown(story):
+    story.update_spec("protectedenvironments", "default", lockdownLifted=INCIDENT)
+    start_lockdown(story)
     assert story.write(
         "protectedenvironments",
         "default",

@@ -1,28 +1,30 @@
-"""The main flows: refused, signed, let through; and everything that must not let it through."""
+"""The main flow of a protected request: denied, approved, allowed. Also everything that must keep
+it from being allowed.
+"""
 
 import json
 from datetime import timedelta
 
 from countersign.decision.request import Operation
 from countersign.decision.response import Reason
-from tests.support.metrics import shown
-from tests.support.objects import HOUR, key_of, user
-from tests.support.replicas import KIRO_USER, cause, request_in
-from tests.support.world import path_of
-from tests.webhook._reviews import SECOND, approved
+from tests.support.metrics import read_metric_samples
+from tests.support.objects import HOUR, build_user_info, get_software_key
+from tests.support.replicas import KIRO_USER, get_change_request_name, get_status_cause
+from tests.support.world import build_api_path
+from tests.webhook._reviews import SECOND, request_and_approve_deletion
 
 DAY = 24 * HOUR
-TRIED = 'countersign_would_refuse_total{environment="trial"}'
+WOULD_REFUSE_METRIC = 'countersign_would_refuse_total{environment="trial"}'
 
 
-def test_an_agent_is_refused_and_the_request_is_recorded(story):
-    story.namespace("shop", claims=6, balancers=2)
+def test_agents_deletion_is_denied_and_opens_a_change_request(story):
+    story.add_namespace("shop", claims=6, balancers=2)
     answer = story.delete("shop")
     assert (answer.allowed, answer.code, answer.reason) == (False, 403, Reason.PENDING)
-    (request,) = story.world.requests()
+    (request,) = story.world.list_change_requests()
     first = answer.message.splitlines()[0]
     assert first.startswith(f"WAITING FOR HUMAN SIGNATURES: {request.meta.name}. ")
-    assert request.meta.name == request_in(answer)
+    assert request.meta.name == get_change_request_name(answer)
     assert (request.losses.volumes, request.losses.load_balancers) == (6, 2)
     assert (request.requester.agents, request.requester.sponsors) == (("kiro",), ("alice",))
     assert (request.environments, request.required, request.round) == (("default",), 1, 1)
@@ -34,8 +36,8 @@ def test_an_agent_is_refused_and_the_request_is_recorded(story):
     assert answer.audit["agents"] == "kiro"
 
 
-def test_signed_for_it_passes_as_often_as_the_api_server_asks(story):
-    request = approved(story)
+def test_approved_deletion_is_allowed_every_time_the_api_server_asks(story):
+    request = request_and_approve_deletion(story)
     for _ in range(3):
         answer = story.delete()
         assert (answer.allowed, answer.reason) == (True, Reason.APPROVED)
@@ -43,14 +45,16 @@ def test_signed_for_it_passes_as_often_as_the_api_server_asks(story):
         assert answer.audit["reviewers"] == "bob"
         assert answer.chain["changeRequest"] == request
         assert answer.chain["approvals"]
-    assert len(story.world.requests()) == 1
+    assert len(story.world.list_change_requests()) == 1
 
 
-def test_times_in_a_request_are_whole_seconds(story):
+def test_change_request_timestamps_are_whole_seconds(story):
     story.wait(timedelta(microseconds=654_321))
     assert story.main.clock.now().microsecond
-    written = story.world.objects[path_of("changerequests", request_in(story.delete()))]
-    (request,) = story.world.requests()
+    written = story.world.objects[
+        build_api_path("changerequests", get_change_request_name(story.delete()))
+    ]
+    (request,) = story.world.list_change_requests()
     assert request.expires_at.microsecond == 0
     assert f'expiresAt: "{written["spec"]["expiresAt"]}"' in request.statement
     assert [written.expires_at for _, written in story.main.requests.asked] == [
@@ -58,37 +62,37 @@ def test_times_in_a_request_are_whole_seconds(story):
     ], "it is what was answered from"
 
 
-def test_more_to_lose_than_was_signed_for(story):
-    approved(story)
+def test_losses_beyond_what_was_approved_open_a_new_round(story):
+    request_and_approve_deletion(story)
     story.world.create("persistentvolumeclaims", "late", namespace="payments", spec={})
     answer = story.delete()
     assert answer.reason is Reason.PENDING
     assert "the deletion would now destroy more than was approved" in answer.message
-    assert [request.round for request in story.world.requests()] == [1, 2]
-    assert story.world.requests()[1].losses.volumes == 1
+    assert [request.round for request in story.world.list_change_requests()] == [1, 2]
+    assert story.world.list_change_requests()[1].losses.volumes == 1
 
 
-def test_an_approval_that_is_refused_is_not_stored(story):
-    request = request_in(story.delete())
+def test_denied_approval_is_not_stored(story):
+    request = get_change_request_name(story.delete())
     for answer, fault in (
         (story.sign(request, "alice"), "IsASponsor"),
-        (story.sign(request, creator=user("mallory")), "NotRegistered"),
-        (story.sign(request, key=key_of("lost")), "KeyNotRegistered"),
+        (story.sign(request, creator=build_user_info("mallory")), "NotRegistered"),
+        (story.sign(request, key=get_software_key("lost")), "KeyNotRegistered"),
         (story.sign(request, text="something else"), "SignatureRefused"),
         (story.sign("delete-namespace-none-00000000"), "NoSuchChangeRequest"),
     ):
-        assert (answer.allowed, answer.reason, cause(answer, "fault")) == (
+        assert (answer.allowed, answer.reason, get_status_cause(answer, "fault")) == (
             False,
             Reason.INVALID,
             fault,
         )
-    assert story.world.listed("approvals") == []
+    assert story.world.list_objects("approvals") == []
     assert story.delete().reason is Reason.PENDING
 
 
-def test_an_approval_that_cannot_be_read(story):
-    asked = story.world.review(
-        user("bob@example.com"),
+def test_malformed_approval_is_denied(story):
+    asked = story.world.build_admission_request(
+        build_user_info("bob@example.com"),
         Operation.CREATE,
         "approvals",
         "x",
@@ -97,13 +101,15 @@ def test_an_approval_that_cannot_be_read(story):
     answer = story.main.ask(asked)
     assert (answer.allowed, answer.reason) == (False, Reason.INVALID)
     missing = story.main.ask(
-        story.world.review(user("bob@example.com"), Operation.CREATE, "approvals", "x")
+        story.world.build_admission_request(
+            build_user_info("bob@example.com"), Operation.CREATE, "approvals", "x"
+        )
     )
     assert (missing.allowed, missing.reason) == (False, Reason.UNKNOWN)
 
 
-def test_one_rejection_ends_it_until_the_cool_off_is_over(story):
-    request = approved(story)
+def test_one_rejection_blocks_the_change_until_the_cool_off_ends(story):
+    request = request_and_approve_deletion(story)
     assert story.sign(request, "carol", verdict="Reject", comment="we need it\nstill").allowed
     answer = story.delete()
     assert (answer.allowed, answer.reason) == (False, Reason.REJECTED)
@@ -117,48 +123,52 @@ def test_one_rejection_ends_it_until_the_cool_off_is_over(story):
     )
     story.wait(HOUR - SECOND)
     assert story.delete().reason is Reason.REJECTED
-    assert len(story.world.requests()) == 1
+    assert len(story.world.list_change_requests()) == 1
     story.wait(SECOND)
     again = story.delete()
     assert again.reason is Reason.PENDING
     assert "we need it" not in str(again)
-    assert request_in(again) != request
-    assert [each.round for each in story.world.requests()] == [1, 2]
-    assert cause(story.sign(request, "bob"), "fault") == "RequestEnded"
-    assert story.sign(request_in(again)).allowed
+    assert get_change_request_name(again) != request
+    assert [each.round for each in story.world.list_change_requests()] == [1, 2]
+    assert get_status_cause(story.sign(request, "bob"), "fault") == "RequestEnded"
+    assert story.sign(get_change_request_name(again)).allowed
     assert story.delete().allowed
 
 
-def test_a_signature_from_before_a_change_of_the_target_does_not_fit_and_the_agent_is_told(story):
-    """Somebody deploys between the signature and the retry."""
+def test_changing_the_target_invalidates_the_approval_and_the_denial_says_so(story):
+    """Somebody deploys between the approval and the agent's retry."""
     story.world.create("deployments", "web", namespace="payments", spec={"replicas": 2})
     story.world.create("deployments", "api", namespace="payments", spec={"replicas": 2})
 
-    def delete(name="web"):
+    def request_deletion(name="web"):
         return story.main.ask(
-            story.world.deletion(KIRO_USER, "deployments", name, namespace="payments")
+            story.world.build_deletion_request(KIRO_USER, "deployments", name, namespace="payments")
         )
 
-    first = request_in(delete())
-    assert "previous round" not in delete().message
+    first = get_change_request_name(request_deletion())
+    assert "previous round" not in request_deletion().message
     assert story.sign(first).allowed
     story.world.update(
         "deployments", "web", lambda each: each["spec"].update(paused=True), namespace="payments"
     )
-    for answer in (delete(), delete()):
+    for answer in (request_deletion(), request_deletion()):
         assert answer.reason is Reason.PENDING
-        assert request_in(answer) != first
+        assert get_change_request_name(answer) != first
         assert (
             f"The previous round has ended: {first} was approved, but the object has changed since then."
             in answer.message
         )
-    assert "previous round" not in delete("api").message, "nobody has signed for that one"
+    assert "previous round" not in request_deletion("api").message, "nobody has signed for that one"
 
 
-def test_nobody_signs_for_the_deletion_of_what_was_changed_since(story):
+def test_approval_is_denied_if_the_target_changed_since_the_request(story):
     story.world.create("deployments", "web", namespace="payments", spec={"replicas": 2})
-    request = request_in(
-        story.main.ask(story.world.deletion(KIRO_USER, "deployments", "web", namespace="payments"))
+    request = get_change_request_name(
+        story.main.ask(
+            story.world.build_deletion_request(
+                KIRO_USER, "deployments", "web", namespace="payments"
+            )
+        )
     )
     story.world.update(
         "deployments", "web", lambda each: each["spec"].update(paused=True), namespace="payments"
@@ -177,12 +187,16 @@ def test_nobody_signs_for_the_deletion_of_what_was_changed_since(story):
     assert story.sign(request).allowed
 
 
-def test_the_log_and_a_metric_say_who_would_be_held(story):
-    story.environment("trial", protectFrom="People", mode="Audit")
-    assert story.delete(by=user("alice@example.com"), dry_run=True).reason is Reason.AUDIT
-    assert shown(story.main.metrics).get(TRIED, 0) == 0, "a dry run changes nothing"
-    assert story.delete(by=user("alice@example.com")).reason is Reason.AUDIT
-    assert shown(story.main.metrics)[TRIED] == 1
+def test_audit_mode_records_would_be_denials_in_the_log_and_a_metric(story):
+    story.add_environment("trial", protectFrom="People", mode="Audit")
+    assert (
+        story.delete(by=build_user_info("alice@example.com"), dry_run=True).reason is Reason.AUDIT
+    )
+    assert read_metric_samples(story.main.metrics).get(WOULD_REFUSE_METRIC, 0) == 0, (
+        "a dry run changes nothing"
+    )
+    assert story.delete(by=build_user_info("alice@example.com")).reason is Reason.AUDIT
+    assert read_metric_samples(story.main.metrics)[WOULD_REFUSE_METRIC] == 1
     record = json.loads(story.main.log.lines[-1])
     assert (record["reason"], record["environments"], record["dryRun"]) == (
         "WouldRefuse",
@@ -197,24 +211,29 @@ def test_the_log_and_a_metric_say_who_would_be_held(story):
     assert (record["target"]["resource"], record["target"]["name"]) == ("namespaces", "payments")
 
 
-def test_the_log_says_what_goes_with_a_deletion_that_a_trial_lets_through(story):
-    story.environment("trial", protectFrom="People", mode="Audit")
-    story.namespace("shop", claims=2, balancers=1)
-    alice = user("alice@example.com")
+def test_audit_mode_logs_the_losses_of_a_deletion_that_it_allows(story):
+    story.add_environment("trial", protectFrom="People", mode="Audit")
+    story.add_namespace("shop", claims=2, balancers=1)
+    alice = build_user_info("alice@example.com")
     for deletion, losses in (
         (
-            story.world.deletion(alice, "persistentvolumeclaims", "data-0", namespace="shop"),
+            story.world.build_deletion_request(
+                alice, "persistentvolumeclaims", "data-0", namespace="shop"
+            ),
             {"volumes": 1},
         ),
-        (story.world.deletion(alice, "namespaces", "shop"), {"volumes": 2, "loadBalancers": 1}),
+        (
+            story.world.build_deletion_request(alice, "namespaces", "shop"),
+            {"volumes": 2, "loadBalancers": 1},
+        ),
     ):
         assert story.main.ask(deletion).reason is Reason.AUDIT
         assert json.loads(story.main.log.lines[-1])["losses"] == losses
 
 
-def test_what_another_environment_decides_is_not_counted(story):
-    story.environment("trial", protectFrom="Everyone", mode="Audit")
+def test_audit_mode_metric_skips_requests_that_an_enforcing_environment_decides(story):
+    story.add_environment("trial", protectFrom="Everyone", mode="Audit")
     assert story.delete().reason is Reason.PENDING, "default holds the agent"
-    approved(story)
+    request_and_approve_deletion(story)
     assert story.delete().reason is Reason.APPROVED
-    assert TRIED not in shown(story.main.metrics)
+    assert WOULD_REFUSE_METRIC not in read_metric_samples(story.main.metrics)

@@ -1,19 +1,19 @@
-"""Whatever fails is a refusal, and an outage never looks like a policy."""
+"""Every failure results in a denial, and that denial is always distinguishable from one by a rule."""
 
 import pytest
 
 from countersign.decision.request import Operation
 from countersign.decision.response import Reason
-from tests.support.metrics import shown
-from tests.support.objects import HOUR, user
-from tests.support.replicas import KIRO_USER, request_in
-from tests.webhook._reviews import approved
+from tests.support.metrics import read_metric_samples
+from tests.support.objects import HOUR, build_user_info
+from tests.support.replicas import KIRO_USER, get_change_request_name
+from tests.webhook._reviews import request_and_approve_deletion
 
-ADMIN = user("erin@example.com")
+ADMIN = build_user_info("erin@example.com")
 
 
-def test_not_synced_is_unable_and_not_ready(story):
-    approved(story)
+def test_unsynced_replica_denies_as_unable_and_is_not_ready(story):
+    request_and_approve_deletion(story)
     assert story.main.review.ready() == ""
     story.main.state.unable = "namespaces are not synced yet."
     answer = story.delete()
@@ -22,8 +22,8 @@ def test_not_synced_is_unable_and_not_ready(story):
     assert story.main.review.ready() == "namespaces are not synced yet."
 
 
-def test_without_a_live_look_nothing_passes(story):
-    approved(story)
+def test_nothing_is_allowed_when_the_live_read_fails(story):
+    request_and_approve_deletion(story)
     story.main.live.broken = "look"
     for answer in (
         story.delete(),
@@ -40,18 +40,20 @@ def test_without_a_live_look_nothing_passes(story):
         ("losses", ("namespaces", "shop", "")),
     ],
 )
-def test_a_count_or_a_read_that_fails_refuses_and_writes_nothing(story, what, of):
-    story.namespace("shop", claims=1)
+def test_failed_loss_count_or_target_read_denies_and_opens_no_request(story, what, of):
+    story.add_namespace("shop", claims=1)
     story.main.live.broken = what
-    answer = story.main.ask(story.world.deletion(KIRO_USER, of[0], of[1], namespace=of[2]))
+    answer = story.main.ask(
+        story.world.build_deletion_request(KIRO_USER, of[0], of[1], namespace=of[2])
+    )
     assert (answer.allowed, answer.reason) == (False, Reason.UNABLE)
-    assert story.world.requests() == []
+    assert story.world.list_change_requests() == []
 
 
 @pytest.mark.parametrize("what", ["create", "get"])
-def test_a_change_request_that_cannot_be_written_is_unable(story, what):
+def test_failure_to_store_the_change_request_denies_as_unable(story, what):
     if what == "get":
-        frozen = story.replica()
+        frozen = story.add_replica()
         frozen.state.freeze()
         story.delete()
         frozen.requests.broken = "get"
@@ -63,41 +65,43 @@ def test_a_change_request_that_cannot_be_written_is_unable(story, what):
 
 
 @pytest.mark.parametrize("seconds", [0.0, -1.0])
-def test_a_deadline_that_has_passed(story, seconds):
-    approved(story)
-    asked = story.world.deletion(KIRO_USER, "namespaces", "payments")
+def test_review_past_its_deadline_is_denied_as_unable(story, seconds):
+    request_and_approve_deletion(story)
+    asked = story.world.build_deletion_request(KIRO_USER, "namespaces", "payments")
     answer = story.main.ask(asked, seconds=seconds)
     assert (answer.allowed, answer.reason) == (False, Reason.UNABLE)
     assert story.main.ask(asked, seconds=1).allowed
 
 
-def test_a_slow_api_runs_into_the_deadline(story):
-    approved(story)
+def test_live_read_slower_than_five_seconds_denies_as_unable(story):
+    request_and_approve_deletion(story)
     story.main.live.seconds = 4.9
     assert story.delete().allowed
     story.main.live.seconds = 5.1
     assert story.delete().reason is Reason.UNABLE, "five seconds at the most"
     story.main.live.seconds = 2
     assert (
-        story.main.ask(story.world.deletion(KIRO_USER, "namespaces", "payments"), seconds=1).reason
+        story.main.ask(
+            story.world.build_deletion_request(KIRO_USER, "namespaces", "payments"), seconds=1
+        ).reason
         is Reason.UNABLE
     )
     story.wait(2 * HOUR)
     story.main.live.seconds = 3
-    asked = story.world.deletion(KIRO_USER, "namespaces", "payments")
+    asked = story.world.build_deletion_request(KIRO_USER, "namespaces", "payments")
     assert story.main.ask(asked, seconds=2).reason is Reason.UNABLE, (
         "too little is left for the count"
     )
-    assert len(story.world.requests()) == 1
+    assert len(story.world.list_change_requests()) == 1
 
 
-def test_what_cannot_be_recorded_is_not_allowed(story):
-    approved(story)
+def test_request_is_denied_if_the_decision_cannot_be_logged(story):
+    request_and_approve_deletion(story)
     story.main.log.broken = True
     for answer in (story.delete(), story.write("agentidentities", "kiro", None, by=ADMIN)):
         assert (answer.allowed, answer.reason) == (False, Reason.UNABLE)
         assert "could not be recorded" in answer.message
-    metrics = shown(story.main.metrics)
+    metrics = read_metric_samples(story.main.metrics)
     assert (
         metrics["countersign_decisions_unrecorded_total"]
         == metrics['countersign_undecided_total{cause="unable"}']
@@ -108,10 +112,10 @@ def test_what_cannot_be_recorded_is_not_allowed(story):
 @pytest.mark.parametrize(
     "where", ["state.snapshot", "live.look", "clock.now", "requests.create", "log.append"]
 )
-def test_an_exception_anywhere_is_a_refusal(story, monkeypatch, where):
+def test_unexpected_exception_in_any_adapter_denies_as_unable(story, monkeypatch, where):
     port, _, method = where.partition(".")
     if port != "requests":
-        approved(story)
+        request_and_approve_deletion(story)
 
     def fail(*_, **__):
         raise ZeroDivisionError(where)
@@ -124,11 +128,11 @@ def test_an_exception_anywhere_is_a_refusal(story, monkeypatch, where):
     assert (answer.allowed, answer.reason) == (False, Reason.UNABLE)
 
 
-def test_strange_requests_are_refused(story):
-    connect = story.world.review(
+def test_unrecognised_requests_are_denied_as_unknown(story):
+    connect = story.world.build_admission_request(
         KIRO_USER, Operation.CONNECT, "pods", "x", namespace="payments", new={"metadata": {}}
     )
-    nameless = story.world.review(
+    nameless = story.world.build_admission_request(
         KIRO_USER, Operation.DELETE, "namespaces", "", old={"metadata": {}}
     )
     for asked in (connect, nameless):
@@ -139,13 +143,13 @@ def test_strange_requests_are_refused(story):
         )
 
 
-def test_a_first_refusal_of_a_namespace_reads_only_what_would_be_lost(story):
+def test_first_denial_of_a_namespace_deletion_reads_only_its_losses(story):
     story.delete()
     assert [name for name, _ in story.main.live.asked] == ["losses"]
 
 
-def test_refusing_from_memory_reads_nothing(story):
-    request = request_in(story.delete())
+def test_denial_from_the_cache_makes_no_live_read(story):
+    request = get_change_request_name(story.delete())
     story.sign(request, "carol", verdict="Reject")
     story.main.live.asked.clear()
     story.delete()
@@ -153,8 +157,8 @@ def test_refusing_from_memory_reads_nothing(story):
     assert story.main.live.asked == []
 
 
-def test_an_approved_request_needs_one_look_and_what_that_must_read(story):
-    request = approved(story)
+def test_approved_request_needs_one_live_read_of_its_current_and_next_round(story):
+    request = request_and_approve_deletion(story)
     story.main.live.asked.clear()
     assert story.delete().allowed
     [(name, asked)] = story.main.live.asked
@@ -165,8 +169,8 @@ def test_an_approved_request_needs_one_look_and_what_that_must_read(story):
     assert not asked.all_requests
 
 
-def test_what_could_not_be_decided_says_who_asked(story):
-    approved(story)
+def test_undecidable_request_is_logged_with_its_requester(story):
+    request_and_approve_deletion(story)
     story.main.live.broken = "look"
     answer = story.delete()
     assert answer.audit == {
@@ -183,7 +187,7 @@ def test_what_could_not_be_decided_says_who_asked(story):
     assert answer.chain["agents"] == ["kiro"]
 
 
-def test_where_nothing_is_known_it_says_at_least_that(story):
+def test_unsynced_replica_still_sets_minimal_audit_annotations(story):
     story.main.state.unable = "namespaces are not synced yet."
     assert story.delete().audit == {
         "decision": "refuse",
@@ -192,8 +196,8 @@ def test_where_nothing_is_known_it_says_at_least_that(story):
     }
 
 
-def test_an_approval_that_is_refused_says_who_brought_it_and_why(story):
-    request = request_in(story.delete())
+def test_denied_approval_is_logged_with_its_submitter_and_the_reason(story):
+    request = get_change_request_name(story.delete())
     answer = story.sign(request, "bob", creator=KIRO_USER)
     assert (answer.audit["reason"], answer.audit["agents"], answer.audit["fault"]) == (
         "Invalid",
@@ -207,7 +211,7 @@ def test_an_approval_that_is_refused_says_who_brought_it_and_why(story):
     )
 
 
-def test_a_setting_that_cannot_be_read_says_who_wrote_it(story):
+def test_invalid_custom_resource_is_logged_with_its_requester(story):
     answer = story.write("reviewers", "dan", {"usernames": []}, by=ADMIN)
     assert answer.reason is Reason.INVALID
     assert (answer.audit["decision"], answer.audit["reason"], answer.chain["kind"]) == (

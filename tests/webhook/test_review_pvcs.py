@@ -1,5 +1,5 @@
-"""What may cost a StatefulSet its claims: refused to agents with a way out, and never waiting for
-signatures.
+"""Changes that could delete a StatefulSet's PVCs are denied to agents, with advice on what to do
+instead. They never open a change request.
 """
 
 from dataclasses import replace
@@ -8,16 +8,16 @@ import pytest
 
 from countersign.decision.request import Operation
 from countersign.decision.response import Reason
-from tests.support.objects import user
-from tests.support.replicas import KIRO_USER, Story, request_in
+from tests.support.objects import build_user_info
+from tests.support.replicas import KIRO_USER, WebhookScenario, get_change_request_name
 
 RETAIN, DELETE = ({"whenDeleted": "Retain", "whenScaled": each} for each in ("Retain", "Delete"))
 
 
 @pytest.fixture
 def story():
-    """Two claims of the StatefulSet db."""
-    story = Story()
+    """A scenario with two PVCs of the StatefulSet `db`."""
+    story = WebhookScenario()
     for ordinal in range(2):
         story.world.create(
             "persistentvolumeclaims", f"data-db-{ordinal}", namespace="payments", spec={}
@@ -25,7 +25,7 @@ def story():
     return story
 
 
-def body(policy, name="db"):
+def build_statefulset(policy, name="db"):
     templates = [{"metadata": {"name": "data"}}]
     return {
         "metadata": {"name": name},
@@ -33,63 +33,70 @@ def body(policy, name="db"):
     }
 
 
-def creation(story, policy, name="db", by=KIRO_USER):
-    return story.world.review(
-        by, Operation.CREATE, "statefulsets", name, namespace="payments", new=body(policy, name)
+def build_create_request(story, policy, name="db", by=KIRO_USER):
+    return story.world.build_admission_request(
+        by,
+        Operation.CREATE,
+        "statefulsets",
+        name,
+        namespace="payments",
+        new=build_statefulset(policy, name),
     )
 
 
-def scaling(story, by=KIRO_USER):
+def build_scale_request(story, by=KIRO_USER):
     scale = {"metadata": {"name": "db"}, "spec": {"replicas": 1}}
-    asked = story.world.review(
+    asked = story.world.build_admission_request(
         by, Operation.UPDATE, "statefulsets", "db", namespace="payments", old=scale, new=scale
     )
     return replace(asked, subresource="scale")
 
 
-def autoscaler(story, by=KIRO_USER):
+def build_autoscaler_request(story, by=KIRO_USER):
     target = {"spec": {"scaleTargetRef": {"kind": "StatefulSet", "name": "db"}}}
-    return story.world.review(
+    return story.world.build_admission_request(
         by, Operation.CREATE, "horizontalpodautoscalers", "any", namespace="payments", new=target
     )
 
 
-def is_refused(story, answer):
+def assert_forbidden(story, answer):
     assert (answer.allowed, answer.reason) == (False, Reason.FORBIDDEN)
     assert "data-db-0, data-db-1" in answer.message
     assert "persistentVolumeClaimRetentionPolicy to Retain" in answer.message
-    assert story.world.requests() == []
+    assert story.world.list_change_requests() == []
 
 
-def test_a_new_one_over_claims_that_are_there(story):
-    is_refused(story, story.main.ask(creation(story, DELETE)))
-    is_refused(story, story.main.ask(creation(story, {"whenDeleted": "Delete"})))
-    assert story.main.ask(creation(story, RETAIN)).allowed
-    assert story.main.ask(creation(story, DELETE, "fresh")).allowed, "charts install such ones"
+def test_statefulset_with_delete_policy_cannot_be_created_over_existing_pvcs(story):
+    assert_forbidden(story, story.main.ask(build_create_request(story, DELETE)))
+    assert_forbidden(story, story.main.ask(build_create_request(story, {"whenDeleted": "Delete"})))
+    assert story.main.ask(build_create_request(story, RETAIN)).allowed
+    assert story.main.ask(build_create_request(story, DELETE, "fresh")).allowed, (
+        "charts install such ones"
+    )
 
 
-@pytest.mark.parametrize("ask", [scaling, autoscaler])
-def test_one_that_is_there(story, ask):
+@pytest.mark.parametrize("ask", [build_scale_request, build_autoscaler_request])
+def test_agent_cannot_scale_down_or_autoscale_a_set_with_when_scaled_delete(story, ask):
     assert story.main.ask(ask(story)).allowed, "there is none yet"
-    story.world.create("statefulsets", "db", namespace="payments", **body(RETAIN))
+    story.world.create("statefulsets", "db", namespace="payments", **build_statefulset(RETAIN))
     assert story.main.ask(ask(story)).allowed
     story.world.update(
         "statefulsets",
         "db",
-        lambda document: document.update(spec=body(DELETE)["spec"]),
+        lambda document: document.update(spec=build_statefulset(DELETE)["spec"]),
         namespace="payments",
     )
-    is_refused(story, story.main.ask(ask(story)))
+    assert_forbidden(story, story.main.ask(ask(story)))
     for other in (
-        user("alice@example.com"),
-        user("system:serviceaccount:kube-system:horizontal-pod-autoscaler"),
+        build_user_info("alice@example.com"),
+        build_user_info("system:serviceaccount:kube-system:horizontal-pod-autoscaler"),
     ):
         assert story.main.ask(ask(story, other)).reason is Reason.NOT_HELD
 
 
-def test_the_refusal_names_what_was_sent_and_what_to_change(story):
-    story.world.create("statefulsets", "db", namespace="payments", **body(DELETE))
-    message = story.main.ask(autoscaler(story)).message
+def test_statefulset_denial_names_the_request_and_the_field_to_change(story):
+    story.world.create("statefulsets", "db", namespace="payments", **build_statefulset(DELETE))
+    message = story.main.ask(build_autoscaler_request(story)).message
     assert 'Not created: horizontalpodautoscalers "payments/any"' in message
     assert (
         "in the StatefulSet payments/db, set persistentVolumeClaimRetentionPolicy to Retain"
@@ -97,35 +104,38 @@ def test_the_refusal_names_what_was_sent_and_what_to_change(story):
     )
 
 
-def test_what_cannot_be_looked_at_is_refused(story):
+def test_statefulset_creation_is_denied_when_pvcs_cannot_be_listed(story):
     story.main.live.broken = "claims"
-    assert story.main.ask(creation(story, DELETE)).reason is Reason.UNABLE
+    assert story.main.ask(build_create_request(story, DELETE)).reason is Reason.UNABLE
 
 
-def test_an_agent_that_a_frozen_replica_has_not_heard_of_is_refused(story):
-    behind = story.replica()
+def test_agent_missing_from_a_stale_cache_is_still_denied(story):
+    behind = story.add_replica()
     behind.state.freeze()
-    novice = story.agent("novice")
-    is_refused(story, behind.ask(creation(story, DELETE, by=novice)))
+    novice = story.add_agent("novice")
+    assert_forbidden(story, behind.ask(build_create_request(story, DELETE, by=novice)))
 
 
 @pytest.mark.parametrize(
     ("policy", "reason"), [(DELETE, Reason.FORBIDDEN), (RETAIN, Reason.PENDING)]
 )
 @pytest.mark.parametrize("subresource", ["scale", ""])
-def test_people_who_are_held_back_first_say_that_the_claims_stay(
+def test_people_must_set_when_scaled_to_retain_before_scaling_to_zero(
     story, subresource, policy, reason
 ):
-    """Nobody would have counted what a signed scale to zero deletes, and nobody could bring it
-    back.
+    """Otherwise an approved scale to zero would delete PVCs that were not counted as losses and
+    cannot be restored.
     """
-    story.change("protectedenvironments", "default", protectFrom="People")
+    story.update_spec("protectedenvironments", "default", protectFrom="People")
     live = story.world.create(
-        "statefulsets", "db", namespace="payments", spec={**body(policy)["spec"], "replicas": 2}
+        "statefulsets",
+        "db",
+        namespace="payments",
+        spec={**build_statefulset(policy)["spec"], "replicas": 2},
     )
     stopped = {**live, "spec": {**live["spec"], "replicas": 0}}
-    asked = story.world.review(
-        user("dave@example.com"),
+    asked = story.world.build_admission_request(
+        build_user_info("dave@example.com"),
         Operation.UPDATE,
         "statefulsets",
         "db",
@@ -137,10 +147,10 @@ def test_people_who_are_held_back_first_say_that_the_claims_stay(
     assert answer.reason is reason, answer.message
 
 
-def stopping(story, live, by, policy):
-    """Scaled to zero by an update that also says what becomes of the claims."""
+def build_scale_to_zero_update(story, live, by, policy):
+    """Builds an update that scales to zero and also sets the PVC retention policy."""
     spec = {**live["spec"], "replicas": 0, "persistentVolumeClaimRetentionPolicy": policy}
-    return story.world.review(
+    return story.world.build_admission_request(
         by,
         Operation.UPDATE,
         "statefulsets",
@@ -154,22 +164,30 @@ def stopping(story, live, by, policy):
 @pytest.mark.parametrize(
     ("before", "after"), [(DELETE, DELETE), (RETAIN, DELETE), (DELETE, RETAIN)]
 )
-def test_no_signature_lets_people_scale_the_claims_away(story, before, after):
-    """A signed deletion of the set leaves its claims.
+def test_deletion_approval_does_not_allow_a_scale_to_zero_that_deletes_pvcs(story, before, after):
+    """An approved deletion of the StatefulSet leaves its PVCs in place.
 
-    So nobody has signed for them, and nobody keeps them.
+    Nobody has approved deleting them, and their volumes are not retained.
     """
-    story.change("protectedenvironments", "default", protectFrom="People")
+    story.update_spec("protectedenvironments", "default", protectFrom="People")
     live = story.world.create(
-        "statefulsets", "db", namespace="payments", spec={**body(before)["spec"], "replicas": 2}
+        "statefulsets",
+        "db",
+        namespace="payments",
+        spec={**build_statefulset(before)["spec"], "replicas": 2},
     )
-    bob = user("bob@example.com")
-    is_refused(story, story.main.ask(stopping(story, live, bob, after)))
-    deletion = story.world.deletion(bob, "statefulsets", "db", namespace="payments")
-    assert story.sign(request_in(story.main.ask(deletion)), "carol").allowed
-    assert story.main.ask(stopping(story, live, bob, after)).reason is Reason.FORBIDDEN
-    assert story.main.ask(stopping(story, live, bob, RETAIN)).allowed is (before is RETAIN)
-    owned = stopping(
+    bob = build_user_info("bob@example.com")
+    assert_forbidden(story, story.main.ask(build_scale_to_zero_update(story, live, bob, after)))
+    deletion = story.world.build_deletion_request(bob, "statefulsets", "db", namespace="payments")
+    assert story.sign(get_change_request_name(story.main.ask(deletion)), "carol").allowed
+    assert (
+        story.main.ask(build_scale_to_zero_update(story, live, bob, after)).reason
+        is Reason.FORBIDDEN
+    )
+    assert story.main.ask(build_scale_to_zero_update(story, live, bob, RETAIN)).allowed is (
+        before is RETAIN
+    )
+    owned = build_scale_to_zero_update(
         story,
         {**live, "metadata": {**live["metadata"], "ownerReferences": [{"uid": "new"}]}},
         bob,
@@ -181,8 +199,8 @@ def test_no_signature_lets_people_scale_the_claims_away(story, before, after):
     assert story.main.ask(deletion).reason is Reason.APPROVED
 
 
-def test_nor_does_a_set_of_ones_own_take_claims_that_were_there(story):
-    story.change("protectedenvironments", "default", protectFrom="People", ownWork="1h")
+def test_scaling_own_statefulset_to_zero_cannot_delete_older_pvcs(story):
+    story.update_spec("protectedenvironments", "default", protectFrom="People", ownWork="1h")
     marks = {
         "labels": {"kube-countersign.dev/made-by": "person"},
         "annotations": {"kube-countersign.dev/created-by": "person:bob@example.com"},
@@ -191,7 +209,12 @@ def test_nor_does_a_set_of_ones_own_take_claims_that_were_there(story):
         "statefulsets",
         "db",
         namespace="payments",
-        spec={**body(DELETE)["spec"], "replicas": 2},
+        spec={**build_statefulset(DELETE)["spec"], "replicas": 2},
         **marks,
     )
-    is_refused(story, story.main.ask(stopping(story, live, user("bob@example.com"), DELETE)))
+    assert_forbidden(
+        story,
+        story.main.ask(
+            build_scale_to_zero_update(story, live, build_user_info("bob@example.com"), DELETE)
+        ),
+    )

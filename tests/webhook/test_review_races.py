@@ -1,4 +1,6 @@
-"""Replicas whose memory is behind, and what happens between memory and the live look."""
+"""Replicas with a stale cache, and changes that happen between the cached decision and the live
+read.
+"""
 
 from collections.abc import Callable
 from copy import deepcopy
@@ -8,33 +10,38 @@ import pytest
 
 from countersign.api.v1alpha1 import render_change_request
 from countersign.decision.response import Reason
-from countersign.signatures.statement import names_of, render
-from tests.support.objects import HOUR, MINUTE, key_of, user
-from tests.support.replicas import KIRO_USER, Story, request_in, reviewer_spec
-from tests.webhook._reviews import approved
+from countersign.signatures.statement import list_request_names, render_statement
+from tests.support.objects import HOUR, MINUTE, build_user_info, get_software_key
+from tests.support.replicas import (
+    KIRO_USER,
+    WebhookScenario,
+    build_reviewer_spec,
+    get_change_request_name,
+)
+from tests.webhook._reviews import request_and_approve_deletion
 
-ADMIN = user("erin@example.com")
+ADMIN = build_user_info("erin@example.com")
 
 
 @pytest.fixture
 def behind(story):
-    """A replica that will not hear of anything any more, from the moment `freeze` is called on its
-    state.
-    """
-    return story.replica()
+    """A replica whose cache receives no more updates once `freeze` is called on its state."""
+    return story.add_replica()
 
 
-# ── a frozen replica never allows what is not so any more ─────────────────────────────────────────
+# ── a replica with a stale cache never allows based on outdated state ─────────────────────────────
 
-Change = Callable[[Story, str], object]
-
-
-def rules(**approvals):
-    return lambda story, _: story.change("protectedenvironments", "default", approvals=approvals)
+Change = Callable[[WebhookScenario, str], object]
 
 
-def later(change):
-    """Five minutes later."""
+def build_approval_rules_change(**approvals):
+    return lambda story, _: story.update_spec(
+        "protectedenvironments", "default", approvals=approvals
+    )
+
+
+def delay_change(change):
+    """Returns the same change, made five minutes later."""
 
     def wait_first(story, request):
         story.wait(5 * MINUTE)
@@ -44,8 +51,8 @@ def later(change):
 
 
 EVERY_AGENT = [{"kind": "ServiceAccount", "namespace": "agents", "name": "*"}]
-UNDOINGS = [
-    ("a key is revoked", lambda story, _: story.change("reviewers", "bob", keys=[])),
+INVALIDATING_CHANGES = [
+    ("a key is revoked", lambda story, _: story.update_spec("reviewers", "bob", keys=[])),
     ("the reviewer is removed", lambda story, _: story.world.delete("reviewers", "bob")),
     (
         "the signature is withdrawn",
@@ -53,19 +60,19 @@ UNDOINGS = [
     ),
     (
         "the signer becomes a sponsor",
-        lambda story, _: story.change("agentidentities", "kiro", sponsors=["alice", "bob"]),
+        lambda story, _: story.update_spec("agentidentities", "kiro", sponsors=["alice", "bob"]),
     ),
     (
         "a second identity is sponsored by the signer",
-        lambda story, _: story.agent("second", sponsors=("bob",), subjects=EVERY_AGENT),
+        lambda story, _: story.add_agent("second", sponsors=("bob",), subjects=EVERY_AGENT),
     ),
-    ("the environment asks for two", rules(required=2)),
+    ("the environment asks for two", build_approval_rules_change(required=2)),
     (
         "an environment is added",
-        lambda story, _: story.environment("strict", approvals={"required": 2}),
+        lambda story, _: story.add_environment("strict", approvals={"required": 2}),
     ),
-    ("hardware keys only", rules(hardwareKeysOnly=True)),
-    ("the window shrinks", later(rules(useWithin="1m"))),
+    ("hardware keys only", build_approval_rules_change(hardwareKeysOnly=True)),
+    ("the window shrinks", delay_change(build_approval_rules_change(useWithin="1m"))),
     (
         "a volume appears",
         lambda story, _: story.world.create(
@@ -74,14 +81,14 @@ UNDOINGS = [
     ),
     (
         "the operator has cleaned up",
-        later(lambda story, request: story.world.delete("changerequests", request)),
+        delay_change(lambda story, request: story.world.delete("changerequests", request)),
     ),
 ]
 
 
-@pytest.mark.parametrize("undo", [pytest.param(row[1], id=row[0]) for row in UNDOINGS])
-def test_what_a_frozen_replica_has_not_heard(story, behind, undo):
-    request = approved(story)
+@pytest.mark.parametrize("undo", [pytest.param(row[1], id=row[0]) for row in INVALIDATING_CHANGES])
+def test_stale_replica_denies_once_the_approval_is_no_longer_valid(story, behind, undo):
+    request = request_and_approve_deletion(story)
     behind.state.freeze()
     behind.api.cache = deepcopy(story.world)
     assert story.delete(at=behind).allowed
@@ -90,32 +97,32 @@ def test_what_a_frozen_replica_has_not_heard(story, behind, undo):
     assert not story.delete().allowed
 
 
-def own_work(story, _):
+def mark_namespace_as_own_work(story, _):
     marks = {"kube-countersign.dev/created-by": KIRO_USER.username}
-    story.change("protectedenvironments", "default", ownWork="1h")
+    story.update_spec("protectedenvironments", "default", ownWork="1h")
     story.world.update(
         "namespaces", "payments", lambda doc: doc["metadata"].update(annotations=marks)
     )
 
 
-LOOSER = [
+WEAKER_PROTECTIONS = [
     ("an agent was no agent", lambda story, _: story.world.delete("agentidentities", "kiro")),
     (
         "a namespace was not protected",
-        lambda story, _: story.change("protectedenvironments", "default", mode="Audit"),
+        lambda story, _: story.update_spec("protectedenvironments", "default", mode="Audit"),
     ),
     (
         "it was excluded",
-        lambda story, _: story.change(
+        lambda story, _: story.update_spec(
             "protectedenvironments", "default", namespaces={"exclude": ["payments"]}
         ),
     ),
-    ("it was the agent's own", own_work),
+    ("it was the agent's own", mark_namespace_as_own_work),
 ]
 
 
-@pytest.mark.parametrize("loosen", [pytest.param(row[1], id=row[0]) for row in LOOSER])
-def test_protection_that_a_frozen_replica_has_not_heard_of(story, behind, loosen):
+@pytest.mark.parametrize("loosen", [pytest.param(row[1], id=row[0]) for row in WEAKER_PROTECTIONS])
+def test_stale_replica_enforces_protection_that_its_cache_lacks(story, behind, loosen):
     strict = deepcopy(story.world.objects)
     loosen(story, "")
     behind.state.freeze()
@@ -127,15 +134,17 @@ def test_protection_that_a_frozen_replica_has_not_heard_of(story, behind, loosen
     assert not story.delete(at=behind).allowed
 
 
-def test_a_namespace_relabelled_into_protection(story, behind):
-    story.change(
+def test_stale_replica_protects_a_namespace_newly_labelled_into_an_environment(story, behind):
+    story.update_spec(
         "protectedenvironments",
         "default",
         namespaces={"selector": {"matchLabels": {"tier": "prod"}}},
     )
     story.world.create("persistentvolumeclaims", "data", namespace="payments", spec={})
     behind.state.freeze()
-    asked = story.world.deletion(KIRO_USER, "persistentvolumeclaims", "data", namespace="payments")
+    asked = story.world.build_deletion_request(
+        KIRO_USER, "persistentvolumeclaims", "data", namespace="payments"
+    )
     assert behind.ask(asked).allowed
     story.world.update(
         "namespaces", "payments", lambda doc: doc["metadata"].update(labels={"tier": "prod"})
@@ -143,164 +152,177 @@ def test_a_namespace_relabelled_into_protection(story, behind):
     assert not behind.ask(asked).allowed
 
 
-# ── a frozen replica is no dead end ───────────────────────────────────────────────────────────────
+# ── a replica with a stale cache does not block approved changes ──────────────────────────────────
 
 
-def test_a_frozen_replica_finds_the_request_that_another_opened(story, behind):
+def test_stale_replica_finds_the_request_that_another_replica_opened(story, behind):
     behind.state.freeze()
-    request = request_in(story.delete())
+    request = get_change_request_name(story.delete())
     answer = story.delete(at=behind)
-    assert (answer.reason, request_in(answer)) == (Reason.PENDING, request)
+    assert (answer.reason, get_change_request_name(answer)) == (Reason.PENDING, request)
     story.sign(request)
     assert story.delete(at=behind).reason is Reason.APPROVED
-    assert len(story.world.requests()) == 1
+    assert len(story.world.list_change_requests()) == 1
 
 
-def test_an_earlier_round_does_not_count_where_a_later_one_exists(story, behind):
-    """Round 2 was opened since more would have been lost, and rejected; what was too much has gone
-    again.
+def test_approval_of_an_earlier_round_does_not_count_once_a_later_round_exists(story, behind):
+    """Round 2 was opened because the losses had grown, and was rejected. The extra PVC has been
+    deleted since.
     """
-    approved(story)
+    request_and_approve_deletion(story)
     behind.state.freeze()
     story.world.create("persistentvolumeclaims", "late", namespace="payments", spec={})
-    second = request_in(story.delete())
+    second = get_change_request_name(story.delete())
     assert story.sign(second, "carol", verdict="Reject").allowed
     story.world.delete("persistentvolumeclaims", "late", namespace="payments")
     assert story.delete().reason is Reason.REJECTED
     assert story.delete(at=behind).reason is Reason.REJECTED
 
 
-# ── names ─────────────────────────────────────────────────────────────────────────────────────────
+# ── name collisions ───────────────────────────────────────────────────────────────────────────────
 
 
-def occupy(story, digits):
-    """Other acts hold the first names that the request of this act could bear."""
-    probe = Story()
+def occupy_request_names(story, digits):
+    """Creates change requests for other changes under the first names that this change's request
+    could use.
+    """
+    probe = WebhookScenario()
     probe.delete()
-    (request,) = probe.world.requests()
-    held = list(names_of(request))[:digits]
+    (request,) = probe.world.list_change_requests()
+    held = list(list_request_names(request))[:digits]
     other = replace(request, requester=replace(request.requester, key="another"))
-    other = replace(other, statement=render(other))
+    other = replace(other, statement=render_statement(other))
     for name in held:
         story.world.create("changerequests", name, spec=render_change_request(other)["spec"])
     return held
 
 
 @pytest.mark.parametrize("taken", [1, 2, 3])
-def test_an_occupied_name_does_not_stop_us(story, behind, taken):
-    held = occupy(story, taken)
+def test_request_gets_a_longer_name_when_the_short_one_is_taken(story, behind, taken):
+    held = occupy_request_names(story, taken)
     behind.state.freeze()
     answer = story.delete()
-    request = request_in(answer)
+    request = get_change_request_name(answer)
     assert request not in held
     assert len(request.rpartition("-")[2]) == (16, 32, 64)[taken - 1]
     assert story.sign(request).allowed
     assert story.delete().reason is Reason.APPROVED
     assert story.delete(at=behind).reason is Reason.APPROVED
-    assert len(story.world.requests()) == taken + 1
+    assert len(story.world.list_change_requests()) == taken + 1
 
 
-def test_a_later_round_under_a_longer_name_is_found(story, behind):
-    first = approved(story)
+def test_stale_replica_finds_a_later_round_under_a_longer_name(story, behind):
+    first = request_and_approve_deletion(story)
     behind.state.freeze()
-    (request,) = story.world.requests()
+    (request,) = story.world.list_change_requests()
     other = replace(request, requester=replace(request.requester, key="another"))
-    second = next(names_of(replace(request, round=2)))
+    second = next(list_request_names(replace(request, round=2)))
     story.world.create(
         "changerequests",
         second,
-        spec=render_change_request(replace(other, statement=render(other)))["spec"],
+        spec=render_change_request(replace(other, statement=render_statement(other)))["spec"],
     )
     story.world.create("persistentvolumeclaims", "late", namespace="payments", spec={})
-    longer = request_in(story.delete())
+    longer = get_change_request_name(story.delete())
     assert longer not in (first, second)
     story.sign(longer, "carol", verdict="Reject")
     story.world.delete("persistentvolumeclaims", "late", namespace="payments")
     assert story.delete(at=behind).reason is Reason.REJECTED
 
 
-def test_when_all_names_are_taken_we_say_so(story):
-    occupy(story, 4)
+def test_request_is_denied_as_unable_when_all_its_names_are_taken(story):
+    occupy_request_names(story, 4)
     answer = story.delete()
     assert answer.reason is Reason.UNABLE
     assert "All possible names" in answer.message
 
 
-# ── in between ────────────────────────────────────────────────────────────────────────────────────
+# ── changes during a review ───────────────────────────────────────────────────────────────────────
 
 
-@pytest.mark.parametrize("undo", [pytest.param(row[1], id=row[0]) for row in UNDOINGS[:5]])
-def test_what_changes_just_before_the_look_counts(story, undo):
-    request = approved(story)
+@pytest.mark.parametrize(
+    "undo", [pytest.param(row[1], id=row[0]) for row in INVALIDATING_CHANGES[:5]]
+)
+def test_change_just_before_the_live_read_is_taken_into_account(story, undo):
+    request = request_and_approve_deletion(story)
     done = []
 
-    def meanwhile(what):
+    def change_before_live_read(what):
         if what == "look" and not done:
             done.append(what)
             undo(story, request)
 
-    story.main.live.meanwhile = meanwhile
+    story.main.live.meanwhile = change_before_live_read
     assert not story.delete().allowed
 
 
-def test_a_cover_that_no_look_has_read_does_not_count(story, behind):
-    """Memory learns of the approved namespace only while the look for the claim's own request is
-    under way.
+def test_covering_namespace_approval_counts_only_after_it_was_read_live(story, behind):
+    """The cache receives the approved namespace deletion only while the live read for the PVC's own
+    request is running.
     """
     story.world.create("persistentvolumeclaims", "data", namespace="payments", spec={})
-    asked = story.world.deletion(KIRO_USER, "persistentvolumeclaims", "data", namespace="payments")
-    own = request_in(story.main.ask(asked))
+    asked = story.world.build_deletion_request(
+        KIRO_USER, "persistentvolumeclaims", "data", namespace="payments"
+    )
+    own = get_change_request_name(story.main.ask(asked))
     story.sign(own)
     behind.state.freeze()
-    whole = approved(story)
+    whole = request_and_approve_deletion(story)
 
-    def meanwhile(what):
+    def change_during_live_read(what):
         if what == "look" and len(behind.live.asked) == 1:
             behind.state.thaw()
             behind.state.freeze()
             for request in (whole, own):
                 assert story.sign(request, "carol", verdict="Reject").allowed
 
-    behind.live.meanwhile = meanwhile
+    behind.live.meanwhile = change_during_live_read
     assert behind.ask(asked).reason is Reason.REJECTED
 
 
-def test_a_world_that_never_stands_still_is_unable(story):
-    """Each look finds a further round: at some point we give up, with a refusal."""
-    approved(story)
+def test_review_gives_up_as_unable_if_every_live_read_finds_a_new_round(story):
+    """Each live read finds yet another round, so the webhook eventually gives up and denies."""
+    request_and_approve_deletion(story)
 
-    def meanwhile(what):
+    def open_another_round(what):
         if what == "look":
             story.wait(24 * HOUR)
-            story.delete(at=story.replica())
+            story.delete(at=story.add_replica())
 
-    story.main.live.meanwhile = meanwhile
+    story.main.live.meanwhile = open_another_round
     assert story.delete().reason is Reason.UNABLE
 
 
 # ── registration ──────────────────────────────────────────────────────────────────────────────────
 
 
-def test_a_frozen_replica_knows_that_registration_has_closed(story, behind):
+def test_stale_replica_detects_that_registration_has_closed(story, behind):
     behind.state.freeze()
-    assert story.write("reviewers", "dave", reviewer_spec("dave"), by=ADMIN, at=behind).allowed
-    approved(story)
+    assert story.write(
+        "reviewers", "dave", build_reviewer_spec("dave"), by=ADMIN, at=behind
+    ).allowed
+    request_and_approve_deletion(story)
     assert (
-        story.write("reviewers", "mallory", reviewer_spec("mallory"), by=ADMIN, at=behind).reason
+        story.write(
+            "reviewers", "mallory", build_reviewer_spec("mallory"), by=ADMIN, at=behind
+        ).reason
         is Reason.PENDING
     )
 
 
-def test_a_frozen_replica_sees_a_key_that_two_would_have(story, behind):
+def test_stale_replica_detects_a_key_that_another_reviewer_already_has(story, behind):
     behind.state.freeze()
-    story.world.create("reviewers", "dave", spec=reviewer_spec("dave"))
-    twin = {"usernames": ["twin"], "keys": [{"name": "k", "publicKey": key_of("dave").public_key}]}
+    story.world.create("reviewers", "dave", spec=build_reviewer_spec("dave"))
+    twin = {
+        "usernames": ["twin"],
+        "keys": [{"name": "k", "publicKey": get_software_key("dave").public_key}],
+    }
     assert story.write("reviewers", "twin", twin, by=ADMIN, at=behind).reason is Reason.INVALID
 
 
-def test_approvals_are_checked_against_what_is_live(story, behind):
+def test_new_approvals_are_validated_against_live_state(story, behind):
     behind.state.freeze()
-    request = request_in(story.delete())
+    request = get_change_request_name(story.delete())
     assert story.sign(request, at=behind).allowed
-    story.change("reviewers", "carol", keys=[])
+    story.update_spec("reviewers", "carol", keys=[])
     assert not story.sign(request, "carol", at=behind).allowed

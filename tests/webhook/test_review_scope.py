@@ -1,24 +1,26 @@
-"""Whole reviews: who is held back, one's own work, what an approval covers, and what is written."""
+"""Complete admission reviews: who requires approval, own work, what an approval covers, and what
+the webhook writes.
+"""
 
 import pytest
 
 from countersign.decision.request import Operation
 from countersign.decision.response import Reason
 from tests.support.authenticator import SoftwareAuthenticator
-from tests.support.metrics import shown
-from tests.support.objects import HOUR, user
-from tests.support.replicas import KIRO_USER, request_in
-from tests.webhook._reviews import PROD, approved, own
+from tests.support.metrics import read_metric_samples
+from tests.support.objects import HOUR, build_user_info
+from tests.support.replicas import KIRO_USER, get_change_request_name
+from tests.webhook._reviews import PROD, request_and_approve_deletion, set_owner_reference
 
 
-def test_audit_mode_lets_through_and_says_so(story):
-    story.change("protectedenvironments", "default", mode="Audit")
+def test_audit_mode_allows_the_deletion_and_records_would_refuse(story):
+    story.update_spec("protectedenvironments", "default", mode="Audit")
     answer = story.delete()
     assert (answer.allowed, answer.reason) == (True, Reason.AUDIT)
     assert answer.audit["reason"] == "WouldRefuse"
     assert answer.warnings == (), "it holds nobody, nor whoever takes warnings for errors"
     assert "would be refused" in story.delete(dry_run=True).warnings[0]
-    assert story.world.requests() == []
+    assert story.world.list_change_requests() == []
 
 
 @pytest.mark.parametrize(
@@ -32,21 +34,27 @@ def test_audit_mode_lets_through_and_says_so(story):
         ("agentidentities", "kiro", ""),
     ],
 )
-def test_people_of_an_environment_that_came_later_can_sign(story, plural, name, home):
-    """It holds the change back now, so the round would wait for them in vain."""
+def test_reviewers_of_an_environment_created_after_the_request_can_approve(
+    story, plural, name, home
+):
+    """The new environment now also requires approval, so the round could never complete if its
+    reviewers could not approve.
+    """
     listed = [
         {"group": "", "resource": "configmaps"},
         {"group": "argoproj.io", "resource": "rollouts"},
     ]
     rules = {"protectFrom": "People", "resources": listed}
-    story.change("protectedenvironments", "default", **rules, approvals={"teams": ["storage"]})
-    story.reviewer("sam", teams=["storage"])
-    story.reviewer("dave", teams=["vault"])
+    story.update_spec("protectedenvironments", "default", **rules, approvals={"teams": ["storage"]})
+    story.add_reviewer("sam", teams=["storage"])
+    story.add_reviewer("dave", teams=["vault"])
     if story.world.get(plural, name) is None:
         story.world.create(plural, name, namespace=home, spec={})
-    asked = story.world.deletion(user("carol@example.com"), plural, name, namespace=home)
-    request = request_in(story.main.ask(asked))
-    story.environment("vault", **rules, approvals={"teams": ["vault"]})
+    asked = story.world.build_deletion_request(
+        build_user_info("carol@example.com"), plural, name, namespace=home
+    )
+    request = get_change_request_name(story.main.ask(asked))
+    story.add_environment("vault", **rules, approvals={"teams": ["vault"]})
     assert story.sign(request, "sam").allowed
     assert story.main.ask(asked).reason is Reason.PENDING
     story.wait(HOUR)
@@ -54,36 +62,36 @@ def test_people_of_an_environment_that_came_later_can_sign(story, plural, name, 
     assert story.main.ask(asked).reason is Reason.APPROVED
 
 
-def claim(story, name="data-0", *, within="shop", by=KIRO_USER):
+def request_pvc_deletion(story, name="data-0", *, within="shop", by=KIRO_USER):
     return story.main.ask(
-        story.world.deletion(by, "persistentvolumeclaims", name, namespace=within)
+        story.world.build_deletion_request(by, "persistentvolumeclaims", name, namespace=within)
     ).reason
 
 
-def test_an_approved_namespace_covers_what_is_inside_it(story):
-    rogue = story.agent("rogue")
-    story.namespace("shop", claims=2)
-    story.namespace("orders", claims=1)
-    assert claim(story) is Reason.PENDING
-    approved(story, "shop")
-    assert claim(story) is Reason.COVERED
-    assert claim(story, by=rogue) is Reason.PENDING
-    assert claim(story, within="orders") is Reason.PENDING
+def test_approved_namespace_deletion_covers_the_same_agents_deletions_inside_it(story):
+    rogue = story.add_agent("rogue")
+    story.add_namespace("shop", claims=2)
+    story.add_namespace("orders", claims=1)
+    assert request_pvc_deletion(story) is Reason.PENDING
+    request_and_approve_deletion(story, "shop")
+    assert request_pvc_deletion(story) is Reason.COVERED
+    assert request_pvc_deletion(story, by=rogue) is Reason.PENDING
+    assert request_pvc_deletion(story, within="orders") is Reason.PENDING
     story.world.delete("persistentvolumeclaims", "data-1", namespace="shop")
-    assert claim(story) is Reason.COVERED, "less to lose"
+    assert request_pvc_deletion(story) is Reason.COVERED, "less to lose"
     story.wait(HOUR)
-    assert claim(story) is Reason.PENDING
+    assert request_pvc_deletion(story) is Reason.PENDING
 
 
-def test_a_claim_and_a_volume_are_signed_for_alone(story):
-    story.namespace("shop", claims=1)
+def test_pvc_or_volume_approval_covers_only_that_object(story):
+    story.add_namespace("shop", claims=1)
     story.world.create("persistentvolumes", "pv", spec={"claimRef": {"namespace": "shop"}})
     for plural, name, home in (
         ("persistentvolumeclaims", "data-0", "shop"),
         ("persistentvolumes", "pv", ""),
     ):
-        asked = story.world.deletion(KIRO_USER, plural, name, namespace=home)
-        request = request_in(story.main.ask(asked))
+        asked = story.world.build_deletion_request(KIRO_USER, plural, name, namespace=home)
+        request = get_change_request_name(story.main.ask(asked))
         assert story.world.snapshot().requests[request].losses.volumes == 1
         assert story.sign(request).allowed
         assert story.main.ask(asked).reason is Reason.APPROVED
@@ -93,81 +101,89 @@ def test_a_claim_and_a_volume_are_signed_for_alone(story):
 @pytest.mark.parametrize(
     ("group", "plural"), [("autoscaling", "horizontalpodautoscalers"), ("argoproj.io", "rollouts")]
 )
-def test_a_listed_object_with_a_new_owner_is_held_like_its_deletion(story, group, plural):
-    """The garbage collector deletes it together with that owner."""
-    story.environment(
+def test_adding_an_owner_to_a_listed_object_requires_approval_like_its_deletion(
+    story, group, plural
+):
+    """The garbage collector would delete the object together with that owner."""
+    story.add_environment(
         "apps", protectFrom="People", resources=[{"group": group, "resource": plural}]
     )
-    dave = user("dave@example.com")
+    dave = build_user_info("dave@example.com")
     old = story.world.create(plural, "web", namespace="payments", spec={})
     owner = {"apiVersion": "v1", "kind": "ConfigMap", "name": "any", "uid": "any"}
     new = {**old, "metadata": {**old["metadata"], "ownerReferences": [owner]}}
-    asked = story.world.review(
+    asked = story.world.build_admission_request(
         dave, Operation.UPDATE, plural, "web", namespace="payments", old=old, new=new
     )
-    request = request_in(story.main.ask(asked))
+    request = get_change_request_name(story.main.ask(asked))
     assert story.world.snapshot().requests[request].operation == "DELETE"
     for reviewer in ("alice", "bob"):
         assert story.sign(request, by=reviewer).allowed
     assert story.main.ask(asked).reason is Reason.APPROVED
-    unchanged = story.world.review(
+    unchanged = story.world.build_admission_request(
         dave, Operation.UPDATE, plural, "web", namespace="payments", old=new, new=new
     )
-    if plural != "rollouts":  # of other kinds, the API server sends only updates with a new owner
+    if plural != "rollouts":  # for other kinds, the API server sends only updates that add an owner
         assert story.main.ask(unchanged).reason is Reason.NOT_HELD
 
 
-def test_what_owns_claims_waits_for_signatures_whatever_its_kind(story):
-    story.namespace("shop", claims=2)
+def test_deleting_an_owner_of_pvcs_requires_approval_whatever_its_kind(story):
+    story.add_namespace("shop", claims=2)
     story.world.create("configmaps", "owner", namespace="shop")
-    asked = story.world.deletion(KIRO_USER, "configmaps", "owner", namespace="shop")
+    asked = story.world.build_deletion_request(KIRO_USER, "configmaps", "owner", namespace="shop")
     assert story.main.ask(asked).reason is Reason.NOT_HELD
-    own(story, "persistentvolumeclaims", "data-0", "configmaps", "owner", within="shop")
-    request = request_in(story.main.ask(asked))
+    set_owner_reference(
+        story, "persistentvolumeclaims", "data-0", "configmaps", "owner", within="shop"
+    )
+    request = get_change_request_name(story.main.ask(asked))
     spec = story.world.snapshot().requests[request]
     assert (spec.losses.volumes, spec.change.lines) == (1, ("claim data-0: deleted with it",))
     assert story.sign(request).allowed
     assert story.main.ask(asked).reason is Reason.APPROVED
-    own(story, "persistentvolumeclaims", "data-1", "configmaps", "owner", within="shop")
+    set_owner_reference(
+        story, "persistentvolumeclaims", "data-1", "configmaps", "owner", within="shop"
+    )
     assert story.main.ask(asked).reason is Reason.PENDING, "more would be lost than was signed for"
-    approved(story, "shop")
+    request_and_approve_deletion(story, "shop")
     assert story.main.ask(asked).reason is Reason.COVERED
 
 
-def test_a_request_names_all_environments_that_hold_what_goes(story):
-    """A listed kind is held by who lists it, and with claims by everybody around: those must be
-    able to sign.
+def test_change_request_names_every_environment_that_protects_its_losses(story):
+    """A listed kind is protected by the environments that list it, and its PVCs by all environments
+    of the namespace. The reviewers of all of them must be able to approve.
     """
-    story.environment("apps", resources=[{"group": "argoproj.io", "resource": "rollouts"}])
-    story.namespace("shop", claims=1)
+    story.add_environment("apps", resources=[{"group": "argoproj.io", "resource": "rollouts"}])
+    story.add_namespace("shop", claims=1)
     story.world.create("rollouts", "web", namespace="shop", spec={})
-    own(story, "persistentvolumeclaims", "data-0", "rollouts", within="shop")
-    request = request_in(
-        story.main.ask(story.world.deletion(KIRO_USER, "rollouts", "web", namespace="shop"))
+    set_owner_reference(story, "persistentvolumeclaims", "data-0", "rollouts", within="shop")
+    request = get_change_request_name(
+        story.main.ask(
+            story.world.build_deletion_request(KIRO_USER, "rollouts", "web", namespace="shop")
+        )
     )
     assert story.world.snapshot().requests[request].environments == ("apps", "default")
 
 
-def test_a_dry_run_writes_nothing(story):
+def test_dry_run_opens_no_change_request(story):
     answer = story.delete(dry_run=True)
     assert (answer.allowed, answer.reason) == (False, Reason.DRY_RUN)
     assert "creates no change request" in answer.message
-    assert story.world.requests() == []
-    request = request_in(story.delete())
+    assert story.world.list_change_requests() == []
+    request = get_change_request_name(story.delete())
     assert request in story.delete(dry_run=True).message
     story.sign(request)
     assert story.delete(dry_run=True).allowed
     story.wait(2 * HOUR)
     assert story.delete(dry_run=True).reason is Reason.DRY_RUN
-    assert len(story.world.requests()) == 1
+    assert len(story.world.list_change_requests()) == 1
 
 
-def test_a_dry_run_names_the_touch_that_would_do(story):
-    story.change("protectedenvironments", "default", protectFrom="People", peopleConfirm=True)
-    alice = user("alice@example.com")
+def test_dry_run_denial_mentions_confirmation_only_if_the_requester_can_confirm(story):
+    story.update_spec("protectedenvironments", "default", protectFrom="People", peopleConfirm=True)
+    alice = build_user_info("alice@example.com")
     assert "touched" not in story.delete(by=alice, dry_run=True).message
     key = {"name": "yubikey", "publicKey": SoftwareAuthenticator("ed25519").public_key}
-    story.change("reviewers", "alice", confirmingKeys=[key])
+    story.update_spec("reviewers", "alice", confirmingKeys=[key])
     assert (
         "or your own confirmation with a confirming key"
         in story.delete(by=alice, dry_run=True).message
@@ -175,24 +191,24 @@ def test_a_dry_run_names_the_touch_that_would_do(story):
     assert "touched" not in story.delete(dry_run=True).message
 
 
-def test_for_a_target_that_is_gone_nothing_is_written(story):
-    asked = story.world.deletion(KIRO_USER, "namespaces", "payments")
+def test_deleted_or_replaced_target_opens_no_change_request(story):
+    asked = story.world.build_deletion_request(KIRO_USER, "namespaces", "payments")
     story.world.delete("namespaces", "payments")
     assert story.main.ask(asked).reason is Reason.NO_TARGET
-    story.namespace("payments")
+    story.add_namespace("payments")
     assert story.main.ask(asked).reason is Reason.NO_TARGET, "another object of that name"
-    assert story.world.requests() == []
+    assert story.world.list_change_requests() == []
 
 
-def test_taking_a_namespace_out_of_an_environment(story):
-    story.environment("prod", namespaces={"selector": {"matchLabels": PROD}})
-    story.namespace("shop", labels=PROD)
+def test_relabelling_a_namespace_out_of_an_environment_requires_approval(story):
+    story.add_environment("prod", namespaces={"selector": {"matchLabels": PROD}})
+    story.add_namespace("shop", labels=PROD)
     out = lambda doc: doc["metadata"].update(labels={})  # noqa: E731  # a change to an object reads best on one line
     other = lambda doc: doc["metadata"]["labels"].update(owner="kiro")  # noqa: E731  # a change to an object reads best on one line
     assert story.write("namespaces", "shop", other, by=KIRO_USER).reason is Reason.NOT_HELD
     answer = story.write("namespaces", "shop", out, by=KIRO_USER)
     assert answer.reason is Reason.PENDING
-    request = story.world.snapshot().requests[request_in(answer)]
+    request = story.world.snapshot().requests[get_change_request_name(answer)]
     assert (request.operation, request.environments) == ("UPDATE", ("prod",))
     assert 'metadata.labels.tier: "prod" -> absent' in request.change.lines
     assert story.sign(request.meta.name).allowed
@@ -212,13 +228,13 @@ def test_taking_a_namespace_out_of_an_environment(story):
     )
 
 
-def test_every_answer_is_recorded_and_counted(story):
+def test_every_decision_is_logged_and_counted_in_metrics(story):
     before = len(story.main.log.lines)
-    approved(story)
+    request_and_approve_deletion(story)
     assert story.delete().allowed
     assert (
         len(story.main.log.lines) - before
-        == shown(story.main.metrics)["countersign_decision_seconds_count"]
+        == read_metric_samples(story.main.metrics)["countersign_decision_seconds_count"]
         == 3
     )
     assert '"decision":"Allow"' in story.main.log.lines[-1].replace(" ", "")

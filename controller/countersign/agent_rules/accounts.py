@@ -1,46 +1,55 @@
-"""Judges requests that give an agent the rights of a ServiceAccount: a workload, a token, or a
-shell in a pod.
+"""Evaluates requests that give an agent the permissions of a ServiceAccount: a workload, a token,
+or a shell in a pod.
 
-People can sign for what ends by itself and leads no further. Nobody can sign for what leads to our
-settings, our guards or a second human.
+Reviewers can approve access that expires and allows no further escalation. Nobody can approve
+access that leads to Countersign's custom resources, its admission policies and webhooks, or a
+second human's identity.
 """
 
 from collections.abc import Callable
 from typing import Final
 
 from countersign.agent_rules import acts
-from countersign.agent_rules.pods import reaches_node
-from countersign.agent_rules.rule import Case, Finding, Known
+from countersign.agent_rules.pods import has_node_access
+from countersign.agent_rules.rule import Finding, RuleContext, RuleFilterInputs
 from countersign.api.names import ALL_AGENTS, LABEL_ACCOUNTS
-from countersign.decision.identify import SERVICE_ACCOUNT, Agent
+from countersign.decision.identify import SERVICE_ACCOUNT_PREFIX, Agent
 from countersign.decision.request import Request, UserInfo
 from countersign.decision.snapshot import Snapshot
-from countersign.kube.cel import literal
-from countersign.kube.document import mapping, text
-from countersign.kube.terms import NAMESPACE, Term, named
+from countersign.kube.cel import quote_string
+from countersign.kube.document import get_mapping, get_string
+from countersign.kube.terms import NAMESPACE, CelTerm, make_variable_term
 from countersign.policies.matching import USERNAME
-from countersign.rbac.assess import user_of
-from countersign.rbac.privileged_accounts import BUILT_IN, KUBE_SYSTEM, agent_accounts
+from countersign.rbac.assess import build_service_account_user
+from countersign.rbac.privileged_accounts import (
+    BUILT_IN_ACCOUNTS,
+    KUBE_SYSTEM,
+    list_agent_service_accounts,
+)
 
-STRONGER: Final = (
+PRIVILEGED_DESCRIPTION: Final = (
     "has more permissions than agents may have, or can take over a ServiceAccount that does"
 )
-APPLY: Final = "Ask the person you work for to apply this manifest (kubectl apply -f FILE)."
-KEEP_ACCOUNT: Final = f"Do not switch to another ServiceAccount, because the workload may need these permissions. {APPLY}"
-_IN_ITS_NODE: Final = reaches_node(named("pod"))
+ASK_SPONSOR_TO_APPLY: Final = (
+    "Ask the person you work for to apply this manifest (kubectl apply -f FILE)."
+)
+KEEP_ACCOUNT_HINT: Final = f"Do not switch to another ServiceAccount, because the workload may need these permissions. {ASK_SPONSOR_TO_APPLY}"
+_POD_HAS_NODE_ACCESS: Final = has_node_access(make_variable_term("pod"))
 
 
-def home_of(user: UserInfo) -> str:
+def get_service_account_namespace(user: UserInfo) -> str:
     """The namespace of a ServiceAccount; "" for other users."""
-    return user.username.split(":")[2] if user.username.startswith(SERVICE_ACCOUNT) else ""
+    return user.username.split(":")[2] if user.username.startswith(SERVICE_ACCOUNT_PREFIX) else ""
 
 
-def agent_of(user: UserInfo, snapshot: Snapshot) -> Agent | None:
-    """In a namespace for agents alone, an account that nobody registered is an agent too."""
-    who = snapshot.directory.identify(user)
+def identify_agent(user: UserInfo, snapshot: Snapshot) -> Agent | None:
+    """Return the user as an agent, or None. In a namespace reserved for agents, even an
+    unregistered ServiceAccount is an agent.
+    """
+    who = snapshot.directory.identify_user(user)
     if isinstance(who, Agent):
         return who
-    home = snapshot.namespaces.get(home_of(user))
+    home = snapshot.namespaces.get(get_service_account_namespace(user))
     if (
         home is None
         or home.labels.get(LABEL_ACCOUNTS) != ALL_AGENTS
@@ -50,106 +59,118 @@ def agent_of(user: UserInfo, snapshot: Snapshot) -> Agent | None:
     return Agent(user.username, (user.username,), (), who.key)
 
 
-def workload(case: Case) -> Finding:
-    if closed := always_denied(case, "run workloads as"):
-        return f"{closed} {KEEP_ACCOUNT}"
-    if not is_privileged(case):
+def evaluate_workload(context: RuleContext) -> Finding:
+    if closed := explain_unapprovable_access(context, "run workloads as"):
+        return f"{closed} {KEEP_ACCOUNT_HINT}"
+    if not is_privileged_account(context):
         return None
-    return without_name(case.request) or acts.running(case)
+    return deny_generated_name(context.request) or acts.build_workload_access(context)
 
 
-def without_name(request: Request) -> str:
-    if not request.name and text(request.object, "metadata", "generateName"):
+def deny_generated_name(request: Request) -> str:
+    if not request.name and get_string(request.object, "metadata", "generateName"):
         return "This workload requires approval, and reviewers cannot approve a generated name. Set metadata.name, and retry."
     return ""
 
 
-def token(case: Case) -> Finding:
-    if closed := always_denied(case, "get tokens of"):
-        return f"{closed} If a token is needed, ask the person you work for to run: kubectl -n {case.request.namespace} create token {case.account}"
-    if not is_privileged(case):
+def evaluate_token_request(context: RuleContext) -> Finding:
+    if closed := explain_unapprovable_access(context, "get tokens of"):
+        return f"{closed} If a token is needed, ask the person you work for to run: kubectl -n {context.request.namespace} create token {context.account}"
+    if not is_privileged_account(context):
         return None
-    if mapping(case.request.object, "spec").get("expirationSeconds", acts.HOUR) > acts.HOUR:
+    if (
+        get_mapping(context.request.object, "spec").get("expirationSeconds", acts.HOUR_SECONDS)
+        > acts.HOUR_SECONDS
+    ):
         return "This token requires approval, which is possible only for tokens of up to one hour. Request a shorter one (--duration=1h)."
-    return acts.token(case)
+    return acts.build_token_access(context)
 
 
-def lasting_token(case: Case) -> Finding:
-    if closed := always_denied(case, "get tokens of"):
-        return f"{closed} {APPLY}"
-    if is_privileged(case):
-        return f"Tokens of the ServiceAccount {case.account} require approval, and a token in a Secret cannot be approved because it never expires. Request a one-hour token instead."
+def evaluate_token_secret(context: RuleContext) -> Finding:
+    if closed := explain_unapprovable_access(context, "get tokens of"):
+        return f"{closed} {ASK_SPONSOR_TO_APPLY}"
+    if is_privileged_account(context):
+        return f"Tokens of the ServiceAccount {context.account} require approval, and a token in a Secret cannot be approved because it never expires. Request a one-hour token instead."
     return None
 
 
-def entering(case: Case) -> Finding:
-    if case.read is None:
+def evaluate_pod_exec(context: RuleContext) -> Finding:
+    if context.read is None:
         return "There is no such pod. List the pods again to find its current name."
-    namespace = case.request.namespace
-    instead = f"Read the pod's logs, or ask the person you work for to run: kubectl -n {namespace} exec -it {case.request.name} -- sh"
-    if _IN_ITS_NODE.of({"pod": mapping(case.read, "spec")}):
+    namespace = context.request.namespace
+    instead = f"Read the pod's logs, or ask the person you work for to run: kubectl -n {namespace} exec -it {context.request.name} -- sh"
+    if _POD_HAS_NODE_ACCESS.evaluate({"pod": get_mapping(context.read, "spec")}):
         return f"Agents may not exec into pods that have host access, because the node holds the credentials of all its pods. {instead}"
-    if closed := always_denied(case, "exec into pods of"):
+    if closed := explain_unapprovable_access(context, "exec into pods of"):
         return f"{closed} {instead}"
-    if not case.strength.deep.isdisjoint({namespace, "*"}):
-        if acts.has_secrets(mapping(case.read, "spec")):
-            return f"Agents may not exec into pods that use Secrets, in a namespace with a ServiceAccount that {STRONGER}. {instead}"
-        return acts.entering(case)
-    return acts.entering(case) if is_privileged(case) else None
+    if not context.strength.cross_namespace.isdisjoint({namespace, "*"}):
+        if acts.pod_uses_secrets(get_mapping(context.read, "spec")):
+            return f"Agents may not exec into pods that use Secrets, in a namespace with a ServiceAccount that {PRIVILEGED_DESCRIPTION}. {instead}"
+        return acts.build_exec_access(context)
+    return acts.build_exec_access(context) if is_privileged_account(context) else None
 
 
-def is_privileged(case: Case) -> bool:
-    user = user_of(case.request.namespace, case.account)
+def is_privileged_account(context: RuleContext) -> bool:
+    user = build_service_account_user(context.request.namespace, context.account)
     return (
-        case.strength.has(case.request.namespace, case.account)
-        and agent_of(user, case.snapshot) is None
+        context.strength.is_privileged(context.request.namespace, context.account)
+        and identify_agent(user, context.snapshot) is None
     )
 
 
-def always_denied(case: Case, deed: str) -> str:
-    """Why nobody can sign for the use of the account; "" if somebody can, or if nobody has to."""
-    namespace = case.request.namespace
-    other = agent_of(user_of(namespace, case.account), case.snapshot)
+def explain_unapprovable_access(context: RuleContext, action: str) -> str:
+    """Return why nobody can approve this use of the ServiceAccount, or "" if it can be approved or
+    needs no approval.
+    """
+    namespace = context.request.namespace
+    other = identify_agent(build_service_account_user(namespace, context.account), context.snapshot)
     if other is not None and not (
-        isinstance(case.who, Agent) and set(case.who.identities) <= set(other.identities)
+        isinstance(context.who, Agent) and set(context.who.identities) <= set(other.identities)
     ):
-        return f"Agents may not {deed} another agent, because a sponsor could then approve their own agent's changes."
-    if not is_privileged(case):
+        return f"Agents may not {action} another agent, because a sponsor could then approve their own agent's changes."
+    if not is_privileged_account(context):
         return ""
     further = {
-        *case.strength.far,
-        *(place for place, _ in agent_accounts(case.snapshot.identities.values())),
+        *context.strength.unapprovable_namespaces,
+        *(place for place, _ in list_agent_service_accounts(context.snapshot.identities.values())),
     }
     return (
         ""
         if further.isdisjoint({namespace, "*"})
-        else f"Agents may not {deed} the ServiceAccount {case.account}, which {STRONGER}."
+        else f"Agents may not {action} the ServiceAccount {context.account}, which {PRIVILEGED_DESCRIPTION}."
     )
 
 
-def of_somebody(account: Term, *, asks: bool = False) -> Callable[[Known], str]:
-    """CEL: whether the account is stronger, or an agent's, and not the requester's own.
+def build_privileged_account_filter(
+    account: CelTerm, *, check_authorizer: bool = False
+) -> Callable[[RuleFilterInputs], str]:
+    """Return a builder of CEL that checks whether the ServiceAccount is privileged or an agent's,
+    and is not the requester's own.
 
-    `asks`: the API server also asks its authorizers for the two most usual rights, since the
-    account may be stronger by now. An expression has room for two questions (k8s.io/apiserver
-    pkg/apis/cel/config.go).
+    With `check_authorizer`, the CEL also asks the API server's authorizer about the two most common
+    permissions, since the ServiceAccount may have gained them meanwhile. An expression's cost limit
+    allows two such checks (k8s.io/apiserver pkg/apis/cel/config.go).
     """
 
-    def narrow(known: Known) -> str:
+    def render_filter_cel(inputs: RuleFilterInputs) -> str:
         home = NAMESPACE.cel
-        ways = [known.among({*known.strength.accounts, *known.agents} - BUILT_IN, "name")]
-        # A pattern is shorter than the list. The webhook knows which of these are the cluster's own
-        # controllers.
-        others = {name for _, name in BUILT_IN if not name.endswith("-controller")}
+        ways = [
+            inputs.render_namespaced_match_cel(
+                {*inputs.strength.accounts, *inputs.agents} - BUILT_IN_ACCOUNTS, "name"
+            )
+        ]
+        # Matching the suffix is shorter than listing all names. The webhook then checks which of
+        # them are built-in controllers.
+        others = {name for _, name in BUILT_IN_ACCOUNTS if not name.endswith("-controller")}
         ways.append(
-            f'{home} == "{KUBE_SYSTEM}" && (name.endsWith("-controller") || {known.one_of(others, "name")})'
+            f'{home} == "{KUBE_SYSTEM}" && (name.endsWith("-controller") || {inputs.render_in_list_cel(others, "name")})'
         )
-        if asks:
+        if check_authorizer:
             may = f'authorizer.serviceAccount({home}, name).group("").resource(what).namespace({home}).check("delete")'
             ways.append(
                 f'["persistentvolumeclaims", "namespaces"].exists(what, [{may}].exists(it, it.allowed() || it.errored()))'
             )
-        is_other = f'{USERNAME} != {literal(SERVICE_ACCOUNT)} + {home} + ":" + name'
+        is_other = f'{USERNAME} != {quote_string(SERVICE_ACCOUNT_PREFIX)} + {home} + ":" + name'
         return f'[{account.cel}].exists(name, name != "" && {is_other} && ({" || ".join(ways)}))'
 
-    return narrow
+    return render_filter_cel

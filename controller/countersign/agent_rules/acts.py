@@ -1,148 +1,187 @@
-"""What a signature covers if it opens a ServiceAccount to an agent (docs/rules.md, What a signature
-can open).
+"""Defines what an approval covers when it grants an agent access to a ServiceAccount
+(docs/rules.md, What a signature can open).
 
-Signatures cannot be migrated: never change the digests that this module computes.
+Existing signatures cannot be migrated, so never change the digests that this module computes.
 """
 
 from collections.abc import Iterator
 from typing import Final
 
-from countersign.agent_rules.pods import CONTAINERS, NOTES, POD, RESTARTED
-from countersign.agent_rules.rule import Case, variables
+from countersign.agent_rules.pods import CONTAINERS, NOTES, POD, RESTARTED_AT
+from countersign.agent_rules.rule import RuleContext, build_expression_variables
 from countersign.api.deployers import FLUX
-from countersign.api.digests import sha256
-from countersign.api.pod_kinds import BUILT_IN
+from countersign.api.digests import hash_canonical_json
+from countersign.api.pod_kinds import BUILT_IN_POD_KINDS
 from countersign.api.types import Change, Target
-from countersign.decision.classify import Access
-from countersign.kube.document import Json, JsonObject, canonical, items, mapping, text, uid_of
-from countersign.signatures.statement import change_lines, value_lines
+from countersign.decision.classify import AccessRequest
+from countersign.kube.document import (
+    Json,
+    JsonObject,
+    get_list,
+    get_mapping,
+    get_string,
+    get_uid,
+    render_canonical_json,
+)
+from countersign.signatures.statement import format_change_lines, format_value_lines
 
-HOUR: Final = 3600
-_RUN: Final = ("image", "command", "args", "workingDir", "lifecycle", "securityContext")
+HOUR_SECONDS: Final = 3600
+_SIGNED_CONTAINER_FIELDS: Final = (
+    "image",
+    "command",
+    "args",
+    "workingDir",
+    "lifecycle",
+    "securityContext",
+)
 _PROBES: Final = ("livenessProbe", "readinessProbe", "startupProbe")
 
 
-def entering(case: Case) -> Access:
-    """`exec` and `attach` are one act, whatever the command."""
-    uid = uid_of(case.read)
-    sentence = f"For up to an hour, the agent could run any command in this pod, read or change its data, and act as {_account(case)}."
-    return access(case, "exec", change("exec", {"pod": uid}, (sentence,)), uid)
-
-
-def token(case: Case) -> Access:
-    audiences = sorted(items(case.request.object, "spec", "audiences"))
-    sentence = f"For up to an hour, the agent could get tokens that last one more hour, and act as {_account(case)}."
-    bound = {"account": case.account, "audiences": audiences, "seconds": HOUR}
-    return access(
-        case, "token", change("token", bound, (sentence, *value_lines([("audiences", audiences)])))
+def build_exec_access(context: RuleContext) -> AccessRequest:
+    """Return the access to approve for a pod. `exec` and `attach` are the same act, whatever the
+    command.
+    """
+    uid = get_uid(context.read)
+    sentence = f"For up to an hour, the agent could run any command in this pod, read or change its data, and act as {_describe_service_account(context)}."
+    return build_access(
+        context, "exec", build_access_change("exec", {"pod": uid}, (sentence,)), uid
     )
 
 
-def running(case: Case) -> Access:
-    """Creating the workload and changing it to the same content are one act."""
-    bound, lines = workload(case)
-    sentence = f"This workload would run the agent's program as {_account(case)}."
-    if case.request.kind in FLUX:
-        sentence = f"Flux would apply and prune by this object as {_account(case)}."
-    return access(case, "run", change("run", bound, (sentence, *lines)))
+def build_token_access(context: RuleContext) -> AccessRequest:
+    audiences = sorted(get_list(context.request.object, "spec", "audiences"))
+    sentence = f"For up to an hour, the agent could get tokens that last one more hour, and act as {_describe_service_account(context)}."
+    bound = {"account": context.account, "audiences": audiences, "seconds": HOUR_SECONDS}
+    return build_access(
+        context,
+        "token",
+        build_access_change(
+            "token", bound, (sentence, *format_value_lines([("audiences", audiences)]))
+        ),
+    )
 
 
-def workload(case: Case) -> tuple[Json, tuple[str, ...]]:
-    """What is signed, and the same for people. Of a custom kind, it is the whole spec."""
-    request = case.request
-    if request.resource not in BUILT_IN.get(request.group, ()):
-        spec = {"spec": mapping(request.object, "spec")}
-        return spec, change_lines({}, spec)
-    pod = POD.of(variables(request))
-    # Without their names: the API server and other webhooks give what they add a random one.
-    sources = {text(each, "name"): _nameless(each) for each in items(pod, "volumes")}
-    volumes = sorted(sources.values(), key=canonical)
-    containers = [_program(each) for each in _containers(pod)]
+def build_workload_access(context: RuleContext) -> AccessRequest:
+    """Return the access to approve for a workload. Creating it and updating it to the same content
+    are the same act.
+    """
+    bound, lines = extract_signed_workload_fields(context)
+    sentence = (
+        f"This workload would run the agent's program as {_describe_service_account(context)}."
+    )
+    if context.request.kind in FLUX:
+        sentence = (
+            f"Flux would apply and prune by this object as {_describe_service_account(context)}."
+        )
+    return build_access(context, "run", build_access_change("run", bound, (sentence, *lines)))
+
+
+def extract_signed_workload_fields(context: RuleContext) -> tuple[Json, tuple[str, ...]]:
+    """Return the workload's fields that the signature covers, and human-readable lines for them.
+    For a custom resource, that is the whole spec.
+    """
+    request = context.request
+    if request.resource not in BUILT_IN_POD_KINDS.get(request.group, ()):
+        spec = {"spec": get_mapping(request.object, "spec")}
+        return spec, format_change_lines({}, spec)
+    pod = POD.evaluate(build_expression_variables(request))
+    # Leave out volume names, since the API server and other webhooks give random names to the
+    # volumes that they add.
+    sources = {
+        get_string(each, "name"): _drop_name_field(each) for each in get_list(pod, "volumes")
+    }
+    volumes = sorted(sources.values(), key=render_canonical_json)
+    containers = [_extract_signed_container_fields(each) for each in _iter_containers(pod)]
     bound: Json = {
-        "account": case.account,
+        "account": context.account,
         "containers": containers,
         "volumes": volumes,
-        "privileges": mapping(pod, "securityContext"),
+        "privileges": get_mapping(pod, "securityContext"),
     }
     shown = [pair for each in containers for pair in each.items()] + [
-        ("volume", part) for each in volumes for part in _parts(each)
+        ("volume", part) for each in volumes for part in _list_volume_sources(each)
     ]
     shown += [("securityContext", bound["privileges"])] if bound["privileges"] else []
     mounts = [
         [
-            [_nameless(mount), sources.get(text(mount, "name"))]
-            for mount in items(each, "volumeMounts")
+            [_drop_name_field(mount), sources.get(get_string(mount, "name"))]
+            for mount in get_list(each, "volumeMounts")
         ]
-        for each in _containers(pod)
+        for each in _iter_containers(pod)
     ]
-    if any(mounts):  # a mount can put another program in the place of the signed one
+    if any(mounts):  # a volume mount can replace the approved program with another one
         bound["mounts"] = mounts
         shown += [
-            ("mounts", [text(mount, "mountPath") for mount, _ in each]) for each in mounts if each
+            ("mounts", [get_string(mount, "mountPath") for mount, _ in each])
+            for each in mounts
+            if each
         ]
     bound["environment"] = [
-        [*items(each, "env"), *items(each, "envFrom")] for each in _containers(pod)
+        [*get_list(each, "env"), *get_list(each, "envFrom")] for each in _iter_containers(pod)
     ]
-    # Values may be secret.
+    # Show only the names of environment variables, since their values may be secret.
     shown += [
         ("env", [each.get("name", each) for each in given])
         for given in bound["environment"]
         if given
     ]
     if notes := {
-        key: value for key, value in NOTES.of(variables(request)).items() if key != RESTARTED
+        key: value
+        for key, value in NOTES.evaluate(build_expression_variables(request)).items()
+        if key != RESTARTED_AT
     }:
         bound["annotations"] = notes
         shown += [("annotation", {key: notes[key]}) for key in sorted(notes)]
-    return bound, value_lines(shown)
+    return bound, format_value_lines(shown)
 
 
-def has_secrets(pod: JsonObject) -> bool:
-    """Whether a pod has a Secret in its files or its environment.
+def pod_uses_secrets(pod: JsonObject) -> bool:
+    """Whether a pod mounts a Secret or has one in its environment.
 
-    It may be the token of another account.
+    That Secret may hold the token of another ServiceAccount.
     """
     mounted = any(
         "secret" in part or "csi" in part
-        for volume in items(pod, "volumes")
-        for part in _parts(volume)
+        for volume in get_list(pod, "volumes")
+        for part in _list_volume_sources(volume)
     )
     given = (
         source
-        for each in _containers(pod)
-        for source in (*items(each, "env"), *items(each, "envFrom"))
+        for each in _iter_containers(pod)
+        for source in (*get_list(each, "env"), *get_list(each, "envFrom"))
     )
     return mounted or any(
-        "secretRef" in source or "secretKeyRef" in mapping(source, "valueFrom") for source in given
+        "secretRef" in source or "secretKeyRef" in get_mapping(source, "valueFrom")
+        for source in given
     )
 
 
-def _nameless(part: JsonObject) -> Json:
+def _drop_name_field(part: JsonObject) -> Json:
     return {key: value for key, value in part.items() if key != "name"}
 
 
-def _containers(pod: JsonObject) -> Iterator[JsonObject]:
-    return (each for kind in CONTAINERS for each in items(pod, kind))
+def _iter_containers(pod: JsonObject) -> Iterator[JsonObject]:
+    return (each for kind in CONTAINERS for each in get_list(pod, kind))
 
 
-def _parts(volume: JsonObject) -> list[JsonObject]:
-    return list(items(volume, "projected", "sources")) or [volume]
+def _list_volume_sources(volume: JsonObject) -> list[JsonObject]:
+    return list(get_list(volume, "projected", "sources")) or [volume]
 
 
-def _program(container: JsonObject) -> Json:
-    parts = {key: container.get(key) for key in _RUN} | {
-        probe: items(container, probe, "exec", "command") for probe in _PROBES
+def _extract_signed_container_fields(container: JsonObject) -> Json:
+    parts = {key: container.get(key) for key in _SIGNED_CONTAINER_FIELDS} | {
+        probe: get_list(container, probe, "exec", "command") for probe in _PROBES
     }
     return {key: value for key, value in parts.items() if value}
 
 
-def _account(case: Case) -> str:
-    home = case.request.namespace
+def _describe_service_account(context: RuleContext) -> str:
+    home = context.request.namespace
     right = next(
         (
-            each.right
-            for each in case.strength.found
-            if each.account in ((home, case.account), (home, "*"))
+            each.permission
+            for each in context.strength.reasons
+            if each.account in ((home, context.account), (home, "*"))
         ),
         None,
     )
@@ -151,21 +190,23 @@ def _account(case: Case) -> str:
         if right
         else ""
     )
-    return f"the ServiceAccount {case.account[:200]}{may}"
+    return f"the ServiceAccount {context.account[:200]}{may}"
 
 
-def change(deed: str, bound: JsonObject, lines: tuple[str, ...]) -> Change:
-    return Change(new=f"sha256:{sha256({deed: bound})}", lines=lines)
+def build_access_change(action: str, signed_fields: JsonObject, lines: tuple[str, ...]) -> Change:
+    return Change(new=f"sha256:{hash_canonical_json({action: signed_fields})}", lines=lines)
 
 
-def access(case: Case, deed: str, signed: Change, uid: str = "") -> Access:
-    request = case.request
+def build_access(
+    context: RuleContext, action: str, signed_change: Change, uid: str = ""
+) -> AccessRequest:
+    request = context.request
     target = Target(
         request.group,
         request.version,
-        f"{request.resource}/{deed}",
+        f"{request.resource}/{action}",
         request.target_name,
         request.namespace,
         uid,
     )
-    return Access(target, signed)
+    return AccessRequest(target, signed_change)

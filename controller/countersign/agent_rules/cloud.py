@@ -1,51 +1,69 @@
-"""Judges the use of a ServiceAccount that a cloud trusts, by agents and by people who are held back
-(docs/cloud.md).
+"""Evaluates the use of a ServiceAccount that a cloud provider trusts, by agents and by people who
+need approval (docs/cloud.md).
 
-Signatures cannot be migrated: never change the digests that this module computes.
+Existing signatures cannot be migrated, so never change the digests that this module computes.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Final
 
 from countersign.agent_rules import accounts, acts
-from countersign.agent_rules.rule import Case, Finding, Known
-from countersign.api.cloud import SKEW, TOKEN, CloudAccount
-from countersign.api.intent import ACTIONS, ANNOTATION_INTENT, SCOPE, Intent, parse_intent
+from countersign.agent_rules.rule import Finding, RuleContext, RuleFilterInputs
+from countersign.api.cloud import TOKEN_CLOCK_SKEW, TOKEN_LIFETIME, CloudAccount
+from countersign.api.intent import ACTIONS, ANNOTATION_INTENT, SCOPE_KEYS, Intent, parse_intent
 from countersign.api.names import GROUP
 from countersign.api.types import Change
-from countersign.decision.coverage import cloud_accounts
-from countersign.kube.document import Json, JsonObject, items, mapping, strings, text, uid_of
+from countersign.decision.coverage import find_protected_cloud_accounts
+from countersign.kube.document import (
+    Json,
+    JsonObject,
+    get_list,
+    get_mapping,
+    get_string,
+    get_string_map,
+    get_uid,
+)
 from countersign.kube.durations import render_duration
-from countersign.kube.terms import Term
-from countersign.presentation.cloud import LASTS
-from countersign.signatures.statement import change_lines
+from countersign.kube.terms import CelTerm
+from countersign.presentation.cloud import ACCESS_DURATION_TEMPLATE
+from countersign.signatures.statement import format_change_lines
 
-TRUSTED: Final = "This ServiceAccount has access to a cloud account"
-_USE: Final = "Use: kubectl countersign cloud ACCOUNT -- COMMAND"
-_ALL: Final = "With this login it can do all that the role may."
-_NO_SETTINGS: Final = (f"{GROUP}/", "kubectl.kubernetes.io/last-applied-configuration")
+CLOUD_TRUST_NOTE: Final = "This ServiceAccount has access to a cloud account"
+_CLOUD_COMMAND_HINT: Final = "Use: kubectl countersign cloud ACCOUNT -- COMMAND"
+_FULL_ROLE_WARNING: Final = "With this login it can do all that the role may."
+_IGNORED_ANNOTATION_PREFIXES: Final = (
+    f"{GROUP}/",
+    "kubectl.kubernetes.io/last-applied-configuration",
+)
 
 
-def is_trusted(account: Term) -> Callable[[Known], str]:
-    return lambda known: known.among(known.cloud, account.cel)
+def build_cloud_account_filter(account: CelTerm) -> Callable[[RuleFilterInputs], str]:
+    return lambda known: known.render_namespaced_match_cel(known.cloud, account.cel)
 
 
-def token(case: Case) -> Finding:
-    entries, spec = _entries(case), mapping(case.request.object, "spec")
-    if not any(list(items(spec, "audiences")) == [each.audience] for each in entries):
-        return f"{TRUSTED}, so reviewers can approve only tokens with the audience {entries[0].audience}. {_USE}"
-    if spec.get("expirationSeconds", acts.HOUR) > TOKEN.total_seconds():
-        return f"{TRUSTED}, so reviewers can approve only tokens that last {render_duration(TOKEN)}. {_USE}"
-    intent = parse_intent(text(case.request.object, "metadata", "annotations", ANNOTATION_INTENT))
+def evaluate_token_request(context: RuleContext) -> Finding:
+    entries, spec = _find_cloud_accounts(context), get_mapping(context.request.object, "spec")
+    if not any(list(get_list(spec, "audiences")) == [each.audience] for each in entries):
+        return f"{CLOUD_TRUST_NOTE}, so reviewers can approve only tokens with the audience {entries[0].audience}. {_CLOUD_COMMAND_HINT}"
+    if spec.get("expirationSeconds", acts.HOUR_SECONDS) > TOKEN_LIFETIME.total_seconds():
+        return f"{CLOUD_TRUST_NOTE}, so reviewers can approve only tokens that last {render_duration(TOKEN_LIFETIME)}. {_CLOUD_COMMAND_HINT}"
+    intent = parse_intent(
+        get_string(context.request.object, "metadata", "annotations", ANNOTATION_INTENT)
+    )
     if intent is None:
-        return f"{TRUSTED}, and the annotation {ANNOTATION_INTENT} cannot be read. {_USE}"
-    return acts.access(case, "login", login(entries, spec["audiences"][0], intent))
+        return f"{CLOUD_TRUST_NOTE}, and the annotation {ANNOTATION_INTENT} cannot be read. {_CLOUD_COMMAND_HINT}"
+    return acts.build_access(
+        context, "login", build_cloud_login_change(entries, spec["audiences"][0], intent)
+    )
 
 
-def login(entries: Sequence[CloudAccount], audience: str, intent: Intent) -> Change:
-    """What people sign for.
+def build_cloud_login_change(
+    entries: Sequence[CloudAccount], audience: str, intent: Intent
+) -> Change:
+    """Return the change that reviewers approve for cloud credentials.
 
-    If several environments list the account, no entry can make the login look shorter than it is.
+    If several environments list the ServiceAccount, no entry can make the access appear shorter
+    than it is.
     """
     signature, session = (
         min(each.use_within for each in entries),
@@ -53,9 +71,9 @@ def login(entries: Sequence[CloudAccount], audience: str, intent: Intent) -> Cha
     )
     plan = intent.plan
     bound = {
-        "roles": _roles(entries),
+        "roles": _list_cloud_roles(entries),
         "audience": audience,
-        "seconds": [int(each.total_seconds()) for each in (signature, TOKEN, session)],
+        "seconds": [int(each.total_seconds()) for each in (signature, TOKEN_LIFETIME, session)],
         "intent": {"counts": plan.counts, "listed": plan.listed, "digest": plan.digest}
         if plan
         else intent.command,
@@ -63,27 +81,33 @@ def login(entries: Sequence[CloudAccount], audience: str, intent: Intent) -> Cha
     }
     parts = {
         "the signature": signature,
-        "the last token": TOKEN + SKEW,
+        "the last token": TOKEN_LIFETIME + TOKEN_CLOCK_SKEW,
         "the cloud's session": session,
     }
     added = ", ".join(f"{render_duration(span)} for {part}" for part, span in parts.items())
-    lasts = f"{LASTS.format(render_duration(signature + TOKEN + SKEW + session))}: {added}."
-    summary, *rest = _told(intent)
-    return acts.change("login", bound, (f"Log in as {_role(entries)}. {summary}", lasts, *rest))
+    lasts = f"{ACCESS_DURATION_TEMPLATE.format(render_duration(signature + TOKEN_LIFETIME + TOKEN_CLOCK_SKEW + session))}: {added}."
+    summary, *rest = _describe_intent(intent)
+    return acts.build_access_change(
+        "login", bound, (f"Log in as {_describe_cloud_role(entries)}. {summary}", lasts, *rest)
+    )
 
 
-def _told(intent: Intent) -> Iterator[str]:
-    scope = [f"{key}: {intent.scope[key]}" for key in SCOPE if key in intent.scope]
+def _describe_intent(intent: Intent) -> Iterator[str]:
+    scope = [f"{key}: {intent.scope[key]}" for key in SCOPE_KEYS if key in intent.scope]
     if plan := intent.plan:
-        yield f"Plan: {_counted(plan.counts) or 'no changes'}."
-        yield f"This list comes from the agent's machine. {_ALL}"
+        yield f"Plan: {_format_action_counts(plan.counts) or 'no changes'}."
+        yield f"This list comes from the agent's machine. {_FULL_ROLE_WARNING}"
         yield from scope
         yield from (f"{action} {address}" for action, address in plan.listed)
-        if plan.unlisted:
-            yield f"Not listed: {_counted(plan.unlisted)}."
+        if plan.unlisted_counts:
+            yield f"Not listed: {_format_action_counts(plan.unlisted_counts)}."
         return
     yield "No saved plan says what would be destroyed."
-    yield f"This command comes from the agent's machine. {_ALL}" if intent.command else _ALL
+    yield (
+        f"This command comes from the agent's machine. {_FULL_ROLE_WARNING}"
+        if intent.command
+        else _FULL_ROLE_WARNING
+    )
     if intent.command:
         yield f"command: {intent.command}"
     yield from scope
@@ -93,66 +117,84 @@ def _told(intent: Intent) -> Iterator[str]:
         yield "The approval is not bound to any saved plan or script that this command uses."
 
 
-def _counted(counts: Mapping[str, int]) -> str:
+def _format_action_counts(counts: Mapping[str, int]) -> str:
     return ", ".join(f"{counts[action]} to {action}" for action in ACTIONS if counts.get(action))
 
 
-def lasting_token(_: Case) -> Finding:
-    return f"{TRUSTED}, and a token in a Secret never expires, so it cannot be approved. {_USE}"
+def evaluate_token_secret(_: RuleContext) -> Finding:
+    return f"{CLOUD_TRUST_NOTE}, and a token in a Secret never expires, so it cannot be approved. {_CLOUD_COMMAND_HINT}"
 
 
-def workload(case: Case) -> Finding:
-    if unnamed := accounts.without_name(case.request):
+def evaluate_workload(context: RuleContext) -> Finding:
+    if unnamed := accounts.deny_generated_name(context.request):
         return unnamed
-    bound, lines = acts.workload(case)
-    sentence = (
-        f"For as long as it exists, this workload could do all that {_role(_entries(case))} may."
+    bound, lines = acts.extract_signed_workload_fields(context)
+    sentence = f"For as long as it exists, this workload could do all that {_describe_cloud_role(_find_cloud_accounts(context))} may."
+    return _build_cloud_access(context, "run", bound, (sentence, *lines))
+
+
+def evaluate_pod_exec(context: RuleContext) -> Finding:
+    if context.read is None:
+        return accounts.evaluate_pod_exec(context)
+    uid = get_uid(context.read)
+    sentence = f"Any command in this pod could do all that {_describe_cloud_role(_find_cloud_accounts(context))} may. Its tokens and programs outlast the signature."
+    return _build_cloud_access(context, "exec", {"pod": uid}, (sentence,), uid)
+
+
+def evaluate_annotation_change(context: RuleContext) -> Finding:
+    """Evaluate a change to a cloud ServiceAccount's annotations. Creating it counts too, since the
+    cloud provider trusts its name and not its UID.
+    """
+    old, new = (
+        _get_relevant_annotations(context.request.old_object),
+        _get_relevant_annotations(context.request.object),
     )
-    return _signable(case, "run", bound, (sentence, *lines))
-
-
-def entering(case: Case) -> Finding:
-    if case.read is None:
-        return accounts.entering(case)
-    uid = uid_of(case.read)
-    sentence = f"Any command in this pod could do all that {_role(_entries(case))} may. Its tokens and programs outlast the signature."
-    return _signable(case, "exec", {"pod": uid}, (sentence,), uid)
-
-
-def annotating(case: Case) -> Finding:
-    """Creating the account counts too: a cloud trusts its name, not its UID."""
-    old, new = _annotations(case.request.old_object), _annotations(case.request.object)
     if old == new:
         return None
-    sentence = f"Annotations choose the cloud role of this account's pods. It is registered as {_role(_entries(case))}."
-    lines = change_lines({"annotations": old} if old else {}, {"annotations": new} if new else {})
-    return _signable(case, "annotate", {"old": old, "new": new}, (sentence, *lines))
+    sentence = f"Annotations choose the cloud role of this account's pods. It is registered as {_describe_cloud_role(_find_cloud_accounts(context))}."
+    lines = format_change_lines(
+        {"annotations": old} if old else {}, {"annotations": new} if new else {}
+    )
+    return _build_cloud_access(context, "annotate", {"old": old, "new": new}, (sentence, *lines))
 
 
-def _annotations(account: JsonObject | None) -> Json:
+def _get_relevant_annotations(account: JsonObject | None) -> Json:
     return {
         key: value
-        for key, value in strings(account, "metadata", "annotations").items()
-        if not key.startswith(_NO_SETTINGS)
+        for key, value in get_string_map(account, "metadata", "annotations").items()
+        if not key.startswith(_IGNORED_ANNOTATION_PREFIXES)
     }
 
 
-def _signable(
-    case: Case, deed: str, bound: JsonObject, lines: tuple[str, ...], uid: str = ""
+def _build_cloud_access(
+    context: RuleContext,
+    action: str,
+    signed_fields: JsonObject,
+    lines: tuple[str, ...],
+    uid: str = "",
 ) -> Finding:
-    return acts.access(
-        case, deed, acts.change(deed, {**bound, "roles": _roles(_entries(case))}, lines), uid
+    return acts.build_access(
+        context,
+        action,
+        acts.build_access_change(
+            action,
+            {**signed_fields, "roles": _list_cloud_roles(_find_cloud_accounts(context))},
+            lines,
+        ),
+        uid,
     )
 
 
-def _entries(case: Case) -> Sequence[CloudAccount]:
-    return cloud_accounts(case.request.namespace, case.account, case.snapshot)
+def _find_cloud_accounts(context: RuleContext) -> Sequence[CloudAccount]:
+    return find_protected_cloud_accounts(
+        context.request.namespace, context.account, context.snapshot
+    )
 
 
-def _roles(entries: Sequence[CloudAccount]) -> list[str]:
+def _list_cloud_roles(entries: Sequence[CloudAccount]) -> list[str]:
     return sorted({each.role for each in entries})
 
 
-def _role(entries: Sequence[CloudAccount]) -> str:
-    first, *others = _roles(entries)
+def _describe_cloud_role(entries: Sequence[CloudAccount]) -> str:
+    first, *others = _list_cloud_roles(entries)
     return f"one of {len(others) + 1} roles (environments disagree)" if others else first

@@ -1,105 +1,133 @@
-"""Which writes to the objects of Flux and Argo CD decide what they apply or prune.
+"""Conditions that detect which writes to Flux and Argo CD objects affect what those tools apply or
+prune.
 
-The lists name the harmless fields, so a field of a later version counts as decisive.
+The lists name the harmless fields, so a field that a later version adds counts as having an effect.
 """
 
 from collections.abc import Iterable
 from typing import Final
 
 from countersign.api.deployers import APPLICATIONS, FLUX, HELM_RELEASES
-from countersign.kube.terms import IS_NEW, NEW, OLD, RESOURCE, Term, changed, either
+from countersign.kube.terms import (
+    IS_NEW,
+    NEW,
+    OLD,
+    RESOURCE,
+    CelTerm,
+    has_field_changed,
+    join_terms_with_or,
+)
 
-_SCHEDULE: Final = ("interval", "retryInterval", "suspend")
-_CHECKS: Final = ("healthCheckExprs", "healthChecks", "timeout", "wait")
-_TRIGGERS: Final = (
-    "reconcile.fluxcd.io/forceAt",  # upgrades a release, with its hooks
-    "reconcile.fluxcd.io/resetAt",  # repeats its remediation, which may uninstall it
+_SCHEDULE_FIELDS: Final = ("interval", "retryInterval", "suspend")
+_HEALTH_CHECK_FIELDS: Final = ("healthCheckExprs", "healthChecks", "timeout", "wait")
+_TRIGGER_ANNOTATIONS: Final = (
+    "reconcile.fluxcd.io/forceAt",  # forces a Helm upgrade, which runs the release's hooks
+    "reconcile.fluxcd.io/resetAt",  # restarts a HelmRelease's remediation, which may uninstall it
     "argocd.argoproj.io/deletion-approved",  # confirms a prune that waits for a person
     "argocd-image-updater.argoproj.io/",
 )
-_SKIP: Final = "argocd.argoproj.io/skip-reconcile"
+_SKIP_RECONCILE: Final = "argocd.argoproj.io/skip-reconcile"
 _AUTOMATED: Final = "spec.syncPolicy.automated"
-_NOTES, _OLD_NOTES = (tree.at("metadata.annotations", {}) for tree in (NEW, OLD))
+_NOTES, _OLD_NOTES = (tree.get_field("metadata.annotations", {}) for tree in (NEW, OLD))
 
 
-def _differs(path: str, harmless: Iterable[str]) -> Term:
+def _changes_fields_except(path: str, harmless: Iterable[str]) -> CelTerm:
     """Whether an update changes a member of the map at `path`, other than the harmless ones."""
-    new, old, names = NEW.at(path, {}), OLD.at(path, {}), tuple(harmless)
+    new, old, names = NEW.get_field(path, {}), OLD.get_field(path, {}), tuple(harmless)
 
-    def differs(key: Term) -> Term:
-        return ~key.among(names) & ~new.item(key).equals(old.item(key))
+    def is_changed_field(key: CelTerm) -> CelTerm:
+        return ~key.is_in(names) & ~new.get_map_value(key).equals(old.get_map_value(key))
 
-    return new.exists("field", differs) | old.exists("field", differs)
-
-
-def _turns_on(path: str) -> Term:
-    return NEW.at(path, default=False) & ~OLD.at(path, default=False)
+    return new.exists("field", is_changed_field) | old.exists("field", is_changed_field)
 
 
-def _is_automated(tree: Term) -> Term:
-    return tree.has(_AUTOMATED) & tree.at(f"{_AUTOMATED}.enabled", default=True)
+def _turns_on_flag(path: str) -> CelTerm:
+    return NEW.get_field(path, default=False) & ~OLD.get_field(path, default=False)
 
 
-def _is_destructive(sync: Term) -> Term:
+def _has_automated_sync(application: CelTerm) -> CelTerm:
+    return application.has_field(_AUTOMATED) & application.get_field(
+        f"{_AUTOMATED}.enabled", default=True
+    )
+
+
+def _is_destructive_sync(sync: CelTerm) -> CelTerm:
     """Whether an operation prunes, forces, or overrides the source or the options of the spec."""
     known = ("dryRun", "prune", "resources", "revision", "syncOptions", "syncStrategy")
-    revision = sync.at("revision")
-    return either(
-        sync.exists("field", lambda field: ~field.among(known)),
+    revision = sync.get_field("revision")
+    return join_terms_with_or(
+        sync.exists("field", lambda field: ~field.is_in(known)),
         *(
-            sync.at(path, default=False)
+            sync.get_field(path, default=False)
             for path in ("prune", "syncStrategy.apply.force", "syncStrategy.hook.force")
         ),
-        ~revision.equals("") & ~revision.equals(NEW.at("spec.source.targetRevision", "HEAD")),
-        sync.at("syncOptions", []).exists(
-            "option", lambda option: ~option.among(NEW.at("spec.syncPolicy.syncOptions", []))
+        ~revision.equals("")
+        & ~revision.equals(NEW.get_field("spec.source.targetRevision", "HEAD")),
+        sync.get_field("syncOptions", []).exists(
+            "option", lambda option: ~option.is_in(NEW.get_field("spec.syncPolicy.syncOptions", []))
         ),
     )
 
 
 _TRIGGERED: Final = _NOTES.exists(
-    "note", lambda note: note.starts(*_TRIGGERS) & ~_NOTES.item(note).equals(_OLD_NOTES.item(note))
+    "note",
+    lambda note: (
+        note.starts_with(*_TRIGGER_ANNOTATIONS)
+        & ~_NOTES.get_map_value(note).equals(_OLD_NOTES.get_map_value(note))
+    ),
 )
 _IS_APPLICATION: Final = RESOURCE.equals(APPLICATIONS.resource)
 
-IS_FLUX: Final = RESOURCE.among(kind.resource for kind in FLUX)
-NAMES_ACCOUNT: Final = ~NEW.at("spec.serviceAccountName").equals("") & ~NEW.has("spec.kubeConfig")
-"""With a kubeConfig, the account is one of another cluster, whose permissions are unknown."""
+IS_FLUX: Final = RESOURCE.is_in(kind.resource for kind in FLUX)
+HAS_SERVICE_ACCOUNT: Final = ~NEW.get_field("spec.serviceAccountName").equals("") & ~NEW.has_field(
+    "spec.kubeConfig"
+)
+"""With spec.kubeConfig, the ServiceAccount belongs to another cluster, so its permissions are
+unknown.
+"""
 
-STEERS_SOURCE: Final = IS_NEW | _differs("spec", (*_SCHEDULE, "timeout"))
-STEERS_FLUX: Final = either(
+AFFECTS_SOURCE: Final = IS_NEW | _changes_fields_except("spec", (*_SCHEDULE_FIELDS, "timeout"))
+AFFECTS_FLUX_SYNC: Final = join_terms_with_or(
     IS_NEW,
-    # A release that times out is remediated, which may uninstall it.
-    RESOURCE.equals(HELM_RELEASES.resource).then(
-        _differs("spec", _SCHEDULE) | _TRIGGERED, _differs("spec", (*_SCHEDULE, *_CHECKS))
+    # A HelmRelease's timeout is not harmless: a release that times out is remediated, which may
+    # uninstall it.
+    RESOURCE.equals(HELM_RELEASES.resource).if_else(
+        _changes_fields_except("spec", _SCHEDULE_FIELDS) | _TRIGGERED,
+        _changes_fields_except("spec", (*_SCHEDULE_FIELDS, *_HEALTH_CHECK_FIELDS)),
     ),
 )
-STEERS_ARGO_CD: Final = either(
+AFFECTS_ARGO_CD_SYNC: Final = join_terms_with_or(
     IS_NEW,
-    _IS_APPLICATION.then(
-        either(
-            _differs("spec", ("info", "revisionHistoryLimit", "syncPolicy")),
-            _differs("spec.syncPolicy", ("automated", "retry")),
-            _turns_on(f"{_AUTOMATED}.prune"),
-            _turns_on(f"{_AUTOMATED}.allowEmpty"),
-            # A new revision or new options in the spec count above.
-            changed("operation") & NEW.at("operation.sync", {}).called("sync", _is_destructive),
-            # The status is no subresource, and Argo CD continues the operation that it finds there.
-            changed("status.operationState"),
+    _IS_APPLICATION.if_else(
+        join_terms_with_or(
+            _changes_fields_except("spec", ("info", "revisionHistoryLimit", "syncPolicy")),
+            _changes_fields_except("spec.syncPolicy", ("automated", "retry")),
+            _turns_on_flag(f"{_AUTOMATED}.prune"),
+            _turns_on_flag(f"{_AUTOMATED}.allowEmpty"),
+            # A new revision or new sync options in the spec are already detected above.
+            has_field_changed("operation")
+            & NEW.get_field("operation.sync", {}).bind_as("sync", _is_destructive_sync),
+            # An Application's status is not a subresource, and Argo CD continues whichever
+            # operation it finds there.
+            has_field_changed("status.operationState"),
             _TRIGGERED,
         ),
-        changed("spec"),
+        has_field_changed("spec"),
     ),
 )
 
-ENDS_SKIPPING: Final = ~_OLD_NOTES.item(_SKIP).equals("") & ~_NOTES.item(_SKIP).equals(
-    _OLD_NOTES.item(_SKIP)
-)
+ENDS_SKIPPING: Final = ~_OLD_NOTES.get_map_value(_SKIP_RECONCILE).equals(
+    ""
+) & ~_NOTES.get_map_value(_SKIP_RECONCILE).equals(_OLD_NOTES.get_map_value(_SKIP_RECONCILE))
 
 
-def is_suspended(tree: Term) -> Term:
+def is_sync_suspended(manifest: CelTerm) -> CelTerm:
     """An Application without automated sync counts as suspended."""
-    return _IS_APPLICATION.then(~_is_automated(tree), tree.at("spec.suspend", default=False))
+    return _IS_APPLICATION.if_else(
+        ~_has_automated_sync(manifest), manifest.get_field("spec.suspend", default=False)
+    )
 
 
-RESUMES: Final = (is_suspended(OLD) & ~is_suspended(NEW)) | (_IS_APPLICATION & ENDS_SKIPPING)
+RESUMES: Final = (is_sync_suspended(OLD) & ~is_sync_suspended(NEW)) | (
+    _IS_APPLICATION & ENDS_SKIPPING
+)

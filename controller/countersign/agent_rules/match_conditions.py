@@ -1,21 +1,21 @@
-"""Compiles the table into entries of the webhook configuration, which select the requests that meet
-a row.
+"""Compiles the agent rules into webhook configuration entries that select the requests that match a
+rule.
 
-Where the webhook cannot be asked, policies refuse the same requests instead:
+Where the webhook cannot be called, admission policies deny the same requests instead:
 
-- while webhook pods of a version without the table run;
-- with so many agents' names that they do not fit into one condition;
-- on Gardener, for what a sleeping cluster needs to wake up (docs/clusters.md).
+- while webhook pods of a version without the agent rules are running; - if the agents' names do not
+fit into one match condition; - on Gardener, for requests that a hibernated cluster needs in order
+to wake up (docs/clusters.md).
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final, NamedTuple
 
-from countersign.agent_rules.rule import Known, Row
-from countersign.agent_rules.table import DATA, MARKED, RULES, STATUSES
-from countersign.api.names import DOOR, UNANSWERED
-from countersign.api.protected_kinds import DELETIONS, SHARED
+from countersign.agent_rules.rule import AgentRule, RuleFilterInputs
+from countersign.agent_rules.table import DATA, LABELLED_KINDS, RULES, STATUSES
+from countersign.api.names import AGENT_RULES_PATH, OUTAGE_HINT_PATH
+from countersign.api.protected_kinds import DELETIONS, SHARED_INFRASTRUCTURE_KINDS
 from countersign.api.types import (
     AgentIdentity,
     GroupResource,
@@ -23,146 +23,180 @@ from countersign.api.types import (
     ProtectedEnvironment,
     ProtectFrom,
 )
-from countersign.kube.cel import literals
+from countersign.kube.cel import quote_string_list
 from countersign.kube.document import Json
 from countersign.kube.terms import ALWAYS, NAMESPACE
-from countersign.policies.agent_label import marked_kinds
-from countersign.policies.matching import is_human
+from countersign.policies.agent_label import list_labelled_kinds
+from countersign.policies.matching import build_is_human_cel
 from countersign.policies.objects import (
-    Guard,
-    Rule,
-    Site,
-    agents_spec,
-    client,
-    condition,
-    constraints,
-    in_namespaces,
-    marked,
-    policy,
-    refusal,
+    AdmissionObject,
+    ClusterConfig,
+    ResourceRule,
+    build_agent_policy_spec,
+    build_client_config,
+    build_label_object_selector,
+    build_match_condition_entry,
+    build_match_constraints,
+    build_namespace_name_selector,
+    build_validating_policy,
+    build_validation,
 )
-from countersign.policies.shards import Shard
+from countersign.policies.shards import AgentShard
 from countersign.policies.webhooks.entry import build_webhook_entry, match_agents
-from countersign.rbac.privileged_accounts import KUBE_SYSTEM, Named, Strength, agent_accounts
-
-_ANYWHERE: Final = "agents-data"
-_LABELLED: Final = "agents-escalation"
-_NEAR: Final = "agents-credentials"
-_PODS: Final = "agents-pods"
-_ENTRIES: Final = dict.fromkeys(("pods/attach", "pods/exec"), _PODS) | dict.fromkeys(
-    ("configmaps", "secrets", "serviceaccounts", "serviceaccounts/token", "pods/portforward"), _NEAR
+from countersign.rbac.privileged_accounts import (
+    KUBE_SYSTEM,
+    NamespacedName,
+    PrivilegedAccounts,
+    list_agent_service_accounts,
 )
-_KIND: Final = (
+
+_DATA_ENTRY: Final = "agents-data"
+_ESCALATION_ENTRY: Final = "agents-escalation"
+_CREDENTIALS_ENTRY: Final = "agents-credentials"
+_PODS_ENTRY: Final = "agents-pods"
+_ENTRY_BY_RESOURCE: Final = dict.fromkeys(
+    ("pods/attach", "pods/exec"), _PODS_ENTRY
+) | dict.fromkeys(
+    ("configmaps", "secrets", "serviceaccounts", "serviceaccounts/token", "pods/portforward"),
+    _CREDENTIALS_ENTRY,
+)
+_RESOURCE_CEL: Final = (
     'request.resource.resource + (has(request.subResource) ? "/" + request.subResource : "")'
 )
-# The API server allows 100,000 characters in an expression. An entry has one for all its rows, a
-# policy one for each.
-_MOST_AGENTS: Final = 45_000
-_ENTRY_ROOM: Final = 4_000
-_POLICY_ROOM: Final = 18_000
+# The API server allows 100,000 characters in a CEL expression. A webhook entry has one expression
+# for all its rules, while a policy has one for each rule.
+_MAX_AGENT_CEL_LENGTH: Final = 45_000
+_MAX_LIST_LENGTH_IN_ENTRY: Final = 4_000
+_MAX_LIST_LENGTH_IN_POLICY: Final = 18_000
 
 
-class _Ask(NamedTuple):
+class _ResourceOperation(NamedTuple):
     group: str
     resource: str
     operation: str
 
 
-_Rows = Sequence[tuple[Row, frozenset[_Ask]]]
+_RulesWithOperations = Sequence[tuple[AgentRule, frozenset[_ResourceOperation]]]
 
 
 @dataclass(frozen=True, slots=True)
-class Net:
+class CompiledAgentRules:
     entries: Sequence[Json] = ()
-    policies: Sequence[Guard] = ()
+    policies: Sequence[AdmissionObject] = ()
 
 
-def net(
-    site: Site,
-    strength: Strength,
+def compile_agent_rules(
+    site: ClusterConfig,
+    strength: PrivilegedAccounts,
     identities: Sequence[AgentIdentity],
-    shards: Sequence[Shard],
+    shards: Sequence[AgentShard],
     environments: Sequence[ProtectedEnvironment],
-) -> Net:
-    people = list(_for_people(site, strength, shards, environments))
+) -> CompiledAgentRules:
+    people = list(_build_cloud_entries_for_people(site, strength, shards, environments))
     if not shards:
-        return Net(people)
-    agents = {each for each in agent_accounts(identities) if each[0] not in site.agents_only} | {
-        (each, "*") for each in site.agents_only
-    }
-    known = Known(
+        return CompiledAgentRules(people)
+    agents = {
+        each for each in list_agent_service_accounts(identities) if each[0] not in site.agents_only
+    } | {(each, "*") for each in site.agents_only}
+    known = RuleFilterInputs(
         strength,
         agents,
         [kind for each in environments for kind in each.resources],
-        _ENTRY_ROOM,
-        _trusted(environments),
+        _MAX_LIST_LENGTH_IN_ENTRY,
+        _list_protected_cloud_accounts(environments),
     )
     clouds = {place for place, _ in known.cloud}
-    placed = _placed(site, environments)
-    entering = placed.pop(_PODS)
-    # Only the webhook can read a pod, so it gets each `exec`. Older versions judge it at their own
-    # path, and leave a part to a policy.
+    placed = _assign_rules_to_entries(site, environments)
+    entering = placed.pop(_PODS_ENTRY)
+    # Only the webhook can read the pod, so it receives every `exec`. Older webhook versions
+    # evaluate it at their own URL path, and leave some checks to an admission policy.
     entries = [
-        build_webhook_entry(site, _PODS, _rules(entering), match_agents(shards))
-        | ({} if site.older_webhooks else _door(site))
+        build_webhook_entry(
+            site, _PODS_ENTRY, _build_resource_rules(entering), match_agents(shards)
+        )
+        | ({} if site.older_webhooks else _build_client_config(site))
     ]
     if site.older_webhooks:
-        placed[_NEAR] += [
-            (replace(row, narrow=lambda known: known.one_of(known.strength.deep | clouds)), asks)
+        placed[_CREDENTIALS_ENTRY] += [
+            (
+                replace(
+                    row,
+                    narrow=lambda known: known.render_in_list_cel(
+                        known.strength.cross_namespace | clouds
+                    ),
+                ),
+                asks,
+            )
             for row, asks in entering
             if not row.cloud
         ]
     can_ask = (
-        not site.older_webhooks and len(shards) == 1 and len(shards[0].matches) <= _MOST_AGENTS
+        not site.older_webhooks
+        and len(shards) == 1
+        and len(shards[0].match_cel) <= _MAX_AGENT_CEL_LENGTH
     )
     enforced = any(each.mode is Mode.ENFORCE for each in environments)
-    policies: list[Guard] = []
+    policies: list[AdmissionObject] = []
     for name, rows in placed.items():
         selectors = {
-            "objectSelector": marked(site) if name == _LABELLED else {},
-            "namespaceSelector": in_namespaces(
+            "objectSelector": build_label_object_selector(site)
+            if name == _ESCALATION_ENTRY
+            else {},
+            "namespaceSelector": build_namespace_name_selector(
                 {*strength.namespaces, *clouds, *(place for place, _ in agents)}
             )
-            if name == _NEAR
+            if name == _CREDENTIALS_ENTRY
             else {},
         }
         asked, refused = (
-            ([], rows) if not can_ask else _for_gardener(rows) if site.sleeps else (rows, [])
+            ([], rows)
+            if not can_ask
+            else _split_rules_for_gardener(rows)
+            if site.sleeps
+            else (rows, [])
         )
         if asked:
-            entries.append(_entry(site, name, asked, selectors, shards[0], known))
-        if refused := [(row, asks) for row, asks in refused if enforced or row.in_audit]:
-            policies += _policy(
-                site, name, refused, selectors, shards, replace(known, room=_POLICY_ROOM)
+            entries.append(_build_webhook_entry(site, name, asked, selectors, shards[0], known))
+        if refused := [(row, asks) for row, asks in refused if enforced or row.denies_in_audit]:
+            policies += _build_fallback_policy(
+                site,
+                name,
+                refused,
+                selectors,
+                shards,
+                replace(known, max_list_length=_MAX_LIST_LENGTH_IN_POLICY),
             )
-    return Net([*entries, *people], policies)
+    return CompiledAgentRules([*entries, *people], policies)
 
 
-def _trusted(environments: Iterable[ProtectedEnvironment]) -> set[Named]:
+def _list_protected_cloud_accounts(
+    environments: Iterable[ProtectedEnvironment],
+) -> set[NamespacedName]:
     return {
         (account.namespace, account.name)
         for each in environments
-        for account in each.signed_accounts
+        for account in each.protected_cloud_accounts
     }
 
 
-def _for_people(
-    site: Site,
-    strength: Strength,
-    shards: Sequence[Shard],
+def _build_cloud_entries_for_people(
+    site: ClusterConfig,
+    strength: PrivilegedAccounts,
+    shards: Sequence[AgentShard],
     environments: Sequence[ProtectedEnvironment],
 ) -> Iterator[Json]:
-    """Entries for the cloud accounts of environments that hold people back.
+    """Yield webhook entries for the cloud accounts of environments in which people also need
+    approval.
 
-    Kubelets and controllers never match.
+    Kubelets and controllers never match them.
     """
     holding = [each for each in environments if each.protect_from is not ProtectFrom.AGENTS]
-    strict = _trusted(each for each in holding if each.mode is Mode.ENFORCE)
+    strict = _list_protected_cloud_accounts(each for each in holding if each.mode is Mode.ENFORCE)
     rows = [
         (
             row,
             frozenset(
-                _Ask(rule.group, kind, verb)
+                _ResourceOperation(rule.group, kind, verb)
                 for rule in row.on
                 for kind in rule.resources
                 for verb in rule.operations
@@ -171,105 +205,150 @@ def _for_people(
         for row in RULES
         if row.cloud
     ]
-    others = [condition("not-an-agent", f"!({shards[0].matches})")] if len(shards) == 1 else []
+    others = (
+        [build_match_condition_entry("not-an-agent", f"!({shards[0].match_cel})")]
+        if len(shards) == 1
+        else []
+    )
     for name, accounts in (
         ("people-cloud", strict),
-        ("people-cloud-trial", _trusted(holding) - strict),
+        ("people-cloud-trial", _list_protected_cloud_accounts(holding) - strict),
     ):
         if accounts:
             known, places = (
-                Known(strength, (), (), _ENTRY_ROOM, accounts),
+                RuleFilterInputs(strength, (), (), _MAX_LIST_LENGTH_IN_ENTRY, accounts),
                 {place for place, _ in accounts},
             )
-            meets = " || ".join(_meets(row, asks, rows, known) for row, asks in rows)
-            uses = condition(
+            meets = " || ".join(
+                _render_rule_match_cel(row, asks, rows, known) for row, asks in rows
+            )
+            uses = build_match_condition_entry(
                 "a-person-uses-a-cloud-account",
-                f"{is_human()} && {known.one_of(places)} && [{_KIND}].exists(kind, {meets})",
+                f"{build_is_human_cel()} && {known.render_in_list_cel(places)} && [{_RESOURCE_CEL}].exists(kind, {meets})",
             )
             made = build_webhook_entry(
-                site, name, _rules(rows), [uses, *others], fail_open=accounts is not strict
+                site,
+                name,
+                _build_resource_rules(rows),
+                [uses, *others],
+                fail_open=accounts is not strict,
             )
-            yield made | _door(site) | {"namespaceSelector": in_namespaces(places)}
+            yield (
+                made
+                | _build_client_config(site)
+                | {"namespaceSelector": build_namespace_name_selector(places)}
+            )
 
 
-def _placed(
-    site: Site, environments: Sequence[ProtectedEnvironment]
-) -> dict[str, list[tuple[Row, frozenset[_Ask]]]]:
-    """The rows of each entry.
+def _assign_rules_to_entries(
+    site: ClusterConfig, environments: Sequence[ProtectedEnvironment]
+) -> dict[str, list[tuple[AgentRule, frozenset[_ResourceOperation]]]]:
+    """Return the agent rules of each webhook entry.
 
-    Kinds that others write all day have entries with a selector, which costs them next to nothing.
+    Kinds that other clients write constantly go into entries with a selector, which adds almost no
+    cost to those writes.
 
-    Few requests write the kinds that hold data. So their protection does not depend on a label.
+    Kinds that hold data are written rarely, so their protection does not depend on a label.
     """
-    kinds = marked_kinds(site, environments)
+    kinds = list_labelled_kinds(site, environments)
     listed = [
         kind
         for each in environments
         for kind in each.resources
         if "." not in kind.group or kind.group.endswith(".k8s.io")
     ]
-    # Each kubelet writes the status of its Node all the time.
-    held = [row.resource for row in DELETIONS if row.resource not in SHARED]
+    # Leave out Nodes, since each kubelet updates its Node's status constantly.
+    held = [row.resource for row in DELETIONS if row.resource not in SHARED_INFRASTRUCTURE_KINDS]
     statuses = [GroupResource(kind.group, f"{kind.resource}/status") for kind in (*held, *listed)]
     labelled = set(kinds) - set(DATA)
 
-    def asks(rule: Rule, *, anywhere: bool) -> Iterator[tuple[str, _Ask]]:
+    def assign_operations(
+        rule: ResourceRule, *, anywhere: bool
+    ) -> Iterator[tuple[str, _ResourceOperation]]:
         named = [GroupResource(rule.group, each) for each in rule.resources]
-        for kind in kinds if rule is MARKED else statuses if rule is STATUSES else named:
-            name = _LABELLED if kind in labelled and not anywhere else _ANYWHERE
+        for kind in kinds if rule is LABELLED_KINDS else statuses if rule is STATUSES else named:
+            name = _ESCALATION_ENTRY if kind in labelled and not anywhere else _DATA_ENTRY
             for operation in rule.operations:
                 yield (
-                    name if rule is MARKED or anywhere else _ENTRIES.get(kind.resource, name),
-                    _Ask(kind.group, kind.resource, operation),
+                    name
+                    if rule is LABELLED_KINDS or anywhere
+                    else _ENTRY_BY_RESOURCE.get(kind.resource, name),
+                    _ResourceOperation(kind.group, kind.resource, operation),
                 )
 
-    placed: dict[str, list[tuple[Row, frozenset[_Ask]]]] = {
-        name: [] for name in (_ANYWHERE, _LABELLED, _NEAR, _PODS)
+    placed: dict[str, list[tuple[AgentRule, frozenset[_ResourceOperation]]]] = {
+        name: [] for name in (_DATA_ENTRY, _ESCALATION_ENTRY, _CREDENTIALS_ENTRY, _PODS_ENTRY)
     }
-    has_cloud = bool(_trusted(environments))
+    has_cloud = bool(_list_protected_cloud_accounts(environments))
     for row in RULES:
-        if (row.cloud and not has_cloud) or (row.unkept and not site.unkept_secrets):
+        if (row.cloud and not has_cloud) or (
+            row.only_unrecorded_secrets and not site.history_omits_secrets
+        ):
             continue
-        found = [each for rule in row.on for each in asks(rule, anywhere=row.unkept)]
+        found = [
+            each
+            for rule in row.on
+            for each in assign_operations(rule, anywhere=row.only_unrecorded_secrets)
+        ]
         for name in {name for name, _ in found}:
             placed[name].append((row, frozenset(ask for place, ask in found if place == name)))
     return placed
 
 
-def _for_gardener(rows: _Rows) -> tuple[_Rows, _Rows]:
-    """The webhook gets what people may be able to sign for, outside of kube-system.
+def _split_rules_for_gardener(
+    agent_rules: _RulesWithOperations,
+) -> tuple[_RulesWithOperations, _RulesWithOperations]:
+    """Split the rules between the webhook and admission policies.
 
-    Policies have the rest.
+    The webhook gets requests outside kube-system that reviewers may be able to approve. Policies
+    handle the rest.
     """
     inside = NAMESPACE.equals(KUBE_SYSTEM)
-    asked = [(row, asks) for row, asks in rows if row.account or row.unkept or row.lookup]
+    asked = [
+        (row, asks)
+        for row, asks in agent_rules
+        if row.account or row.only_unrecorded_secrets or row.lookup
+    ]
     return asked, [
         (replace(row, when=inside & row.when) if (row, asks) in asked else row, asks)
-        for row, asks in rows
+        for row, asks in agent_rules
     ]
 
 
-def _door(site: Site) -> Json:
-    return {"clientConfig": client(site, DOOR + UNANSWERED)}
+def _build_client_config(site: ClusterConfig) -> Json:
+    return {"clientConfig": build_client_config(site, AGENT_RULES_PATH + OUTAGE_HINT_PATH)}
 
 
-def _entry(
-    site: Site, name: str, rows: _Rows, selectors: Mapping[str, Json], shard: Shard, known: Known
+def _build_webhook_entry(
+    site: ClusterConfig,
+    name: str,
+    agent_rules: _RulesWithOperations,
+    selectors: Mapping[str, Json],
+    shard: AgentShard,
+    inputs: RuleFilterInputs,
 ) -> Json:
-    """It has one condition: the API server evaluates each condition for everybody, but stops within
-    one.
+    """Build an entry with a single match condition. The API server evaluates every condition for
+    every requester, but short-circuits within one.
     """
-    meets = " || ".join(_meets(row, asks, rows, known) for row, asks in rows)
+    meets = " || ".join(
+        _render_rule_match_cel(row, asks, agent_rules, inputs) for row, asks in agent_rules
+    )
     conditions = [
-        condition("an-agent-meets-a-rule", f"({shard.only}) && [{_KIND}].exists(kind, {meets})")
+        build_match_condition_entry(
+            "an-agent-meets-a-rule",
+            f"({shard.match_except_controllers_cel}) && [{_RESOURCE_CEL}].exists(kind, {meets})",
+        )
     ]
     made = (
         build_webhook_entry(site, name, (), conditions)
-        | _door(site)
-        | {**selectors, "rules": constraints(*_rules(rows))["resourceRules"]}
+        | _build_client_config(site)
+        | {
+            **selectors,
+            "rules": build_match_constraints(*_build_resource_rules(agent_rules))["resourceRules"],
+        }
     )
     if site.sleeps:
-        outside = in_namespaces({KUBE_SYSTEM}, "NotIn")["matchExpressions"]
+        outside = build_namespace_name_selector({KUBE_SYSTEM}, "NotIn")["matchExpressions"]
         made["namespaceSelector"] = {
             "matchExpressions": [
                 *selectors["namespaceSelector"].get("matchExpressions", ()),
@@ -279,70 +358,86 @@ def _entry(
     return made
 
 
-def _policy(
-    site: Site,
+def _build_fallback_policy(
+    site: ClusterConfig,
     name: str,
-    rows: _Rows,
+    agent_rules: _RulesWithOperations,
     selectors: Mapping[str, Json],
-    shards: Sequence[Shard],
-    known: Known,
-) -> list[Guard]:
-    """It has a name that earlier versions use too.
+    shards: Sequence[AgentShard],
+    inputs: RuleFilterInputs,
+) -> list[AdmissionObject]:
+    """Build the admission policy that enforces these rules without the webhook.
 
-    After a rollback, their operator has the right to change it.
+    Earlier versions use the same policy name, so their operator has permission to update it after a
+    rollback.
     """
     checks = [
-        refusal(
-            f"!variables.agent || ![{_KIND}].exists(kind, {_meets(row, asks, rows, known)})",
-            row.says,
+        build_validation(
+            f"!variables.agent || ![{_RESOURCE_CEL}].exists(kind, {_render_rule_match_cel(row, asks, agent_rules, inputs)})",
+            row.denial_message,
         )
-        for row, asks in rows
+        for row, asks in agent_rules
     ]
-    return policy(
+    return build_validating_policy(
         site,
         f"countersign-{name}",
-        agents_spec(shards, {**constraints(*_rules(rows)), **selectors}, checks),
+        build_agent_policy_spec(
+            shards,
+            {**build_match_constraints(*_build_resource_rules(agent_rules)), **selectors},
+            checks,
+        ),
     )
 
 
-def _rules(rows: _Rows) -> list[Rule]:
+def _build_resource_rules(agent_rules: _RulesWithOperations) -> list[ResourceRule]:
     operations: dict[tuple[str, str], list[str]] = {}
-    for ask in sorted({ask for _, asks in rows for ask in asks}):
+    for ask in sorted({ask for _, asks in agent_rules for ask in asks}):
         operations.setdefault((ask.group, ask.resource), []).append(ask.operation)
     resources: dict[tuple[str, tuple[str, ...]], list[str]] = {}
     for (group, resource), verbs in operations.items():
         resources.setdefault((group, tuple(verbs)), []).append(resource)
-    return [Rule(group, names, verbs) for (group, verbs), names in resources.items()]
+    return [ResourceRule(group, names, verbs) for (group, verbs), names in resources.items()]
 
 
-def _meets(row: Row, asks: frozenset[_Ask], beside: _Rows, known: Known) -> str:
-    """CEL: whether a request that the entry's rules match meets the row."""
-    others = {ask for _, each in beside for ask in each} - asks
-    by_operations: dict[tuple[str, ...], set[_Ask]] = {}
-    for ask in sorted(asks):
+def _render_rule_match_cel(
+    agent_rule: AgentRule,
+    operations: frozenset[_ResourceOperation],
+    entry_rules: _RulesWithOperations,
+    inputs: RuleFilterInputs,
+) -> str:
+    """Return CEL that checks whether a request that the entry's resource rules selected also
+    matches this agent rule.
+    """
+    others = {ask for _, each in entry_rules for ask in each} - operations
+    by_operations: dict[tuple[str, ...], set[_ResourceOperation]] = {}
+    for ask in sorted(operations):
         by_operations.setdefault(
-            tuple(sorted(each.operation for each in asks if each[:2] == ask[:2])), set()
+            tuple(sorted(each.operation for each in operations if each[:2] == ask[:2])), set()
         ).add(ask)
-    kinds = " || ".join(_one_of(each, others) for each in by_operations.values())
+    kinds = " || ".join(
+        _render_operation_match_cel(each, others) for each in by_operations.values()
+    )
     return " && ".join(
         [
             f"({kinds})",
-            *([] if row.when is ALWAYS else [row.when.cel]),
-            *([row.narrow(known)] if row.narrow else []),
+            *([] if agent_rule.when is ALWAYS else [agent_rule.when.cel]),
+            *([agent_rule.narrow(inputs)] if agent_rule.narrow else []),
         ]
     )
 
 
-def _one_of(asks: set[_Ask], others: set[_Ask]) -> str:
-    """CEL that tells these requests from the others.
+def _render_operation_match_cel(
+    operations: set[_ResourceOperation], others: set[_ResourceOperation]
+) -> str:
+    """Return CEL that distinguishes `operations` from `others`.
 
     It compares only the fields in which they differ.
     """
     tests = []
     for place, field in ((2, "request.operation"), (1, "kind"), (0, "request.resource.group")):
-        values = {ask[place] for ask in asks}
+        values = {ask[place] for ask in operations}
         alike = {ask for ask in others if ask[place] in values}
         if alike != others:
-            tests.append(f"{field} in {literals(sorted(values))}")
+            tests.append(f"{field} in {quote_string_list(sorted(values))}")
         others = alike
     return " && ".join(tests) or ALWAYS.cel

@@ -1,135 +1,155 @@
-"""Judges roles and bindings.
+"""Evaluates an agent's writes to RBAC roles and bindings.
 
-RBAC lets agents pass their rights on, and Countersign would not hold back whoever gets them.
+RBAC lets agents pass on their permissions, and whoever receives them would not need approval.
 """
 
 from collections.abc import Iterable
 from typing import Final
 
-from countersign.agent_rules.accounts import APPLY, home_of
-from countersign.agent_rules.rule import Case, Finding, Known
+from countersign.agent_rules.accounts import ASK_SPONSOR_TO_APPLY, get_service_account_namespace
+from countersign.agent_rules.rule import Finding, RuleContext, RuleFilterInputs
 from countersign.api.names import LABEL_AGENT, RBAC
 from countersign.api.types import Target
 from countersign.decision.identify import Agent
 from countersign.decision.request import Request, UserInfo
-from countersign.kube.cel import literal
-from countersign.kube.document import items, text
-from countersign.kube.terms import IS_NEW, NEW, OLD, Term, changed
-from countersign.rbac.assess import account_groups
-from countersign.rbac.bypasses import Right
+from countersign.kube.cel import quote_string
+from countersign.kube.document import get_list, get_string
+from countersign.kube.terms import IS_NEW, NEW, OLD, CelTerm, has_field_changed
+from countersign.rbac.assess import build_service_account_groups
+from countersign.rbac.bypasses import RbacPermission
 from countersign.rbac.objects import parse_binding, parse_role
-from countersign.rbac.privileged_accounts import LEADING, grave, role_of
+from countersign.rbac.privileged_accounts import (
+    TAKEOVER_PERMISSIONS,
+    classify_role,
+    list_privileged_permissions,
+)
 
-_TOO_MUCH: Final = "roles that grant permissions which agents may not have, directly or indirectly. Do not remove permissions to get past this, because a workload may need them."
-WRITES: Final = f"Agents may not write {_TOO_MUCH} If you are installing an operator, test the rest with --dry-run=server first, so that it is not left half installed. {APPLY}"
-BINDS: Final = f"Agents may not bind {_TOO_MUCH} {APPLY}"
-_LABELS, _OLD_LABELS = (tree.at("metadata.labels", {}) for tree in (NEW, OLD))
+_PRIVILEGED_ROLES_TEXT: Final = "roles that grant permissions which agents may not have, directly or indirectly. Do not remove permissions to get past this, because a workload may need them."
+ROLE_DENIAL: Final = f"Agents may not write {_PRIVILEGED_ROLES_TEXT} If you are installing an operator, test the rest with --dry-run=server first, so that it is not left half installed. {ASK_SPONSOR_TO_APPLY}"
+BINDING_DENIAL: Final = f"Agents may not bind {_PRIVILEGED_ROLES_TEXT} {ASK_SPONSOR_TO_APPLY}"
+_LABELS, _OLD_LABELS = (tree.get_field("metadata.labels", {}) for tree in (NEW, OLD))
 
 
-def _is_relabelled(key: Term) -> Term:
-    """Whether another ClusterRole may now aggregate this one.
+def _is_aggregation_label_change(key: CelTerm) -> CelTerm:
+    """Whether this label change could make another ClusterRole aggregate this one.
 
-    None does by labels that each upgrade of a chart changes.
+    Labels that change with each chart upgrade are ignored, since no role aggregates by them.
     """
-    is_same = key.among(_OLD_LABELS) & _LABELS.item(key).equals(_OLD_LABELS.item(key))
-    return ~key.starts("helm.sh/", "app.kubernetes.io/", LABEL_AGENT) & ~is_same
+    is_same = key.is_in(_OLD_LABELS) & _LABELS.get_map_value(key).equals(
+        _OLD_LABELS.get_map_value(key)
+    )
+    return ~key.starts_with("helm.sh/", "app.kubernetes.io/", LABEL_AGENT) & ~is_same
 
 
-GRANTS_ANEW: Final = ~NEW.at("rules", None).equals(None) & (
-    IS_NEW | changed("rules") | _LABELS.exists("key", _is_relabelled)
+CHANGES_GRANTS: Final = ~NEW.get_field("rules", None).equals(None) & (
+    IS_NEW | has_field_changed("rules") | _LABELS.exists("key", _is_aggregation_label_change)
 )
 AGGREGATES: Final = (
-    NEW.has("aggregationRule") & (IS_NEW | changed("aggregationRule"))
+    NEW.has_field("aggregationRule") & (IS_NEW | has_field_changed("aggregationRule"))
 ) | _LABELS.exists(
-    "key", lambda key: key.starts(f"{RBAC}/aggregate-to-") & (IS_NEW | ~key.among(_OLD_LABELS))
+    "key", lambda key: key.starts_with(f"{RBAC}/aggregate-to-") & (IS_NEW | ~key.is_in(_OLD_LABELS))
 )
-GAINS_SUBJECT: Final = NEW.at("subjects", []).exists(
-    "one", lambda one: IS_NEW | ~one.among(OLD.at("subjects", []))
+GAINS_SUBJECT: Final = NEW.get_field("subjects", []).exists(
+    "one", lambda one: IS_NEW | ~one.is_in(OLD.get_field("subjects", []))
 )
 
 
-def role(case: Case) -> Finding:
-    _, rules = parse_role(case.request.object or {})
+def evaluate_role(context: RuleContext) -> Finding:
+    _, rules = parse_role(context.request.object or {})
     impersonates = any(verb.startswith("impersonate") for rule in rules for verb in rule.verbs)
-    rights = (*_grave(case), *(LEADING if _is_near(case) else ()))
-    return WRITES if impersonates or role_of(rules, rights) else None
+    rights = (
+        *_list_dangerous_permissions(context),
+        *(TAKEOVER_PERMISSIONS if _reaches_privileged_account(context) else ()),
+    )
+    return ROLE_DENIAL if impersonates or classify_role(rules, rights) else None
 
 
-def binding(case: Case) -> Finding:
-    request = case.request
-    gives = role_of(parse_role(case.read or {})[1], (*_grave(case), *LEADING))
-    if gives is None or not (gives.inside or _is_near(case)):
+def evaluate_role_binding(context: RuleContext) -> Finding:
+    request = context.request
+    gives = classify_role(
+        parse_role(context.read or {})[1],
+        (*_list_dangerous_permissions(context), *TAKEOVER_PERMISSIONS),
+    )
+    if gives is None or not (gives.in_any_namespace or _reaches_privileged_account(context)):
         return None
     newcomers = [
         each
-        for each in items(request.object, "subjects")
-        if each not in items(request.old_object, "subjects")
+        for each in get_list(request.object, "subjects")
+        if each not in get_list(request.old_object, "subjects")
     ]
     bound = parse_binding({"metadata": {"namespace": request.namespace}, "subjects": newcomers})
     users = [
         UserInfo(
-            name, groups=account_groups(home) if (home := home_of(UserInfo(name))) else frozenset()
+            name,
+            groups=build_service_account_groups(home)
+            if (home := get_service_account_namespace(UserInfo(name)))
+            else frozenset(),
         )
         for name in bound.users
     ]
     users += [UserInfo("", groups=frozenset({group})) for group in bound.groups]
     return (
         None
-        if all(isinstance(case.snapshot.directory.identify(user), Agent) for user in users)
-        else BINDS
+        if all(isinstance(context.snapshot.directory.identify_user(user), Agent) for user in users)
+        else BINDING_DENIAL
     )
 
 
-def bound_role(request: Request) -> Target:
-    name = text(request.object, "roleRef", "name")
-    if text(request.object, "roleRef", "kind") == "Role":
+def get_referenced_role(request: Request) -> Target:
+    name = get_string(request.object, "roleRef", "name")
+    if get_string(request.object, "roleRef", "kind") == "Role":
         return Target(RBAC, "v1", "roles", name, request.namespace)
     return Target(RBAC, "v1", "clusterroles", name)
 
 
-def _grave(case: Case) -> tuple[Right, ...]:
-    return grave(
+def _list_dangerous_permissions(context: RuleContext) -> tuple[RbacPermission, ...]:
+    return list_privileged_permissions(
         kind
-        for environment in case.snapshot.environments.values()
+        for environment in context.snapshot.environments.values()
         for kind in environment.resources
     )
 
 
-def _is_near(case: Case) -> bool:
-    """Whether the rights would reach a stronger account."""
-    return not case.request.namespace or not case.strength.namespaces.isdisjoint(
-        {case.request.namespace, "*"}
+def _reaches_privileged_account(context: RuleContext) -> bool:
+    """Whether the granted permissions would apply cluster-wide or in a namespace that has a
+    privileged ServiceAccount.
+    """
+    return not context.request.namespace or not context.strength.namespaces.isdisjoint(
+        {context.request.namespace, "*"}
     )
 
 
-def strong_role(known: Known) -> str:
-    """CEL: whether the role may grant too much."""
+def render_privileged_role_cel(inputs: RuleFilterInputs) -> str:
+    """Return CEL that checks whether the role may grant dangerous permissions."""
     impersonates = 'rule.?verbs.orValue([]).exists(verb, verb.startsWith("impersonate"))'
-    return f"object.rules.exists(rule, {impersonates} || {_gives(grave(known.listed))} || {_near(known)} && {_gives(LEADING)})"
+    return f"object.rules.exists(rule, {impersonates} || {_render_grants_any_cel(list_privileged_permissions(inputs.listed_kinds))} || {_render_privileged_namespace_cel(inputs)} && {_render_grants_any_cel(TAKEOVER_PERMISSIONS)})"
 
 
-def strong_binding(known: Known) -> str:
-    """CEL: whether the binding's role may grant too much."""
-    name, strength = "object.roleRef.name", known.strength
-    wide = f"{known.one_of(strength.inside, name)} || {_near(known)} && {known.one_of(strength.everywhere - strength.inside, name)}"
-    return f'(object.roleRef.kind == "ClusterRole" ? {wide} : {known.among(strength.roles, name)})'
+def render_privileged_binding_cel(inputs: RuleFilterInputs) -> str:
+    """Return CEL that checks whether the binding refers to a role that may grant dangerous
+    permissions.
+    """
+    name, strength = "object.roleRef.name", inputs.strength
+    wide = f"{inputs.render_in_list_cel(strength.any_namespace_roles, name)} || {_render_privileged_namespace_cel(inputs)} && {inputs.render_in_list_cel(strength.cluster_wide_roles - strength.any_namespace_roles, name)}"
+    return f'(object.roleRef.kind == "ClusterRole" ? {wide} : {inputs.render_namespaced_match_cel(strength.roles, name)})'
 
 
-def _near(known: Known) -> str:
-    return known.one_of({"", *known.strength.namespaces})
+def _render_privileged_namespace_cel(inputs: RuleFilterInputs) -> str:
+    return inputs.render_in_list_cel({"", *inputs.strength.namespaces})
 
 
-def _gives(rights: Iterable[Right]) -> str:
-    """CEL: whether `rule` grants any of the rights.
+def _render_grants_any_cel(permissions: Iterable[RbacPermission]) -> str:
+    """Return CEL that checks whether the RBAC `rule` grants any of the permissions.
 
-    The API server compiles one long text much faster than many short ones.
+    They are encoded in one string, since the API server compiles one long literal much faster than
+    many short ones.
     """
     gathered: dict[tuple[str, tuple[str, ...]], set[str]] = {}
-    for right in rights:
+    for right in permissions:
         # RBAC also accepts `*/SUBRESOURCE` (pkg/apis/rbac/v1/evaluation_helpers.go).
         parts = {f"*/{each.partition('/')[2]}" for each in right.resources if "/" in each}
         gathered.setdefault((right.group, right.verbs), set()).update(right.resources, parts)
-    table = literal(
+    table = quote_string(
         ";".join(
             f"{group} {','.join(sorted(kinds))} {','.join(verbs)}"
             for (group, verbs), kinds in gathered.items()

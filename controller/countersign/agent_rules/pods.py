@@ -1,20 +1,28 @@
-"""Where each kind has its pod, under which ServiceAccount the pod runs, and whether it reaches into
-its node.
+"""Expressions that find the pod spec in each workload kind, the pod's ServiceAccount, and whether
+the pod has access to its node.
 """
 
 from functools import reduce
 from typing import Final
 
 from countersign.api.pod_kinds import HARMLESS_CAPABILITIES
-from countersign.kube.terms import IS_NEW, NEW, OLD, RESOURCE, Term, either, fixed
+from countersign.kube.terms import (
+    IS_NEW,
+    NEW,
+    OLD,
+    RESOURCE,
+    CelTerm,
+    join_terms_with_or,
+    make_constant_term,
+)
 
 CONTAINERS: Final = ("initContainers", "containers", "ephemeralContainers")
-_ELSEWHERE: Final = {
+_POD_SPEC_PATHS: Final = {
     "pods": "spec",
     "podtemplates": "template.spec",
     "cronjobs": "spec.jobTemplate.spec.template.spec",
 }
-_FIELDS: Final = (
+_SERVICE_ACCOUNT_PATHS: Final = (
     "spec.serviceAccountName",
     "spec.template.spec.serviceAccountName",
     "spec.template.spec.serviceAccount",  # the field's old name, which the API server still accepts
@@ -25,19 +33,21 @@ _FIELDS: Final = (
 )
 
 
-def _pod_of(tree: Term) -> Term:
-    found = tree.at("spec.template.spec", {})
-    for resource, path in _ELSEWHERE.items():
-        found = RESOURCE.equals(resource).then(tree.at(path, {}), found)
+def _select_pod_spec(workload: CelTerm) -> CelTerm:
+    found = workload.get_field("spec.template.spec", {})
+    for resource, path in _POD_SPEC_PATHS.items():
+        found = RESOURCE.equals(resource).if_else(workload.get_field(path, {}), found)
     return found
 
 
-def reaches_node(pod: Term) -> Term:
-    """A node holds the credentials of its kubelet and of all its pods."""
-    containers = reduce(Term.__add__, (pod.at(kind, []) for kind in CONTAINERS))
-    return either(
+def has_node_access(pod: CelTerm) -> CelTerm:
+    """Whether the pod can access its node, which holds the credentials of the kubelet and of all
+    its pods.
+    """
+    containers = reduce(CelTerm.__add__, (pod.get_field(kind, []) for kind in CONTAINERS))
+    return join_terms_with_or(
         *(
-            pod.at(flag, default=False)
+            pod.get_field(flag, default=False)
             for flag in (
                 "hostPID",
                 "hostIPC",
@@ -45,45 +55,57 @@ def reaches_node(pod: Term) -> Term:
                 "securityContext.windowsOptions.hostProcess",
             )
         ),
-        pod.at("volumes", []).exists("volume", lambda volume: volume.has("hostPath")),
+        pod.get_field("volumes", []).exists("volume", lambda volume: volume.has_field("hostPath")),
         containers.exists(
-            "one", lambda one: one.at("securityContext", {}).called("context", _is_privileged)
+            "one",
+            lambda one: one.get_field("securityContext", {}).bind_as(
+                "context", _is_privileged_container
+            ),
         ),
     )
 
 
-def _is_privileged(context: Term) -> Term:
-    return either(
-        context.at("privileged", default=False),
-        context.at("windowsOptions.hostProcess", default=False),
-        ~context.at("procMount", "Default").equals("Default"),
-        context.at("capabilities.add", []).exists(
-            "added", lambda added: ~added.among(HARMLESS_CAPABILITIES)
+def _is_privileged_container(security_context: CelTerm) -> CelTerm:
+    return join_terms_with_or(
+        security_context.get_field("privileged", default=False),
+        security_context.get_field("windowsOptions.hostProcess", default=False),
+        ~security_context.get_field("procMount", "Default").equals("Default"),
+        security_context.get_field("capabilities.add", []).exists(
+            "added", lambda added: ~added.is_in(HARMLESS_CAPABILITIES)
         ),
     )
 
 
-POD: Final = _pod_of(NEW)
-RESTARTED: Final = "kubectl.kubernetes.io/restartedAt"
+POD: Final = _select_pod_spec(NEW)
+RESTARTED_AT: Final = "kubectl.kubernetes.io/restartedAt"
 NOTES, _OLD_NOTES = (
     RESOURCE.equals("cronjobs")
-    .then(tree.at("spec.jobTemplate.spec", {}), tree.at("spec", {}))
-    .at("template.metadata.annotations", {})
+    .if_else(tree.get_field("spec.jobTemplate.spec", {}), tree.get_field("spec", {}))
+    .get_field("template.metadata.annotations", {})
     for tree in (NEW, OLD)
 )
-_GAINS_NOTES: Final = NOTES.exists(
-    "note", lambda note: ~note.equals(RESTARTED) & ~NOTES.item(note).equals(_OLD_NOTES.item(note))
+_GAINS_ANNOTATIONS: Final = NOTES.exists(
+    "note",
+    lambda note: (
+        ~note.equals(RESTARTED_AT)
+        & ~NOTES.get_map_value(note).equals(_OLD_NOTES.get_map_value(note))
+    ),
 )
-"""By a template's annotations, webhooks add containers and commands to the pods that a controller
-creates later.
+"""A pod template's annotations can make mutating webhooks inject containers and commands into the
+pods that a controller creates later.
 """
-RUNS_ANEW: Final = either(IS_NEW, ~POD.equals(_pod_of(OLD)), _GAINS_NOTES)
-"""Scaling, labelling and restarting do not change the pod."""
-ACCOUNT: Final = POD.at("serviceAccountName", "default")
-"""The API server leaves an empty name out."""
-CUSTOM_ACCOUNT: Final = reduce(
-    lambda rest, path: NEW.at(path).equals("").then(rest, NEW.at(path)),
-    reversed(_FIELDS),
-    fixed("default"),
+CHANGES_POD: Final = join_terms_with_or(
+    IS_NEW, ~POD.equals(_select_pod_spec(OLD)), _GAINS_ANNOTATIONS
 )
-"""The account that an object of Tekton, Argo, Flux, Knative or the like names."""
+"""Whether the request creates or changes a pod spec. Scaling, labelling and restarting do not
+count.
+"""
+ACCOUNT: Final = POD.get_field("serviceAccountName", "default")
+"""The pod's ServiceAccount. The API server omits an empty name, which means `default`."""
+CUSTOM_ACCOUNT: Final = reduce(
+    lambda rest, path: NEW.get_field(path).equals("").if_else(rest, NEW.get_field(path)),
+    reversed(_SERVICE_ACCOUNT_PATHS),
+    make_constant_term("default"),
+)
+"""The ServiceAccount that a custom resource of Tekton, Argo, Flux, Knative or a similar tool names.
+"""

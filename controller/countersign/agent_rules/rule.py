@@ -1,44 +1,46 @@
-"""What a rule is made of, and what it may know."""
+"""Defines an agent rule, and the inputs that it is evaluated and compiled with."""
 
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
 from typing import TypeAlias
 
-from countersign.api.deployers import Consumer
+from countersign.api.deployers import FluxSourceConsumer
 from countersign.api.types import GroupResource, Target
-from countersign.decision.classify import Access
-from countersign.decision.coverage import listing
+from countersign.decision.classify import AccessRequest
+from countersign.decision.coverage import find_environments_with_cloud_account
 from countersign.decision.identify import Agent, Human
 from countersign.decision.request import Request
 from countersign.decision.snapshot import Snapshot
-from countersign.kube.cel import TRUE, literals
+from countersign.kube.cel import TRUE, quote_string_list
 from countersign.kube.document import Json, JsonObject
-from countersign.kube.terms import ALWAYS, NAMESPACE, Term
-from countersign.policies.objects import Rule
-from countersign.rbac.privileged_accounts import Named, Strength
+from countersign.kube.terms import ALWAYS, NAMESPACE, CelTerm
+from countersign.policies.objects import ResourceRule
+from countersign.rbac.privileged_accounts import NamespacedName, PrivilegedAccounts
 
 
 @dataclass(frozen=True, slots=True)
-class Case:
-    """A request, and what the webhook has read about it."""
+class RuleContext:
+    """An admission request, and the data that the webhook has read in order to evaluate a rule
+    against it.
+    """
 
     request: Request
     who: Agent | Human
     snapshot: Snapshot
-    strength: Strength
+    strength: PrivilegedAccounts
     read: JsonObject | None = None
-    """The object that `Row.reads` names; None if it does not exist."""
+    """The object that `AgentRule.reads` names, or None if it does not exist."""
     account: str = ""
-    """The ServiceAccount that `Row.account` names."""
-    consumers: Sequence[Consumer] = ()
-    """For `Lookup.CONSUMERS`."""
+    """The ServiceAccount that `AgentRule.account` names."""
+    consumers: Sequence[FluxSourceConsumer] = ()
+    """Set for rules with `RuleLookup.CONSUMERS`."""
     suspended_by_requester: bool = False
-    """For `Lookup.SUSPENSION`."""
+    """Set for rules with `RuleLookup.SUSPENSION`."""
 
 
-class Lookup(Enum):
-    """What else the webhook reads for a rule."""
+class RuleLookup(Enum):
+    """Additional data that the webhook reads before it evaluates a rule."""
 
     CONSUMERS = auto()
     """The Kustomizations and HelmReleases that deploy from the requested source."""
@@ -46,90 +48,102 @@ class Lookup(Enum):
     """Who suspended the requested object."""
 
 
-Finding: TypeAlias = Access | str | None
-"""What people can sign for; or why nobody can; or None if the rule has nothing against the
-request.
+Finding: TypeAlias = AccessRequest | str | None
+"""The result of a rule: an Access that reviewers can approve, a denial message if nobody can
+approve it, or None if the rule allows the request.
 """
 
 
 @dataclass(frozen=True, slots=True)
-class Known:
-    """What the operator knows.
+class RuleFilterInputs:
+    """What the operator knows about the cluster when it compiles the rules' match conditions.
 
-    With it, the API server sends fewer requests. Too many names make a condition wider.
+    With it, the API server sends fewer requests to the webhook. If a list of names is too long, the
+    condition matches more requests instead.
     """
 
-    strength: Strength
-    agents: Collection[Named]
-    """The accounts of agents."""
-    listed: Sequence[GroupResource]
+    strength: PrivilegedAccounts
+    agents: Collection[NamespacedName]
+    """The ServiceAccounts of agents."""
+    listed_kinds: Sequence[GroupResource]
     """The kinds that environments list."""
-    room: int
-    """The most characters of one list of names."""
-    cloud: Collection[Named] = ()
-    """The accounts that a cloud trusts, and whose use needs signatures."""
+    max_list_length: int
+    """The maximum number of characters in one CEL list of names."""
+    cloud: Collection[NamespacedName] = ()
+    """The ServiceAccounts that a cloud provider trusts, and whose use requires approval."""
 
-    def one_of(self, names: Collection[str], text: str = NAMESPACE.cel) -> str:
-        """CEL: whether `text` is one of the names, of which `*` stands for all."""
-        listed = literals(sorted(names))
-        return TRUE if "*" in names or len(listed) > self.room else f"{text} in {listed}"
+    def render_in_list_cel(self, names: Collection[str], text: str = NAMESPACE.cel) -> str:
+        """Return CEL that checks whether `expression` is one of the names. The name `*` matches
+        everything.
+        """
+        listed = quote_string_list(sorted(names))
+        return TRUE if "*" in names or len(listed) > self.max_list_length else f"{text} in {listed}"
 
-    def among(self, names: Collection[Named], name: str) -> str:
-        """CEL: whether an account or Role in the request's namespace is one of the names."""
+    def render_namespaced_match_cel(self, names: Collection[NamespacedName], name: str) -> str:
+        """Return CEL that checks whether a ServiceAccount or Role in the request's namespace is one
+        of the names.
+        """
         single = {(place, each) for place, each in names if each != "*"}
-        found = self.one_of({"/".join(each) for each in single}, f'{NAMESPACE.cel} + "/" + {name}')
+        found = self.render_in_list_cel(
+            {"/".join(each) for each in single}, f'{NAMESPACE.cel} + "/" + {name}'
+        )
         if found == TRUE:
-            found = self.one_of({each for _, each in single}, name)
-        return f"({self.one_of({place for place, each in names if each == '*'})} || {found})"
+            found = self.render_in_list_cel({each for _, each in single}, name)
+        return f"({self.render_in_list_cel({place for place, each in names if each == '*'})} || {found})"
 
 
 @dataclass(frozen=True, slots=True)
-class Row:
-    """One rule. A request meets it if `on` and `when` match.
+class AgentRule:
+    """One agent rule. It applies to a request if `on` and `when` match.
 
-    Then it is refused with `says`, unless the row has a `judge`.
+    The request is then denied with `denial_message`, unless the rule has a `judge` function, which
+    decides instead.
     """
 
     name: str
-    """In the decision log and the metrics. Never change it."""
-    on: Sequence[Rule]
-    says: str
-    when: Term = ALWAYS
-    judge: Callable[[Case], Finding] | None = None
-    narrow: Callable[[Known], str] | None = None
-    """CEL that is true at least whenever `judge` finds something."""
+    """The rule's name in the decision log and the metrics. Never change it."""
+    on: Sequence[ResourceRule]
+    denial_message: str
+    when: CelTerm = ALWAYS
+    judge: Callable[[RuleContext], Finding] | None = None
+    narrow: Callable[[RuleFilterInputs], str] | None = None
+    """Builds a CEL prefilter that must be true for every request that `judge` would not allow."""
     reads: Callable[[Request], Target] | None = None
-    account: Term | None = None
-    """The ServiceAccount whose rights the agent would get.
+    account: CelTerm | None = None
+    """The ServiceAccount whose permissions the agent would gain.
 
-    The variable `read` is the object that `reads` names.
+    In this expression, the variable `read` is the object that `reads` names.
     """
-    in_audit: bool = False
-    """Whether it also refuses while all environments are in Audit mode.
+    denies_in_audit: bool = False
+    """Whether the rule also denies while all environments are in Audit mode.
 
-    Other rules only warn then.
+    Other rules only warn in that case.
     """
     cloud: bool = False
-    """Whether it is only for an `account` that is registered as a cloud's.
+    """Whether the rule only applies if `account` is registered as a cloud account.
 
-    It then also applies to people who are held back.
+    Such a rule also applies to people who need approval.
     """
 
-    unkept: bool = False
-    """Whether it only applies while the history keeps no contents of Secrets."""
-    lookup: Lookup | None = None
+    only_unrecorded_secrets: bool = False
+    """Whether the rule only applies while the history does not record the contents of Secrets."""
+    lookup: RuleLookup | None = None
 
-    def finding(self, case: Case) -> Finding:
-        """What it has against a request that meets it."""
+    def evaluate_request(self, context: RuleContext) -> Finding:
+        """Evaluate a request that matches this rule. Return a denial message, an access to approve,
+        or None to allow it.
+        """
         if self.judge is None:
-            return self.says
-        if self.account and not case.account:
+            return self.denial_message
+        if self.account and not context.account:
             return None
-        if self.cloud and not listing(case.request.namespace, case.snapshot, case.account):
+        if self.cloud and not find_environments_with_cloud_account(
+            context.request.namespace, context.snapshot, context.account
+        ):
             return None
-        return self.judge(case)
+        return self.judge(context)
 
-    def meets(self, request: Request) -> bool:
+    def matches_request(self, request: Request) -> bool:
         part = f"/{request.subresource}" if request.subresource else ""
         names = {request.resource + part, "*" + part}
         is_named = any(
@@ -138,11 +152,11 @@ class Row:
             and not names.isdisjoint(rule.resources)
             for rule in self.on
         )
-        return is_named and bool(self.when.of(variables(request)))
+        return is_named and bool(self.when.evaluate(build_expression_variables(request)))
 
 
-def variables(request: Request, read: JsonObject | None = None) -> Json:
-    """The request as a `Term` reads it."""
+def build_expression_variables(request: Request, read: JsonObject | None = None) -> Json:
+    """Return the request as the variables against which a `CelTerm` is evaluated."""
     asked = {
         "name": request.name,
         "namespace": request.namespace,

@@ -1,50 +1,64 @@
-"""Judges the end of a Secret's values where the history does not keep them (docs/undo.md).
+"""Evaluates requests that delete or empty a Secret when the history does not record Secret contents
+(docs/undo.md).
 
-Signatures cannot be migrated: never change the digest that this module computes.
+Existing signatures cannot be migrated, so never change the digest that this module computes.
 """
 
 from typing import Final
 
 from countersign.agent_rules import acts
-from countersign.agent_rules.rule import Case, Finding, Known
+from countersign.agent_rules.rule import Finding, RuleContext, RuleFilterInputs
 from countersign.api.names import LABEL_AGENT
-from countersign.decision.own_work import maker
-from countersign.kube.cel import literal
-from countersign.kube.document import strings
-from countersign.kube.terms import NEW, OLD, Term
+from countersign.decision.own_work import get_creator
+from countersign.kube.cel import quote_string
+from countersign.kube.document import get_string_map
+from countersign.kube.terms import NEW, OLD, CelTerm
 from countersign.policies.matching import USERNAME
 from countersign.policies.metadata import CREATOR
 
-# Helm deletes old records in each upgrade, and Kubernetes writes tokens again. A Secret's type
-# never changes.
-_PASSING: Final = ("helm.sh/release.v1", "kubernetes.io/service-account-token")
-_VALUES: Final = OLD.at("data", {})
-_LOST: Final = (
+# Helm deletes old release Secrets in each upgrade, and Kubernetes regenerates tokens. A Secret's
+# type is immutable.
+_EXEMPT_SECRET_TYPES: Final = ("helm.sh/release.v1", "kubernetes.io/service-account-token")
+_OLD_DATA: Final = OLD.get_field("data", {})
+_DATA_LOSS_WARNING: Final = (
     "The agent could delete or empty this Secret. Countersign keeps no copy of Secrets here."
 )
 
 
-def _loses(key: Term) -> Term:
-    is_gone = NEW.equals(None) | NEW.at("data", {}).item(key).equals("")
-    return ~_VALUES.item(key).equals("") & is_gone
+def _loses_secret_value(key: CelTerm) -> CelTerm:
+    is_gone = NEW.equals(None) | NEW.get_field("data", {}).get_map_value(key).equals("")
+    return ~_OLD_DATA.get_map_value(key).equals("") & is_gone
 
 
-ERASES: Final = ~OLD.at("type").among(_PASSING) & _VALUES.exists("key", _loses)
+ERASES: Final = ~OLD.get_field("type").is_in(_EXEMPT_SECRET_TYPES) & _OLD_DATA.exists(
+    "key", _loses_secret_value
+)
 
 
-def of_others(_: Known) -> str:
-    """CEL: whether the requester did not create the Secret."""
-    is_labelled = f"{literal(LABEL_AGENT)} in oldObject.metadata.?labels.orValue({{}})"
-    return f"!({is_labelled} && {CREATOR.before} == {USERNAME})"
+def render_not_creator_cel(_: RuleFilterInputs) -> str:
+    """Return CEL that checks that the requester did not create the Secret."""
+    is_labelled = f"{quote_string(LABEL_AGENT)} in oldObject.metadata.?labels.orValue({{}})"
+    return f"!({is_labelled} && {CREATOR.old_value} == {USERNAME})"
 
 
-def erasing(case: Case) -> Finding:
-    """Deleting and emptying are one act. It binds the UID: a digest would publish the values."""
-    request = case.request
-    marks = (strings(request.old_object, "metadata", each) for each in ("labels", "annotations"))
-    namespace = case.snapshot.namespaces.get(request.namespace)
-    is_open = namespace and not case.snapshot.covering.of(request.namespace, namespace.labels)
-    if is_open or maker(*marks) == request.user.username:
+def evaluate_secret_erasure(context: RuleContext) -> Finding:
+    """Deleting and emptying a Secret are the same act. The approval covers the Secret's UID, since
+    a digest of the data could reveal the values.
+    """
+    request = context.request
+    marks = (
+        get_string_map(request.old_object, "metadata", each) for each in ("labels", "annotations")
+    )
+    namespace = context.snapshot.namespaces.get(request.namespace)
+    is_open = namespace and not context.snapshot.covering.find_for_namespace(
+        request.namespace, namespace.labels
+    )
+    if is_open or get_creator(*marks) == request.user.username:
         return None
     uid = request.target_uid
-    return acts.access(case, "erase", acts.change("erase", {"secret": uid}, (_LOST,)), uid)
+    return acts.build_access(
+        context,
+        "erase",
+        acts.build_access_change("erase", {"secret": uid}, (_DATA_LOSS_WARNING,)),
+        uid,
+    )

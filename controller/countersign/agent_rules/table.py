@@ -1,9 +1,9 @@
-"""What an agent's request means, besides deletions: one row for each rule.
+"""The table of agent rules, which cover an agent's requests other than protected deletions.
 
-The first refusal counts.
+The first rule that denies a request decides.
 
-The API server only selects the requests that meet a row (agent_rules/match_conditions.py). The webhook judges and
-records them (webhook/agent_rules.py).
+The API server only selects the requests that match a rule (agent_rules/match_conditions.py). The
+webhook evaluates and records them (webhook/agent_rules.py).
 """
 
 from collections.abc import Callable
@@ -11,24 +11,28 @@ from dataclasses import replace
 from typing import Final
 
 from countersign.agent_rules import accounts, cloud, deployers, permissions, pods, secrets
-from countersign.agent_rules.accounts import APPLY, KEEP_ACCOUNT, STRONGER
+from countersign.agent_rules.accounts import (
+    ASK_SPONSOR_TO_APPLY,
+    KEEP_ACCOUNT_HINT,
+    PRIVILEGED_DESCRIPTION,
+)
 from countersign.agent_rules.deployer_changes import (
+    AFFECTS_ARGO_CD_SYNC,
+    AFFECTS_FLUX_SYNC,
+    AFFECTS_SOURCE,
+    HAS_SERVICE_ACCOUNT,
     IS_FLUX,
-    NAMES_ACCOUNT,
     RESUMES,
-    STEERS_ARGO_CD,
-    STEERS_FLUX,
-    STEERS_SOURCE,
 )
 from countersign.agent_rules.deployer_suspensions import SUSPENDABLE
-from countersign.agent_rules.rule import Case, Finding, Lookup, Row
+from countersign.agent_rules.rule import AgentRule, Finding, RuleContext, RuleLookup
 from countersign.api import pod_kinds
-from countersign.api.data_owners import DEPLOYERS
+from countersign.api.data_owners import GITOPS_KINDS
 from countersign.api.deployers import ARGO_CD, FLUX, SOURCES
 from countersign.api.names import RBAC
 from countersign.api.protected_kinds import NAMESPACES
 from countersign.api.types import GroupResource, Target
-from countersign.decision.labels import KEPT
+from countersign.decision.labels import FINALIZER_PROTECTED_KINDS
 from countersign.kube.terms import (
     IS_NEW,
     NAME,
@@ -36,359 +40,388 @@ from countersign.kube.terms import (
     NEW,
     OLD,
     RESOURCE,
-    Term,
-    changed,
-    either,
-    named,
+    CelTerm,
+    has_field_changed,
+    join_terms_with_or,
+    make_variable_term,
 )
 from countersign.policies import data_deletion
-from countersign.policies.objects import Rule, rules_for
+from countersign.policies.objects import ResourceRule, build_rules_for_kinds
 from countersign.rbac.bypasses import CERTIFICATES
-from countersign.rbac.privileged_accounts import BUILT_IN, KUBE_SYSTEM
+from countersign.rbac.privileged_accounts import BUILT_IN_ACCOUNTS, KUBE_SYSTEM
 
 _CREATE, _UPDATE, _WRITE, _CONNECT = ("CREATE",), ("UPDATE",), ("CREATE", "UPDATE"), ("CONNECT",)
 _SNAPSHOTS: Final = (
     GroupResource("snapshot.storage.k8s.io", "volumesnapshotcontents"),
     GroupResource("groupsnapshot.storage.k8s.io", "volumegroupsnapshotcontents"),
 )
-DATA: Final = [kind for kind in (*KEPT, *_SNAPSHOTS) if kind != NAMESPACES]
-MARKED: Final = Rule("*", ["*"], _UPDATE)
-"""Stands for the kinds that get an agent's label (policies/agent_label.py)."""
-STATUSES: Final = Rule("*", ["*/status"], _UPDATE)
-"""Stands for Kubernetes' own kinds whose deletion is held back."""
+DATA: Final = [kind for kind in (*FINALIZER_PROTECTED_KINDS, *_SNAPSHOTS) if kind != NAMESPACES]
+LABELLED_KINDS: Final = ResourceRule("*", ["*"], _UPDATE)
+"""A placeholder for all kinds that get the agent label (policies/agent_label.py)."""
+STATUSES: Final = ResourceRule("*", ["*/status"], _UPDATE)
+"""A placeholder for the status subresources of built-in kinds whose deletion requires approval."""
 _FLUX_STATUSES: Final = [
     GroupResource(kind.group, f"{kind.resource}/status") for kind in (*FLUX, *SOURCES.values())
 ]
 """Flux prunes what the inventory in a status lists, and downloads the artifact that a status names."""
 
 _VOLUMES: Final = ["persistentvolumes"]
-_SETS: Final = [Rule("apps", ["statefulsets"], _UPDATE)]
+_STATEFUL_SETS: Final = [ResourceRule("apps", ["statefulsets"], _UPDATE)]
 _WORKLOADS: Final = [
-    *(Rule(*each, _WRITE) for each in pod_kinds.BUILT_IN.items()),
-    Rule("", ["pods/ephemeralcontainers"], _UPDATE),
+    *(ResourceRule(*each, _WRITE) for each in pod_kinds.BUILT_IN_POD_KINDS.items()),
+    ResourceRule("", ["pods/ephemeralcontainers"], _UPDATE),
 ]
-_TOKENS: Final = Rule("", ["serviceaccounts/token"], _CREATE)
-_SECRETS: Final = Rule("", ["secrets"], _WRITE)
-_ROLES: Final = [Rule(RBAC, ["clusterroles", "roles"], _WRITE)]
-_SIGNING: Final = ("certificatesigningrequests", "podcertificaterequests")
+_TOKENS: Final = ResourceRule("", ["serviceaccounts/token"], _CREATE)
+_SECRETS: Final = ResourceRule("", ["secrets"], _WRITE)
+_ROLES: Final = [ResourceRule(RBAC, ["clusterroles", "roles"], _WRITE)]
+_CERTIFICATE_REQUESTS: Final = ("certificatesigningrequests", "podcertificaterequests")
 _IDENTITY_MAPS: Final = ("aws-auth", "extension-apiserver-authentication")
 _IN_KUBE_SYSTEM: Final = NAMESPACE.equals(KUBE_SYSTEM)
-_HOLDS_TOKEN: Final = NEW.at("type").equals("kubernetes.io/service-account-token")
+_HOLDS_TOKEN: Final = NEW.get_field("type").equals("kubernetes.io/service-account-token")
 _SECRETS_ACCOUNT, _OLD_ACCOUNT = (
-    tree.at("metadata.annotations", {}).item("kubernetes.io/service-account.name")
+    tree.get_field("metadata.annotations", {}).get_map_value("kubernetes.io/service-account.name")
     for tree in (NEW, OLD)
 )
-_OTHER_ACCOUNT: Final = f"another agent, or a ServiceAccount that {STRONGER}."
-_ASK: Final = "Ask the person you work for to run the same command."
+_OTHER_ACCOUNT: Final = f"another agent, or a ServiceAccount that {PRIVILEGED_DESCRIPTION}."
+_ASK_SPONSOR: Final = "Ask the person you work for to run the same command."
 
 
-def _loses_protection(finalizer: Term) -> Term:
+def _removes_protective_finalizer(finalizer: CelTerm) -> CelTerm:
     """Without the finalizer `orphan`, the garbage collector deletes the dependants too."""
-    matters = finalizer.equals("orphan") | RESOURCE.among({kind.resource for kind in KEPT})
-    return matters & ~finalizer.among(NEW.at("metadata.finalizers", []))
+    matters = finalizer.equals("orphan") | RESOURCE.is_in(
+        {kind.resource for kind in FINALIZER_PROTECTED_KINDS}
+    )
+    return matters & ~finalizer.is_in(NEW.get_field("metadata.finalizers", []))
 
 
-_FOR_AGENTS: Final = (
-    # A controller would delete data for the agent.
-    Row(
+_AGENT_RULES: Final = (
+    # Rules against making a controller delete data on the agent's behalf.
+    AgentRule(
         "NewOwner",
-        [MARKED, *rules_for([kind for kind in (*KEPT, *DEPLOYERS) if kind != NAMESPACES], _CREATE)],
+        [
+            LABELLED_KINDS,
+            *build_rules_for_kinds(
+                [
+                    kind
+                    for kind in (*FINALIZER_PROTECTED_KINDS, *GITOPS_KINDS)
+                    if kind != NAMESPACES
+                ],
+                _CREATE,
+            ),
+        ],
         "Agents may not add ownerReferences to existing objects, or to new objects that hold data: deleting the owner would delete these objects without approval. "
         "Retry without changing metadata.ownerReferences.",
         data_deletion.GAINS_OWNER,
-        in_audit=True,
+        denies_in_audit=True,
     ),
-    Row(
+    AgentRule(
         "Finalizer",
-        [MARKED],
+        [LABELLED_KINDS],
         "Agents may not remove finalizers that protect data. Keep metadata.finalizers as they are (kubectl apply does), "
         "or ask the person you work for to do it.",
-        OLD.at("metadata.finalizers", []).exists("old", _loses_protection),
-        in_audit=True,
+        OLD.get_field("metadata.finalizers", []).exists("old", _removes_protective_finalizer),
+        denies_in_audit=True,
     ),
-    Row(
+    AgentRule(
         "Finalize",
-        [Rule("", ["namespaces/finalize"], _UPDATE)],
-        f"Agents may not finalize namespaces, since that skips the deletion of their contents. {_ASK}",
-        in_audit=True,
+        [ResourceRule("", ["namespaces/finalize"], _UPDATE)],
+        f"Agents may not finalize namespaces, since that skips the deletion of their contents. {_ASK_SPONSOR}",
+        denies_in_audit=True,
     ),
-    # A status takes owners and finalizers too. Storage drivers delete the disk of a volume whose
-    # status says Released.
-    Row(
+    # A status update can also change ownerReferences and finalizers. Storage drivers delete the
+    # disk of a PersistentVolume whose status says Released.
+    AgentRule(
         "Status",
-        [STATUSES, *rules_for(_FLUX_STATUSES, _UPDATE)],
+        [STATUSES, *build_rules_for_kinds(_FLUX_STATUSES, _UPDATE)],
         "Agents may not write the status of this kind, since controllers act on it. Change the object's spec instead.",
-        ~RESOURCE.among(_SIGNING),
-        in_audit=True,
+        ~RESOURCE.is_in(_CERTIFICATE_REQUESTS),
+        denies_in_audit=True,
     ),
-    Row(
+    AgentRule(
         "ReclaimPolicy",
-        [Rule("", _VOLUMES, _WRITE)],
+        [ResourceRule("", _VOLUMES, _WRITE)],
         "Agents may not make a PersistentVolume delete its disk. "
         "Keep spec.persistentVolumeReclaimPolicy at Retain, or ask the person you work for to change it.",
         data_deletion.LOSES_DISK,
-        in_audit=True,
+        denies_in_audit=True,
     ),
-    Row(
+    AgentRule(
         "VolumeClaim",
-        [Rule("", _VOLUMES, _UPDATE)],
+        [ResourceRule("", _VOLUMES, _UPDATE)],
         "Agents may not change which PVC a PersistentVolume is bound to, since Kubernetes deletes the disk of a released volume. "
         "Keep spec.claimRef as it is (kubectl apply does), or ask the person you work for to change it.",
         data_deletion.LOSES_CLAIM,
-        in_audit=True,
+        denies_in_audit=True,
     ),
-    Row(
+    AgentRule(
         "SnapshotPolicy",
-        rules_for(_SNAPSHOTS, _WRITE),
+        build_rules_for_kinds(_SNAPSHOTS, _WRITE),
         "Agents may not make a VolumeSnapshotContent delete its snapshot. "
         "Keep spec.deletionPolicy at Retain, or ask the person you work for to change it.",
-        data_deletion.set_to_delete("spec.deletionPolicy"),
-        in_audit=True,
+        data_deletion.sets_deleting_policy("spec.deletionPolicy"),
+        denies_in_audit=True,
     ),
-    Row(
+    AgentRule(
         "ClaimRetention",
-        _SETS,
+        _STATEFUL_SETS,
         f"Agents may not set a StatefulSet's {data_deletion.RETENTION} to Delete: its PVCs would be deleted without approval. "
         "Keep it at Retain.",
-        either(
+        join_terms_with_or(
             *(
-                data_deletion.set_to_delete(f"spec.{data_deletion.RETENTION}.{when}")
+                data_deletion.sets_deleting_policy(f"spec.{data_deletion.RETENTION}.{when}")
                 for when in ("whenDeleted", "whenScaled")
             )
         ),
-        in_audit=True,
+        denies_in_audit=True,
     ),
-    Row(
+    AgentRule(
         "DropsClaims",
-        _SETS,
+        _STATEFUL_SETS,
         "Scaling down would delete PVCs of this StatefulSet without approval. "
         f"Set {data_deletion.RETENTION}.whenScaled to Retain, then scale again.",
-        data_deletion.deletes(NEW, f"spec.{data_deletion.RETENTION}.whenScaled")
+        data_deletion.has_deleting_policy(NEW, f"spec.{data_deletion.RETENTION}.whenScaled")
         & data_deletion.LOSES_REPLICAS,
-        in_audit=True,
+        denies_in_audit=True,
     ),
-    # The agent would reach a node.
-    Row(
+    # Rules against gaining access to a node.
+    AgentRule(
         "NodeAccess",
         _WORKLOADS,
         "Agents may not run pods with host access (host namespaces, hostPath, privileged, capabilities such as SYS_ADMIN), "
-        f"since the node holds the credentials of all its pods. {APPLY}",
-        pods.POD.called("pod", pods.reaches_node) & pods.RUNS_ANEW,
+        f"since the node holds the credentials of all its pods. {ASK_SPONSOR_TO_APPLY}",
+        pods.POD.bind_as("pod", pods.has_node_access) & pods.CHANGES_POD,
     ),
-    Row(
+    AgentRule(
         "NodeVolume",
-        [Rule("", _VOLUMES, _CREATE)],
-        f"Agents may not create PersistentVolumes on a node's own file system (hostPath, local). {APPLY}",
-        NEW.has("spec.hostPath") | NEW.has("spec.local"),
+        [ResourceRule("", _VOLUMES, _CREATE)],
+        f"Agents may not create PersistentVolumes on a node's own file system (hostPath, local). {ASK_SPONSOR_TO_APPLY}",
+        NEW.has_field("spec.hostPath") | NEW.has_field("spec.local"),
     ),
-    Row(
+    AgentRule(
         "Kubelet",
-        [Rule("", ["nodes/proxy"], _CONNECT)],
+        [ResourceRule("", ["nodes/proxy"], _CONNECT)],
         "Agents may not call a kubelet through the API server (nodes/proxy). Use subresources of pods, such as pods/log.",
     ),
-    Row(
+    AgentRule(
         "ControlPlane",
-        [Rule("", ["pods/attach", "pods/exec", "pods/portforward"], _CONNECT)],
-        f"Agents may not exec into control plane pods, which hold the cluster's credentials. {_ASK}",
+        [ResourceRule("", ["pods/attach", "pods/exec", "pods/portforward"], _CONNECT)],
+        f"Agents may not exec into control plane pods, which hold the cluster's credentials. {_ASK_SPONSOR}",
         _IN_KUBE_SYSTEM
-        & NAME.starts("etcd-", "kube-apiserver-", "kube-controller-manager-", "kube-scheduler-"),
+        & NAME.starts_with(
+            "etcd-", "kube-apiserver-", "kube-controller-manager-", "kube-scheduler-"
+        ),
     ),
-    # The agent would get a login.
-    Row(
+    # Rules against obtaining other credentials.
+    AgentRule(
         "ControllerToken",
         [_TOKENS, _SECRETS],
         "Agents may not get tokens of built-in controllers, since Countersign does not check requests from such a ServiceAccount. Use your own credentials.",
         _IN_KUBE_SYSTEM
         & RESOURCE.equals("secrets")
-        .then(_HOLDS_TOKEN.then(_SECRETS_ACCOUNT, ""), NAME)
-        .among(name for _, name in BUILT_IN),
-        in_audit=True,  # the token would outlast Audit mode
+        .if_else(_HOLDS_TOKEN.if_else(_SECRETS_ACCOUNT, ""), NAME)
+        .is_in(name for _, name in BUILT_IN_ACCOUNTS),
+        denies_in_audit=True,  # the token would still be valid after Audit mode ends
     ),
-    Row(
+    AgentRule(
         "BootstrapToken",
         [_SECRETS],
-        f"Agents may not write bootstrap tokens, with which nodes join the cluster. {APPLY}",
-        _IN_KUBE_SYSTEM & NEW.at("type").equals("bootstrap.kubernetes.io/token"),
+        f"Agents may not write bootstrap tokens, with which nodes join the cluster. {ASK_SPONSOR_TO_APPLY}",
+        _IN_KUBE_SYSTEM & NEW.get_field("type").equals("bootstrap.kubernetes.io/token"),
     ),
-    # EKS's map of cloud identities, and the CA of the API server's front proxy. A deletecollection
-    # has no name but the object's.
-    Row(
+    # These ConfigMaps hold the EKS mapping of cloud identities, and the CA of the API server's
+    # front proxy. A deletecollection request has no name, so use the object's name.
+    AgentRule(
         "IdentityMap",
-        [Rule("", ["configmaps"], (*_WRITE, "DELETE"))],
-        f"Agents may not change the ConfigMaps {' and '.join(_IDENTITY_MAPS)}, which grant identities. {_ASK}",
-        _IN_KUBE_SYSTEM & IS_NEW.then(NEW, OLD).at("metadata.name").among(_IDENTITY_MAPS),
+        [ResourceRule("", ["configmaps"], (*_WRITE, "DELETE"))],
+        f"Agents may not change the ConfigMaps {' and '.join(_IDENTITY_MAPS)}, which grant identities. {_ASK_SPONSOR}",
+        _IN_KUBE_SYSTEM & IS_NEW.if_else(NEW, OLD).get_field("metadata.name").is_in(_IDENTITY_MAPS),
     ),
-    Row(
+    AgentRule(
         "Certificate",
         [
-            Rule(CERTIFICATES, _SIGNING[:1], _CREATE),
-            Rule(
+            ResourceRule(CERTIFICATES, _CERTIFICATE_REQUESTS[:1], _CREATE),
+            ResourceRule(
                 CERTIFICATES,
-                [f"{kind}/{part}" for kind in _SIGNING for part in ("approval", "status")],
+                [
+                    f"{kind}/{part}"
+                    for kind in _CERTIFICATE_REQUESTS
+                    for part in ("approval", "status")
+                ],
                 _UPDATE,
             ),
         ],
-        f"Agents may not request, approve or sign certificates that authenticate to the cluster. {_ASK}",
+        f"Agents may not request, approve or sign certificates that authenticate to the cluster. {_ASK_SPONSOR}",
         ~IS_NEW
-        | NEW.at("spec.signerName").starts(
+        | NEW.get_field("spec.signerName").starts_with(
             "kubernetes.io/kube-apiserver-client", "kubernetes.io/legacy-unknown"
         ),
     ),
-    # The agent would make another account stronger.
-    Row(
+    # Rules against granting permissions to another account.
+    AgentRule(
         "Role",
         _ROLES,
-        permissions.WRITES,
-        permissions.GRANTS_ANEW,
-        permissions.role,
-        permissions.strong_role,
+        permissions.ROLE_DENIAL,
+        permissions.CHANGES_GRANTS,
+        permissions.evaluate_role,
+        permissions.render_privileged_role_cel,
     ),
-    Row(
+    AgentRule(
         "Aggregation",
         _ROLES,
-        f"Agents may not write ClusterRoles that aggregate, or are aggregated, by labels. {APPLY}",
+        f"Agents may not write ClusterRoles that aggregate, or are aggregated, by labels. {ASK_SPONSOR_TO_APPLY}",
         permissions.AGGREGATES,
     ),
-    Row(
+    AgentRule(
         "Binding",
-        [Rule(RBAC, ["clusterrolebindings", "rolebindings"], _WRITE)],
-        permissions.BINDS,
+        [ResourceRule(RBAC, ["clusterrolebindings", "rolebindings"], _WRITE)],
+        permissions.BINDING_DENIAL,
         permissions.GAINS_SUBJECT,
-        permissions.binding,
-        permissions.strong_binding,
-        reads=permissions.bound_role,
+        permissions.evaluate_role_binding,
+        permissions.render_privileged_binding_cel,
+        reads=permissions.get_referenced_role,
     ),
-    # Flux or Argo CD would apply or prune for the agent. `Resume` comes first, since the last
-    # approval counts, and the others bind the whole spec too.
-    Row(
+    # Rules against making Flux or Argo CD apply or prune on the agent's behalf. `Resume` comes
+    # first, since the last rule that requires approval defines the act, and the later rules also
+    # cover the whole spec.
+    AgentRule(
         "Resume",
-        rules_for(SUSPENDABLE, _UPDATE),
-        deployers.RESUME,
+        build_rules_for_kinds(SUSPENDABLE, _UPDATE),
+        deployers.RESUME_DENIAL,
         RESUMES,
-        deployers.resume,
-        lookup=Lookup.SUSPENSION,
+        deployers.evaluate_sync_resume,
+        lookup=RuleLookup.SUSPENSION,
     ),
-    # With a judge, as for all rules about accounts: `undo` restores those after an approved deletion.
-    Row(
+    # These rules have a `judge`, like all rules about ServiceAccounts, because `undo` restores the
+    # objects that such rules cover after an approved deletion.
+    AgentRule(
         "FluxAsAdmin",
-        rules_for(FLUX, _WRITE),
+        build_rules_for_kinds(FLUX, _WRITE),
         deployers.FLUX_AS_ADMIN,
-        ~NAMES_ACCOUNT & STEERS_FLUX,
+        ~HAS_SERVICE_ACCOUNT & AFFECTS_FLUX_SYNC,
         lambda _: deployers.FLUX_AS_ADMIN,
     ),
-    Row(
+    AgentRule(
         "ArgoCD",
-        rules_for(ARGO_CD, _WRITE),
+        build_rules_for_kinds(ARGO_CD, _WRITE),
         deployers.ARGO_CD_AS_ADMIN,
-        STEERS_ARGO_CD,
+        AFFECTS_ARGO_CD_SYNC,
         lambda _: deployers.ARGO_CD_AS_ADMIN,
     ),
-    Row(
+    AgentRule(
         "FluxSource",
-        rules_for([*SOURCES.values()], _WRITE),
-        deployers.SOURCE,
-        STEERS_SOURCE,
-        deployers.source,
-        lookup=Lookup.CONSUMERS,
+        build_rules_for_kinds([*SOURCES.values()], _WRITE),
+        deployers.SOURCE_DENIAL,
+        AFFECTS_SOURCE,
+        deployers.evaluate_flux_source_change,
+        lookup=RuleLookup.CONSUMERS,
     ),
-    # The agent would act as another account.
-    Row(
+    # Rules against acting as another ServiceAccount.
+    AgentRule(
         "Revision",
-        rules_for([pod_kinds.REVISIONS], _WRITE),
+        build_rules_for_kinds([pod_kinds.REVISIONS], _WRITE),
         "Agents may not write ControllerRevisions, since controllers create pods from them: change the StatefulSet or DaemonSet itself.",
     ),
-    Row(
+    AgentRule(
         "TokenSecretAccount",
-        [Rule("", ["secrets"], _UPDATE)],
+        [ResourceRule("", ["secrets"], _UPDATE)],
         "Agents may not change the ServiceAccount of a token Secret, since the old token stays in it. Create a new Secret.",
         _HOLDS_TOKEN & ~_SECRETS_ACCOUNT.equals(_OLD_ACCOUNT),
     ),
-    Row(
+    AgentRule(
         "TokenSecret",
         [_SECRETS],
-        f"Agents may not get tokens of {_OTHER_ACCOUNT} {APPLY}",
+        f"Agents may not get tokens of {_OTHER_ACCOUNT} {ASK_SPONSOR_TO_APPLY}",
         _HOLDS_TOKEN,
-        accounts.lasting_token,
-        accounts.of_somebody(_SECRETS_ACCOUNT),
+        accounts.evaluate_token_secret,
+        accounts.build_privileged_account_filter(_SECRETS_ACCOUNT),
         account=_SECRETS_ACCOUNT,
     ),
-    Row(
+    AgentRule(
         "Token",
         [_TOKENS],
-        f"Agents may not get tokens of {_OTHER_ACCOUNT} {_ASK}",
-        judge=accounts.token,
-        narrow=accounts.of_somebody(NAME),
+        f"Agents may not get tokens of {_OTHER_ACCOUNT} {_ASK_SPONSOR}",
+        judge=accounts.evaluate_token_request,
+        narrow=accounts.build_privileged_account_filter(NAME),
         account=NAME,
     ),
-    Row(
+    AgentRule(
         "Workload",
         _WORKLOADS,
-        f"Agents may not run workloads as {_OTHER_ACCOUNT} {KEEP_ACCOUNT}",
-        pods.RUNS_ANEW,
-        accounts.workload,
-        accounts.of_somebody(pods.ACCOUNT, asks=True),
+        f"Agents may not run workloads as {_OTHER_ACCOUNT} {KEEP_ACCOUNT_HINT}",
+        pods.CHANGES_POD,
+        accounts.evaluate_workload,
+        accounts.build_privileged_account_filter(pods.ACCOUNT, check_authorizer=True),
         account=pods.ACCOUNT,
     ),
-    Row(
+    AgentRule(
         "CustomWorkload",
-        [Rule(*each, _WRITE) for each in pod_kinds.OF_OTHERS.items()],
-        f"Agents may not run workloads as {_OTHER_ACCOUNT} {KEEP_ACCOUNT}",
-        IS_FLUX.then(NAMES_ACCOUNT & STEERS_FLUX, IS_NEW | changed("spec")),
-        accounts.workload,
-        accounts.of_somebody(pods.CUSTOM_ACCOUNT, asks=True),
+        [ResourceRule(*each, _WRITE) for each in pod_kinds.THIRD_PARTY_POD_KINDS.items()],
+        f"Agents may not run workloads as {_OTHER_ACCOUNT} {KEEP_ACCOUNT_HINT}",
+        IS_FLUX.if_else(
+            HAS_SERVICE_ACCOUNT & AFFECTS_FLUX_SYNC, IS_NEW | has_field_changed("spec")
+        ),
+        accounts.evaluate_workload,
+        accounts.build_privileged_account_filter(pods.CUSTOM_ACCOUNT, check_authorizer=True),
         account=pods.CUSTOM_ACCOUNT,
     ),
-    Row(
+    AgentRule(
         "Exec",
-        [Rule("", ["pods/attach", "pods/exec"], _CONNECT)],
-        f"Agents may not exec into pods in a namespace with a ServiceAccount that {STRONGER}. {_ASK}",
-        judge=accounts.entering,
+        [ResourceRule("", ["pods/attach", "pods/exec"], _CONNECT)],
+        f"Agents may not exec into pods in a namespace with a ServiceAccount that {PRIVILEGED_DESCRIPTION}. {_ASK_SPONSOR}",
+        judge=accounts.evaluate_pod_exec,
         reads=lambda request: Target("", "v1", "pods", request.name, request.namespace),
-        account=named("read").at("spec.serviceAccountName", "default"),
+        account=make_variable_term("read").get_field("spec.serviceAccountName", "default"),
     ),
 )
 
-_SIGNED_ONLY: Final = (
-    f"{cloud.TRUSTED}, so using it requires approval, which Countersign cannot request now. {_ASK}"
-)
+_CLOUD_DENIAL: Final = f"{cloud.CLOUD_TRUST_NOTE}, so using it requires approval, which Countersign cannot request now. {_ASK_SPONSOR}"
 
 
-def _for_the_cloud(name: str, judge: Callable[[Case], Finding]) -> Row:
-    """A row for the same requests as the row `name`."""
-    [row] = (each for each in _FOR_AGENTS if each.name == name)
-    narrow = cloud.is_trusted(row.account) if row.account and not row.reads else None
+def _derive_cloud_rule(name: str, judge: Callable[[RuleContext], Finding]) -> AgentRule:
+    """Return a cloud-account rule that matches the same requests as the agent rule `name`."""
+    [row] = (each for each in _AGENT_RULES if each.name == name)
+    narrow = (
+        cloud.build_cloud_account_filter(row.account) if row.account and not row.reads else None
+    )
     return replace(
-        row, name=f"Cloud{name}", says=_SIGNED_ONLY, judge=judge, narrow=narrow, cloud=True
+        row,
+        name=f"Cloud{name}",
+        denial_message=_CLOUD_DENIAL,
+        judge=judge,
+        narrow=narrow,
+        cloud=True,
     )
 
 
-UNKEPT_SECRET: Final = Row(
+UNRECORDED_SECRET_RULE: Final = AgentRule(
     "UnkeptSecret",
-    [Rule("", ["secrets"], ("UPDATE", "DELETE"))],
-    f"Deleting or emptying this Secret cannot be undone, so it requires approval, which Countersign cannot request now. {_ASK}",
+    [ResourceRule("", ["secrets"], ("UPDATE", "DELETE"))],
+    f"Deleting or emptying this Secret cannot be undone, so it requires approval, which Countersign cannot request now. {_ASK_SPONSOR}",
     secrets.ERASES,
-    secrets.erasing,
-    secrets.of_others,
-    unkept=True,
+    secrets.evaluate_secret_erasure,
+    secrets.render_not_creator_cel,
+    only_unrecorded_secrets=True,
 )
 
 RULES: Final = (
-    *_FOR_AGENTS,
-    UNKEPT_SECRET,
-    # The requester would get a role in a cloud.
-    _for_the_cloud("TokenSecret", cloud.lasting_token),
-    _for_the_cloud("Token", cloud.token),
-    _for_the_cloud("Workload", cloud.workload),
-    _for_the_cloud("CustomWorkload", cloud.workload),
-    _for_the_cloud("Exec", cloud.entering),
-    Row(
+    *_AGENT_RULES,
+    UNRECORDED_SECRET_RULE,
+    # Rules for requests that would give the requester a cloud role.
+    _derive_cloud_rule("TokenSecret", cloud.evaluate_token_secret),
+    _derive_cloud_rule("Token", cloud.evaluate_token_request),
+    _derive_cloud_rule("Workload", cloud.evaluate_workload),
+    _derive_cloud_rule("CustomWorkload", cloud.evaluate_workload),
+    _derive_cloud_rule("Exec", cloud.evaluate_pod_exec),
+    AgentRule(
         "CloudAnnotations",
-        [Rule("", ["serviceaccounts"], _WRITE)],
-        _SIGNED_ONLY,
-        IS_NEW.then(NEW.has("metadata.annotations"), changed("metadata.annotations")),
-        cloud.annotating,
-        cloud.is_trusted(NEW.at("metadata.name")),
-        account=NEW.at("metadata.name"),
+        [ResourceRule("", ["serviceaccounts"], _WRITE)],
+        _CLOUD_DENIAL,
+        IS_NEW.if_else(
+            NEW.has_field("metadata.annotations"), has_field_changed("metadata.annotations")
+        ),
+        cloud.evaluate_annotation_change,
+        cloud.build_cloud_account_filter(NEW.get_field("metadata.name")),
+        account=NEW.get_field("metadata.name"),
         cloud=True,
     ),
 )

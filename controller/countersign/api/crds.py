@@ -10,35 +10,35 @@ from typing import Any, Final
 
 from countersign.api.names import GROUP, VERSION
 from countersign.api.v1alpha1 import KINDS, Kind
-from countersign.api.v1alpha1.base import SHAPES, rule
-from countersign.kube.cel import literal
+from countersign.api.v1alpha1.base import PATTERN_HINTS, build_validation_rule
+from countersign.kube.cel import quote_string
 
 _CATEGORY: Final = "countersign"
-_DROPPED: Final = frozenset({"title", "$defs", "$ref", "anyOf", "const"})
+_UNSUPPORTED_KEYWORDS: Final = frozenset({"title", "$defs", "$ref", "anyOf", "const"})
 
 Schema = dict[str, Any]
 
-# GitOps tools create a missing CRD, and never delete one: that would delete every signature
-# (docs/gitops.md).
-_LEFT_TO_THE_OPERATOR: Final = {
+# These annotations let GitOps tools create a missing CRD but never delete one, which would delete
+# every Approval (docs/gitops.md).
+_GITOPS_ANNOTATIONS: Final = {
     "argocd.argoproj.io/sync-options": "Prune=false,Delete=false",
     "kustomize.toolkit.fluxcd.io/prune": "disabled",
     "kustomize.toolkit.fluxcd.io/ssa": "IfNotPresent",
 }
 
 
-def manifests() -> list[Schema]:
-    """The CRDs. The chart installs them, and the operator keeps them up to date."""
-    return [_manifest(kind) for kind in KINDS]
+def build_crds() -> list[Schema]:
+    """Return the CRD manifests. The chart installs them, and the operator keeps them up to date."""
+    return [_build_crd(kind) for kind in KINDS]
 
 
-def _manifest(kind: Kind) -> Schema:
+def _build_crd(kind: Kind) -> Schema:
     return {
         "apiVersion": "apiextensions.k8s.io/v1",
         "kind": "CustomResourceDefinition",
         "metadata": {
-            "name": kind.resource,
-            "annotations": dict(_LEFT_TO_THE_OPERATOR),
+            "name": kind.crd_name,
+            "annotations": dict(_GITOPS_ANNOTATIONS),
             "labels": {
                 "app.kubernetes.io/name": "countersign",
                 "app.kubernetes.io/part-of": "countersign",
@@ -55,18 +55,18 @@ def _manifest(kind: Kind) -> Schema:
                 "categories": [_CATEGORY],
             },
             "scope": "Cluster",
-            "versions": [_version(kind)],
+            "versions": [_build_crd_version(kind)],
             "conversion": {"strategy": "None"},
         },
     }
 
 
-def _version(kind: Kind) -> Schema:
+def _build_crd_version(kind: Kind) -> Schema:
     version: Schema = {
         "name": VERSION,
         "served": True,
         "storage": True,
-        "schema": {"openAPIV3Schema": _root(kind)},
+        "schema": {"openAPIV3Schema": _build_root_schema(kind)},
         "subresources": {"status": {}},
         "additionalPrinterColumns": [
             {
@@ -84,10 +84,10 @@ def _version(kind: Kind) -> Schema:
     return version
 
 
-def _root(kind: Kind) -> Schema:
+def _build_root_schema(kind: Kind) -> Schema:
     spec = kind.spec.model_json_schema(by_alias=True)
     models = kind.status.model_json_schema(by_alias=True)
-    status = _structural(models, models.get("$defs", {}))
+    status = _to_structural_schema(models, models.get("$defs", {}))
     if any("default" in field for field in status["properties"].values()):
         status["default"] = {}  # the API server fills a missing status with these defaults
     root: Schema = {
@@ -102,7 +102,7 @@ def _root(kind: Kind) -> Schema:
             },
             "kind": {"type": "string", "maxLength": 64, "description": kind.kind},
             "metadata": {"type": "object"},
-            "spec": _structural(spec, spec.get("$defs", {})) | kind.spec_extra,
+            "spec": _to_structural_schema(spec, spec.get("$defs", {})) | kind.spec_extra,
             "status": status,
         },
     }
@@ -111,56 +111,67 @@ def _root(kind: Kind) -> Schema:
     return root
 
 
-def _structural(schema: Mapping[str, Any], defs: Mapping[str, Schema]) -> Schema:
-    """One level of JSON schema in the API server's dialect: no references, no null."""
-    schema = _resolved(schema, defs)
+def _to_structural_schema(schema: Mapping[str, Any], defs: Mapping[str, Schema]) -> Schema:
+    """Convert a JSON schema to a Kubernetes structural schema, which has no references and no null
+    type.
+    """
+    schema = _resolve_references(schema, defs)
     result: Schema = {}
     shape: list[dict[str, str]] = []
     for key, value in schema.items():
         match key:
             case "properties":
-                result[key] = {name: _structural(each, defs) for name, each in value.items()}
+                result[key] = {
+                    name: _to_structural_schema(each, defs) for name, each in value.items()
+                }
             case "items":
-                result[key] = _structural(value, defs)
+                result[key] = _to_structural_schema(value, defs)
             case "additionalProperties":
                 if value is not False:
-                    result[key] = _structural(value, defs)
+                    result[key] = _to_structural_schema(value, defs)
             case "default":
-                result |= _default(value)
+                result |= _build_schema_default(value)
             case "pattern":
-                shape = [rule(f"self.matches({literal(value)})", SHAPES[value])]
+                shape = [
+                    build_validation_rule(
+                        f"self.matches({quote_string(value)})", PATTERN_HINTS[value]
+                    )
+                ]
             case "description":
                 result[key] = " ".join(str(value).split())
-            case _ if key in _DROPPED:
+            case _ if key in _UNSUPPORTED_KEYWORDS:
                 pass
             case _:
                 result[key] = value
     if "const" in schema:
         result["enum"] = [schema["const"]]
-    if shape:  # in words, since the API server shows people the raw `pattern`
+    # use a CEL rule with a message, since the API server would show users the raw `pattern`
+    if shape:
         result["x-kubernetes-validations"] = [*shape, *result.get("x-kubernetes-validations", [])]
     return result
 
 
-def _resolved(schema: Mapping[str, Any], defs: Mapping[str, Schema]) -> Schema:
-    """References and `X | None` replaced by what they stand for; what stands beside them wins."""
+def _resolve_references(schema: Mapping[str, Any], defs: Mapping[str, Schema]) -> Schema:
+    """Replace `$ref` and `X | None` with the schema that they refer to. Sibling keywords take
+    precedence.
+    """
     if "$ref" in schema:
         target = defs[schema["$ref"].removeprefix("#/$defs/")]
-        return _resolved(target, defs) | {
+        return _resolve_references(target, defs) | {
             key: value for key, value in schema.items() if key != "$ref"
         }
     if "anyOf" in schema:
         (only,) = (option for option in schema["anyOf"] if option.get("type") != "null")
-        return _resolved(only, defs) | {
+        return _resolve_references(only, defs) | {
             key: value for key, value in schema.items() if key != "anyOf"
         }
     return dict(schema)
 
 
-def _default(value: object) -> Schema:
-    """An object defaults to {}: the defaults of its own fields fill it.
+def _build_schema_default(value: object) -> Schema:
+    """Return the `default` keyword for a value, or nothing if the value is empty or absent.
 
-    What is empty or absent needs none.
+    An object defaults to {}, which the API server fills with the defaults of its fields.
     """
     if isinstance(value, Mapping):
         return {"default": {}}

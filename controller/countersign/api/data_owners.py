@@ -1,10 +1,10 @@
-"""Other projects' kinds that hold data.
+"""Third-party kinds that hold data.
 
-When one is deleted, its controller deletes its claims or its contents.
+When such an object is deleted, its controller deletes its PVCs or its contents.
 
-The table leaves out kinds that agents delete every day, and kinds that own scratch data. The
-operator finds other owners by their claims (cache/owners.py). Teams list more kinds in
-their environments.
+The table omits kinds that agents delete routinely, and kinds that own scratch data. The operator
+discovers other owners through their PVCs (cache/owners.py). Teams can list more kinds in their
+environments.
 """
 
 from collections.abc import Mapping
@@ -17,96 +17,100 @@ from countersign.api.types import GroupResource
 @dataclass(frozen=True, slots=True)
 class DataOwner:
     resource: GroupResource
-    words: str
-    """The name of the kind for people."""
+    display_name: str
+    """The human-readable name of the kind."""
     label: str = ""
-    """Claims without ownerReferences have this label. Its value is the object's name."""
+    """The label that identifies the object's PVCs when they have no ownerReferences. Its value is
+    the object's name.
+    """
     namespaced: bool = True
 
 
-def _row(resource: str, words: str, *, label: str = "", namespaced: bool = True) -> DataOwner:
+def _define_data_owner(
+    resource: str, display_name: str, *, label: str = "", namespaced: bool = True
+) -> DataOwner:
     plural, _, group = resource.partition(".")
-    return DataOwner(GroupResource(group, plural), words, label, namespaced)
+    return DataOwner(GroupResource(group, plural), display_name, label, namespaced)
 
 
-_DEPLOYERS: Final = (
-    _row("applications.argoproj.io", "Argo CD Application"),
-    _row("applicationsets.argoproj.io", "Argo CD ApplicationSet"),
-    _row("kustomizations.kustomize.toolkit.fluxcd.io", "Flux Kustomization"),
-    _row("helmreleases.helm.toolkit.fluxcd.io", "Flux HelmRelease"),
+_GITOPS_OWNERS: Final = (
+    _define_data_owner("applications.argoproj.io", "Argo CD Application"),
+    _define_data_owner("applicationsets.argoproj.io", "Argo CD ApplicationSet"),
+    _define_data_owner("kustomizations.kustomize.toolkit.fluxcd.io", "Flux Kustomization"),
+    _define_data_owner("helmreleases.helm.toolkit.fluxcd.io", "Flux HelmRelease"),
 )
-DEPLOYERS: Final = frozenset(row.resource for row in _DEPLOYERS)
-"""Their controllers delete what they deployed or adopted, in any namespace.
+GITOPS_KINDS: Final = frozenset(row.resource for row in _GITOPS_OWNERS)
+"""The controllers of these kinds delete whatever the object deployed or adopted, in any namespace.
 
-No ownerReference shows what that is.
+No ownerReference points from those objects to it.
 """
 
-_ROWS: Final = (
-    *_DEPLOYERS,
+_KNOWN_OWNERS: Final = (
+    *_GITOPS_OWNERS,
     # Databases.
-    _row("clusters.postgresql.cnpg.io", "PostgreSQL cluster"),
-    _row("postgresclusters.postgres-operator.crunchydata.com", "PostgreSQL cluster"),
-    _row("postgresqls.acid.zalan.do", "PostgreSQL cluster", label="cluster-name"),
-    _row("perconapgclusters.pgv2.percona.com", "PostgreSQL cluster"),
-    _row("perconaxtradbclusters.pxc.percona.com", "MySQL cluster"),
-    _row("innodbclusters.mysql.oracle.com", "MySQL cluster"),
-    _row("vitessclusters.planetscale.com", "Vitess cluster"),
-    _row("mariadbs.k8s.mariadb.com", "MariaDB"),
-    _row("tidbclusters.pingcap.com", "TiDB cluster"),
-    _row("clusters.core.pingcap.com", "TiDB cluster"),
-    _row("perconaservermongodbs.psmdb.percona.com", "MongoDB cluster"),
-    _row("mongodbcommunity.mongodbcommunity.mongodb.com", "MongoDB cluster"),
-    _row(
+    _define_data_owner("clusters.postgresql.cnpg.io", "PostgreSQL cluster"),
+    _define_data_owner("postgresclusters.postgres-operator.crunchydata.com", "PostgreSQL cluster"),
+    _define_data_owner("postgresqls.acid.zalan.do", "PostgreSQL cluster", label="cluster-name"),
+    _define_data_owner("perconapgclusters.pgv2.percona.com", "PostgreSQL cluster"),
+    _define_data_owner("perconaxtradbclusters.pxc.percona.com", "MySQL cluster"),
+    _define_data_owner("innodbclusters.mysql.oracle.com", "MySQL cluster"),
+    _define_data_owner("vitessclusters.planetscale.com", "Vitess cluster"),
+    _define_data_owner("mariadbs.k8s.mariadb.com", "MariaDB"),
+    _define_data_owner("tidbclusters.pingcap.com", "TiDB cluster"),
+    _define_data_owner("clusters.core.pingcap.com", "TiDB cluster"),
+    _define_data_owner("perconaservermongodbs.psmdb.percona.com", "MongoDB cluster"),
+    _define_data_owner("mongodbcommunity.mongodbcommunity.mongodb.com", "MongoDB cluster"),
+    _define_data_owner(
         "cassandradatacenters.cassandra.datastax.com",
         "Cassandra datacenter",
         label="cassandra.datastax.com/datacenter",
     ),
-    _row("k8ssandraclusters.k8ssandra.io", "Cassandra cluster"),
-    _row("scyllaclusters.scylla.scylladb.com", "ScyllaDB cluster"),
-    _row(
+    _define_data_owner("k8ssandraclusters.k8ssandra.io", "Cassandra cluster"),
+    _define_data_owner("scyllaclusters.scylla.scylladb.com", "ScyllaDB cluster"),
+    _define_data_owner(
         "clickhouseinstallations.clickhouse.altinity.com",
         "ClickHouse installation",
         label="clickhouse.altinity.com/chi",
     ),
-    _row("elasticsearches.elasticsearch.k8s.elastic.co", "Elasticsearch cluster"),
-    _row("opensearchclusters.opensearch.org", "OpenSearch cluster"),
-    _row("opensearchclusters.opensearch.opster.io", "OpenSearch cluster"),
-    _row("redis.redis.redis.opstreelabs.in", "Redis"),
-    _row("redisclusters.redis.redis.opstreelabs.in", "Redis cluster"),
-    _row("redisreplications.redis.redis.opstreelabs.in", "Redis replication"),
-    _row("redisfailovers.databases.spotahome.com", "Redis failover"),
+    _define_data_owner("elasticsearches.elasticsearch.k8s.elastic.co", "Elasticsearch cluster"),
+    _define_data_owner("opensearchclusters.opensearch.org", "OpenSearch cluster"),
+    _define_data_owner("opensearchclusters.opensearch.opster.io", "OpenSearch cluster"),
+    _define_data_owner("redis.redis.redis.opstreelabs.in", "Redis"),
+    _define_data_owner("redisclusters.redis.redis.opstreelabs.in", "Redis cluster"),
+    _define_data_owner("redisreplications.redis.redis.opstreelabs.in", "Redis replication"),
+    _define_data_owner("redisfailovers.databases.spotahome.com", "Redis failover"),
     # Queues and topics.
-    _row("rabbitmqclusters.rabbitmq.com", "RabbitMQ cluster"),
-    _row("queues.rabbitmq.com", "RabbitMQ queue"),
-    _row("kafkas.kafka.strimzi.io", "Kafka cluster"),
-    _row("kafkanodepools.kafka.strimzi.io", "Kafka node pool"),
-    _row("kafkatopics.kafka.strimzi.io", "Kafka topic"),
+    _define_data_owner("rabbitmqclusters.rabbitmq.com", "RabbitMQ cluster"),
+    _define_data_owner("queues.rabbitmq.com", "RabbitMQ queue"),
+    _define_data_owner("kafkas.kafka.strimzi.io", "Kafka cluster"),
+    _define_data_owner("kafkanodepools.kafka.strimzi.io", "Kafka node pool"),
+    _define_data_owner("kafkatopics.kafka.strimzi.io", "Kafka topic"),
     # Storage.
-    _row("tenants.minio.min.io", "MinIO tenant"),
-    _row("cephclusters.ceph.rook.io", "Ceph cluster"),
-    _row("cephblockpools.ceph.rook.io", "Ceph pool"),
-    _row("cephfilesystems.ceph.rook.io", "Ceph file system"),
-    _row("cephobjectstores.ceph.rook.io", "Ceph object store"),
-    _row("objectbucketclaims.objectbucket.io", "bucket"),
-    _row("volumes.longhorn.io", "Longhorn volume"),
-    # Whole clusters, and what owns namespaces.
-    _row("clusters.cluster.x-k8s.io", "cluster"),
-    _row("clusters.management.cattle.io", "Rancher cluster", namespaced=False),
-    _row("clusters.provisioning.cattle.io", "Rancher cluster"),
-    _row("profiles.kubeflow.org", "Kubeflow profile", namespaced=False),
-    _row("tenants.capsule.clastix.io", "Capsule tenant", namespaced=False),
-    _row("projects.management.cattle.io", "Rancher project"),
+    _define_data_owner("tenants.minio.min.io", "MinIO tenant"),
+    _define_data_owner("cephclusters.ceph.rook.io", "Ceph cluster"),
+    _define_data_owner("cephblockpools.ceph.rook.io", "Ceph pool"),
+    _define_data_owner("cephfilesystems.ceph.rook.io", "Ceph file system"),
+    _define_data_owner("cephobjectstores.ceph.rook.io", "Ceph object store"),
+    _define_data_owner("objectbucketclaims.objectbucket.io", "bucket"),
+    _define_data_owner("volumes.longhorn.io", "Longhorn volume"),
+    # Whole clusters, and kinds that own namespaces.
+    _define_data_owner("clusters.cluster.x-k8s.io", "cluster"),
+    _define_data_owner("clusters.management.cattle.io", "Rancher cluster", namespaced=False),
+    _define_data_owner("clusters.provisioning.cattle.io", "Rancher cluster"),
+    _define_data_owner("profiles.kubeflow.org", "Kubeflow profile", namespaced=False),
+    _define_data_owner("tenants.capsule.clastix.io", "Capsule tenant", namespaced=False),
+    _define_data_owner("projects.management.cattle.io", "Rancher project"),
 )
-DATA_OWNERS: Final[Mapping[GroupResource, DataOwner]] = {row.resource: row for row in _ROWS}
+DATA_OWNERS: Final[Mapping[GroupResource, DataOwner]] = {row.resource: row for row in _KNOWN_OWNERS}
 
 
-def data_of(kind: GroupResource, name: str) -> str:
-    """What goes with an object of one of these kinds, for people."""
-    thing = f"{DATA_OWNERS[kind].words} {name}"
-    return f"all that {thing} has deployed, with its data" if kind in DEPLOYERS else thing
+def describe_owned_data(kind: GroupResource, name: str) -> str:
+    """Return a human-readable description of the data that is deleted with this object."""
+    thing = f"{DATA_OWNERS[kind].display_name} {name}"
+    return f"all that {thing} has deployed, with its data" if kind in GITOPS_KINDS else thing
 
 
-NAMESPACE_FOUNDERS: Final = (
+NAMESPACE_OWNER_KINDS: Final = (
     "capsule.clastix.io/Tenant",
     "core.gardener.cloud/Project",
     "kargo.akuity.io/Project",
@@ -114,16 +118,17 @@ NAMESPACE_FOUNDERS: Final = (
     "operator.tigera.io/APIServer",
     "operator.tigera.io/Installation",
 )
-"""Kinds, as `group/Kind`, whose controllers create namespaces, and delete them with the object.
+"""Kinds, as `group/Kind`, whose controllers create namespaces and delete them together with the
+object.
 
-Teams list more.
+Teams can configure more kinds.
 """
 
 
 @dataclass(frozen=True, slots=True)
-class Observed:
-    """Further owners of data that the operator has found: whole kinds, and single objects of
-    everyday kinds, by UID.
+class ObservedOwners:
+    """Additional data owners that the operator has discovered: entire kinds, and individual objects
+    of common kinds, by UID.
     """
 
     kinds: frozenset[GroupResource] = frozenset()

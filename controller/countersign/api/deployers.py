@@ -1,4 +1,4 @@
-"""The kinds of Flux and Argo CD: who acts for them, and which sources they read.
+"""The Flux and Argo CD kinds: which identity applies their manifests, and which sources they read.
 
 From the API references: fluxcd.io/flux/components, and argo-cd.readthedocs.io (Application
 Specification, Sync Applications with Kubectl).
@@ -8,7 +8,14 @@ from dataclasses import dataclass
 from typing import Final
 
 from countersign.api.types import GroupResource
-from countersign.kube.document import JsonObject, items, mapping, name_of, namespace_of, text
+from countersign.kube.document import (
+    JsonObject,
+    get_list,
+    get_mapping,
+    get_name,
+    get_namespace,
+    get_string,
+)
 
 _SOURCE_GROUP: Final = "source.toolkit.fluxcd.io"
 KUSTOMIZATIONS: Final = GroupResource("kustomize.toolkit.fluxcd.io", "kustomizations")
@@ -31,45 +38,47 @@ SOURCES: Final = {
 }
 """Flux's sources, by the `kind` in a reference."""
 CONSUMERS: Final = (*FLUX, SOURCES["GitRepository"], SOURCES["HelmChart"])
-"""The kinds that read sources."""
-_REFERENCES: Final = (("sourceRef",), ("chartRef",), ("chart", "spec", "sourceRef"))
+"""The Flux kinds that read from a source."""
+_SOURCE_REF_PATHS: Final = (("sourceRef",), ("chartRef",), ("chart", "spec", "sourceRef"))
 
 
 @dataclass(frozen=True, slots=True)
-class Reference:
+class FluxReference:
     kind: GroupResource
     namespace: str
     name: str
 
 
 @dataclass(frozen=True, slots=True)
-class Consumer:
-    """An object of Flux that reads sources."""
+class FluxSourceConsumer:
+    """A Flux object that reads from sources."""
 
-    reference: Reference
-    sources: frozenset[Reference]
+    reference: FluxReference
+    sources: frozenset[FluxReference]
     account: str
     """The ServiceAccount that Flux impersonates in this cluster; "" if there is none."""
 
 
-def parse_consumer(kind: GroupResource, document: JsonObject) -> Consumer:
-    namespace, spec = namespace_of(document), mapping(document, "spec")
-    named = [mapping(spec, *path) for path in _REFERENCES] + [
-        {"kind": "GitRepository", "name": text(each, "repository", "name")}
-        for each in items(spec, "include")
+def parse_flux_consumer(kind: GroupResource, document: JsonObject) -> FluxSourceConsumer:
+    namespace, spec = get_namespace(document), get_mapping(document, "spec")
+    named = [get_mapping(spec, *path) for path in _SOURCE_REF_PATHS] + [
+        {"kind": "GitRepository", "name": get_string(each, "repository", "name")}
+        for each in get_list(spec, "include")
     ]
     sources = frozenset(
-        Reference(source, text(each, "namespace") or namespace, text(each, "name"))
+        FluxReference(source, get_string(each, "namespace") or namespace, get_string(each, "name"))
         for each in named
-        if (source := SOURCES.get(text(each, "kind")))
+        if (source := SOURCES.get(get_string(each, "kind")))
     )
-    account = "" if "kubeConfig" in spec else text(spec, "serviceAccountName")
-    return Consumer(Reference(kind, namespace, name_of(document)), sources, account)
+    account = "" if "kubeConfig" in spec else get_string(spec, "serviceAccountName")
+    return FluxSourceConsumer(FluxReference(kind, namespace, get_name(document)), sources, account)
 
 
-def deploying_from(source: Reference, consumers: list[Consumer]) -> list[Consumer]:
+def find_source_deployers(
+    source: FluxReference, consumers: list[FluxSourceConsumer]
+) -> list[FluxSourceConsumer]:
     """The Kustomizations and HelmReleases that read a source, directly or through other sources."""
-    reached, added = set[Reference](), {source}
+    reached, added = set[FluxReference](), {source}
     while added:
         reached |= added
         added = {each.reference for each in consumers if each.sources & added} - reached

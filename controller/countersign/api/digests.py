@@ -1,15 +1,15 @@
-"""Digests of the parts of an object that a signature binds.
+"""Computes digests of the parts of an object that an approval's signature covers.
 
-Signatures cannot be migrated: never change what this module computes.
+Existing signatures cannot be migrated, so never change what this module computes.
 """
 
 import hashlib
 from typing import Any, Final
 
-from countersign.api.names import GROUP, SIGNED_AS
-from countersign.kube.document import JsonObject, canonical, mapping, text
+from countersign.api.names import GROUP, SIGNED_API_VERSION
+from countersign.kube.document import JsonObject, get_mapping, get_string, render_canonical_json
 
-_SERVER_SET: Final = frozenset(
+_SERVER_SET_METADATA: Final = frozenset(
     {
         "creationTimestamp",
         "deletionGracePeriodSeconds",
@@ -23,17 +23,17 @@ _SERVER_SET: Final = frozenset(
 )
 
 
-def sha256(value: Any) -> str:
+def hash_canonical_json(value: Any) -> str:
     """Lower-case hex digest of a value's canonical JSON."""
-    return hashlib.sha256(canonical(value).encode("ascii")).hexdigest()
+    return hashlib.sha256(render_canonical_json(value).encode("ascii")).hexdigest()
 
 
-def digest_deleted(old: JsonObject, *, generation: bool = False) -> str:
-    """A deletion binds spec, finalizers and ownerReferences.
+def compute_deletion_digest(old: JsonObject, *, generation: bool = False) -> str:
+    """Return the digest for a deletion, which covers spec, finalizers and ownerReferences.
 
-    A cascade that is added later invalidates the approval.
+    So a cascading deletion that is added later invalidates the approval.
     """
-    metadata = mapping(old, "metadata")
+    metadata = get_mapping(old, "metadata")
     bound: dict[str, Any] = {
         "spec": old.get("spec"),
         "finalizers": metadata.get("finalizers"),
@@ -41,31 +41,37 @@ def digest_deleted(old: JsonObject, *, generation: bool = False) -> str:
     }
     if generation:
         bound["generation"] = metadata.get("generation")
-    return f"sha256:{sha256(bound)}"
+    return f"sha256:{hash_canonical_json(bound)}"
 
 
-def digest_written(new: JsonObject, *, generation: bool = False) -> str:
-    """A write binds everything except status, metadata set by the server, and our own labels and
-    annotations.
+def compute_write_digest(new: JsonObject, *, generation: bool = False) -> str:
+    """Return the digest for a create or update. It covers everything except status, server-set
+    metadata, and Countersign's own labels and annotations.
     """
     metadata = {
-        key: value for key, value in mapping(new, "metadata").items() if key not in _SERVER_SET
+        key: value
+        for key, value in get_mapping(new, "metadata").items()
+        if key not in _SERVER_SET_METADATA
     }
     for marks in ("labels", "annotations"):
-        kept = {key: value for key, value in mapping(metadata, marks).items() if not _is_ours(key)}
+        kept = {
+            key: value
+            for key, value in get_mapping(metadata, marks).items()
+            if not _has_countersign_prefix(key)
+        }
         metadata.pop(marks, None)
         if kept:
             metadata[marks] = kept
     bound = {key: value for key, value in new.items() if key not in ("status", "metadata")} | {
         "metadata": metadata
     }
-    if _is_ours(text(new, "apiVersion")):
-        bound["apiVersion"] = SIGNED_AS
+    if _has_countersign_prefix(get_string(new, "apiVersion")):
+        bound["apiVersion"] = SIGNED_API_VERSION
     if generation:
-        bound["generation"] = mapping(new, "metadata").get("generation")
-    return f"sha256:{sha256(bound)}"
+        bound["generation"] = get_mapping(new, "metadata").get("generation")
+    return f"sha256:{hash_canonical_json(bound)}"
 
 
-def _is_ours(key: str) -> bool:
-    """Whether the key of a label or annotation, or an apiVersion, is Countersign's."""
+def _has_countersign_prefix(key: str) -> bool:
+    """Whether a label key, annotation key or apiVersion belongs to Countersign's API group."""
     return key.partition("/")[0] == GROUP

@@ -6,10 +6,12 @@ The core needs them too, since it protects the history from agents (features/und
 from typing import Final
 
 from countersign.api.names import GROUP
-from countersign.kube.document import canonical
+from countersign.kube.document import render_canonical_json
 
 NAME: Final = "countersign-history"
-"""Of the webhook configuration, of the ClusterRole that owns it, and of its binding."""
+"""The name of the history's webhook configuration, of the ClusterRole that owns it, and of that
+role's binding.
+"""
 UNSEEN_GROUPS: Final = frozenset(
     {GROUP, "flowcontrol.apiserver.k8s.io", "internal.apiserver.k8s.io"}
     | {
@@ -26,19 +28,21 @@ UNSEEN_GROUPS: Final = frozenset(
         )
     }
 )
-"""Nothing of these is stored for long, or no webhook sees them, or agents may not write them."""
+"""API groups that the history does not record: their objects are short-lived, or no webhook sees
+them, or agents may not write them.
+"""
 
 
-def store_of(own_namespace: str) -> str:
-    """The namespace of the history. The chart names it in the same way."""
+def get_history_namespace(own_namespace: str) -> str:
+    """The namespace that stores the history. The chart derives the name in the same way."""
     return f"{own_namespace[:55]}-history"
 
 
-def name_of_creation(uid: str, username: str) -> str:
-    """The entry for what an agent created.
+def build_creation_entry_name(uid: str, username: str) -> str:
+    """The name of the entry that records an agent's creation of an object.
 
-    By this name the webhook finds out whether an object is the agent's own.
+    The webhook looks up this name to learn whether the agent created the object.
     """
-    from hashlib import sha256  # noqa: PLC0415  # the plugin starts faster without it
+    from hashlib import sha256  # noqa: PLC0415  # Imported lazily for a fast start
 
-    return f"change-{sha256(canonical([uid, username]).encode()).hexdigest()[:12]}"
+    return f"change-{sha256(render_canonical_json([uid, username]).encode()).hexdigest()[:12]}"

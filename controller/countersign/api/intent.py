@@ -1,6 +1,7 @@
-"""What a request for a cloud's token says that it will do.
+"""The declared intent of a cloud token request: the plan or command that the token is for.
 
-It tells one act from another, and never saves a signature (invariant 5).
+The intent distinguishes one act from another, but never removes the need for approval (invariant
+5).
 """
 
 import json
@@ -13,38 +14,42 @@ from typing import Final
 from countersign.api.names import GROUP
 
 ANNOTATION_INTENT: Final = f"{GROUP}/intent"
-"""On a TokenRequest."""
-LISTED: Final = ("destroy", "replace", "forget", "invoke", "change")
-ACTIONS: Final = (*LISTED, "create")
-"""The gravest first. What a plan creates is only counted."""
-MOST_LISTED: Final = 100
-LONGEST: Final = 480
-"""Characters of an address or a command in a statement, where JSON's escapes count."""
-SCOPE: Final = ("workspace", "backend", "lineage", "folder", "settings", "plan files")
-"""What tells staging from production, in the order in which reviewers read it."""
+"""The annotation on a TokenRequest that holds the intent."""
+LISTED_ACTIONS: Final = ("destroy", "replace", "forget", "invoke", "change")
+ACTIONS: Final = (*LISTED_ACTIONS, "create")
+"""Plan actions, most severe first. Resources that a plan creates are counted but not listed."""
+MAX_LISTED_ACTIONS: Final = 100
+MAX_LINE_LENGTH: Final = 480
+"""The maximum length of a resource address or command in a signed statement, including JSON
+escapes.
+"""
+SCOPE_KEYS: Final = ("workspace", "backend", "lineage", "folder", "settings", "plan files")
+"""The keys that distinguish staging from production, in the order in which reviewers see them."""
 
 
 @dataclass(frozen=True, slots=True)
-class Plan:
+class TerraformPlanSummary:
     counts: Mapping[str, int]
     listed: tuple[tuple[str, str], ...]
-    """The first actions, with their addresses."""
+    """The most severe actions, each with its resource address."""
     digest: str
-    """Of the whole list."""
+    """The digest of the complete list of actions."""
 
     @property
-    def unlisted(self) -> Counter[str]:
-        return Counter({action: self.counts.get(action, 0) for action in LISTED}) - Counter(
+    def unlisted_counts(self) -> Counter[str]:
+        return Counter({action: self.counts.get(action, 0) for action in LISTED_ACTIONS}) - Counter(
             action for action, _ in self.listed
         )
 
 
 @dataclass(frozen=True, slots=True)
 class Intent:
-    plan: Plan | None = None
+    plan: TerraformPlanSummary | None = None
     command: str = ""
     scope: Mapping[str, str] = field(default_factory=dict)
-    """Where it acts, by the keys of SCOPE. Older plugins send none."""
+    """Where the plan or command applies, keyed by SCOPE_KEYS. Older kubectl plugins do not send
+    this.
+    """
 
     @property
     def annotation(self) -> str:
@@ -53,14 +58,17 @@ class Intent:
 
 
 def parse_intent(annotation: str) -> Intent | None:
-    """None if it is malformed, or if a plan does not list the gravest of what it counts."""
+    """Parse the intent annotation. Return None if it is malformed, or if a plan does not list its
+    most severe actions.
+    """
     try:
         document = json.loads(annotation) if annotation else {"command": ""}
     except (ValueError, RecursionError):
         return None
     scope = document.get("scope", {}) if isinstance(document, dict) else None
     if not isinstance(scope, dict) or not all(
-        key in SCOPE and isinstance(value, str) and is_line(value) for key, value in scope.items()
+        key in SCOPE_KEYS and isinstance(value, str) and is_short_printable_line(value)
+        for key, value in scope.items()
     ):
         return None
     match document:
@@ -71,27 +79,31 @@ def parse_intent(annotation: str) -> Intent | None:
             ):
                 return None
             gravest = [
-                action for action in LISTED for _ in range(min(counts.get(action, 0), MOST_LISTED))
-            ][:MOST_LISTED]
-            is_listed = len(listed) == len(gravest) and all(map(_is_entry, listed, gravest))
+                action
+                for action in LISTED_ACTIONS
+                for _ in range(min(counts.get(action, 0), MAX_LISTED_ACTIONS))
+            ][:MAX_LISTED_ACTIONS]
+            is_listed = len(listed) == len(gravest) and all(
+                map(_is_valid_plan_entry, listed, gravest)
+            )
             return (
-                Intent(Plan(counts, tuple(map(tuple, listed)), digest), scope=scope)
+                Intent(TerraformPlanSummary(counts, tuple(map(tuple, listed)), digest), scope=scope)
                 if is_listed and re.fullmatch("[0-9a-f]{64}", digest)
                 else None
             )
-        case {"command": str(command)} if is_line(command):
+        case {"command": str(command)} if is_short_printable_line(command):
             return Intent(command=command, scope=scope)
         case _:
             return None
 
 
-def _is_entry(entry: object, action: str) -> bool:
+def _is_valid_plan_entry(entry: object, action: str) -> bool:
     match entry:
-        case [said, str(address)]:
-            return said == action and is_line(address)
+        case [entry_action, str(address)]:
+            return entry_action == action and is_short_printable_line(address)
         case _:
             return False
 
 
-def is_line(words: str) -> bool:
-    return words.isprintable() and len(json.dumps(words)) <= LONGEST
+def is_short_printable_line(value: str) -> bool:
+    return value.isprintable() and len(json.dumps(value)) <= MAX_LINE_LENGTH

@@ -8,31 +8,33 @@ GROUP: Final = "kube-countersign.dev"
 VERSION: Final = "v1alpha1"
 API_VERSION: Final = f"{GROUP}/{VERSION}"
 API_ROOT: Final = f"/apis/{API_VERSION}"
-SIGNED_AS: Final = f"{GROUP}/v1alpha1"
+SIGNED_API_VERSION: Final = f"{GROUP}/v1alpha1"
 """Part of every signed text. It never changes."""
 
 RBAC: Final = "rbac.authorization.k8s.io"
 
-MOST_AT_ONCE: Final = 100
-"""The most change requests that one signature may cover.
+MAX_REQUESTS_PER_SIGNATURE: Final = 100
+"""The maximum number of change requests that one signature may cover.
 
-A person can still read so many names, and each Approval has room for the lines.
+A person can still read that many names, and the lines fit into each Approval.
 """
 
 LABEL_AGENT: Final = f"{GROUP}/agent"
 LABEL_PROTECTED: Final = f"{GROUP}/protected"
 LABEL_ACCOUNTS: Final = f"{GROUP}/accounts"
 ALL_AGENTS: Final = "agents"
-"""The label's value on a namespace in which each account is an agent.
+"""The value of the accounts label on a namespace in which every ServiceAccount is an agent.
 
 `add agent` creates such a namespace.
 """
 LABEL_PERSON: Final = f"{GROUP}/made-by"
-"""On objects that a person has created in namespaces where people are held back too."""
+"""The label on objects that a person created in a namespace where people also need approval."""
 
 ANNOTATION_CREATED_BY: Final = f"{GROUP}/created-by"
-"""An agent's username; or a person's, after PERSON. Both may have the same."""
-PERSON: Final = "person:"
+"""Holds an agent's username, or PERSON_PREFIX and a person's username. The prefix is needed because
+both may have the same username.
+"""
+PERSON_PREFIX: Final = "person:"
 
 ANNOTATION_ENVIRONMENTS: Final = f"{GROUP}/environments"
 ANNOTATION_LOG: Final = f"{GROUP}/log"
@@ -43,76 +45,85 @@ ANNOTATION_REPLICAS: Final = f"{GROUP}/replicas"
 ANNOTATION_SPONSORS: Final = f"{GROUP}/sponsors"
 ANNOTATION_WITHDRAWN: Final = f"{GROUP}/withdrawn-by"
 ANNOTATION_MEANWHILE: Final = f"{GROUP}/meanwhile"
-"""On a ChangeRequest (docs/rules.md, Who may write what). Lists have one item a line."""
-OUTDATED: Final = "TargetChanged"
-"""The reason in the conditions of a request whose target is no longer what somebody asked about."""
+"""Annotations on a ChangeRequest (docs/rules.md, Who may write what). Lists have one item per line.
+"""
+REASON_TARGET_CHANGED: Final = "TargetChanged"
+"""The condition reason of a change request whose target has changed since the request was opened.
+"""
 
 LABEL_KEPT: Final = f"{GROUP}/kept"
-"""On the volumes of an approved deletion, and on its record.
+"""The label on the retained volumes of an approved deletion, and on its retention record.
 
-The annotation of this name on a volume says whose it was (api/retained_volumes.py).
+On a volume, the annotation with the same name identifies the PVC that it belonged to
+(api/retained_volumes.py).
 """
 ANNOTATION_KEPT: Final = LABEL_KEPT
 ANNOTATION_UNDO: Final = f"{GROUP}/undo"
 ANNOTATION_UNDONE: Final = f"{GROUP}/undone"
 ANNOTATION_DISCARD: Final = f"{GROUP}/discard"
-"""On a record. With these, people ask the operator to bring the data back, or to delete it now."""
+"""Annotations on a retention record, with which people ask the operator to restore the data or to
+delete it now.
+"""
 
 ANNOTATION_REVOKED: Final = f"{GROUP}/revoked"
-"""On a record: people have undone something that its signatures cover.
+"""Set on a retention record once people have undone a deletion that its approvals cover.
 
-The operator then ends them, by the condition UNDONE of the change request.
+The operator then revokes those approvals by setting the UNDONE condition on the change request.
 """
 UNDONE: Final = "Undone"
 ANNOTATION_UNUSED: Final = f"{GROUP}/unused"
-"""On the record of a namespace: its signatures have ended, and the namespace and its claims were
-still there.
+"""Set on a namespace's retention record if its approvals ended while the namespace and its PVCs
+still existed.
 """
-OWN_WORK: Final = "own-work-"
-"""Begins the name of a record that nobody has signed for. The UID of its claim follows."""
+OWN_WORK_PREFIX: Final = "own-work-"
+"""The name prefix of a retention record for own work, which nobody approved. The PVC's UID follows
+it.
+"""
 
 LABEL_HISTORY: Final = f"{GROUP}/history"
-"""On each kept change (features/undo/history/entry.py)."""
+"""The label on each history entry (features/undo/history/entry.py)."""
 
 EXTRA_QUESTION: Final = f"{GROUP}/question"
-"""In the extra fields of our own access reviews.
+"""A key in the `extra` field of Countersign's own SubjectAccessReviews.
 
-It shows that the operator only asks, and that no agent tries the access.
+It shows that the operator is only checking a permission, and that no agent is attempting the
+access.
 """
 
 DEFAULT_ENVIRONMENT: Final = "default"
 
 HOME: Final = "https://github.com/ORGANISATION/countersign"
-"""A release puts in who publishes it."""
+"""The release process replaces ORGANISATION with the publisher's name."""
 MANUAL: Final = "docs/" if "/ORGAN" in HOME else f"{HOME}/blob/HEAD/docs/"
-"""Where people read the manual: on the web, or in their checkout if nobody has published this
-tree.
+"""The location of the documentation: a URL, or a path in the checkout if this tree has not been
+published.
 """
 
-LOGIN: Final = "serviceaccounts/login"
+CLOUD_LOGIN_RESOURCE: Final = "serviceaccounts/login"
 """The target's resource in a change request for tokens of a cloud account."""
 
-DOOR: Final = "/rules"
-"""The webhook's path for requests that meet a row of agent_rules/table.py."""
-UNANSWERED: Final = "/nothing-was-changed/countersign-does-not-answer/tell-a-human"
-"""Ends the paths for reviews.
+AGENT_RULES_PATH: Final = "/rules"
+"""The webhook's URL path for requests that match an agent rule (agent_rules/table.py)."""
+OUTAGE_HINT_PATH: Final = "/nothing-was-changed/countersign-does-not-answer/tell-a-human"
+"""The suffix of the webhook's admission URL paths.
 
-If the webhook does not answer, the API server shows the path to the agent.
+If the webhook does not respond, the API server shows the URL to the agent, so the path serves as a
+message.
 """
 ANNOTATION_ANSWERS: Final = f"{GROUP}/answers"
-"""On the webhook's pods: the paths that they answer besides /validate.
+"""An annotation on the webhook's pods that lists the URL paths that they serve besides /validate.
 
 The operator waits until all pods have it.
 """
 
 HEARTBEAT: Final = "heartbeat"
-"""The entry and the path of the webhook that the operator uses to check whether the API server can
-reach it.
+"""The name and URL path of the webhook entry with which the operator checks that the API server can
+reach the webhook.
 """
-HEARD: Final = "countersign: the webhook answers"
-"""Its answer, as a warning."""
+HEARTBEAT_RESPONSE: Final = "countersign: the webhook answers"
+"""The admission warning that the webhook returns for a heartbeat request."""
 
 
-def cluster_name(uid: str) -> str:
+def derive_cluster_name(uid: str) -> str:
     """The default name of a cluster, derived from the UID of its namespace kube-system."""
     return f"cluster-{uid[:8]}"

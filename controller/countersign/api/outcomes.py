@@ -1,6 +1,6 @@
-"""The verdicts of reviewers, and what the status of a change request can say.
+"""Enums for reviewers' verdicts and for the status of a change request.
 
-They are not in `types`, since `kubectl countersign` would need 50 ms to load that.
+They are not in `types`, since importing that module would cost `kubectl countersign` 50 ms.
 """
 
 from enum import StrEnum
@@ -20,7 +20,7 @@ class Outcome(StrEnum):
     EXPIRED = "Expired"
 
 
-class Use(StrEnum):
+class UsageState(StrEnum):
     """Whether the target of a deletion is in use. The most significant comes first."""
 
     MOUNTED = "Mounted"

@@ -1,17 +1,17 @@
-"""Kinds from which controllers create pods, or whose controllers act as an account that the object
-names; and what a pod may have.
+"""Kinds whose controllers create pods, or act as a ServiceAccount that the object names. Also lists
+the Linux capabilities that are safe for a pod.
 """
 
 from typing import Final
 
 from countersign.api.types import GroupResource
 
-BUILT_IN: Final = {
+BUILT_IN_POD_KINDS: Final = {
     "": ("pods", "podtemplates", "replicationcontrollers"),
     "apps": ("daemonsets", "deployments", "replicasets", "statefulsets"),
     "batch": ("cronjobs", "jobs"),
 }
-OF_OTHERS: Final = {
+THIRD_PARTY_POD_KINDS: Final = {
     "argoproj.io": ("cronworkflows", "rollouts", "workflows"),
     "helm.toolkit.fluxcd.io": ("helmreleases",),
     "keda.sh": ("scaledjobs",),
@@ -21,10 +21,10 @@ OF_OTHERS: Final = {
     "tekton.dev": ("pipelineruns", "taskruns"),
 }
 REVISIONS: Final = GroupResource("apps", "controllerrevisions")
-RUNS: Final = (
+POD_CREATING_KINDS: Final = (
     *(
         GroupResource(group, kind)
-        for table in (BUILT_IN, OF_OTHERS)
+        for table in (BUILT_IN_POD_KINDS, THIRD_PARTY_POD_KINDS)
         for group, kinds in table.items()
         for kind in kinds
     ),
@@ -53,7 +53,7 @@ HARMLESS_CAPABILITIES: Final = frozenset(
         "SYS_RESOURCE",
     ]
 )
-"""Give a container no further power over its node: those of Pod Security's level `baseline`
-(k8s.io/pod-security-admission policy/check_capabilities_baseline.go), and those that `kubectl
-debug`, service meshes and databases usually add.
+"""Capabilities that give a container no extra privileges on its node: those of the Pod Security
+level `baseline` (k8s.io/pod-security-admission policy/check_capabilities_baseline.go), and those
+that `kubectl debug`, service meshes and databases usually add.
 """

@@ -1,7 +1,7 @@
-"""The table of guarded kinds. All other code derives from it.
+"""The table of protected kinds, from which all other code derives its lists.
 
-To guard another kind, add a row, and give the chart's roles rights on it. tests/chart/test_rbac.py
-names the missing ones.
+To protect another kind, add an entry, and grant the chart's roles permissions on it.
+tests/chart/test_rbac.py reports missing permissions.
 """
 
 from collections.abc import Mapping
@@ -13,8 +13,8 @@ from countersign.api.names import GROUP
 from countersign.api.types import GroupResource, Losses, Target
 
 NAMESPACES: Final = GroupResource("", "namespaces")
-CLAIMS: Final = GroupResource("", "persistentvolumeclaims")
-DEFINITIONS: Final = GroupResource("apiextensions.k8s.io", "customresourcedefinitions")
+PVCS: Final = GroupResource("", "persistentvolumeclaims")
+CRDS: Final = GroupResource("apiextensions.k8s.io", "customresourcedefinitions")
 STATEFUL_SETS: Final = GroupResource("apps", "statefulsets")
 SECRETS: Final = GroupResource("", "secrets")
 SERVICES: Final = GroupResource("", "services")
@@ -25,121 +25,133 @@ AUTOSCALERS: Final = (
 IDENTITIES: Final = GroupResource(GROUP, "agentidentities")
 REVIEWERS: Final = GroupResource(GROUP, "reviewers")
 ENVIRONMENTS: Final = GroupResource(GROUP, "protectedenvironments")
-_NOTHING: Final = Losses()
+_NO_LOSSES: Final = Losses()
 
 
 @dataclass(frozen=True, slots=True)
-class GuardedKind:
+class ProtectedKind:
     resource: GroupResource
-    words: str
-    """The name of the kind for people."""
-    signed: str = ""
-    """The kind in the names of change requests; the plural by default.
+    display_name: str
+    """The human-readable name of the kind."""
+    name_in_request: str = ""
+    """How the kind appears in the names of change requests. Defaults to the plural.
 
-    Never change it, since replicas find requests by name.
+    Never change it, since webhook replicas find change requests by name.
     """
     namespaced: bool = False
-    losses: Losses | None = _NOTHING
-    """The data that is lost for good with one object. None: count the claims that go with it."""
-    namespace_in: tuple[str, ...] = ()
-    """For a cluster-scoped kind: the field that names the object's namespace.
+    losses: Losses | None = _NO_LOSSES
+    """The data that is permanently lost with one object. None means that the PVCs deleted with it
+    must be counted.
+    """
+    namespace_field_path: tuple[str, ...] = ()
+    """For a cluster-scoped kind, the path of the field that names the object's namespace.
 
-    The environments of that namespace hold it, and `default`.
+    That namespace's environments and the `default` environment protect the object.
     """
     runs: bool = False
-    """Whether the object runs something or makes it reachable, so people can create it again.
+    """Whether the object runs or exposes a workload, and so can be recreated.
 
-    Environments that only protect data do not hold it. Machines never need signatures for it, since
-    controllers replace such objects all day. Agents may add owners to new ones, and remove
-    finalizers.
+    Environments that only protect data do not protect it. Machines never need approval for it,
+    since controllers replace such objects all the time. Agents may set owners on new objects, and
+    remove finalizers.
     """
 
 
-def _running(resource: str, words: str) -> GuardedKind:
+def _define_running_kind(resource: str, display_name: str) -> ProtectedKind:
     plural, _, group = resource.partition(".")
-    return GuardedKind(GroupResource(group, plural), words, namespaced=True, losses=None, runs=True)
+    return ProtectedKind(
+        GroupResource(group, plural), display_name, namespaced=True, losses=None, runs=True
+    )
 
 
-def _shared(resource: str, words: str) -> GuardedKind:
-    return replace(_running(resource, words), namespaced=False)
+def _define_cluster_scoped_kind(resource: str, display_name: str) -> ProtectedKind:
+    return replace(_define_running_kind(resource, display_name), namespaced=False)
 
 
 DELETIONS: Final = (
-    GuardedKind(NAMESPACES, "namespace", signed="namespace", losses=None),
-    GuardedKind(
-        CLAIMS,
+    ProtectedKind(NAMESPACES, "namespace", name_in_request="namespace", losses=None),
+    ProtectedKind(
+        PVCS,
         "claim",
-        signed="persistentvolumeclaim",
+        name_in_request="persistentvolumeclaim",
         namespaced=True,
         losses=Losses(volumes=1),
     ),
-    GuardedKind(
+    ProtectedKind(
         GroupResource("", "persistentvolumes"),
         "volume",
-        signed="persistentvolume",
+        name_in_request="persistentvolume",
         losses=Losses(volumes=1),
-        namespace_in=("spec", "claimRef", "namespace"),
+        namespace_field_path=("spec", "claimRef", "namespace"),
     ),
-    GuardedKind(DEFINITIONS, "custom resource definition", signed="customresourcedefinition"),
-    _running("deployments.apps", "Deployment"),
-    _running("statefulsets.apps", "StatefulSet"),
-    _running("daemonsets.apps", "DaemonSet"),
-    _running("cronjobs.batch", "CronJob"),
-    _running("services", "Service"),
-    _running("ingresses.networking.k8s.io", "Ingress"),
-    _running("gateways.gateway.networking.k8s.io", "Gateway"),
+    ProtectedKind(CRDS, "custom resource definition", name_in_request="customresourcedefinition"),
+    _define_running_kind("deployments.apps", "Deployment"),
+    _define_running_kind("statefulsets.apps", "StatefulSet"),
+    _define_running_kind("daemonsets.apps", "DaemonSet"),
+    _define_running_kind("cronjobs.batch", "CronJob"),
+    _define_running_kind("services", "Service"),
+    _define_running_kind("ingresses.networking.k8s.io", "Ingress"),
+    _define_running_kind("gateways.gateway.networking.k8s.io", "Gateway"),
     *(
-        _running(f"{each.lower()}s.gateway.networking.k8s.io", each)
+        _define_running_kind(f"{each.lower()}s.gateway.networking.k8s.io", each)
         for each in ("HTTPRoute", "GRPCRoute", "TLSRoute", "TCPRoute", "UDPRoute")
     ),
-    _shared("nodes", "Node"),
-    _shared("deviceclasses.resource.k8s.io", "DeviceClass"),
-    _shared("ingressclasses.networking.k8s.io", "IngressClass"),
-    _shared("priorityclasses.scheduling.k8s.io", "PriorityClass"),
-    _shared("runtimeclasses.node.k8s.io", "RuntimeClass"),
-    _shared("storageclasses.storage.k8s.io", "StorageClass"),
-    _shared("volumeattributesclasses.storage.k8s.io", "VolumeAttributesClass"),
+    _define_cluster_scoped_kind("nodes", "Node"),
+    _define_cluster_scoped_kind("deviceclasses.resource.k8s.io", "DeviceClass"),
+    _define_cluster_scoped_kind("ingressclasses.networking.k8s.io", "IngressClass"),
+    _define_cluster_scoped_kind("priorityclasses.scheduling.k8s.io", "PriorityClass"),
+    _define_cluster_scoped_kind("runtimeclasses.node.k8s.io", "RuntimeClass"),
+    _define_cluster_scoped_kind("storageclasses.storage.k8s.io", "StorageClass"),
+    _define_cluster_scoped_kind("volumeattributesclasses.storage.k8s.io", "VolumeAttributesClass"),
 )
-"""Deletions of these kinds are guarded. Environments list more."""
+"""Deleting an object of these kinds can require approval. Environments can list more kinds."""
 
-_OF_OTHERS: Final = tuple(
-    GuardedKind(row.resource, row.words, namespaced=row.namespaced, losses=None)
+_THIRD_PARTY_KINDS: Final = tuple(
+    ProtectedKind(row.resource, row.display_name, namespaced=row.namespaced, losses=None)
     for row in DATA_OWNERS.values()
 )
 
-_OURS: Final = (
-    GuardedKind(IDENTITIES, "agent identity", signed="agentidentity"),
-    GuardedKind(REVIEWERS, "reviewer", signed="reviewer"),
-    GuardedKind(ENVIRONMENTS, "environment", signed="protectedenvironment"),
+_CONFIG_KINDS: Final = (
+    ProtectedKind(IDENTITIES, "agent identity", name_in_request="agentidentity"),
+    ProtectedKind(REVIEWERS, "reviewer", name_in_request="reviewer"),
+    ProtectedKind(ENVIRONMENTS, "environment", name_in_request="protectedenvironment"),
 )
-"""Our settings. Changes that remove protection are guarded (decision/config_changes.py)."""
+"""Countersign's configuration kinds. Changes that weaken protection require approval
+(decision/config_changes.py).
+"""
 
-KINDS: Final[Mapping[GroupResource, GuardedKind]] = {
-    row.resource: row for row in (*DELETIONS, *_OF_OTHERS, *_OURS)
+KINDS: Final[Mapping[GroupResource, ProtectedKind]] = {
+    row.resource: row for row in (*DELETIONS, *_THIRD_PARTY_KINDS, *_CONFIG_KINDS)
 }
-BUILT_IN: Final = frozenset(row.resource for row in (*DELETIONS, *_OF_OTHERS) if not row.runs)
+DATA_KINDS: Final = frozenset(
+    row.resource for row in (*DELETIONS, *_THIRD_PARTY_KINDS) if not row.runs
+)
 """Kinds that hold or own data."""
 
-RUNNING: Final = frozenset(row.resource for row in DELETIONS if row.runs and row.namespaced)
-SHARED: Final = frozenset(row.resource for row in DELETIONS if row.runs and not row.namespaced)
-"""Nodes and classes: workloads of every environment may depend on them.
+RUNNING_KINDS: Final = frozenset(row.resource for row in DELETIONS if row.runs and row.namespaced)
+SHARED_INFRASTRUCTURE_KINDS: Final = frozenset(
+    row.resource for row in DELETIONS if row.runs and not row.namespaced
+)
+"""Nodes and classes such as StorageClass, on which workloads of every environment may depend.
 
-Only agents need signatures to delete them.
+Only agents need approval to delete them.
 """
 
-NOTED: Final = frozenset(kind for kind in BUILT_IN | RUNNING if KINDS[kind].namespaced)
-"""Kinds on which the API server checks the note about the creator (policies/makers.py).
+CREATOR_TRACKED_KINDS: Final = frozenset(
+    kind for kind in DATA_KINDS | RUNNING_KINDS if KINDS[kind].namespaced
+)
+"""Kinds on which the API server validates the created-by annotation (policies/metadata.py).
 
-On other kinds, anybody may write this note.
+On other kinds, anybody can write this annotation.
 """
 
-SCALED: Final = (GroupResource("apps", "deployments"), STATEFUL_SETS)
-"""Kinds for which scaling to zero needs the same signatures as a deletion."""
+SCALABLE_KINDS: Final = (GroupResource("apps", "deployments"), STATEFUL_SETS)
+"""Kinds for which scaling to zero needs the same approvals as a deletion."""
 
-SETTINGS: Final = frozenset(row.resource for row in _OURS)
+CONFIG_KINDS: Final = frozenset(row.resource for row in _CONFIG_KINDS)
 
 
-def fixed_losses(target: Target) -> Losses | None:
+def get_static_losses(target: Target) -> Losses | None:
     """The losses of a deletion that are known without counting; None when they must be counted."""
     row = KINDS.get(target.kind)
     return row.losses if row else None

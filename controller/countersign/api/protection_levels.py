@@ -1,6 +1,6 @@
-"""The label `protected` on namespaces.
+"""Computes the `protected` label of namespaces.
 
-With it, the API server selects the namespaces where people or machines need signatures too.
+The API server uses it to select the namespaces in which people or machines also need approval.
 """
 
 from collections.abc import Collection, Iterable, Mapping
@@ -9,36 +9,43 @@ from typing import Final
 from countersign.api.types import Mode, Namespace, ProtectedEnvironment, ProtectFrom
 
 _AGENTS, _PEOPLE, _EVERYONE = ProtectFrom
-_VALUES: Final[Mapping[tuple[ProtectFrom, ProtectFrom], str]] = {
+_LABEL_VALUES: Final[Mapping[tuple[ProtectFrom, ProtectFrom], str]] = {
     (_PEOPLE, _PEOPLE): "People",
     (_EVERYONE, _EVERYONE): "Everyone",
     (_AGENTS, _PEOPLE): "People-on-trial",
     (_AGENTS, _EVERYONE): "Everyone-on-trial",
     (_PEOPLE, _EVERYONE): "People-and-Everyone-on-trial",
 }
-"""The label's value for two levels: the strictest of the environments in Enforce mode, and the
-strictest of all environments.
+"""The label value for each pair of `protectFrom` levels: the strictest among the environments in
+Enforce mode, and the strictest among all environments.
 """
 
 
-def level_of(namespace: Namespace, environments: Iterable[ProtectedEnvironment]) -> str | None:
-    """The label's value.
+def compute_protected_label(
+    namespace: Namespace, environments: Iterable[ProtectedEnvironment]
+) -> str | None:
+    """Return the value of the namespace's `protected` label.
 
-    None if only agents are held back there, since the guards find agents by their names.
+    Return None if only agents need approval there, since the admission policies and webhooks match
+    agents by name.
     """
     covering = [
         each
         for each in environments
-        if each.protect_from is not _AGENTS and each.covers(namespace.meta.name, namespace.labels)
+        if each.protect_from is not _AGENTS
+        and each.covers_namespace(namespace.meta.name, namespace.labels)
     ]
-    if not covering:  # the usual case, and each round asks about each namespace
+    if not covering:  # fast path for the usual case, since each reconcile checks every namespace
         return None
-    return _VALUES.get(
-        (_strictest(each for each in covering if each.mode is Mode.ENFORCE), _strictest(covering))
+    return _LABEL_VALUES.get(
+        (
+            _find_strictest_level(each for each in covering if each.mode is Mode.ENFORCE),
+            _find_strictest_level(covering),
+        )
     )
 
 
-def _strictest(environments: Iterable[ProtectedEnvironment]) -> ProtectFrom:
+def _find_strictest_level(environments: Iterable[ProtectedEnvironment]) -> ProtectFrom:
     return max(
         (each.protect_from for each in environments),
         key=lambda level: level.strictness,
@@ -46,15 +53,19 @@ def _strictest(environments: Iterable[ProtectedEnvironment]) -> ProtectFrom:
     )
 
 
-def enforced(levels: Collection[ProtectFrom]) -> list[str]:
-    """The values of namespaces where an environment of one of these levels enforces."""
-    return [value for (strict, _), value in _VALUES.items() if strict in levels]
+def list_enforced_label_values(levels: Collection[ProtectFrom]) -> list[str]:
+    """Return the label values of namespaces in which an environment with one of these levels is in
+    Enforce mode.
+    """
+    return [value for (strict, _), value in _LABEL_VALUES.items() if strict in levels]
 
 
-def on_trial(levels: Collection[ProtectFrom]) -> list[str]:
-    """The values of namespaces where environments of these levels only record."""
+def list_audit_label_values(levels: Collection[ProtectFrom]) -> list[str]:
+    """Return the label values of namespaces in which environments with these levels are only in
+    Audit mode.
+    """
     return [
         value
-        for (strict, whole), value in _VALUES.items()
+        for (strict, whole), value in _LABEL_VALUES.items()
         if whole in levels and strict not in levels
     ]

@@ -1,4 +1,4 @@
-"""Sizes as Kubernetes writes them."""
+"""Parses Kubernetes resource quantities, such as `10Gi`."""
 
 import re
 from typing import Final
@@ -10,7 +10,7 @@ _UNITS: Final = {
 }
 
 
-def bytes_in(quantity: str) -> float:
+def parse_quantity_bytes(quantity: str) -> float:
     """The size in bytes; 0 for a text that is no quantity
     (https://kubernetes.io/docs/reference/kubernetes-api/common-definitions/quantity/).
     """

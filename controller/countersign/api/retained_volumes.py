@@ -1,6 +1,7 @@
-"""The marks on the volumes of an approved deletion, and its record.
+"""The annotation on the retained volumes of an approved deletion, and the deletion's retention
+record.
 
-With them, people can undo the deletion (docs/rules.md, What is kept).
+`undo` needs both to restore the data (docs/rules.md, What is kept).
 """
 
 from collections.abc import Mapping
@@ -16,55 +17,61 @@ from countersign.api.names import (
     ANNOTATION_UNDONE,
     ANNOTATION_UNUSED,
     LABEL_KEPT,
-    OWN_WORK,
+    OWN_WORK_PREFIX,
 )
 from countersign.api.types import Target
 from countersign.kube.document import (
     Json,
     JsonObject,
-    canonical,
-    items,
-    mapping,
-    name_of,
-    parse,
-    strings,
-    text,
-    uid_of,
+    get_list,
+    get_mapping,
+    get_name,
+    get_string,
+    get_string_map,
+    get_uid,
+    parse_json,
+    render_canonical_json,
 )
 from countersign.kube.times import parse_time, render_time
 
 RETAIN: Final = "Retain"
-INVENTORY: Final = "inventory"
-"""The member of a record with what the operator saw (features/undo/history/inventory.py)."""
-LOST: Final = "lost"
-"""The member with a JSON list of what the history lacks. It is added after the deletion."""
-OBJECTS: Final = "objects.json.gz"
-"""The member of a record with its claims: a JSON list of manifests.
+INVENTORY_KEY: Final = "inventory"
+"""The key in the record's ConfigMap that lists the objects that the operator saw
+(features/undo/history/inventory.py).
+"""
+LOST_KEY: Final = "lost"
+"""The ConfigMap key with a JSON list of the objects that are missing from the history. It is added
+after the deletion.
+"""
+OBJECTS_KEY: Final = "objects.json.gz"
+"""The ConfigMap key with the PVCs, as a JSON list of manifests.
 
-Earlier versions put other kinds there, too.
+Earlier versions also stored other kinds there.
 """
 
 
 @dataclass(frozen=True, slots=True)
-class KeptMark:
-    """The mark on a kept volume."""
+class RetentionAnnotation:
+    """The content of the annotation on a retained volume."""
 
     namespace: str
     claim: str
     uid: str
-    """Of the claim."""
+    """The UID of the PVC."""
     policy: str
     """The reclaim policy that the volume had before."""
     record: str
-    """The name of the record that keeps it."""
+    """The name of the retention record that retains the volume."""
     until: datetime
-    maker: str = ""
-    """Who made the claim, if it may be own work. That stays known when its StatefulSet is gone."""
+    creator: str = ""
+    """The PVC's creator, if the PVC may be own work. Stored here so that it is still known after
+    the StatefulSet is deleted.
+    """
 
-    def written(self) -> str:
+    def serialize(self) -> str:
         claim = {"name": self.claim, "namespace": self.namespace, "uid": self.uid}
-        made = {"maker": self.maker} if self.maker else {}
-        return canonical(
+        made = {"maker": self.creator} if self.creator else {}
+        return render_canonical_json(
             {
                 **made,
                 "claim": claim,
@@ -87,105 +94,111 @@ class Volume:
     size: str
     namespace: str
     claim: str
-    uid_of_claim: str
-    """Empty if the volume is free for any claim of that name."""
-    mark: KeptMark | None
-    """None if it is not kept."""
+    claim_uid: str
+    """Empty if any PVC with that name can bind the volume."""
+    retention: RetentionAnnotation | None
+    """None if Countersign does not retain the volume."""
     created: datetime | None
 
     @property
-    def claimed_by(self) -> Target:
+    def claim_target(self) -> Target:
         return Target(
-            "", "v1", "persistentvolumeclaims", self.claim, self.namespace, self.uid_of_claim
+            "", "v1", "persistentvolumeclaims", self.claim, self.namespace, self.claim_uid
         )
 
     @property
     def has_claim(self) -> bool:
-        """Whether a claim has the volume, so that deleting the claim could delete the data."""
-        return bool(self.uid_of_claim) and self.phase not in ("Released", "Failed")
+        """Whether a PVC is bound to the volume, so that deleting the PVC could delete the data."""
+        return bool(self.claim_uid) and self.phase not in ("Released", "Failed")
 
     @property
-    def user(self) -> str:
+    def qualified_claim_name(self) -> str:
         return f"{self.namespace}/{self.claim}"
 
 
 @dataclass(frozen=True, slots=True)
 class ListedVolume:
-    """A volume as a record lists it."""
+    """A volume's entry in a retention record."""
 
     name: str
     claim: str
-    """NAMESPACE/NAME."""
+    """The PVC, as NAMESPACE/NAME."""
     size: str
     uid: str
-    """Of the claim."""
+    """The UID of the PVC."""
     policy: str
     """The reclaim policy that the volume had before."""
 
 
 @dataclass(frozen=True, slots=True)
-class KeptRecord:
-    """The record of a kept deletion."""
+class RetentionRecord:
+    """The record of a deletion whose data is retained."""
 
     name: str
     uid: str
     approved: datetime
     until: datetime
     volumes: tuple[ListedVolume, ...]
-    told: JsonObject
-    """The record's members, without `volumes`."""
+    details: JsonObject
+    """All fields of the record's JSON except `volumes`."""
     undo: tuple[str, ...] = ()
-    """The UIDs of the namespaces that should get the data back."""
+    """The UIDs of the namespaces into which the data should be restored."""
     undone: datetime | None = None
     discard: bool = False
     revoked: bool = False
     unused: bool = False
     awaits_check: bool = False
-    """It has an inventory, and does not say yet what the history lacks of it."""
+    """True if the record has an inventory, but does not yet list the objects that are missing from
+    the history.
+    """
 
     @property
     def is_own_work(self) -> bool:
-        return self.name.startswith(OWN_WORK)
+        return self.name.startswith(OWN_WORK_PREFIX)
 
 
 def parse_volume(document: JsonObject) -> Volume:
-    spec, claim = mapping(document, "spec"), mapping(document, "spec", "claimRef")
-    marked = LABEL_KEPT in strings(document, "metadata", "labels")
+    spec, claim = get_mapping(document, "spec"), get_mapping(document, "spec", "claimRef")
+    marked = LABEL_KEPT in get_string_map(document, "metadata", "labels")
     return Volume(
-        name=name_of(document),
-        uid=uid_of(document),
-        version=text(document, "metadata", "resourceVersion"),
-        policy=text(spec, "persistentVolumeReclaimPolicy") or RETAIN,
-        phase=text(document, "status", "phase"),
-        size=text(spec, "capacity", "storage"),
-        namespace=text(claim, "namespace"),
-        claim=text(claim, "name"),
-        uid_of_claim=text(claim, "uid"),
-        mark=_mark(strings(document, "metadata", "annotations").get(ANNOTATION_KEPT, ""))
+        name=get_name(document),
+        uid=get_uid(document),
+        version=get_string(document, "metadata", "resourceVersion"),
+        policy=get_string(spec, "persistentVolumeReclaimPolicy") or RETAIN,
+        phase=get_string(document, "status", "phase"),
+        size=get_string(spec, "capacity", "storage"),
+        namespace=get_string(claim, "namespace"),
+        claim=get_string(claim, "name"),
+        claim_uid=get_string(claim, "uid"),
+        retention=_parse_retention_annotation(
+            get_string_map(document, "metadata", "annotations").get(ANNOTATION_KEPT, "")
+        )
         if marked
         else None,
         created=parse_time(created)
-        if (created := text(document, "metadata", "creationTimestamp"))
+        if (created := get_string(document, "metadata", "creationTimestamp"))
         else None,
     )
 
 
-def parse_record(document: JsonObject) -> KeptRecord | None:
-    """None for a ConfigMap that is no record of ours."""
-    notes = strings(document, "metadata", "annotations")
-    if LABEL_KEPT not in strings(document, "metadata", "labels"):
+def parse_retention_record(document: JsonObject) -> RetentionRecord | None:
+    """Parse a ConfigMap. Return None if it is not a valid retention record."""
+    notes = get_string_map(document, "metadata", "annotations")
+    if LABEL_KEPT not in get_string_map(document, "metadata", "labels"):
         return None
-    data = mapping(document, "data")
+    data = get_mapping(document, "data")
     try:
-        written = parse(text(document, "data", "record"))
-        return KeptRecord(
-            name=name_of(document),
-            uid=uid_of(document),
-            approved=parse_time(text(written, "approved")),
-            until=parse_time(text(written, "until")),
+        written = parse_json(get_string(document, "data", "record"))
+        return RetentionRecord(
+            name=get_name(document),
+            uid=get_uid(document),
+            approved=parse_time(get_string(written, "approved")),
+            until=parse_time(get_string(written, "until")),
             volumes=tuple(
-                ListedVolume(**{member: text(each, member) for member in ListedVolume.__slots__})
-                for each in items(written, "volumes")
+                ListedVolume(
+                    **{member: get_string(each, member) for member in ListedVolume.__slots__}
+                )
+                for each in get_list(written, "volumes")
             ),
             undo=tuple(
                 filter(None, (uid.strip() for uid in notes.get(ANNOTATION_UNDO, "").split(",")))
@@ -194,50 +207,50 @@ def parse_record(document: JsonObject) -> KeptRecord | None:
             discard=notes.get(ANNOTATION_DISCARD) == "true",
             revoked=ANNOTATION_REVOKED in notes,
             unused=ANNOTATION_UNUSED in notes,
-            awaits_check=INVENTORY in data and LOST not in data,
-            told={key: value for key, value in written.items() if key != "volumes"},
+            awaits_check=INVENTORY_KEY in data and LOST_KEY not in data,
+            details={key: value for key, value in written.items() if key != "volumes"},
         )
     except ValueError:
         return None
 
 
-def _mark(written: str) -> KeptMark | None:
-    """The mark in an annotation.
+def _parse_retention_annotation(annotation: str) -> RetentionAnnotation | None:
+    """Parse the annotation on a retained volume.
 
-    None if it is not valid, since everybody who may write volumes can write this annotation.
+    Return None if it is invalid, since anybody who may update PersistentVolumes can write it.
     """
     try:
-        found = parse(written)
-        until = parse_time(text(found, "until"))
+        found = parse_json(annotation)
+        until = parse_time(get_string(found, "until"))
     except ValueError:
         return None
     claim: Mapping[str, str] = {
-        member: text(found, "claim", member) for member in ("namespace", "name", "uid")
+        member: get_string(found, "claim", member) for member in ("namespace", "name", "uid")
     }
-    policy, record = text(found, "policy"), text(found, "record")
+    policy, record = get_string(found, "policy"), get_string(found, "record")
     whole = all((*claim.values(), policy, record))
     return (
-        KeptMark(
+        RetentionAnnotation(
             claim["namespace"],
             claim["name"],
             claim["uid"],
             policy,
             record,
             until,
-            text(found, "maker"),
+            get_string(found, "maker"),
         )
         if whole
         else None
     )
 
 
-def as_listed(volume: Volume) -> Json:
-    """The entry of a record for a volume that is kept now, or was already."""
-    policy = volume.mark.policy if volume.mark else volume.policy
+def build_volume_entry(volume: Volume) -> Json:
+    """Return the retention record's entry for a volume that is newly or already retained."""
+    policy = volume.retention.policy if volume.retention else volume.policy
     return {
         "name": volume.name,
-        "claim": volume.user,
+        "claim": volume.qualified_claim_name,
         "size": volume.size,
-        "uid": volume.uid_of_claim,
+        "uid": volume.claim_uid,
         "policy": policy,
     }

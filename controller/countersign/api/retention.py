@@ -7,22 +7,26 @@ from datetime import date
 from typing import Final, NamedTuple
 
 HISTORY_WRITABLE: Final = "HistoryWritable"
-"""A condition of the environment `default`, and of a deletion that met a failing trial write."""
+"""A condition type on the `default` environment, and on a deletion's change request if a test write
+to the history failed.
+"""
 NEVER_PROMISED: Final = "NeverPromised"
-"""Its reason on a change request whose reviewers were never told that objects can be restored."""
+"""The HistoryWritable reason on a change request whose reviewers were never told that the objects
+can be restored.
+"""
 
 
-class Retention(NamedTuple):  # dataclasses would take the plugin 20 ms to load
+class Retention(NamedTuple):  # importing dataclasses would cost the kubectl plugin 20 ms
     span: str = ""
     """Before the approval: for how long data is retained after the deletion, such as `7d`."""
     until: date | None = None
-    """After the approval: the last day."""
+    """After the approval: the last day on which the data is retained."""
     volume_count: int = 0
     """The volumes that the deletion removes. Without `span` and `until`, they are lost."""
     volume_size: str = ""
     """Their total size, such as `100 GiB`."""
     objects: str = ""
-    """What the history records."""
+    """A description of the objects that the history records."""
     lost: tuple[str, ...] = ()
     covers_all_objects: bool = False
     """Whether `objects` or `lost` accounts for everything that is deleted with the target.
@@ -40,7 +44,7 @@ class Retention(NamedTuple):  # dataclasses would take the plugin 20 ms to load
         return f"{count}, {self.volume_size}" if self.volume_count else ""
 
     @property
-    def restorable(self) -> tuple[str, ...]:
+    def restorable_items(self) -> tuple[str, ...]:
         if not (self.span or self.until):
             return ()
         return tuple(filter(None, (self.volumes, *self.objects.split("; "))))

@@ -40,15 +40,18 @@ def parse_confirmable_requests(denials: str) -> list[str]:
 
 
 def render_suspension_proof(suspension_id: str) -> str:
-    """The policy's answer to a dry run on the status of a suspended identity.
+    """Return the message with which the admission policy denies a dry-run status update of a
+    suspended AgentIdentity.
 
-    Only an API server that has loaded the policy with this suspension gives it.
+    Only an API server that has loaded the policy with this suspension returns it.
     """
     return f"The suspension {suspension_id} is in force."
 
 
 def parse_suspension_proofs(errors: str) -> dict[str, str]:
-    """The suspension's ID for each identity, from the API server's answers to such dry runs."""
+    """Return the enforced suspension ID for each AgentIdentity, parsed from the API server's errors
+    for dry-run status updates.
+    """
     return dict(_PROOF.findall(errors))
 
 
@@ -81,13 +84,13 @@ _ALL_OBJECTS: Final = ("every object", "the object and")
 
 
 def render_retention(retention: Retention) -> str:
-    if retention.restorable:
+    if retention.restorable_items:
         when = (
             f"until {retention.until.isoformat()}"
             if retention.until
             else f"for {retention.span} after the deletion"
         )
-        first = f"Kept {when}: {'; '.join(retention.restorable)}."
+        first = f"Kept {when}: {'; '.join(retention.restorable_items)}."
     elif retention.restored_at:
         first = f"Brought back at {retention.restored_at}."
     else:
@@ -100,9 +103,9 @@ def parse_retention(sentence: str) -> Retention:
     first, _, rest = sentence.partition(_LOST)
     lost = tuple(rest.removesuffix(".").split("; ")) if rest else ()
     retention = _parse_retained(first.strip())._replace(lost=lost)
-    if not retention.restorable and lost and (volumes := _VOLUMES.fullmatch(lost[0])):
+    if not retention.restorable_items and lost and (volumes := _VOLUMES.fullmatch(lost[0])):
         retention = retention._replace(volume_count=int(volumes[1]), volume_size=volumes[2])
-    parts = (*retention.restorable, *lost)
+    parts = (*retention.restorable_items, *lost)
     return retention._replace(
         covers_all_objects=any(part.startswith(_ALL_OBJECTS) for part in parts)
     )

@@ -19,7 +19,7 @@ from countersign.api.status_types import (
     ReportedBypass,
     StatusCondition,
 )
-from countersign.kube.document import Json, JsonObject, items, mapping, text
+from countersign.kube.document import Json, JsonObject, get_list, get_mapping, get_string
 
 MAX_BYPASS_LENGTH: Final = 1000
 _TRUNCATED: Final = "…"
@@ -29,10 +29,13 @@ _IMPACT_FIELDS: Final = ("impact", "losses", "lossDetails", "kept", "retention")
 def read_conditions(status: JsonObject) -> dict[str, StatusCondition]:
     """By type."""
     return {
-        text(each, "type"): StatusCondition(
-            *(text(each, key) for key in ("status", "reason", "message", "lastTransitionTime"))
+        get_string(each, "type"): StatusCondition(
+            *(
+                get_string(each, key)
+                for key in ("status", "reason", "message", "lastTransitionTime")
+            )
         )
-        for each in items(status, "conditions")
+        for each in get_list(status, "conditions")
     }
 
 
@@ -51,7 +54,7 @@ class RequestProgress(NamedTuple):
 
 
 def read_progress(status: JsonObject) -> RequestProgress:
-    outcome = text(status, "outcome")
+    outcome = get_string(status, "outcome")
     is_default = outcome == Outcome.PENDING and "message" not in status
     return RequestProgress(
         Outcome(outcome) if outcome in tuple(Outcome) and not is_default else None,
@@ -68,14 +71,14 @@ def copy_impact(status: JsonObject) -> Json:
 
 def read_incident(status: JsonObject) -> str:
     """The ID of the latest lockdown in the status of a ProtectedEnvironment; "" without one."""
-    return text(status, "lockdown", "incident")
+    return get_string(status, "lockdown", "incident")
 
 
 def read_cause(status: JsonObject) -> Cause | None:
     if "cause" in status:
         return next((each for each in Cause if each == status["cause"]), None)
-    is_pending = text(status, "outcome") in ("", Outcome.PENDING)
-    return sentences.parse_cause(text(status, "message"), is_pending=is_pending)
+    is_pending = get_string(status, "outcome") in ("", Outcome.PENDING)
+    return sentences.parse_cause(get_string(status, "message"), is_pending=is_pending)
 
 
 def write_retention(retention: Retention) -> Json:
@@ -97,17 +100,17 @@ def write_retention(retention: Retention) -> Json:
 
 
 def read_retention(status: JsonObject) -> Retention:
-    sentence, fields = text(status, "kept"), mapping(status, "retention")
+    sentence, fields = get_string(status, "kept"), get_mapping(status, "retention")
     retention = Retention(
-        span=text(fields, "duration"),
-        until=_parse_day(text(fields, "until")),
+        span=get_string(fields, "duration"),
+        until=_parse_day(get_string(fields, "until")),
         volume_count=fields.get("volumeCount", 0),
-        volume_size=text(fields, "volumeSize"),
-        objects=text(fields, "objects"),
-        lost=tuple(items(fields, "lost")),
+        volume_size=get_string(fields, "volumeSize"),
+        objects=get_string(fields, "objects"),
+        lost=tuple(get_list(fields, "lost")),
         covers_all_objects=fields.get("coversAllObjects", False),
-        restored_at=text(fields, "restoredAt"),
-        released_at=text(fields, "releasedAt"),
+        restored_at=get_string(fields, "restoredAt"),
+        released_at=get_string(fields, "releasedAt"),
     )
     is_current = _agrees(sentences.render_retention(retention), sentence)
     return retention if is_current else sentences.parse_retention(sentence)
@@ -136,19 +139,19 @@ def write_losses(losses: LossList) -> Json:
 
 def read_losses(status: JsonObject) -> LossList:
     """Every operator writes the losses only once, so the fields cannot be stale."""
-    if not (fields := mapping(status, "lossDetails")):
-        return sentences.parse_losses(items(status, "losses"))
+    if not (fields := get_mapping(status, "lossDetails")):
+        return sentences.parse_losses(get_list(status, "losses"))
     losses = tuple(
         Loss(
             LossKind(each["kind"]),
-            text(each, "name"),
-            text(each, "size"),
-            text(each, "claim"),
+            get_string(each, "name"),
+            get_string(each, "size"),
+            get_string(each, "claim"),
             each.get("diskRetained", False),
-            tuple(items(each, "addresses")),
+            tuple(get_list(each, "addresses")),
         )
-        for each in items(fields, "items")
-        if text(each, "kind") in tuple(LossKind)
+        for each in get_list(fields, "items")
+        if get_string(each, "kind") in tuple(LossKind)
     )
     return LossList(losses, fields.get("moreClaims", 0), fields.get("moreLoadBalancers", 0))
 
@@ -172,17 +175,17 @@ def write_bypasses(bypasses: list[ReportedBypass]) -> Json:
 
 def read_bypasses(status: JsonObject) -> list[ReportedBypass]:
     """The most severe comes first."""
-    lines = list(map(str, items(status, "bypasses")))
+    lines = list(map(str, get_list(status, "bypasses")))
     bypasses = [
         ReportedBypass(
-            text(each, "name"),
-            text(each, "description"),
-            text(each, "remedy"),
+            get_string(each, "name"),
+            get_string(each, "description"),
+            get_string(each, "remedy"),
             each.get("clusterWide", False),
-            tuple(items(each, "namespaces")),
+            tuple(get_list(each, "namespaces")),
             each.get("grantedByRbac", True),
         )
-        for each in items(status, "bypassDetails")
+        for each in get_list(status, "bypassDetails")
     ]
     is_current = write_bypasses(bypasses)["bypasses"] == lines
     return bypasses if is_current else list(map(sentences.parse_bypass, lines))

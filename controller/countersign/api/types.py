@@ -1,4 +1,6 @@
-"""Our five resources as types (docs/rules.md). `schema` parses JSON into them."""
+"""Core types for Countersign's five custom resources (docs/rules.md). `schema` parses JSON into
+them.
+"""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -8,7 +10,7 @@ from typing import Final
 
 from countersign.api.cloud import CloudAccount
 from countersign.api.outcomes import ReviewerVerdict
-from countersign.api.usernames import folded
+from countersign.api.usernames import casefold_username
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,14 +33,16 @@ class ProtectFrom(StrEnum):
 
 
 class Protect(StrEnum):
-    """What an environment protects: all that it is made of, or only what holds data."""
+    """What an environment protects: all of its resources, or only those that hold data."""
 
     EVERYTHING = "Everything"
     DATA = "Data"
 
 
 class Profile(StrEnum):
-    """`HARDENED` refuses agents more than `STANDARD`. Teams choose it (docs/profiles.md)."""
+    """The security profile that a team chooses. `HARDENED` denies agents more requests than
+    `STANDARD` (docs/profiles.md).
+    """
 
     STANDARD = "standard"
     HARDENED = "hardened"
@@ -78,21 +82,23 @@ class Subject:
 
     kind: SubjectKind
     name: str
-    """ServiceAccount: * is each in the namespace. User: a glob with * and ?. Group: exact."""
+    """For a ServiceAccount, * matches all in the namespace. For a User, a glob with * and ?. For a
+    Group, the exact name.
+    """
     namespace: str = ""
     groups: tuple[str, ...] = ()
-    """The requester must have all of them."""
+    """The requester must be a member of all these groups."""
     extra: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     """For each key, one of these globs must match."""
 
 
 @dataclass(frozen=True, slots=True)
 class Suspension:
-    """Somebody has stopped an agent (api/suspension.py)."""
+    """The record that somebody has suspended an agent (api/suspension.py)."""
 
     id: str
     by: str
-    """A username."""
+    """The username of the person who announced it."""
     since: datetime
     reason: str = ""
 
@@ -124,16 +130,19 @@ class Reviewer:
     teams: tuple[str, ...] = ()
     keys: tuple[ReviewerKey, ...] = ()
     confirming_keys: tuple[ReviewerKey, ...] = ()
-    """They let this person's own requests through, and sign for nobody else."""
+    """Keys with which this person confirms their own requests. They cannot approve anybody else's.
+    """
     known_as: frozenset[str] = field(init=False, repr=False, compare=False)
-    """The folded usernames (usernames.py). They decide whether this person may not sign."""
+    """The case-folded usernames (usernames.py), used to decide whether this person is excluded from
+    approving.
+    """
 
     def __post_init__(self) -> None:
-        object.__setattr__(self, "known_as", frozenset(map(folded, self.usernames)))
+        object.__setattr__(self, "known_as", frozenset(map(casefold_username, self.usernames)))
 
 
 @dataclass(frozen=True, slots=True)
-class Requirement:
+class SelectorRequirement:
     """One matchExpressions entry of a LabelSelector: operator In, NotIn, Exists or DoesNotExist."""
 
     key: str
@@ -146,23 +155,24 @@ class Selector:
     """A metav1.LabelSelector. Empty matches every namespace."""
 
     match_labels: Mapping[str, str] = field(default_factory=dict)
-    match_expressions: tuple[Requirement, ...] = ()
+    match_expressions: tuple[SelectorRequirement, ...] = ()
 
     @property
     def is_empty(self) -> bool:
         return not self.match_labels and not self.match_expressions
 
     def matches(self, labels: Mapping[str, str]) -> bool:
-        # A loop is faster than all(), and each decision asks every environment.
+        # A loop is faster than all(), which matters because each decision evaluates the selector of
+        # every environment.
         for key, value in self.match_labels.items():
             if labels.get(key) != value:
                 return False
         return not self.match_expressions or all(
-            _holds(requirement, labels) for requirement in self.match_expressions
+            _matches_requirement(requirement, labels) for requirement in self.match_expressions
         )
 
 
-def _holds(requirement: Requirement, labels: Mapping[str, str]) -> bool:
+def _matches_requirement(requirement: SelectorRequirement, labels: Mapping[str, str]) -> bool:
     value = labels.get(requirement.key)
     match requirement.operator:
         case "In":
@@ -187,32 +197,34 @@ class ApprovalRules:
 
 @dataclass(frozen=True, slots=True)
 class Lockdown:
-    """Somebody tampered with a guard. All guarded changes by agents are refused."""
+    """A lockdown after somebody tampered with an admission policy or the webhook configuration.
+    Agents are denied all protected changes.
+    """
 
     incident: str
-    """People lift the lockdown by this name."""
+    """The incident ID, which people must name to lift the lockdown."""
     since: datetime
     guard: str
     what: str
-    """A sentence."""
+    """A sentence that describes the tampering."""
 
 
 @dataclass(frozen=True, slots=True)
-class Glass:
-    """A human announces that they will break the glass."""
+class BreakGlass:
+    """A person's announcement of break-glass access."""
 
     since: datetime
     by: str
-    """A username."""
+    """The username of the person who announced it."""
     why: str
 
 
-KEEP_DELETED: Final = timedelta(days=7)
+DEFAULT_KEEP_DELETED: Final = timedelta(days=7)
 
 
 @dataclass(frozen=True, slots=True)
 class ProtectedEnvironment:
-    """A set of namespaces, and the guarded kinds in them."""
+    """A set of namespaces, and the kinds that are protected in them."""
 
     meta: Meta
     protect_from: ProtectFrom
@@ -226,24 +238,26 @@ class ProtectedEnvironment:
     approvals: ApprovalRules = ApprovalRules()
     registration: Registration | None = None
     resources: tuple[GroupResource, ...] = ()
-    """Kinds that it guards besides the built-in ones."""
+    """Kinds that the environment protects in addition to the built-in ones."""
     lockdown_lifted: str = ""
-    """An incident. Only `default` has this field and the next two."""
+    """The ID of the incident whose lockdown is lifted. Only the `default` environment has this
+    field, `lockdown` and `glass`.
+    """
     lockdown: Lockdown | None = None
     """From the status, which only the operator writes."""
-    glass: Glass | None = None
-    keep_deleted: timedelta = KEEP_DELETED
-    """How long people can bring back what they signed away. Zero: not at all."""
+    glass: BreakGlass | None = None
+    keep_deleted: timedelta = DEFAULT_KEEP_DELETED
+    """How long data can be restored after an approved deletion. Zero disables retention."""
     people_confirm: bool = False
-    """Whether people may let their own requests through by a touch."""
+    """Whether people may confirm their own requests by touching a hardware key or passkey."""
     cloud_accounts: tuple[CloudAccount, ...] = ()
 
     @property
-    def signed_accounts(self) -> tuple[CloudAccount, ...]:
-        """The cloud accounts whose use needs signatures."""
+    def protected_cloud_accounts(self) -> tuple[CloudAccount, ...]:
+        """The cloud accounts whose use requires approval."""
         return tuple(each for each in self.cloud_accounts if not each.unsigned)
 
-    def covers(self, namespace: str, labels: Mapping[str, str]) -> bool:
+    def covers_namespace(self, namespace: str, labels: Mapping[str, str]) -> bool:
         return namespace not in self.exclude and self.selector.matches(labels)
 
 
@@ -264,7 +278,9 @@ class Target:
 
     @property
     def is_access(self) -> bool:
-        """Whether it is the use of a ServiceAccount, such as `pods/exec`, and no stored object."""
+        """Whether the target is the use of a ServiceAccount, such as `pods/exec`, rather than a
+        stored object.
+        """
         return "/" in self.resource
 
     @property
@@ -278,49 +294,54 @@ class Change:
     """A digest, `sha256:<hex>`, or empty. The same holds for `new`."""
     new: str = ""
     lines: tuple[str, ...] = ()
-    """For people."""
+    """The human-readable description of the change."""
     replicas: int | None = None
-    """How many replicas `old` contains. This is not signed."""
+    """The replica count of the object before the change. The signature does not cover it."""
 
 
 @dataclass(frozen=True, slots=True)
 class Losses:
-    """What cannot be rebuilt. A number is None if nobody counts it for this kind of target."""
+    """What a deletion destroys that cannot be rebuilt. A count is None if it is not counted for
+    this kind of target.
+    """
 
     volumes: int | None = None
     load_balancers: int | None = None
     claims: tuple[str, ...] = field(default=(), compare=False)
-    """The names of the claims that would be deleted with their owner."""
+    """The names of the PVCs that would be deleted with their owner."""
     namespaces: tuple[str, ...] = field(default=(), compare=False)
-    """The namespaces of these claims."""
-    makers: frozenset[str] | None = field(default=None, compare=False)
-    """Who created the lost objects; "" is an unknown person. None: nobody has looked."""
-    data_makers: frozenset[str] | None = field(default=None, compare=False)
-    """The makers of objects in a namespace that always own data, such as Kafka topics."""
-    owns_surely: bool = field(default=False, compare=False)
-    """Whether the target is known to own one of the claims.
+    """The namespaces of those PVCs."""
+    creators: frozenset[str] | None = field(default=None, compare=False)
+    """The creators of the objects that would be lost; "" stands for an unknown creator. None if
+    they were not looked up.
+    """
+    data_creators: frozenset[str] | None = field(default=None, compare=False)
+    """The creators of those objects in a namespace that always own data, such as Kafka topics."""
+    is_confirmed_owner: bool = field(default=False, compare=False)
+    """Whether the target is known to own at least one of the PVCs.
 
-    The others have owners that could not be read.
+    The other PVCs have owners that could not be read.
     """
     examples: tuple[tuple[str, str], ...] = field(default=(), compare=False)
-    """Each maker, with the name of one object of theirs."""
+    """Each creator, with the name of one object that they created."""
 
-    def exceed(self, signed: "Losses") -> bool:
-        """Whether more would be lost than was signed for.
+    def exceed_approved(self, approved: "Losses") -> bool:
+        """Whether more would be lost than the reviewers approved.
 
-        Older requests for a Service did not count its load balancer.
+        Older change requests for a Service did not count its load balancer.
         """
         balancers = (
-            signed.load_balancers is not None and (self.load_balancers or 0) > signed.load_balancers
+            approved.load_balancers is not None
+            and (self.load_balancers or 0) > approved.load_balancers
         )
-        return (self.volumes or 0) > (signed.volumes or 0) or balancers
+        return (self.volumes or 0) > (approved.volumes or 0) or balancers
 
 
 @dataclass(frozen=True, slots=True)
 class Requester:
     username: str
     key: str
-    """Names the requester in the act (docs/signed-text.md, The act)."""
+    """Identifies the requester in the signed act (docs/signed-text.md, The act)."""
     agents: tuple[str, ...] = ()
     """Sorted, like `sponsors`."""
     sponsors: tuple[str, ...] = ()
@@ -340,20 +361,26 @@ class ChangeRequest:
     round: int
     expires_at: datetime
     statement: str | None = ""
-    """None saves memory: the statement follows from the other fields (signatures/statement.py)."""
+    """May be None to save memory, since the statement can be rendered from the other fields
+    (signatures/statement.py).
+    """
     executed: bool = False
     """Whether the status says `Executed`. This can only end a round, and never allows a request."""
     undone: bool = False
     """Whether the status says that people have undone the change. That ends the round."""
-    expired_as: str = ""
-    """The reason in the status, if that says `Expired`; and since when."""
+    expiry_reason: str = ""
+    """If the outcome is `Expired`, the reason that the status gives. `expired_at` is the time of
+    that transition.
+    """
     expired_at: datetime | None = None
     withdrawn_by: str = ""
-    sponsor_logins: tuple[str, ...] = field(default=(), compare=False)
-    """The usernames of the sponsors, who may withdraw it. Only policies read them."""
+    sponsor_usernames: tuple[str, ...] = field(default=(), compare=False)
+    """The usernames of the sponsors, who may withdraw the request. Only admission policies read
+    them.
+    """
 
     @property
-    def is_stop(self) -> bool:
+    def is_scale_to_zero(self) -> bool:
         return self.operation == "UPDATE" and self.target.group == "apps"
 
 
@@ -370,16 +397,17 @@ class Approval:
 
 @dataclass(frozen=True, slots=True)
 class Namespace:
-    """A namespace, as decisions need it.
+    """The parts of a Namespace that decisions need.
 
-    Our view has only the labels that environments select by, and our own annotations. People may
-    write megabytes of others.
+    The cache holds only the labels that environments select by, and Countersign's own annotations,
+    since the others can add up to megabytes.
     """
 
     meta: Meta
     labels: Mapping[str, str]
     annotations: Mapping[str, str]
     digest: str
-    """What a deletion of it binds (docs/signed-text.md, Digests)."""
+    """The digest that an approval to delete this namespace covers (docs/signed-text.md, Digests).
+    """
     owners: frozenset[str] = frozenset()
-    """UIDs."""
+    """The UIDs in the namespace's ownerReferences."""

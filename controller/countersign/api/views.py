@@ -10,7 +10,14 @@ from typing import NamedTuple
 
 from countersign.api.status import read_bypasses, read_conditions
 from countersign.api.status_types import ReportedBypass, StatusCondition
-from countersign.kube.document import JsonObject, items, mapping, name_of, strings, text
+from countersign.kube.document import (
+    JsonObject,
+    get_list,
+    get_mapping,
+    get_name,
+    get_string,
+    get_string_map,
+)
 
 
 class ConditionsView(NamedTuple):
@@ -80,55 +87,59 @@ class EnvironmentView(NamedTuple):
 
 
 def read_agent(document: JsonObject | None) -> AgentView:
-    spec, status = mapping(document, "spec"), mapping(document, "status")
+    spec, status = get_mapping(document, "spec"), get_mapping(document, "status")
     return AgentView(
-        name=name_of(document),
+        name=get_name(document),
         subjects=tuple(
-            SubjectView(text(each, "kind"), text(each, "namespace"), text(each, "name"))
-            for each in items(spec, "subjects")
+            SubjectView(
+                get_string(each, "kind"), get_string(each, "namespace"), get_string(each, "name")
+            )
+            for each in get_list(spec, "subjects")
         ),
-        sponsors=tuple(items(spec, "sponsors")),
+        sponsors=tuple(get_list(spec, "sponsors")),
         conditions=_read_conditions(document),
         bypasses=tuple(read_bypasses(status)),
         suspension=SuspensionView(
-            *(text(status, "suspension", key) for key in SuspensionView._fields)
+            *(get_string(status, "suspension", key) for key in SuspensionView._fields)
         ),
     )
 
 
 def read_reviewer(document: JsonObject | None) -> ReviewerView:
-    spec = mapping(document, "spec")
+    spec = get_mapping(document, "spec")
     return ReviewerView(
-        name=name_of(document),
-        usernames=tuple(items(spec, "usernames")),
-        teams=tuple(items(spec, "teams")),
-        keys=tuple(items(spec, "keys")),
-        confirming_keys=tuple(items(spec, "confirmingKeys")),
+        name=get_name(document),
+        usernames=tuple(get_list(spec, "usernames")),
+        teams=tuple(get_list(spec, "teams")),
+        keys=tuple(get_list(spec, "keys")),
+        confirming_keys=tuple(get_list(spec, "confirmingKeys")),
     )
 
 
 def read_environment(document: JsonObject | None) -> EnvironmentView:
-    spec, labels = mapping(document, "spec"), strings(document, "metadata", "labels")
+    spec, labels = get_mapping(document, "spec"), get_string_map(document, "metadata", "labels")
     return EnvironmentView(
-        name=name_of(document),
+        name=get_name(document),
         is_from_chart=labels.get("app.kubernetes.io/part-of") == "countersign",
-        is_audit=text(spec, "mode") == "Audit",
-        protect_from=text(spec, "protectFrom"),
-        protect=text(spec, "protect"),
-        match_labels=strings(spec, "namespaces", "selector", "matchLabels"),
-        required_approvals=mapping(spec, "approvals").get("required", 1),
-        teams=tuple(items(spec, "approvals", "teams")),
+        is_audit=get_string(spec, "mode") == "Audit",
+        protect_from=get_string(spec, "protectFrom"),
+        protect=get_string(spec, "protect"),
+        match_labels=get_string_map(spec, "namespaces", "selector", "matchLabels"),
+        required_approvals=get_mapping(spec, "approvals").get("required", 1),
+        teams=tuple(get_list(spec, "approvals", "teams")),
         conditions=_read_conditions(document),
-        privileged_accounts=tuple(map(str, items(document, "status", "strongerAccounts"))),
+        privileged_accounts=tuple(map(str, get_list(document, "status", "strongerAccounts"))),
     )
 
 
 def _read_conditions(document: JsonObject | None) -> ConditionsView:
     status, generation = (
-        mapping(document, "status"),
-        mapping(document, "metadata").get("generation"),
+        get_mapping(document, "status"),
+        get_mapping(document, "metadata").get("generation"),
     )
     current = [
-        each for each in items(status, "conditions") if each.get("observedGeneration") == generation
+        each
+        for each in get_list(status, "conditions")
+        if each.get("observedGeneration") == generation
     ]
     return ConditionsView(read_conditions(status), read_conditions({"conditions": current}))

@@ -1,5 +1,5 @@
-"""`countersign webhook`, `countersign operator` and `countersign serve-page`: what the pods of a
-cluster run, configured by COUNTERSIGN_* in the environment.
+"""`countersign webhook`, `countersign operator` and `countersign serve-page`: the commands that
+Countersign's pods run, configured by COUNTERSIGN_* environment variables.
 """
 
 import argparse
@@ -14,52 +14,54 @@ from countersign.app.features import find_missing_features, list_hooks
 if TYPE_CHECKING:
     from countersign.config.settings import Settings
 
-_UNUSABLE: Final = 2
+_EXIT_USAGE_ERROR: Final = 2
 
 
 def webhook_command(arguments: Sequence[str]) -> int:
-    settings = _settings("webhook", arguments, listen="0.0.0.0:8443")
+    settings = _load_settings("webhook", arguments, listen="0.0.0.0:8443")
     if settings is None:
-        return _UNUSABLE
-    from countersign.app.webhook import run_webhook  # noqa: PLC0415  # neither process loads the other
+        return _EXIT_USAGE_ERROR
+    from countersign.app.webhook import run_webhook  # noqa: PLC0415  # Imported lazily, so that no process loads another one's code
 
     return run_webhook(settings)
 
 
 def operator_command(arguments: Sequence[str]) -> int:
-    settings = _settings("operator", arguments, listen="0.0.0.0:8080")
+    settings = _load_settings("operator", arguments, listen="0.0.0.0:8080")
     if settings is None:
-        return _UNUSABLE
-    from countersign.app.operator import run_operator  # noqa: PLC0415  # as above
+        return _EXIT_USAGE_ERROR
+    from countersign.app.operator import run_operator  # noqa: PLC0415  # Imported lazily, so that no process loads another one's code
 
     return run_operator(settings)
 
 
 def page_command(arguments: Sequence[str]) -> int:
-    settings = _settings("serve-page", arguments, listen="0.0.0.0:8080")
+    settings = _load_settings("serve-page", arguments, listen="0.0.0.0:8080")
     if settings is None:
-        return _UNUSABLE
+        return _EXIT_USAGE_ERROR
     if not settings.page_host:
         sys.stderr.write(
             "COUNTERSIGN_PAGE_HOST is not set: set it to the host name of the web UI (Helm value page.host).\n"
         )
-        return _UNUSABLE
+        return _EXIT_USAGE_ERROR
     [serve] = list_hooks("web_ui")
     status: int = serve(settings)
     return status
 
 
-def _settings(name: str, arguments: Sequence[str], *, listen: str) -> "Settings | None":
-    """None if they are wrong; then stderr has the reason. Starts the log as well."""
+def _load_settings(name: str, arguments: Sequence[str], *, listen: str) -> "Settings | None":
+    """Reads the settings and configures logging. If the settings are invalid, prints why to stderr
+    and returns None.
+    """
     argparse.ArgumentParser(
         prog=f"countersign {name}",
         description=f"Run the {name} of a cluster. The chart starts it in a pod, and configures it by COUNTERSIGN_* in the environment.",
         allow_abbrev=False,
     ).parse_args(arguments)
-    from countersign.config.settings import SettingsError, read  # noqa: PLC0415  # `--help` works without the extra `cluster`
+    from countersign.config.settings import SettingsError, load_settings  # noqa: PLC0415  # `--help` works without the extra `cluster`
 
     try:
-        settings = read(os.environ, listen=listen)
+        settings = load_settings(os.environ, default_listen=listen)
     except SettingsError as error:
         sys.stderr.write(f"{error}\n")
         return None

@@ -55,11 +55,11 @@ FEATURES: Final = (
         hooks={
             "workstation_check": "doctor:check_coding_tools",
             "before_command": "startup_warning:warn_of_replaced_credentials",
-            "overrides_kubeconfig": "tool_identities:overrules_run",
+            "overrides_kubeconfig": "tool_identities:overrides_run_kubeconfig",
         },
     ),
     Feature(
-        "web_ui", commands={"page": "command:page_command"}, hooks={"web_ui": "process:run_page"}
+        "web_ui", commands={"page": "command:page_command"}, hooks={"web_ui": "process:run_web_ui"}
     ),
     Feature("notifications", hooks={"operator": "operator_wiring:extend_operator"}),
     Feature(

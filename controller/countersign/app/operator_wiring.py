@@ -11,12 +11,12 @@ from functools import partial
 from typing import Final
 from uuid import uuid4
 
-from countersign.api.protected_kinds import SETTINGS
-from countersign.cache.informer import Informer, WatchedState, path_of
-from countersign.cache.kopf_events import KopfEvents
-from countersign.cache.owners import Ancestry
-from countersign.cache.store import ClusterStore
-from countersign.certificates.authority import OwnAuthority
+from countersign.api.protected_kinds import CONFIG_KINDS
+from countersign.cache.informer import Informer, WatchedState, get_collection_path
+from countersign.cache.kopf_events import KopfWatcher
+from countersign.cache.owners import OwnerResolver
+from countersign.cache.store import ClusterCache
+from countersign.certificates.authority import SelfSignedAuthority
 from countersign.config.client import VERSION
 from countersign.config.settings import Settings
 from countersign.decision_log.writer import StreamDecisionLog
@@ -24,49 +24,53 @@ from countersign.kube.api import Clock
 from countersign.kube.client import KubernetesApi
 from countersign.kube.clock import ServerClock
 from countersign.operator import handlers
-from countersign.operator.break_glass import GlassWatch, glass_condition
-from countersign.operator.certificate import Rollover
-from countersign.operator.change_request.impact import ApiImpact
+from countersign.operator.break_glass import BreakGlassReconciler, build_break_glass_condition
+from countersign.operator.certificate import CertificateRotator
+from countersign.operator.change_request.impact import ImpactAnalyzer
 from countersign.operator.change_request.labels import LabelHistory
-from countersign.operator.change_request.reconciler import Cleanup, Lifecycle
+from countersign.operator.change_request.reconciler import ChangeRequestReconciler, CleanupSettings
 from countersign.operator.change_request.retainer import DataRetainer
 from countersign.operator.context import OperatorContext
-from countersign.operator.crds import PackagedDefinitions
+from countersign.operator.crds import CrdReconciler
 from countersign.operator.extension import OperatorExtension
-from countersign.operator.leader_election import Lease
-from countersign.operator.manager import Upkeep
+from countersign.operator.leader_election import LeaderElector
+from countersign.operator.manager import ReconcileLoop
 from countersign.operator.metrics import OperatorMetrics
-from countersign.operator.protection.apply import GuardWriter
-from countersign.operator.protection.compile import CompiledGuards
-from countersign.operator.protection.drift import Drift
-from countersign.operator.protection.lockdown import Tampering, lockdown_condition
-from countersign.operator.protection.observed_owners import DataOwners
-from countersign.operator.protection.reconciler import AuthorizerFiles, Bulletin, Protection
-from countersign.operator.reports import News
-from countersign.operator.suspensions import Suspensions
-from countersign.operator.uninstall import Farewell
-from countersign.operator.webhook_probe import Outage
-from countersign.rbac.objects import path_of as rbac_path
-from countersign.rbac.privileged_cache import Strengths
+from countersign.operator.protection.apply import AdmissionObjectWriter
+from countersign.operator.protection.compile import AdmissionCompiler
+from countersign.operator.protection.drift import ProtectionDriftReconciler
+from countersign.operator.protection.lockdown import LockdownReconciler, build_lockdown_condition
+from countersign.operator.protection.observed_owners import DataOwnerTracker
+from countersign.operator.protection.reconciler import (
+    AuthorizerFiles,
+    InstallationStatusReconciler,
+    ProtectionReconciler,
+)
+from countersign.operator.reports import Notification
+from countersign.operator.suspensions import SuspensionReconciler
+from countersign.operator.uninstall import UninstallHandler
+from countersign.operator.webhook_probe import WebhookHealthReconciler
+from countersign.rbac.objects import build_rbac_path as rbac_path
+from countersign.rbac.privileged_cache import PrivilegedAccountTracker
 
 _READ_SECONDS: Final = 5.0
 
 
 @dataclass(frozen=True, slots=True)
-class Operator:
-    """The running parts of the operator's process. Close `api` at the end."""
+class OperatorComponents:
+    """The components of the operator's process. Close `api` at the end."""
 
     settings: Settings
     api: KubernetesApi
-    lease: Lease
-    guards: GuardWriter
+    lease: LeaderElector
+    guards: AdmissionObjectWriter
     metrics: OperatorMetrics
     watches: Informer
-    events: KopfEvents
-    owners: DataOwners
-    loops: tuple[Upkeep, ...]
-    outage: Outage
-    farewell: Farewell
+    events: KopfWatcher
+    owners: DataOwnerTracker
+    loops: tuple[ReconcileLoop, ...]
+    outage: WebhookHealthReconciler
+    farewell: UninstallHandler
     extensions: tuple[OperatorExtension, ...]
 
 
@@ -80,28 +84,30 @@ def create_operator_context(
         api,
         clock,
         stale_after=settings.stale_after.total_seconds(),
-        brought=[path_of(kind.resource) for kind in SETTINGS],  # by operator/handlers.py
+        kopf_paths=[
+            get_collection_path(kind.resource) for kind in CONFIG_KINDS
+        ],  # by operator/handlers.py
     )
     return OperatorContext(
         settings,
         api=api,
         clock=clock,
         watches=watches,
-        state=WatchedState(watches, ClusterStore(settings.cluster_name, settings.page), whole=True),
+        state=WatchedState(watches, ClusterCache(settings.cluster_name, settings.page), whole=True),
         log=StreamDecisionLog(replica=settings.replica, version=VERSION, clock=clock),
     )
 
 
 def build_operator(
     context: OperatorContext,
-    features: Sequence[Callable[[OperatorContext, CompiledGuards], OperatorExtension]],
-) -> Operator:
+    features: Sequence[Callable[[OperatorContext, AdmissionCompiler], OperatorExtension]],
+) -> OperatorComponents:
     """`features`: the hooks `operator` of app/features.py."""
     settings = context.settings
-    owners = _data_owners(context)
+    owners = _build_data_owner_tracker(context)
     strengths = _privileged_accounts(context)
-    tampering, writer = _tampering(context)
-    outage = Outage(
+    tampering, writer = _build_tampering_handlers(context)
+    outage = WebhookHealthReconciler(
         context.api,
         context.clock,
         context.notices,
@@ -109,36 +115,37 @@ def build_operator(
         namespace=settings.namespace,
         wake=context.urgent.set,
     )
-    certificate = _certificate(context)
-    guards = _guards(context, writer, strengths, owners)
+    certificate = _build_certificate_rotation(context)
+    guards = _build_admission_compiler(context, writer, strengths, owners)
     extensions = tuple(extend(context, guards) for extend in features)
     [retainer] = [each.retainer for each in extensions if each.retainer]
     label_history = next((each.label_history for each in extensions if each.label_history), None)
     authorizer = next((each.authorizer_files for each in extensions if each.authorizer_files), None)
 
-    def notify(topic: str, news: News) -> None:
+    def notify(topic: str, news: Notification) -> None:
         for extension in extensions:
             if extension.notify:
                 extension.notify(topic, news)
 
-    protection = _protection(context, guards, certificate, outage, authorizer)
-    bulletin = Bulletin(
+    protection = _build_protection_reconciler(context, guards, certificate, outage, authorizer)
+    bulletin = InstallationStatusReconciler(
         context.statuses,
-        lockdown_condition,
-        lambda default: glass_condition(default, context.clock.now()),
-        certificate.condition,
-        owners.condition,
-        fields=lambda: {"strongerAccounts": strengths.sentences()},
+        build_lockdown_condition,
+        lambda default: build_break_glass_condition(default, context.clock.now()),
+        certificate.get_condition,
+        owners.build_owners_known_condition,
+        fields=lambda: {"strongerAccounts": strengths.format_status_lines()},
     )
-    # Tampering comes first, so that a restored guard counts towards the current lockdown.
+    # Handle tampering before protection, so that a restored admission object counts towards the
+    # current lockdown.
     holding = (outage, tampering, protection)
     telling = (
         bulletin,
         *(reconciler for each in extensions for reconciler in each.before_requests),
-        _change_requests(context, retainer, label_history),
+        _build_change_request_reconcilers(context, retainer, label_history),
         *(reconciler for each in extensions for reconciler in each.after_requests),
-        Drift(context.api, context.notices, context.metrics),
-        GlassWatch(
+        ProtectionDriftReconciler(context.api, context.notices, context.metrics),
+        BreakGlassReconciler(
             context.clock,
             context.records,
             context.notices,
@@ -146,18 +153,18 @@ def build_operator(
             partial(notify, "glass"),
         ),
     )
-    definitions = PackagedDefinitions(context.api, context.clock)
-    return Operator(
+    definitions = CrdReconciler(context.api, context.clock)
+    return OperatorComponents(
         settings=settings,
         api=context.api,
-        lease=_lease(context),
+        lease=_build_leader_elector(context),
         guards=writer,
         metrics=context.metrics,
         watches=context.watches,
-        events=_events(context),
+        events=_build_kopf_watcher(context),
         owners=owners,
         loops=(
-            Upkeep(
+            ReconcileLoop(
                 "guards",
                 context.state,
                 holding,
@@ -166,42 +173,50 @@ def build_operator(
                 context.urgent,
                 definitions=definitions,
             ),
-            Upkeep(
+            ReconcileLoop(
                 "records", context.state, telling, context.clock, context.metrics, context.woken
             ),
-            _suspensions(context, notify),
+            _build_suspension_loop(context, notify),
         ),
         outage=outage,
-        farewell=_farewell(context),
+        farewell=_build_uninstall_handler(context),
         extensions=extensions,
     )
 
 
-def _change_requests(
-    context: OperatorContext, kept: DataRetainer, label_history: LabelHistory | None
-) -> Lifecycle:
+def _build_change_request_reconcilers(
+    context: OperatorContext, retention: DataRetainer, label_history: LabelHistory | None
+) -> ChangeRequestReconciler:
     settings = context.settings
-    lifecycle = Lifecycle(
+    lifecycle = ChangeRequestReconciler(
         context.api,
         context.clock,
         context.live,
         statuses=context.statuses,
-        impact=ApiImpact(context.api, context.live, label_history),
-        kept=kept,
+        impact=ImpactAnalyzer(context.api, context.live, label_history),
+        kept=retention,
         notices=context.notices,
-        cleanup=Cleanup(cool_off=settings.cool_off, keep_ended=settings.keep_ended),
+        cleanup=CleanupSettings(cool_off=settings.cool_off, keep_ended=settings.keep_ended),
     )
-    for kind in SETTINGS:
-        context.watches.follow(path_of(kind.resource), lifecycle.observe)
-    context.watches.follow(path_of("namespaces"), lifecycle.observe_namespace)
+    for kind in CONFIG_KINDS:
+        context.watches.add_listener(
+            get_collection_path(kind.resource), lifecycle.handle_custom_resource_event
+        )
+    context.watches.add_listener(
+        get_collection_path("namespaces"), lifecycle.handle_namespace_event
+    )
     return lifecycle
 
 
-def _suspensions(context: OperatorContext, notify: Callable[[str, News], object]) -> Upkeep:
-    """A loop of its own, since it polls the API server while a suspension begins or ends."""
+def _build_suspension_loop(
+    context: OperatorContext, notify: Callable[[str, Notification], object]
+) -> ReconcileLoop:
+    """Suspensions get their own loop, since it polls the API server while a suspension begins or
+    ends.
+    """
     woken = asyncio.Event()
-    context.watches.follow(path_of("agentidentities"), lambda *_: woken.set())
-    suspensions = Suspensions(
+    context.watches.add_listener(get_collection_path("agentidentities"), lambda *_: woken.set())
+    suspensions = SuspensionReconciler(
         context.api,
         context.clock,
         statuses=context.statuses,
@@ -210,26 +225,33 @@ def _suspensions(context: OperatorContext, notify: Callable[[str, News], object]
         meter=context.metrics,
         notify=notify,
     )
-    return Upkeep(
+    return ReconcileLoop(
         "suspensions", context.state, (suspensions,), context.clock, context.metrics, woken
     )
 
 
-def _data_owners(context: OperatorContext) -> DataOwners:
-    owners = DataOwners(
-        lambda: Ancestry(context.api, partial(context.live.target, timeout=_READ_SECONDS)),
+def _build_data_owner_tracker(context: OperatorContext) -> DataOwnerTracker:
+    owners = DataOwnerTracker(
+        lambda: OwnerResolver(
+            context.api, partial(context.live.read_target, timeout=_READ_SECONDS)
+        ),
         context.urgent.set,
     )
-    context.watches.follow("/api/v1/persistentvolumeclaims", owners.hear, metadata=True)
-    context.watches.follow(path_of("namespaces"), owners.hear)
+    context.watches.add_listener(
+        "/api/v1/persistentvolumeclaims", owners.handle_watch_event, metadata=True
+    )
+    context.watches.add_listener(get_collection_path("namespaces"), owners.handle_watch_event)
     return owners
 
 
-def _guards(
-    context: OperatorContext, writer: GuardWriter, strengths: Strengths, owners: DataOwners
-) -> CompiledGuards:
+def _build_admission_compiler(
+    context: OperatorContext,
+    writer: AdmissionObjectWriter,
+    privileged_accounts: PrivilegedAccountTracker,
+    owners: DataOwnerTracker,
+) -> AdmissionCompiler:
     settings = context.settings
-    return CompiledGuards(
+    return AdmissionCompiler(
         context.api,
         context.clock,
         writer,
@@ -241,62 +263,64 @@ def _guards(
         split_webhooks=settings.split_webhooks,
         unkept_secrets=not settings.history_secrets,
         observed=lambda: owners.observed,
-        strength=strengths.now,
+        strength=privileged_accounts.get_current,
     )
 
 
-def _protection(
+def _build_protection_reconciler(
     context: OperatorContext,
-    guards: CompiledGuards,
-    certificate: Rollover,
-    outage: Outage,
+    compiler: AdmissionCompiler,
+    certificate: CertificateRotator,
+    webhook_health: WebhookHealthReconciler,
     authorizer: AuthorizerFiles | None,
-) -> Protection:
-    return Protection(
+) -> ProtectionReconciler:
+    return ProtectionReconciler(
         context.api,
         context.clock,
         certificates=certificate,
-        guards=guards,
+        guards=compiler,
         statuses=context.statuses,
         notices=context.notices,
         meter=context.metrics,
-        in_force=lambda: outage.condition,
+        in_force=lambda: webhook_health.condition,
         authorizer=authorizer,
     )
 
 
-def _privileged_accounts(context: OperatorContext) -> Strengths:
+def _privileged_accounts(context: OperatorContext) -> PrivilegedAccountTracker:
     # The chart's ClusterRole owns the admission policies.
-    context.watches.follow(rbac_path("clusterroles"), lambda *_: context.urgent.set())
-    return Strengths(context.rbac, context.settings.namespace, context.urgent.set)
+    context.watches.add_listener(rbac_path("clusterroles"), lambda *_: context.urgent.set())
+    return PrivilegedAccountTracker(context.rbac, context.settings.namespace, context.urgent.set)
 
 
-def _tampering(context: OperatorContext) -> tuple[Tampering, GuardWriter]:
-    tampering = Tampering(
+def _build_tampering_handlers(
+    context: OperatorContext,
+) -> tuple[LockdownReconciler, AdmissionObjectWriter]:
+    tampering = LockdownReconciler(
         context.api,
         context.clock,
         log=context.records,
         notices=context.notices,
         meter=context.metrics,
-        number=lambda: uuid4().hex[:8],
+        new_incident_id=lambda: uuid4().hex[:8],
         lockdown=context.settings.lockdown_after_tampering,
     )
-    return tampering, GuardWriter(
+    return tampering, AdmissionObjectWriter(
         context.api,
         context.clock,
         context.watches,
-        told=tampering.repaired,
+        on_repair=tampering.report_repair,
         wake=context.urgent.set,
     )
 
 
-def _certificate(context: OperatorContext) -> Rollover:
+def _build_certificate_rotation(context: OperatorContext) -> CertificateRotator:
     settings = context.settings
-    return Rollover(
+    return CertificateRotator(
         context.api,
         context.clock,
         context.owner,
-        OwnAuthority(context.api, namespace=settings.namespace, name=settings.webhook_host)
+        SelfSignedAuthority(context.api, namespace=settings.namespace, name=settings.webhook_host)
         if settings.own_certificate
         else None,
         context.metrics,
@@ -305,9 +329,9 @@ def _certificate(context: OperatorContext) -> Rollover:
     )
 
 
-def _lease(context: OperatorContext) -> Lease:
+def _build_leader_elector(context: OperatorContext) -> LeaderElector:
     identity = f"{context.settings.replica}_{uuid4().hex[:12]}"
-    return Lease(
+    return LeaderElector(
         context.api,
         context.clock,
         context.owner,
@@ -317,9 +341,9 @@ def _lease(context: OperatorContext) -> Lease:
     )
 
 
-def _events(context: OperatorContext) -> KopfEvents:
+def _build_kopf_watcher(context: OperatorContext) -> KopfWatcher:
     settings = context.settings
-    return KopfEvents(
+    return KopfWatcher(
         context.watches,
         handlers.registry,
         api_server=settings.api_server,
@@ -329,7 +353,9 @@ def _events(context: OperatorContext) -> KopfEvents:
     )
 
 
-def _farewell(context: OperatorContext) -> Farewell:
-    farewell = Farewell(context.statuses, context.state, namespace=context.settings.namespace)
-    context.watches.follow(rbac_path("rolebindings"), farewell.hear)
-    return farewell
+def _build_uninstall_handler(context: OperatorContext) -> UninstallHandler:
+    handler = UninstallHandler(
+        context.statuses, context.state, namespace=context.settings.namespace
+    )
+    context.watches.add_listener(rbac_path("rolebindings"), handler.handle_role_binding_event)
+    return handler

@@ -1,9 +1,9 @@
 """`countersign selftest [--within SECONDS]`: tests with a temporary agent whether deleting a
-namespace is refused.
+namespace is denied.
 
-`helm test` runs it, with the rights in templates/tests/selftest.yaml. At the end, it deletes the
-objects that it created. If people would have to sign for that (`default` protects from Everyone),
-it leaves the objects, says so, and uses them again in its next run.
+`helm test` runs it, with the permissions in templates/tests/selftest.yaml. At the end, it deletes
+the objects that it created. If that would require approval (`default` protects from Everyone), it
+leaves the objects, reports this, and reuses them in its next run.
 """
 
 import argparse
@@ -21,30 +21,37 @@ from typing import Final, TypeAlias
 from countersign.api.names import API_ROOT, API_VERSION, DEFAULT_ENVIRONMENT
 from countersign.api.types import ProtectedEnvironment, Selector
 from countersign.api.v1alpha1 import parse_environment
-from countersign.cli.dry_run_deletion import CREATE_DEFAULT, NO_DEFAULT, Attempt, AttemptOutcome
+from countersign.cli.dry_run_deletion import (
+    CREATE_DEFAULT,
+    NO_DEFAULT,
+    AttemptOutcome,
+    DeletionAttempt,
+)
 from countersign.kube.api import Api, ApiError, Clock, ConflictError, NotFoundError
 from countersign.kube.clock import SystemClock
-from countersign.kube.document import JsonObject, name_of, parse, text
+from countersign.kube.document import JsonObject, get_name, get_string, parse_json
 from countersign.kube.errors import CountersignError
-from countersign.kube.trust import with_older_authorities
+from countersign.kube.trust import allow_legacy_ca_certificates
 
 NAME: Final = "countersign-selftest"
-"""The name of the temporary namespace and AgentIdentity, and of the account that creates them."""
+"""The name of the temporary namespace and AgentIdentity, and of the ServiceAccount that creates
+them.
+"""
 AGENT_ACCOUNT: Final = "countersign-selftest-agent"
-_NAMESPACES: Final = "/api/v1/namespaces"
-_CONFIGURATION: Final = (
+_NAMESPACES_PATH: Final = "/api/v1/namespaces"
+_WEBHOOK_CONFIGURATION_PATH: Final = (
     "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations/countersign"
 )
-_WITHIN: Final = 60.0
-"""Seconds until a new installation must be in force."""
-_PAUSE: Final = 0.5
+_DEFAULT_TIMEOUT_SECONDS: Final = 60.0
+"""How many seconds a new installation may take until it enforces."""
+_POLL_SECONDS: Final = 0.5
 _TOKEN_SECONDS: Final = 600
-_ANSWER_SECONDS: Final = 15
-_FAILED: Final = 1
-_UNUSABLE: Final = 2
+_REQUEST_TIMEOUT_SECONDS: Final = 15
+_EXIT_FAILED: Final = 1
+_EXIT_NOT_TESTED: Final = 2
 
-Ask: TypeAlias = Callable[[str, str], Awaitable[Attempt]]
-"""Deletes the object at a path with a token, by a dry run. Raises nothing."""
+DryRunDelete: TypeAlias = Callable[[str, str], Awaitable[DeletionAttempt]]
+"""Takes a token and an object's path, and sends a dry-run deletion. Never raises."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,8 +61,8 @@ class SelfTestResult:
 
 
 def selftest_command(arguments: Sequence[str], environment: Mapping[str, str] = os.environ) -> int:
-    """Exit status 0: refused (in Audit mode: recorded). 1: not refused. 2: the test could not
-    run.
+    """Exit status 0: the deletion was denied (in Audit mode: recorded). 1: it was not denied. 2:
+    the test could not run.
     """
     parser = argparse.ArgumentParser(
         prog="countersign selftest",
@@ -64,79 +71,83 @@ def selftest_command(arguments: Sequence[str], environment: Mapping[str, str] = 
     parser.add_argument(
         "--within",
         type=float,
-        default=_WITHIN,
+        default=_DEFAULT_TIMEOUT_SECONDS,
         metavar="SECONDS",
-        help=f"how long to wait for the denial (default: {_WITHIN:.0f})",
+        help=f"how long to wait for the denial (default: {_DEFAULT_TIMEOUT_SECONDS:.0f})",
     )
     options = parser.parse_args(arguments)
     try:
-        result = asyncio.run(_run(environment, options.within))
+        result = asyncio.run(_run_selftest(environment, options.within))
     except CountersignError as error:
         sys.stderr.write(f"NOT TESTED: {error}\n")
-        return _UNUSABLE
+        return _EXIT_NOT_TESTED
     sys.stdout.write("\n".join(result.lines) + "\n")
-    return 0 if result.passed else _FAILED
+    return 0 if result.passed else _EXIT_FAILED
 
 
-async def _run(environment: Mapping[str, str], within: float) -> SelfTestResult:
-    """Run the test with the credentials of the pod, or those in COUNTERSIGN_API_SERVER and similar
+async def _run_selftest(environment: Mapping[str, str], timeout_seconds: float) -> SelfTestResult:
+    """Runs the test with the pod's credentials, or with those in COUNTERSIGN_API_SERVER and related
     variables. Raises SettingsError and ApiError.
     """
-    from countersign.config.settings import SettingsError, api_of  # noqa: PLC0415  # `--help` works without the extra `cluster`
+    from countersign.config.settings import SettingsError, read_api_connection  # noqa: PLC0415  # `--help` works without the extra `cluster`
 
-    found = api_of(environment)
+    found = read_api_connection(environment)
     if found is None:
         raise SettingsError(
             "selftest runs in a pod: start it with `helm test`, or run `kubectl countersign doctor` instead. Outside a pod it needs COUNTERSIGN_API_SERVER, COUNTERSIGN_API_CA_FILE and COUNTERSIGN_TOKEN_FILE."
         )
-    from countersign.config.client import VERSION as OUR_VERSION  # noqa: PLC0415  # as above
-    from countersign.kube.client import KubernetesApi  # noqa: PLC0415  # `--help` works without the packages that a cluster's pods need
+    from countersign.config.client import VERSION as OUR_VERSION  # noqa: PLC0415  # Imported lazily: `--help` must work without the `cluster` extra
+    from countersign.kube.client import KubernetesApi  # noqa: PLC0415  # Imported lazily: `--help` must work without the `cluster` extra
 
     server, ca_file, token_file = found
     program = f"countersign-selftest/{OUR_VERSION}"
     api = KubernetesApi(server=server, ca_file=ca_file, token_file=token_file, user_agent=program)
-    ask = partial(_dry_delete, server, ca_file, f"{program} (as its throw-away agent)")
+    ask = partial(_send_dry_run_delete, server, ca_file, f"{program} (as its throw-away agent)")
     try:
         return await SelfTest(
             api,
             ask,
             SystemClock(),
             environment.get("COUNTERSIGN_NAMESPACE") or "countersign",
-            within,
+            timeout_seconds,
         ).run()
     finally:
         await api.close()
 
 
-async def _dry_delete(server: str, ca_file: Path, program: str, token: str, path: str) -> Attempt:
-    import aiohttp  # noqa: PLC0415  # as above
+async def _send_dry_run_delete(
+    server: str, ca_file: Path, user_agent: str, token: str, path: str
+) -> DeletionAttempt:
+    import aiohttp  # noqa: PLC0415  # Imported lazily: `--help` must work without the `cluster` extra
 
     headers = {
         "Authorization": f"Bearer {token}",
         "Accept": "application/json",
-        "User-Agent": program,
+        "User-Agent": user_agent,
     }
     try:
-        trust = with_older_authorities(ssl.create_default_context(cafile=str(ca_file)))
+        trust = allow_legacy_ca_certificates(ssl.create_default_context(cafile=str(ca_file)))
         async with (
             aiohttp.ClientSession(
-                timeout=aiohttp.ClientTimeout(total=_ANSWER_SECONDS), trust_env=False
+                timeout=aiohttp.ClientTimeout(total=_REQUEST_TIMEOUT_SECONDS), trust_env=False
             ) as session,
             session.delete(
                 f"{server}{path}", params={"dryRun": "All"}, headers=headers, ssl=trust
             ) as answer,
         ):
             body = await answer.read()
-            return Attempt(
-                answer.status, _message(body), tuple(answer.headers.getall("Warning", ()))
+            return DeletionAttempt(
+                answer.status,
+                _parse_status_message(body),
+                tuple(answer.headers.getall("Warning", ())),
             )
     except (aiohttp.ClientError, TimeoutError, OSError) as error:
-        return Attempt(0, f"nothing ({error!r})")
+        return DeletionAttempt(0, f"nothing ({error!r})")
 
 
-def _message(body: bytes) -> str:
+def _parse_status_message(body: bytes) -> str:
     try:
-        return text(parse(body), "message")
+        return get_string(parse_json(body), "message")
     except ValueError:
         return ""
 
@@ -144,34 +155,34 @@ def _message(body: bytes) -> str:
 @dataclass(frozen=True, slots=True)
 class SelfTest:
     api: Api
-    ask: Ask
+    dry_run_delete: DryRunDelete
     clock: Clock
     namespace: str
-    """Countersign's own."""
-    within: float = _WITHIN
-    """The agent must be held back within so many seconds."""
+    """The namespace in which Countersign is installed."""
+    timeout_seconds: float = _DEFAULT_TIMEOUT_SECONDS
+    """The agent's deletion must be denied within this many seconds."""
 
     async def run(self) -> SelfTestResult:
-        """Raises ApiError if something cannot be created or read, after deleting the rest."""
+        """Raises ApiError if an object cannot be created or read, after deleting the others."""
         try:
             default = parse_environment(
                 await self.api.get(f"{API_ROOT}/protectedenvironments/{DEFAULT_ENVIRONMENT}")
             )
         except NotFoundError:
             return SelfTestResult(passed=False, lines=(f"{NO_DEFAULT} Remedy: {CREATE_DEFAULT}",))
-        # Which the API server sets, whatever one writes.
-        labels = labels_for(default.selector) | {"kubernetes.io/metadata.name": NAME}
-        if not default.covers(NAME, labels):
-            return SelfTestResult(passed=False, lines=(_not_covered(labels),))
-        objects = self._objects(labels)
+        # Add the name label, which the API server always sets, whatever the manifest says.
+        labels = build_matching_labels(default.selector) | {"kubernetes.io/metadata.name": NAME}
+        if not default.covers_namespace(NAME, labels):
+            return SelfTestResult(passed=False, lines=(_describe_uncovered_namespace(labels),))
+        objects = self._build_test_objects(labels)
         try:
-            passed, said = await self._prove(default, objects)
+            passed, said = await self._wait_for_denial(default, objects)
         finally:
-            left = [await self._delete(*each) for each in reversed(objects)]
+            left = [await self._delete_test_object(*each) for each in reversed(objects)]
         return SelfTestResult(passed, (said, *filter(None, left)))
 
-    def _objects(self, labels: Mapping[str, str]) -> tuple[tuple[str, JsonObject], ...]:
-        """What the test creates, each with its collection."""
+    def _build_test_objects(self, labels: Mapping[str, str]) -> tuple[tuple[str, JsonObject], ...]:
+        """The objects that the test creates, each with the API path of its collection."""
         subject = {"kind": "ServiceAccount", "namespace": self.namespace, "name": AGENT_ACCOUNT}
         account = {
             "apiVersion": "v1",
@@ -186,21 +197,21 @@ class SelfTest:
         }
         identity = {"apiVersion": API_VERSION, "kind": "AgentIdentity", "metadata": {"name": NAME}}
         return (
-            (f"{_NAMESPACES}/{self.namespace}/serviceaccounts", account),
-            (_NAMESPACES, namespace),
+            (f"{_NAMESPACES_PATH}/{self.namespace}/serviceaccounts", account),
+            (_NAMESPACES_PATH, namespace),
             (
                 f"{API_ROOT}/agentidentities",
                 {**identity, "spec": {"sponsors": [NAME], "subjects": [subject]}},
             ),
         )
 
-    async def _prove(
+    async def _wait_for_denial(
         self, default: ProtectedEnvironment, objects: Sequence[tuple[str, JsonObject]]
     ) -> tuple[bool, str]:
-        """Whether the agent was held back in time, and the sentence for people."""
+        """Returns whether the agent's deletion was denied in time, and a message for the user."""
         began = self.clock.monotonic()
         while True:
-            attempt = await self._attempt(objects)
+            attempt = await self._attempt_deletion(objects)
             seconds = self.clock.monotonic() - began
             if attempt.outcome is AttemptOutcome.HELD:
                 return (
@@ -212,58 +223,61 @@ class SelfTest:
                     f"RECORDED after {seconds:.1f} s, not denied: the ProtectedEnvironment default is in mode {default.mode.value}. "
                     "To make agents wait for approval, set the Helm value default.mode=Enforce."
                 )
-            if seconds >= self.within:
-                return False, attempt.failure(
-                    NAME, default, registered=await self._is_registered(), namespace=self.namespace
+            if seconds >= self.timeout_seconds:
+                return False, attempt.describe_failure(
+                    NAME,
+                    default,
+                    registered=await self._has_webhook_configuration(),
+                    namespace=self.namespace,
                 )
-            await asyncio.sleep(_PAUSE)
+            await asyncio.sleep(_POLL_SECONDS)
 
-    async def _attempt(self, objects: Sequence[tuple[str, JsonObject]]) -> Attempt:
-        """Create the missing objects, then try the deletion.
+    async def _attempt_deletion(self, objects: Sequence[tuple[str, JsonObject]]) -> DeletionAttempt:
+        """Creates the missing objects, then tries the deletion.
 
-        If Countersign's webhook fails, creating them already fails: that is a result too.
+        If Countersign's webhook fails, creating them already fails, and that counts as the result.
         """
         try:
             for collection, body in objects:
-                # An earlier run left it, or it is still being deleted: then the next attempt
-                # creates it.
+                # On a conflict, an earlier run left the object, or it is still terminating and the
+                # next attempt creates it.
                 with suppress(ConflictError):
                     await self.api.create(collection, body)
-            path = f"{_NAMESPACES}/{self.namespace}/serviceaccounts/{AGENT_ACCOUNT}/token"
+            path = f"{_NAMESPACES_PATH}/{self.namespace}/serviceaccounts/{AGENT_ACCOUNT}/token"
             wanted = {
                 "apiVersion": "authentication.k8s.io/v1",
                 "kind": "TokenRequest",
                 "spec": {"expirationSeconds": _TOKEN_SECONDS},
             }
-            token = text(await self.api.create(path, wanted), "status", "token")
+            token = get_string(await self.api.create(path, wanted), "status", "token")
         except ApiError as error:
-            refused = Attempt(error.status, str(error))
+            refused = DeletionAttempt(error.status, str(error))
             if refused.outcome not in (AttemptOutcome.UNANSWERED, AttemptOutcome.UNDECIDED):
                 raise
             return refused
-        return await self.ask(token, f"{_NAMESPACES}/{NAME}")
+        return await self.dry_run_delete(token, f"{_NAMESPACES_PATH}/{NAME}")
 
-    async def _is_registered(self) -> bool:
+    async def _has_webhook_configuration(self) -> bool:
         try:
-            await self.api.get(_CONFIGURATION)
+            await self.api.get(_WEBHOOK_CONFIGURATION_PATH)
         except NotFoundError:
             return False
         return True
 
-    async def _delete(self, collection: str, body: JsonObject) -> str:
-        """A sentence if the object is left."""
-        name = name_of(body)
+    async def _delete_test_object(self, collection: str, body: JsonObject) -> str:
+        """Returns a message if the object could not be deleted, otherwise ""."""
+        name = get_name(body)
         try:
             await self.api.delete(f"{collection}/{name}")
         except NotFoundError:
             return ""
         except ApiError as error:
-            return f"The {text(body, 'kind')} {name} could not be deleted. The next run reuses it: {error}"
+            return f"The {get_string(body, 'kind')} {name} could not be deleted. The next run reuses it: {error}"
         return ""
 
 
-def labels_for(selector: Selector) -> dict[str, str]:
-    """Labels that the selector matches, if any do."""
+def build_matching_labels(selector: Selector) -> dict[str, str]:
+    """A set of labels that the selector matches, if there is one."""
     labels = dict(selector.match_labels)
     for requirement in selector.match_expressions:
         if requirement.operator in ("In", "Exists"):
@@ -271,7 +285,7 @@ def labels_for(selector: Selector) -> dict[str, str]:
     return labels
 
 
-def _not_covered(labels: Mapping[str, str]) -> str:
+def _describe_uncovered_namespace(labels: Mapping[str, str]) -> str:
     shown = ", ".join(f"{key}={value}" for key, value in labels.items())
     return (
         f"NOT TESTED: the ProtectedEnvironment default does not cover the test's own namespace {NAME} ({shown}). "

@@ -14,49 +14,49 @@ from countersign.app.webhook_wiring import (
     build_webhook_services,
 )
 from countersign.cache.informer import Informer, WatchedState
-from countersign.cache.live_read import ApiLiveLook
-from countersign.cache.store import ClusterStore
+from countersign.cache.live_read import ApiLiveReader
+from countersign.cache.store import ClusterCache
 from countersign.certificates.serving import ServingCertificate
-from countersign.config.client import VERSION, build_api
+from countersign.config.client import VERSION, build_api_client
 from countersign.config.settings import Settings
 from countersign.decision_log.writer import StreamDecisionLog
-from countersign.http.server import Server
+from countersign.http.server import HttpServer
 from countersign.kube.client import KubernetesApi
 from countersign.kube.clock import ServerClock, SystemClock
 from countersign.webhook.apiserver_probe import ApiServerProbe
-from countersign.webhook.change_request_client import ApiRequests
+from countersign.webhook.change_request_client import ApiChangeRequestStore
 from countersign.webhook.metrics import PrometheusMetrics
 
 
 @dataclass(frozen=True, slots=True)
-class Webhook:
-    """The parts of the webhook's process. Close `api` at the end."""
+class WebhookComponents:
+    """The components of the webhook process. The caller must close `api` at shutdown."""
 
     api: KubernetesApi
     watches: Informer
     certificate: ServingCertificate
-    reach: ApiServerProbe
+    api_server_probe: ApiServerProbe
     metrics: PrometheusMetrics
     services: WebhookServices
 
 
-def build_webhook(settings: Settings) -> Webhook:
-    """Call this inside the running event loop.
+def build_webhook(settings: Settings) -> WebhookComponents:
+    """Build the webhook's components. Call this inside the running event loop.
 
     Raises OSError if the decision log is not writable.
     """
     clock = SystemClock()
-    api = build_api(settings, "webhook")
+    api = build_api_client(settings, "webhook")
     watches = Informer(api, clock, stale_after=settings.stale_after.total_seconds())
-    state = WatchedState(watches, ClusterStore(settings.cluster_name, settings.page))
+    state = WatchedState(watches, ClusterCache(settings.cluster_name, settings.page))
     metrics = PrometheusMetrics(version=VERSION)
-    metrics.gauge(
+    metrics.register_gauge(
         "countersign_state_age_seconds",
         "Seconds since the last sign of life of each kind's watch.",
         "resource",
-        watches.ages,
+        watches.get_watch_ages,
     )
-    metrics.gauge(
+    metrics.register_gauge(
         "countersign_clock_ahead_seconds",
         "How far this process's clock is ahead of another's.",
         "of",
@@ -71,27 +71,27 @@ def build_webhook(settings: Settings) -> Webhook:
         period=settings.certificate_every.total_seconds(),
         client_authorities=settings.client_authorities,
     )
-    metrics.gauge(
+    metrics.register_gauge(
         "countersign_serving_certificate_expiry_timestamp_seconds",
         "When the certificate that this replica serves expires (Unix time).",
         "certificate",
-        certificate.ends,
+        certificate.get_expiry_timestamps,
     )
     adapters = WebhookAdapters(
         api=api,
         clock=clock,
         watches=watches,
         state=state,
-        live=ApiLiveLook(api, state.snapshot, clock_ahead=lambda: api.clock_ahead),
-        requests=ApiRequests(api, lambda: log.position),
+        live=ApiLiveReader(api, state.snapshot, clock_ahead=lambda: api.clock_ahead),
+        requests=ApiChangeRequestStore(api, lambda: log.position),
         log=log,
         metrics=metrics,
     )
-    return Webhook(
+    return WebhookComponents(
         api=api,
         watches=watches,
         certificate=certificate,
-        reach=ApiServerProbe(api, clock),
+        api_server_probe=ApiServerProbe(api, clock),
         metrics=metrics,
         services=build_webhook_services(settings, adapters),
     )
@@ -101,21 +101,23 @@ _log = logging.getLogger(__name__)
 
 
 def run_webhook(settings: Settings) -> int:
-    """Serve until SIGTERM. Exit status 0 after a clean end."""
+    """Serve until SIGTERM, and return exit status 0 after a clean shutdown."""
     with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
-        return runner.run(_serve(settings))
+        return runner.run(_serve_webhook(settings))
 
 
-async def _serve(settings: Settings) -> int:
+async def _serve_webhook(settings: Settings) -> int:
     parts = build_webhook(settings)
-    app = build_webhook_app(parts.services, [parts.certificate.ready, parts.reach.ready])
-    web = Server(app, parts.certificate.context, drain=settings.drain.total_seconds())
+    app = build_webhook_app(
+        parts.services, [parts.certificate.check_readiness, parts.api_server_probe.ready]
+    )
+    web = HttpServer(app, parts.certificate.context, drain=settings.drain.total_seconds())
     family = socket.AF_INET6 if ":" in settings.listen_host else socket.AF_INET
     listening = socket.create_server((settings.listen_host, settings.listen_port), family=family)
     background = [
         asyncio.create_task(parts.watches.run(), name="watches"),
         asyncio.create_task(parts.certificate.run(), name="certificate"),
-        asyncio.create_task(parts.reach.run(), name="reach"),
+        asyncio.create_task(parts.api_server_probe.run(), name="reach"),
     ]
     serving = asyncio.create_task(web.serve(sockets=[listening]), name="server")
     try:

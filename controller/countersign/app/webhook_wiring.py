@@ -10,25 +10,25 @@ from dataclasses import dataclass, replace
 from fastapi import FastAPI
 
 from countersign.app.features import list_hooks
-from countersign.cache.views import LiveLook, State, Watches
+from countersign.cache.views import CachedState, LiveReader, Watches
 from countersign.config.settings import Settings
-from countersign.decision.limits import Bounds
+from countersign.decision.limits import PendingRequestLimits
 from countersign.decision_log.record import DecisionLog
 from countersign.kube.api import Api, Clock
-from countersign.rbac.access_review import ApiAccess
-from countersign.rbac.cache import RightsBook
-from countersign.rbac.privileged_cache import LiveStrengths
-from countersign.webhook.agent_rules import Door
+from countersign.rbac.access_review import AccessReviewClient
+from countersign.rbac.cache import RbacCache
+from countersign.rbac.privileged_cache import LivePrivilegedAccounts
+from countersign.webhook.agent_rules import AgentRuleEvaluator
 from countersign.webhook.app import create_app
 from countersign.webhook.attempt_log import AttemptLog
-from countersign.webhook.change_requests import Opening, Requests
-from countersign.webhook.dependencies import Outside
-from countersign.webhook.evaluate import Judge, Terms
+from countersign.webhook.change_requests import ChangeRequestOpener, ChangeRequestStore
+from countersign.webhook.dependencies import WebhookDependencies
+from countersign.webhook.evaluate import ChangeEvaluator, DecisionSettings
 from countersign.webhook.extension import WebhookContext, WebhookExtension
 from countersign.webhook.labelling import Labeller
 from countersign.webhook.metrics import PrometheusMetrics
-from countersign.webhook.parsers import WireParsers
-from countersign.webhook.review import Review
+from countersign.webhook.parsers import SchemaResourceParsers
+from countersign.webhook.review import AdmissionPipeline
 from countersign.webhook.routes import (
     build_decision_router,
     build_heartbeat_router,
@@ -43,9 +43,9 @@ class WebhookAdapters:
     api: Api
     clock: Clock
     watches: Watches
-    state: State
-    live: LiveLook
-    requests: Requests
+    state: CachedState
+    live: LiveReader
+    requests: ChangeRequestStore
     log: DecisionLog
     metrics: PrometheusMetrics
 
@@ -53,32 +53,34 @@ class WebhookAdapters:
 @dataclass(frozen=True, slots=True)
 class WebhookServices:
     context: WebhookContext
-    review: Review
+    review: AdmissionPipeline
     labeller: Labeller
     extensions: tuple[WebhookExtension, ...]
 
 
 def build_webhook_services(settings: Settings, adapters: WebhookAdapters) -> WebhookServices:
     api, clock, state, log = adapters.api, adapters.clock, adapters.state, adapters.log
-    outside = Outside(state, adapters.live, clock, log, adapters.metrics, WireParsers())
-    judge = Judge(
+    outside = WebhookDependencies(
+        state, adapters.live, clock, log, adapters.metrics, SchemaResourceParsers()
+    )
+    judge = ChangeEvaluator(
         outside.parsers,
-        Terms(
+        DecisionSettings(
             cool_off=settings.cool_off,
-            our_namespace=settings.namespace,
+            own_namespace=settings.namespace,
             profile=settings.profile,
             glass_ahead=settings.glass_ahead,
         ),
     )
-    opening = Opening(
+    opening = ChangeRequestOpener(
         adapters.requests,
         ttl=settings.request_ttl,
-        bounds=Bounds(settings.max_open_requests),
+        bounds=PendingRequestLimits(settings.max_open_requests),
         remember=settings.stale_after,
     )
-    agent_rules = Door(
+    agent_rules = AgentRuleEvaluator(
         adapters.live,
-        LiveStrengths(RightsBook(adapters.watches), ApiAccess(api)),
+        LivePrivilegedAccounts(RbacCache(adapters.watches), AccessReviewClient(api)),
         clock,
         unkept=not settings.history_secrets,
         namespace=settings.namespace,
@@ -89,15 +91,15 @@ def build_webhook_services(settings: Settings, adapters: WebhookAdapters) -> Web
         api,
         outside,
         judge,
-        Review(outside, judge, opening, agent_rules),
+        AdmissionPipeline(outside, judge, opening, agent_rules),
         adapters.metrics,
-        attempts.record,
+        attempts.record_attempt,
     )
     extensions = tuple(extend(context) for extend in list_hooks("webhook"))
     recorder = next((each.recorder for each in extensions if each.recorder), None)
     return WebhookServices(
         context=context,
-        review=Review(replace(outside, history=recorder), judge, opening, agent_rules),
+        review=AdmissionPipeline(replace(outside, history=recorder), judge, opening, agent_rules),
         labeller=Labeller(
             api,
             state,

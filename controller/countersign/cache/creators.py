@@ -1,125 +1,151 @@
-"""Finds the people who created the objects that a deletion deletes: by the mark on an object, or by
-the mark on its owner.
+"""Finds the creators of the objects that a deletion would remove, from the creator annotation on an
+object or on its owner.
 
-The controller of a StatefulSet creates its claims, so the creator of the set counts. A claim on an
-older volume has no known creator, since the volume may have older data.
+A StatefulSet's PVCs are created by its controller, so the StatefulSet's creator counts. A PVC that
+is bound to an older volume has no known creator, because the volume may hold older data.
 """
 
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from datetime import datetime
 from typing import Final, TypeAlias
 
-from countersign.api.protected_kinds import CLAIMS, NOTED
+from countersign.api.protected_kinds import CREATOR_TRACKED_KINDS, PVCS
 from countersign.api.retained_volumes import parse_volume
 from countersign.api.types import GroupResource
-from countersign.cache.owners import Ancestry, what_owns
-from countersign.decision.own_work import maker
-from countersign.decision.statefulset_retention import claims_of
+from countersign.cache.owners import OwnerResolver, trim_to_ownership_fields
+from countersign.decision.own_work import get_creator
+from countersign.decision.statefulset_retention import select_stateful_set_pvcs
 from countersign.kube.api import Api
-from countersign.kube.document import JsonObject, items, name_of, strings, text, uid_of
+from countersign.kube.document import (
+    JsonObject,
+    get_list,
+    get_name,
+    get_string,
+    get_string_map,
+    get_uid,
+)
 
-# The most objects to read, one after the other; with more, the creator counts as unknown.
-_MOST: Final = 50
-_SERVED: Final[Mapping[str, str]] = {
+# The maximum number of objects to read, one after the other. With more, the creator counts as
+# unknown.
+_MAX_READS: Final = 50
+_BUILT_IN_API_PATHS: Final[Mapping[str, str]] = {
     "": "/api/v1",
     **{group: f"/apis/{group}/v1" for group in ("apps", "batch", "networking.k8s.io")},
 }
 
-Read: TypeAlias = Callable[[str], Awaitable[JsonObject | None]]
+ReadByName: TypeAlias = Callable[[str], Awaitable[JsonObject | None]]
 
 
-class Makers:
-    """`volume` reads a PersistentVolume by name.
+class CreatorFinder:
+    """Finds who created objects and PVCs. `volume` reads a PersistentVolume by name, and raises
+    UnableError.
 
-    It raises UnableError. `sets` are the namespace's StatefulSets (`as_set`).
+    `sets` are the namespace's StatefulSets (see `trim_stateful_set`).
     """
 
-    def __init__(self, ancestry: Ancestry, volume: Read, sets: Sequence[JsonObject]) -> None:
+    def __init__(
+        self, ancestry: OwnerResolver, volume: ReadByName, sets: Sequence[JsonObject]
+    ) -> None:
         self._ancestry = ancestry
         self._volume = volume
         self._sets = sets
 
-    async def of(
-        self, objects: Sequence[JsonObject], claims: Sequence[JsonObject]
+    async def find_creators(
+        self, objects: Sequence[JsonObject], pvcs: Sequence[JsonObject]
     ) -> Mapping[str, str]:
-        """The usernames, each with the name of one object; "" is somebody who is not known.
+        """Maps each creator's username to the name of one of their objects; "" stands for an
+        unknown creator.
 
         Raises UnableError.
         """
         owners = {
-            text(owner, "uid")
+            get_string(owner, "uid")
             for each in objects
-            if not _marked(each)
-            for owner in items(each, "metadata", "ownerReferences")
+            if not _get_recorded_creator(each)
+            for owner in get_list(each, "metadata", "ownerReferences")
         }
-        if len(claims) + len(owners) > _MOST:
+        if len(pvcs) + len(owners) > _MAX_READS:
             return {"": ""}
-        found = {await self._of(each): name_of(each) for each in objects}
-        return found | {await self._of_claim(claim): name_of(claim) for claim in claims}
+        found = {await self._find_object_creator(each): get_name(each) for each in objects}
+        return found | {await self._find_pvc_creator(claim): get_name(claim) for claim in pvcs}
 
-    async def _of(self, document: JsonObject) -> str:
-        marked = _marked(document)
+    async def _find_object_creator(self, document: JsonObject) -> str:
+        marked = _get_recorded_creator(document)
         if marked:
             return marked
-        above = await self._ancestry.above(document)
+        above = await self._ancestry.find_owners(document)
         makers = {
-            _marked(owner) if kind in NOTED and _is_younger(document, owner) else ""
-            for kind, owner in above.tops
+            _get_recorded_creator(owner)
+            if kind in CREATOR_TRACKED_KINDS and _is_not_older_than(document, owner)
+            else ""
+            for kind, owner in above.top_owners
         }
-        return makers.pop() if len(makers) == 1 and not above.unclear else ""
+        return makers.pop() if len(makers) == 1 and not above.unreadable else ""
 
-    async def _of_claim(self, claim: JsonObject) -> str:
-        name = text(claim, "spec", "volumeName")
+    async def _find_pvc_creator(self, pvc: JsonObject) -> str:
+        name = get_string(pvc, "spec", "volumeName")
         volume = await self._volume(name) if name else None
-        if volume is not None and not _is_younger(volume, claim):
+        if volume is not None and not _is_not_older_than(volume, pvc):
             return ""
-        above = [each for each in self._sets if claims_of(each, [name_of(claim)])]
-        mark = parse_volume(volume).mark if volume else None
+        above = [each for each in self._sets if select_stateful_set_pvcs(each, [get_name(pvc)])]
+        mark = parse_volume(volume).retention if volume else None
         if (
             mark
-            and mark.maker
-            and mark.uid == uid_of(claim)
-            and not _marked(claim)
-            and not items(claim, "metadata", "ownerReferences")
+            and mark.creator
+            and mark.uid == get_uid(pvc)
+            and not _get_recorded_creator(pvc)
+            and not get_list(pvc, "metadata", "ownerReferences")
         ):
-            return mark.maker if all(_marked(each) == mark.maker for each in above) else ""
-        if above and not _marked(claim):
-            # Sets of different names can name one claim: then all must have one maker.
-            makers = {_marked(each) if _is_younger(claim, each) else "" for each in above}
+            return (
+                mark.creator
+                if all(_get_recorded_creator(each) == mark.creator for each in above)
+                else ""
+            )
+        if above and not _get_recorded_creator(pvc):
+            # Several StatefulSets can match one PVC name. Then all of them must have the same
+            # creator.
+            makers = {
+                _get_recorded_creator(each) if _is_not_older_than(pvc, each) else ""
+                for each in above
+            }
             return makers.pop() if len(makers) == 1 else ""
-        return await self._of(claim)
+        return await self._find_object_creator(pvc)
 
 
-def as_set(document: JsonObject) -> JsonObject:
-    """The parts of a StatefulSet that identify its claims and its creator."""
+def trim_stateful_set(document: JsonObject) -> JsonObject:
+    """The parts of a StatefulSet that identify its PVCs and its creator."""
     names = [
-        {"metadata": {"name": name_of(each)}}
-        for each in items(document, "spec", "volumeClaimTemplates")
+        {"metadata": {"name": get_name(each)}}
+        for each in get_list(document, "spec", "volumeClaimTemplates")
     ]
-    return {**what_owns(document), "spec": {"volumeClaimTemplates": names}}
+    return {**trim_to_ownership_fields(document), "spec": {"volumeClaimTemplates": names}}
 
 
-async def roots(
-    api: Api, kinds: Collection[GroupResource] = NOTED - {CLAIMS}, *, timeout: float
+async def discover_api_paths(
+    api: Api, kinds: Collection[GroupResource] = CREATOR_TRACKED_KINDS - {PVCS}, *, timeout: float
 ) -> Mapping[GroupResource, str]:
-    """Where the API server serves each of the kinds; others' kinds may be missing.
+    """The API path under which each kind is served. Custom resources that are not installed are
+    omitted.
 
     Raises ApiError.
     """
-    found = {kind: _SERVED[kind.group] for kind in kinds if kind.group in _SERVED}
-    others = {kind.group for kind in kinds} - {*_SERVED}
+    found = {
+        kind: _BUILT_IN_API_PATHS[kind.group] for kind in kinds if kind.group in _BUILT_IN_API_PATHS
+    }
+    others = {kind.group for kind in kinds} - {*_BUILT_IN_API_PATHS}
     groups = [
         group
-        for group in items(await api.get("/apis", timeout=timeout), "groups")
-        if text(group, "name") in others
+        for group in get_list(await api.get("/apis", timeout=timeout), "groups")
+        if get_string(group, "name") in others
     ]
     for root in [
-        f"/apis/{text(version, 'groupVersion')}"
+        f"/apis/{get_string(version, 'groupVersion')}"
         for group in groups
-        for version in items(group, "versions")
+        for version in get_list(group, "versions")
     ]:
         served = {
-            text(each, "name") for each in items(await api.get(root, timeout=timeout), "resources")
+            get_string(each, "name")
+            for each in get_list(await api.get(root, timeout=timeout), "resources")
         }
         found = {
             **{
@@ -132,16 +158,17 @@ async def roots(
     return found
 
 
-def _marked(document: JsonObject) -> str:
-    return maker(
-        strings(document, "metadata", "labels"), strings(document, "metadata", "annotations")
+def _get_recorded_creator(document: JsonObject) -> str:
+    return get_creator(
+        get_string_map(document, "metadata", "labels"),
+        get_string_map(document, "metadata", "annotations"),
     )
 
 
-def _is_younger(document: JsonObject, other: JsonObject) -> bool:
-    """Whether a document is at most as old as the other one.
+def _is_not_older_than(document: JsonObject, other: JsonObject) -> bool:
+    """Whether an object was created at or after the time of the other one.
 
-    Equal times count, since the API server writes whole seconds.
+    Equal times count, because creationTimestamp has only whole seconds.
     """
-    ages = [text(each, "metadata", "creationTimestamp") for each in (document, other)]
+    ages = [get_string(each, "metadata", "creationTimestamp") for each in (document, other)]
     return all(ages) and datetime.fromisoformat(ages[0]) >= datetime.fromisoformat(ages[1])

@@ -1,10 +1,10 @@
-"""Lists and watches.
+"""Lists and watches resources, like client-go's informers.
 
-From them, both processes know the state of the cluster, and how old this knowledge is (invariant
-6).
+From it, the webhook and the operator know the state of the cluster, and how stale that state is
+(invariant 6).
 
-Watches are short, and the server ends them in time. So we notice a dead connection at the latest
-then: API concepts, "Efficient detection of changes" and "Watch bookmarks"
+Watches are short, and the server ends them on schedule, so a dead connection is noticed by then at
+the latest. See the API concepts "Efficient detection of changes" and "Watch bookmarks"
 (https://kubernetes.io/docs/reference/using-api/api-concepts/).
 """
 
@@ -17,257 +17,285 @@ from functools import partial
 from typing import Final
 
 from countersign.api.names import API_ROOT
-from countersign.cache.store import ClusterStore
+from countersign.cache.store import ClusterCache
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import Api, ApiError, Clock, GoneError
-from countersign.kube.document import JsonObject, full_name_of, mapping, text
-from countersign.kube.errors import UnableError, WireError
+from countersign.kube.document import JsonObject, get_mapping, get_namespaced_name, get_string
+from countersign.kube.errors import CannotDecideError, MalformedObjectError
 
 _log = logging.getLogger(__name__)
 
-_FIRST_PAUSE: Final = 0.2
-_LONGEST_PAUSE: Final = 5.0
-_WATCHES_WITHIN_BOUND: Final = 3
-_EVENTS: Final = frozenset({"ADDED", "MODIFIED", "DELETED", "BOOKMARK"})
+_INITIAL_BACKOFF: Final = 0.2
+_MAX_BACKOFF: Final = 5.0
+_WATCHES_PER_STALE_PERIOD: Final = 3
+_EVENT_TYPES: Final = frozenset({"ADDED", "MODIFIED", "DELETED", "BOOKMARK"})
 
 Listener = Callable[[str, JsonObject], None]
-"""Receives ADDED, MODIFIED or DELETED, and the object.
+"""A callback that receives the event type (ADDED, MODIFIED or DELETED) and the object.
 
-After a missed deletion, the object has only name and namespace.
+For a deletion that the watch missed, the object has only its name and namespace.
 """
 
 
 class Informer:
-    """Follows collections by API path.
+    """Watches collections, identified by their API path.
 
-    Call `follow` for each listener first, then `run` until cancelled.
+    First call `add_listener` for each listener, then `run` until it is cancelled.
     """
 
     def __init__(
-        self, api: Api, clock: Clock, *, stale_after: float, brought: Collection[str] = ()
+        self, api: Api, clock: Clock, *, stale_after: float, kopf_paths: Collection[str] = ()
     ) -> None:
-        """`brought`: collections whose events kopf brings through `heard`.
+        """The collections that kopf watches deliver their events through `handle_kopf_event`.
 
         They are also listed periodically, to find missed events.
         """
-        self.brought = brought
+        self.kopf_paths = kopf_paths
         self._api = api
         self._clock = clock
         self._stale_after = stale_after
         self._listeners: defaultdict[str, list[Listener]] = defaultdict(list)
-        # Versions by `namespace/name`.
-        self._known: defaultdict[str, dict[str, str]] = defaultdict(dict)
-        self._overtaken: defaultdict[str, set[str]] = defaultdict(set)
+        # The resourceVersion of each object, by `namespace/name`.
+        self._object_versions: defaultdict[str, dict[str, str]] = defaultdict(dict)
+        self._updated_by_kopf: defaultdict[str, set[str]] = defaultdict(set)
         """Objects for which kopf sent an event after the last list began.
 
         The list may have an older version of them.
         """
-        self._by_metadata: set[str] = set()
-        self._heard: dict[str, float] = {}
+        self._metadata_only: set[str] = set()
+        self._last_contact: dict[str, float] = {}
         self._versions: dict[str, str] = {}
         self._tasks = asyncio.TaskGroup()
-        self._following: dict[str, asyncio.Task[None]] = {}
+        self._watch_tasks: dict[str, asyncio.Task[None]] = {}
         self.faults: dict[str, str] = {}
-        """Why a collection cannot be followed at the moment."""
+        """The current watch error of each collection, by API path."""
 
-    def follow(self, path: str, listener: Listener, *, metadata: bool = False) -> None:
-        """`metadata`: fetch only the metadata of the objects."""
+    def add_listener(self, path: str, listener: Listener, *, metadata: bool = False) -> None:
+        """With `metadata_only`, only the objects' metadata is fetched."""
         self._listeners[path].append(listener)
         if metadata:
-            self._by_metadata.add(path)
+            self._metadata_only.add(path)
 
     @property
-    def listed(self) -> Collection[str]:
-        return self._heard.keys()
+    def synced_paths(self) -> Collection[str]:
+        return self._last_contact.keys()
 
-    def heard(self, path: str, event: str, document: JsonObject) -> None:
-        """Take an event from kopf, unless a list has already shown a later state."""
-        if version_number(text(document, "metadata", "resourceVersion")) > version_number(
-            self._known[path].get(full_name_of(document), "")
+    def handle_kopf_event(self, path: str, event: str, document: JsonObject) -> None:
+        """Passes an event from kopf to the listeners, unless a list has already shown a later
+        version.
+        """
+        if parse_resource_version(
+            get_string(document, "metadata", "resourceVersion")
+        ) > parse_resource_version(
+            self._object_versions[path].get(get_namespaced_name(document), "")
         ):
-            self._overtaken[path].add(full_name_of(document))
-            self._tell(path, event, document)
+            self._updated_by_kopf[path].add(get_namespaced_name(document))
+            self._notify_listeners(path, event, document)
 
-    def again(self, path: str, *, unsynced: bool = False) -> None:
-        """Send all objects to the listeners again, since one now needs other parts of them.
+    def resync(self, path: str, *, unsynced: bool = False) -> None:
+        """Lists again and resends all objects to the listeners, because one of them now needs other
+        fields.
 
-        `unsynced`: until then, `check` fails.
+        With `unsynced`, `check_fresh` fails until that is done.
         """
         if unsynced:
-            self._heard.pop(path, None)
-        self._known[path] = dict.fromkeys(self._known[path], "")
+            self._last_contact.pop(path, None)
+        self._object_versions[path] = dict.fromkeys(self._object_versions[path], "")
         self._versions.pop(path, None)
-        if path in self._following:
-            self._following[path].cancel()
-            self._begin(path)
+        if path in self._watch_tasks:
+            self._watch_tasks[path].cancel()
+            self._start_watch_task(path)
 
     async def run(self) -> None:
         async with self._tasks:
             for path in self._listeners:
-                self._begin(path)
+                self._start_watch_task(path)
 
-    def _begin(self, path: str) -> None:
-        self._following[path] = self._tasks.create_task(self._follow(path), name=f"watch {path}")
+    def _start_watch_task(self, path: str) -> None:
+        self._watch_tasks[path] = self._tasks.create_task(
+            self._list_and_watch(path), name=f"watch {path}"
+        )
 
-    async def tried(self) -> None:
-        """Return once every collection was listed, or could not be."""
-        while not self._listeners.keys() <= self._heard.keys() | self.faults.keys():  # noqa: ASYNC110  # a moment, at the start
+    async def wait_for_first_sync(self) -> None:
+        """Returns once the first list of every collection has succeeded or failed."""
+        while not self._listeners.keys() <= self._last_contact.keys() | self.faults.keys():  # noqa: ASYNC110  # Polls only briefly, at startup
             await asyncio.sleep(0.02)
 
-    def ages(self) -> Mapping[str, float]:
-        """Seconds since the last sign of life for each kind, by its plural.
+    def get_watch_ages(self) -> Mapping[str, float]:
+        """The seconds since the last response from the API server for each resource, by its plural.
 
-        Kinds that were never fully listed are missing.
+        Resources that were never fully listed are missing.
         """
         now = self._clock.monotonic()
-        return {_plural(path): now - heard for path, heard in self._heard.items()}
+        return {_plural_from_path(path): now - heard for path, heard in self._last_contact.items()}
 
     def check(self, paths: Collection[str]) -> None:
-        """Raises UnableError if one of them is not listed yet, or was silent for too long."""
+        """Raises UnableError if one of the collections is not synced yet, or its watch was silent
+        for too long.
+        """
         for path in paths:
-            if path not in self._heard:
-                raise UnableError(f"{_plural(path)} are not synced yet.")
-        silent = min(paths, key=lambda path: self._heard[path])
-        if (age := self._clock.monotonic() - self._heard[silent]) > self._stale_after:
-            raise UnableError(
-                f"the watch of {_plural(silent)} has received nothing for {age:.0f} s."
+            if path not in self._last_contact:
+                raise CannotDecideError(f"{_plural_from_path(path)} are not synced yet.")
+        silent = min(paths, key=lambda path: self._last_contact[path])
+        if (age := self._clock.monotonic() - self._last_contact[silent]) > self._stale_after:
+            raise CannotDecideError(
+                f"the watch of {_plural_from_path(silent)} has received nothing for {age:.0f} s."
             )
 
-    async def _follow(self, path: str) -> None:
-        pause, told = _FIRST_PAUSE, ""
+    async def _list_and_watch(self, path: str) -> None:
+        pause, told = _INITIAL_BACKOFF, ""
         while True:
             try:
                 if path not in self._versions:
-                    await self._list(path)
-                await self._watch(path)
+                    await self._list_collection(path)
+                await self._watch_collection(path)
                 self.faults.pop(path, None)
-                pause, told = _FIRST_PAUSE, ""
-            except Exception as error:  # noqa: BLE001  # one bad object must not end the process
-                is_bug = not isinstance(error, ApiError | WireError)
+                pause, told = _INITIAL_BACKOFF, ""
+            except Exception as error:  # noqa: BLE001  # One bad object must not crash the process
+                is_bug = not isinstance(error, ApiError | MalformedObjectError)
                 if is_bug:
-                    # A listener missed an object, so `check` fails until the collection was listed
-                    # again.
-                    self._heard.pop(path, None)
+                    # A listener missed an object, so `check_fresh` fails until the collection is
+                    # listed again.
+                    self._last_contact.pop(path, None)
                 if is_bug or isinstance(error, GoneError):
                     self._versions.pop(path, None)
                 self.faults[path] = str(error) or repr(error)
                 if self.faults[path] != told:
                     told = self.faults[path]
-                    _log.warning("watching %s: %s", _plural(path), told, exc_info=is_bug)
+                    _log.warning("watching %s: %s", _plural_from_path(path), told, exc_info=is_bug)
                 await asyncio.sleep(pause)
-                pause = min(pause * 2, _LONGEST_PAUSE)
+                pause = min(pause * 2, _MAX_BACKOFF)
 
-    async def _list(self, path: str) -> None:
-        """List a collection, and tell the listeners which objects are new, changed or deleted.
+    async def _list_collection(self, path: str) -> None:
+        """Lists a collection, and notifies the listeners of new, changed and deleted objects.
 
-        The list comes in parts. The listeners get each part before the next one is requested, so
-        that reviews are answered in between.
+        The list is paginated. The listeners get each page before the next one is requested, so that
+        admission requests are served in between.
         """
-        known, found, overtaken, version = self._known[path], set[str](), self._overtaken[path], ""
+        known, found, overtaken, version = (
+            self._object_versions[path],
+            set[str](),
+            self._updated_by_kopf[path],
+            "",
+        )
         overtaken.clear()
-        async for part in self._api.parts(path, accept=self._accept(path, "List"), timeout=60):
-            found.update(self._compare(path, part.objects))
+        async for part in self._api.list_pages(
+            path, accept=self._build_accept_header(path, "List"), timeout=60
+        ):
+            found.update(self._dispatch_changed_objects(path, part.objects))
             version = part.version
-            del part  # free the memory before the next part: one object may take a third of it
+            del part  # Free the memory before the next page: one object may take a third of it
         for key in known.keys() - found - overtaken:
             namespace, _, name = key.partition("/")
-            self._tell(path, "DELETED", {"metadata": {"namespace": namespace, "name": name}})
+            self._notify_listeners(
+                path, "DELETED", {"metadata": {"namespace": namespace, "name": name}}
+            )
         self.faults.pop(path, None)
-        self._touch(path)
+        self._record_contact(path)
         self._versions[path] = version
 
-    def _compare(self, path: str, objects: Iterable[JsonObject]) -> Iterator[str]:
-        """Tell the listeners which objects are new or changed. Yields the key of each object."""
+    def _dispatch_changed_objects(self, path: str, objects: Iterable[JsonObject]) -> Iterator[str]:
+        """Notifies the listeners of new and changed objects. Yields the key of each object."""
         for document in objects:
-            yield (key := full_name_of(document))
-            if key not in self._overtaken[path] and self._known[path].get(key) != text(
-                document, "metadata", "resourceVersion"
-            ):
-                self._tell(path, "MODIFIED", document)
+            yield (key := get_namespaced_name(document))
+            if key not in self._updated_by_kopf[path] and self._object_versions[path].get(
+                key
+            ) != get_string(document, "metadata", "resourceVersion"):
+                self._notify_listeners(path, "MODIFIED", document)
 
-    async def _watch(self, path: str) -> None:
-        seconds = max(1, int(self._stale_after / _WATCHES_WITHIN_BOUND))
-        if path in self.brought:
+    async def _watch_collection(self, path: str) -> None:
+        seconds = max(1, int(self._stale_after / _WATCHES_PER_STALE_PERIOD))
+        if path in self.kopf_paths:
             await asyncio.sleep(seconds)
             del self._versions[path]
             return
         begun = self._clock.monotonic()
         watching = self._api.watch(
-            path, resource_version=self._versions[path], seconds=seconds, accept=self._accept(path)
+            path,
+            resource_version=self._versions[path],
+            seconds=seconds,
+            accept=self._build_accept_header(path),
         )
-        # Close the watch at once, not when the garbage collector runs.
+        # Close the watch immediately, not when Python's garbage collector runs.
         async with aclosing(watching) as events:
             async for event in events:
-                kind, document = text(event, "type"), mapping(event, "object")
-                version = text(document, "metadata", "resourceVersion")
-                if kind not in _EVENTS or not version:
-                    raise WireError(f"the API server sent a malformed event ({kind or 'no type'})")
-                self._touch(path)
+                kind, document = get_string(event, "type"), get_mapping(event, "object")
+                version = get_string(document, "metadata", "resourceVersion")
+                if kind not in _EVENT_TYPES or not version:
+                    raise MalformedObjectError(
+                        f"the API server sent a malformed event ({kind or 'no type'})"
+                    )
+                self._record_contact(path)
                 if kind != "BOOKMARK":
-                    self._tell(path, kind, document)
-                # Set at once, so that a broken watch resumes from here.
+                    self._notify_listeners(path, kind, document)
+                # Store the resourceVersion after each event, so that a broken watch resumes from
+                # here.
                 self._versions[path] = version
-                del event, document  # as in `_list`
+                del event, document  # Free the memory before the next event
         if self._clock.monotonic() - begun < seconds / 2:
-            raise WireError("the API server ended a watch early without an error")
-        self._touch(path)
+            raise MalformedObjectError("the API server ended a watch early without an error")
+        self._record_contact(path)
 
-    def _accept(self, path: str, many: str = "") -> str:
+    def _build_accept_header(self, path: str, kind_suffix: str = "") -> str:
         return (
-            f"application/json;as=PartialObjectMetadata{many};g=meta.k8s.io;v=v1"
-            if path in self._by_metadata
+            f"application/json;as=PartialObjectMetadata{kind_suffix};g=meta.k8s.io;v=v1"
+            if path in self._metadata_only
             else "application/json"
         )
 
-    def _tell(self, path: str, event: str, document: JsonObject) -> None:
+    def _notify_listeners(self, path: str, event: str, document: JsonObject) -> None:
         for listener in self._listeners[path]:
             listener(event, document)
-        # Remember it only after all listeners: if one of them fails, the next list tells them
-        # again.
+        # Store the version only after all listeners have run: if one of them fails, the next list
+        # notifies them again.
         if event == "DELETED":
-            self._known[path].pop(full_name_of(document), None)
+            self._object_versions[path].pop(get_namespaced_name(document), None)
         else:
-            self._known[path][full_name_of(document)] = text(
+            self._object_versions[path][get_namespaced_name(document)] = get_string(
                 document, "metadata", "resourceVersion"
             )
 
-    def _touch(self, path: str) -> None:
-        self._heard[path] = self._clock.monotonic()
+    def _record_contact(self, path: str) -> None:
+        self._last_contact[path] = self._clock.monotonic()
 
 
 class WatchedState:
-    """The `State` port: what the store remembers, while its watches are fresh."""
+    """Provides snapshots of the cache, as long as the watches that fill it are fresh."""
 
-    def __init__(self, watches: Informer, store: ClusterStore, *, whole: bool = False) -> None:
-        """`whole`: there is no snapshot while the store lacks a label of namespaces that an
-        environment selects by. The webhook does not need this, since it looks live before it allows
-        a request.
+    def __init__(self, watches: Informer, store: ClusterCache, *, whole: bool = False) -> None:
+        """With `whole`, there is no snapshot while the cache lacks a namespace label that an
+        environment selects by. The webhook does not need this, because it does a live read before
+        it allows a request.
         """
         self._watches = watches
         self._store = store
         self._whole = whole
-        self._paths = [path_of(plural) for plural in store.plurals()]
-        for plural in store.plurals():
-            watches.follow(path_of(plural), partial(self._apply, plural))
+        self._paths = [get_collection_path(plural) for plural in store.list_cached_resources()]
+        for plural in store.list_cached_resources():
+            watches.add_listener(
+                get_collection_path(plural), partial(self._apply_watch_event, plural)
+            )
 
     def snapshot(self) -> Snapshot:
         """Raises UnableError."""
         self._watches.check(self._paths)
         return self._store.snapshot()
 
-    def _apply(self, plural: str, event: str, document: JsonObject) -> None:
-        if self._store.apply(plural, event, document):
-            self._watches.again(path_of("namespaces"), unsynced=self._whole)
+    def _apply_watch_event(self, plural: str, event: str, document: JsonObject) -> None:
+        if self._store.apply_watch_event(plural, event, document):
+            self._watches.resync(get_collection_path("namespaces"), unsynced=self._whole)
 
 
-def path_of(plural: str) -> str:
+def get_collection_path(plural: str) -> str:
     return "/api/v1/namespaces" if plural == "namespaces" else f"{API_ROOT}/{plural}"
 
 
-def _plural(path: str) -> str:
+def _plural_from_path(path: str) -> str:
     return path.rpartition("/")[2]
 
 
-def version_number(version: str) -> int:
-    """Versions of one collection can be compared as numbers (API concepts, "Resource versions")."""
+def parse_resource_version(version: str) -> int:
+    """The resourceVersions of one collection can be compared as numbers (API concepts, "Resource
+    versions").
+    """
     return int(version) if version.isdecimal() else 0

@@ -15,19 +15,21 @@ from typing import Any, Final, cast
 import kopf
 
 from countersign.api.names import GROUP
-from countersign.cache.informer import Informer, path_of
-from countersign.kube.trust import with_older_authorities
+from countersign.cache.informer import Informer, get_collection_path
+from countersign.kube.trust import allow_legacy_ca_certificates
 
-_SOON: Final = 0.05  # seconds
+_POLL_SECONDS: Final = 0.05  # How often to check whether kopf can start
 
 
-class _Login(kopf.ConnectionInfo):
+class _KopfConnectionInfo(kopf.ConnectionInfo):
     def as_ssl_context(self) -> ssl.SSLContext:
-        return with_older_authorities(super().as_ssl_context())
+        return allow_legacy_ca_certificates(super().as_ssl_context())
 
 
-class KopfEvents:
-    """`run` until cancelled. `identity` names this process in kopf's log."""
+class KopfWatcher:
+    """Forwards kopf's watch events to the informer; `run` it until cancelled. `identity` names this
+    process in kopf's log.
+    """
 
     def __init__(
         self,
@@ -47,13 +49,13 @@ class KopfEvents:
         self._identity = identity
 
     async def run(self) -> None:
-        """Run kopf in its own thread.
+        """Runs kopf in its own thread.
 
-        It would handle the signals in the main thread, and it cancels every task of its loop when
-        it ends.
+        In the main thread it would take over signal handling, and it cancels every task of its
+        event loop when it ends.
         """
-        while not set(self._watches.brought) <= set(self._watches.listed):  # noqa: ASYNC110  # kopf only finds the kinds that exist when it starts
-            await asyncio.sleep(_SOON)
+        while not set(self._watches.kopf_paths) <= set(self._watches.synced_paths):  # noqa: ASYNC110  # kopf discovers only the kinds that exist when it starts
+            await asyncio.sleep(_POLL_SECONDS)
         stop = threading.Event()
         try:
             await asyncio.to_thread(
@@ -63,10 +65,10 @@ class KopfEvents:
                     read_credentials=self._read_credentials,
                     update_cache=partial(self._update_cache, asyncio.get_running_loop()),
                 ),
-                settings=settings(),
+                settings=build_kopf_settings(),
                 standalone=True,
                 clusterwide=True,
-                # Otherwise kopf needs the name of the system's user, which a pod may not have.
+                # Otherwise kopf looks up the operating system's username, which a pod may not have.
                 identity=cast("Any", self._identity),
                 stop_flag=stop,
             )
@@ -74,11 +76,11 @@ class KopfEvents:
             stop.set()
 
     def _read_credentials(self) -> kopf.ConnectionInfo:
-        return _Login(
+        return _KopfConnectionInfo(
             server=self._api_server,
             ca_path=str(self._ca_file),
             scheme="Bearer",
-            # Read it for each login, since the kubelet renews it.
+            # Read the token each time, because the kubelet rotates it.
             token=self._token_file.read_text().strip(),
             # Never use a proxy for the API server, even if notifications need one.
             trust_env=False,
@@ -89,26 +91,29 @@ class KopfEvents:
     ) -> None:
         """Called in kopf's thread. The events of its initial list have no type."""
         loop.call_soon_threadsafe(
-            self._watches.heard, path_of(plural), event["type"] or "MODIFIED", event["object"]
+            self._watches.handle_kopf_event,
+            get_collection_path(plural),
+            event["type"] or "MODIFIED",
+            event["object"],
         )
 
 
-def settings() -> kopf.OperatorSettings:
-    logging.getLogger("kopf").setLevel(logging.WARNING)  # otherwise it logs every event
-    # It warns that a thread receives no signals. That is intended.
+def build_kopf_settings() -> kopf.OperatorSettings:
+    logging.getLogger("kopf").setLevel(logging.WARNING)  # Otherwise kopf logs every event
+    # This logger warns that a thread receives no signals, which is intended here.
     logging.getLogger("kopf._core.reactor.running").setLevel(logging.ERROR)
     made = kopf.OperatorSettings()
-    # kopf removes this finalizer from all objects that it watches; the default one belongs to all
-    # operators that use kopf.
+    # kopf removes its finalizer from all objects that it watches. Use an unused name, because all
+    # kopf-based operators share the default one.
     made.persistence.finalizer = f"{GROUP}/unused"
-    # seconds; by default it waits for minutes after an outage of the API server.
+    # Retry every second; by default kopf waits for minutes after an outage of the API server.
     made.networking.error_backoffs = [1.0] * 600
     made.posting.enabled = False
     made.queueing.exit_timeout = 0.2
     made.queueing.idle_timeout = 0.5
-    made.scanning.disabled = True  # otherwise it watches all CRDs and namespaces
+    made.scanning.disabled = True  # Otherwise kopf watches all CRDs and namespaces
     made.watching.connect_timeout = 10
-    # Seconds before it lists again after 410 Gone; by default it lists ten times a second.
+    # Seconds before kopf lists again after 410 Gone; by default it lists ten times a second.
     made.watching.reconnect_backoff = 5
     made.watching.server_timeout = 300
     return made

@@ -1,8 +1,8 @@
-"""The live look: consistent reads from the API server, started after the review arrived
+"""The live read: consistent reads from the API server, started after the admission request arrived
 (docs/rules.md, The live look).
 
-It lists only the metadata of reviewers, identities and environments, and takes unchanged objects
-(uid, resourceVersion) from memory.
+It lists only the metadata of Reviewers, AgentIdentities and ProtectedEnvironments, and takes
+objects with unchanged uid and resourceVersion from the cache.
 """
 
 import asyncio
@@ -14,43 +14,43 @@ from typing import Any, Final, TypeVar
 from countersign.api import v1alpha1 as wire
 from countersign.api.names import API_ROOT
 from countersign.api.types import Approval, ChangeRequest, Namespace, Target
-from countersign.cache.targets import ApiTargets, listed_in, namespace_path
-from countersign.cache.views import Look, Question
-from countersign.decision.queues import Queues
-from countersign.decision.quorum import MOST_APPROVALS
+from countersign.cache.targets import ApiTargetReader, build_namespace_path, get_listed_kinds
+from countersign.cache.views import LiveReadQuery, LiveReadResult
+from countersign.decision.queues import RequestQueues
+from countersign.decision.quorum import MAX_APPROVALS
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import (
     METADATA_ONLY,
     Api,
     ApiError,
     NotFoundError,
-    part_of_list,
-    whole_list,
+    parse_complete_list,
+    parse_list_page,
 )
-from countersign.kube.document import JsonObject, text
-from countersign.kube.errors import CountersignError, UnableError
-from countersign.signatures.statement import act_of
+from countersign.kube.document import JsonObject, get_string
+from countersign.kube.errors import CannotDecideError, CountersignError
+from countersign.signatures.statement import compute_act_digest
 
-# The webhook accepts only half as many approvals for a request.
-_MOST_LISTED: Final = 2 * MOST_APPROVALS
-_APART: Final = timedelta(minutes=5)
+# Twice the number of approvals that the webhook accepts for one change request.
+_MAX_APPROVALS_LISTED: Final = 2 * MAX_APPROVALS
+_MAX_CLOCK_SKEW: Final = timedelta(minutes=5)
 
 T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
-class _Kind:
+class _ResourceParser:
     plural: str
     parse: Callable[[JsonObject], Any]
 
 
-_IDENTITIES: Final = _Kind("agentidentities", wire.parse_agent_identity)
-_REVIEWERS: Final = _Kind("reviewers", wire.parse_reviewer)
-_ENVIRONMENTS: Final = _Kind("protectedenvironments", wire.parse_environment)
+_IDENTITIES: Final = _ResourceParser("agentidentities", wire.parse_agent_identity)
+_REVIEWERS: Final = _ResourceParser("reviewers", wire.parse_reviewer)
+_ENVIRONMENTS: Final = _ResourceParser("protectedenvironments", wire.parse_environment)
 
 
-class ApiLiveLook(ApiTargets):
-    """The `LiveLook` port. It takes unchanged objects from `memory`."""
+class ApiLiveReader(ApiTargetReader):
+    """Implements `LiveReader` against the API server. It takes unchanged objects from the cache."""
 
     def __init__(
         self,
@@ -59,59 +59,74 @@ class ApiLiveLook(ApiTargets):
         *,
         clock_ahead: Callable[[], timedelta] = timedelta,
     ) -> None:
-        """`clock_ahead`: how far our clock is ahead of the API server's (negative: behind), by its
-        last answer.
+        """`clock_ahead` returns how far our clock is ahead of the API server's (negative if
+        behind), according to its last response.
         """
         super().__init__(api)
         self._memory = memory
         self._clock_ahead = clock_ahead
 
-    async def look(self, question: Question, *, timeout: float) -> Look:
+    async def read_live(self, query: LiveReadQuery, *, timeout: float) -> LiveReadResult:
         """Raises UnableError if any read fails."""
         # We do not use `except*`: Python 3.11.2 in Debian 12 wraps an exception that is raised
         # there in a group (cpython issue 103590).
         try:
-            return await self._look(question, timeout)
+            return await self._read_concurrently(query, timeout)
         except TimeoutError as error:
-            raise UnableError(
+            raise CannotDecideError(
                 "the live read of the cluster failed (the API server was too slow)."
             ) from error
         except ExceptionGroup as errors:
             if errors.split((ApiError, CountersignError, TimeoutError))[1] is not None:
                 raise
-            raise UnableError(
-                f"the live read of the cluster failed ({_first(errors)})."
+            raise CannotDecideError(
+                f"the live read of the cluster failed ({_format_first_error(errors)})."
             ) from errors
 
-    async def _look(self, question: Question, timeout: float) -> Look:
+    async def _read_concurrently(self, query: LiveReadQuery, timeout: float) -> LiveReadResult:
         async with asyncio.timeout(timeout), asyncio.TaskGroup() as tasks:
             known = self._memory()
-            identities = tasks.create_task(self._settings(_IDENTITIES, known.identities, timeout))
-            reviewers = tasks.create_task(self._settings(_REVIEWERS, known.reviewers, timeout))
-            environments = tasks.create_task(
-                self._settings(_ENVIRONMENTS, known.environments, timeout)
+            identities = tasks.create_task(
+                self._list_custom_resources(_IDENTITIES, known.identities, timeout)
             )
-            names = tuple(dict.fromkeys(question.requests))
-            requests = [tasks.create_task(self._request(name, timeout)) for name in names]
-            approvals = [tasks.create_task(self._approvals(name, timeout)) for name in names]
-            namespace = tasks.create_task(self._namespace(question.namespace, timeout))
+            reviewers = tasks.create_task(
+                self._list_custom_resources(_REVIEWERS, known.reviewers, timeout)
+            )
+            environments = tasks.create_task(
+                self._list_custom_resources(_ENVIRONMENTS, known.environments, timeout)
+            )
+            names = tuple(dict.fromkeys(query.requests))
+            requests = [
+                tasks.create_task(self._get_change_request(name, timeout)) for name in names
+            ]
+            approvals = [tasks.create_task(self._list_approvals(name, timeout)) for name in names]
+            namespace = tasks.create_task(self._get_namespace(query.namespace, timeout))
             losses = {
                 target: tasks.create_task(
-                    self._losses(
-                        target, timeout, makers=question.makers, listed=listed_in(known, target)
+                    self._compute_losses(
+                        target,
+                        timeout,
+                        with_creators=query.with_creators,
+                        listed_kinds=get_listed_kinds(known, target),
                     )
                 )
-                for target in question.losses
+                for target in query.losses
             }
-            records = tasks.create_task(self._records(timeout)) if question.all_requests else None
+            records = (
+                tasks.create_task(self._list_all_requests_and_approvals(timeout))
+                if query.all_requests
+                else None
+            )
             disks = (
-                tasks.create_task(self._disks(question.disks, timeout)) if question.disks else None
+                tasks.create_task(self._find_unretained_volumes(query.disks, timeout))
+                if query.disks
+                else None
             )
             replaced = [
-                tasks.create_task(self._deletions_before(target, timeout))
-                for target in question.replaced
+                tasks.create_task(self._list_earlier_deletions(target, timeout))
+                for target in query.replaced
             ]
-        self._check_clock()
+        self._check_clock_skew()
         live = namespace.result()
         asked = {
             name: (request.result(), signed.result())
@@ -127,66 +142,69 @@ class ApiLiveLook(ApiTargets):
             **(
                 records.result()
                 if records
-                else _overlay(
+                else _merge_live_requests(
                     known,
                     asked,
                     [request for request, _ in asked.values()],
                     [signed for _, signed in asked.values()],
                 )
             ),
-            namespaces=_with_namespace(known.namespaces, question.namespace, live),
+            namespaces=_merge_live_namespace(known.namespaces, query.namespace, live),
         )
-        return Look(
+        return LiveReadResult(
             snapshot,
             live,
             {target: task.result() for target, task in losses.items()},
             disks.result() if disks else (),
         )
 
-    def _check_clock(self) -> None:
-        """Compare the two clocks: expiry depends on ours, and the times of signatures on the API
-        server's. Raises UnableError if they differ too much.
+    def _check_clock_skew(self) -> None:
+        """Raises UnableError if our clock and the API server's differ too much. Expiry depends on
+        our clock, and the times of approvals on the API server's.
         """
         ahead = self._clock_ahead()
-        if abs(ahead) > _APART:
+        if abs(ahead) > _MAX_CLOCK_SKEW:
             which = "ahead of" if ahead > timedelta() else "behind"
-            raise UnableError(
+            raise CannotDecideError(
                 f"its node's clock is {abs(ahead).total_seconds():.0f} s {which} the API server's; synchronise the clocks (NTP)."
             )
 
-    async def _settings(
-        self, kind: _Kind, known: Mapping[str, Any], timeout: float
+    async def _list_custom_resources(
+        self, kind: _ResourceParser, cached: Mapping[str, Any], timeout: float
     ) -> Mapping[str, Any]:
         page = await self._api.get(
             f"{API_ROOT}/{kind.plural}", accept=METADATA_ONLY, timeout=timeout
         )
-        metas = [wire.parse_meta(item) for item in whole_list(page)]
-        # Copy the known objects now, since memory changes while the others are fetched.
+        metas = [wire.parse_meta(item) for item in parse_complete_list(page)]
+        # Copy the cached objects now, because the cache changes while the others are fetched.
         unchanged = {
-            meta.name: known[meta.name]
+            meta.name: cached[meta.name]
             for meta in metas
-            if _is_same(known.get(meta.name), meta.uid, meta.resource_version)
+            if _is_same_version(cached.get(meta.name), meta.uid, meta.resource_version)
         }
         changed = [meta.name for meta in metas if meta.name not in unchanged]
-        fetched = await asyncio.gather(*(self._setting(kind, name, timeout) for name in changed))
+        fetched = await asyncio.gather(
+            *(self._get_custom_resource(kind, name, timeout) for name in changed)
+        )
         return unchanged | {
             name: setting
             for name, setting in zip(changed, fetched, strict=True)
             if setting is not None
         }
 
-    async def _setting(self, kind: _Kind, name: str, timeout: float) -> Any:
-        return await self._or_none(f"{API_ROOT}/{kind.plural}/{name}", kind.parse, timeout)
+    async def _get_custom_resource(self, kind: _ResourceParser, name: str, timeout: float) -> Any:
+        return await self._get_or_none(f"{API_ROOT}/{kind.plural}/{name}", kind.parse, timeout)
 
-    async def _request(self, name: str, timeout: float) -> ChangeRequest | None:
-        return await self._or_none(
+    async def _get_change_request(self, name: str, timeout: float) -> ChangeRequest | None:
+        return await self._get_or_none(
             f"{API_ROOT}/changerequests/{name}", wire.parse_change_request, timeout
         )
 
-    async def _deletions_before(
+    async def _list_earlier_deletions(
         self, target: Target, timeout: float
     ) -> list[tuple[ChangeRequest, tuple[Approval, ...]]]:
-        """The requests to delete earlier objects of the target's name, with their approvals.
+        """The change requests to delete earlier objects with the target's name, with their
+        approvals.
 
         Raises ApiError, WireError, UnableError.
         """
@@ -195,52 +213,55 @@ class ApiLiveLook(ApiTargets):
             {"fieldSelector": f"spec.target.name={target.name}", "limit": "500"},
         )
         while True:
-            requests, following = part_of_list(
+            requests, following = parse_list_page(
                 await self._api.get(f"{API_ROOT}/changerequests", query=query, timeout=timeout)
             )
             found += [
                 request
                 for request in map(wire.parse_change_request, requests)
-                if _is_before(request, target)
+                if _is_deletion_of_predecessor(request, target)
             ]
             if not following:
                 break
             query["continue"] = following
         signed = await asyncio.gather(
-            *(self._approvals(request.meta.name, timeout) for request in found)
+            *(self._list_approvals(request.meta.name, timeout) for request in found)
         )
         return list(zip(found, signed, strict=True))
 
-    async def _approvals(self, name: str, timeout: float) -> tuple[Approval, ...]:
-        """All approvals of a request, in one page.
+    async def _list_approvals(self, request_name: str, timeout: float) -> tuple[Approval, ...]:
+        """All approvals of a change request, in one page.
 
-        Raises ApiError, and UnableError if there are more: reading them would cost too much.
+        Raises ApiError, or UnableError if there are more, because reading them would cost too much.
         """
-        query = {"fieldSelector": f"spec.changeRequest={name}", "limit": str(_MOST_LISTED)}
+        query = {
+            "fieldSelector": f"spec.changeRequest={request_name}",
+            "limit": str(_MAX_APPROVALS_LISTED),
+        }
         page = await self._api.get(f"{API_ROOT}/approvals", query=query, timeout=timeout)
-        if text(page, "metadata", "continue"):
-            raise UnableError(
-                f"there are more than {_MOST_LISTED} approvals of {name}, which is too many to check."
+        if get_string(page, "metadata", "continue"):
+            raise CannotDecideError(
+                f"there are more than {_MAX_APPROVALS_LISTED} approvals of {request_name}, which is too many to check."
             )
-        return tuple(wire.parse_approval(item) for item in whole_list(page))
+        return tuple(wire.parse_approval(item) for item in parse_complete_list(page))
 
-    async def _namespace(self, name: str, timeout: float) -> Namespace | None:
+    async def _get_namespace(self, name: str, timeout: float) -> Namespace | None:
         return (
-            await self._or_none(namespace_path(name), wire.parse_namespace, timeout)
+            await self._get_or_none(build_namespace_path(name), wire.parse_namespace, timeout)
             if name
             else None
         )
 
-    async def _records(self, timeout: float) -> dict[str, Any]:
-        """All change requests and all approvals, as a snapshot has them."""
+    async def _list_all_requests_and_approvals(self, timeout: float) -> dict[str, Any]:
+        """All change requests and approvals, indexed as the fields of a Snapshot."""
         requests, approvals = await asyncio.gather(
-            self._all(f"{API_ROOT}/changerequests", wire.parse_change_request, timeout),
-            self._all(f"{API_ROOT}/approvals", wire.parse_approval, timeout),
+            self._list_objects(f"{API_ROOT}/changerequests", wire.parse_change_request, timeout),
+            self._list_objects(f"{API_ROOT}/approvals", wire.parse_approval, timeout),
         )
         by_name = {request.meta.name: request for request in requests}
         rounds: dict[str, list[ChangeRequest]] = {}
         for request in by_name.values():
-            rounds.setdefault(act_of(request), []).append(request)
+            rounds.setdefault(compute_act_digest(request), []).append(request)
         signed: dict[str, list[Approval]] = {}
         for approval in approvals:
             signed.setdefault(approval.change_request, []).append(approval)
@@ -248,10 +269,10 @@ class ApiLiveLook(ApiTargets):
             "requests": by_name,
             "rounds": rounds,
             "approvals": signed,
-            "queues": Queues(requests),
+            "queues": RequestQueues(requests),
         }
 
-    async def _or_none(
+    async def _get_or_none(
         self, path: str, parse: Callable[[JsonObject], T], timeout: float
     ) -> T | None:
         try:
@@ -260,8 +281,10 @@ class ApiLiveLook(ApiTargets):
             return None
 
 
-def _is_before(request: ChangeRequest, target: Target) -> bool:
-    """Whether somebody asked to delete another object in the target's place."""
+def _is_deletion_of_predecessor(request: ChangeRequest, target: Target) -> bool:
+    """Whether the request is for deleting an object with the target's kind and name, but another
+    UID.
+    """
     other = request.target
     is_in_place = (other.kind, other.namespace, other.name) == (
         target.kind,
@@ -271,51 +294,55 @@ def _is_before(request: ChangeRequest, target: Target) -> bool:
     return is_in_place and other.uid != target.uid and request.operation == "DELETE"
 
 
-def _is_same(known: Any, uid: str, resource_version: str) -> bool:
+def _is_same_version(cached: Any, uid: str, resource_version: str) -> bool:
     return (
-        known is not None
-        and known.meta.uid == uid
-        and known.meta.resource_version == resource_version
+        cached is not None
+        and cached.meta.uid == uid
+        and cached.meta.resource_version == resource_version
     )
 
 
-def _with_namespace(
-    known: Mapping[str, Namespace], name: str, live: Namespace | None
+def _merge_live_namespace(
+    cached: Mapping[str, Namespace], name: str, live: Namespace | None
 ) -> Mapping[str, Namespace]:
-    namespaces = dict(known)
+    namespaces = dict(cached)
     namespaces.pop(name, None)
     if live is not None:
         namespaces[name] = live
     return namespaces
 
 
-def _overlay(
-    known: Snapshot,
+def _merge_live_requests(
+    cached: Snapshot,
     names: Iterable[str],
     requests: Iterable[ChangeRequest | None],
     approvals: Iterable[tuple[Approval, ...]],
 ) -> dict[str, Any]:
-    """The known requests, with those that were asked for as they are now."""
+    """The cached change requests, with the named ones replaced by their live versions."""
     asked = tuple(names)
-    merged = {name: request for name, request in known.requests.items() if name not in asked}
+    merged = {name: request for name, request in cached.requests.items() if name not in asked}
     merged.update({request.meta.name: request for request in requests if request is not None})
-    touched = {act_of(known.requests[name]) for name in asked if name in known.requests}
-    touched |= {act_of(merged[name]) for name in asked if name in merged}
-    rounds = dict(known.rounds)
+    touched = {
+        compute_act_digest(cached.requests[name]) for name in asked if name in cached.requests
+    }
+    touched |= {compute_act_digest(merged[name]) for name in asked if name in merged}
+    rounds = dict(cached.rounds)
     for digest in touched:
         rounds[digest] = tuple(
-            request for request in known.rounds.get(digest, ()) if request.meta.name not in asked
+            request for request in cached.rounds.get(digest, ()) if request.meta.name not in asked
         ) + tuple(
-            merged[name] for name in asked if name in merged and act_of(merged[name]) == digest
+            merged[name]
+            for name in asked
+            if name in merged and compute_act_digest(merged[name]) == digest
         )
     return {
         "requests": merged,
         "rounds": rounds,
-        "approvals": {**known.approvals, **dict(zip(asked, approvals, strict=True))},
+        "approvals": {**cached.approvals, **dict(zip(asked, approvals, strict=True))},
     }
 
 
-def _first(errors: BaseException) -> str:
+def _format_first_error(errors: BaseException) -> str:
     while isinstance(errors, BaseExceptionGroup):
         errors = errors.exceptions[0]
     return str(errors) or type(errors).__name__

@@ -1,4 +1,4 @@
-"""Finds the owners of claims and namespaces, and the owners of these owners.
+"""Follows the ownerReferences of PVCs and namespaces up to their top-level owners.
 
 When an owner is deleted, the garbage collector deletes the data.
 
@@ -16,30 +16,31 @@ from countersign.api.types import GroupResource, Losses, Target
 from countersign.kube.api import Api, ApiError
 from countersign.kube.document import (
     JsonObject,
-    items,
-    mapping,
-    name_of,
-    namespace_of,
-    strings,
-    text,
-    uid_of,
+    get_list,
+    get_mapping,
+    get_name,
+    get_namespace,
+    get_string,
+    get_string_map,
+    get_uid,
 )
-from countersign.kube.errors import UnableError
+from countersign.kube.errors import CannotDecideError
 
-# The most owners above one object, so that nobody can keep us busy with a longer chain.
-_MOST: Final = 20
+# The maximum number of owners to follow from one object, so that nobody can overload the webhook
+# with a long chain.
+_MAX_OWNERS: Final = 20
 _API_VERSION: Final = re.compile(r"([a-z0-9][a-z0-9.-]*/)?[a-z][a-z0-9-]*")
 """Valid API versions, which may become part of a path.
 
 Anybody may write ownerReferences, and an encoded slash would read a whole collection.
 """
 
-_SCRATCH: Final = frozenset(
+_EPHEMERAL_OWNER_KINDS: Final = frozenset(
     {"Pod", "Job.batch", "PipelineRun.tekton.dev", "TaskRun.tekton.dev", "Workflow.argoproj.io"}
 )
-"""Claims of these kinds are temporary."""
+"""PVCs owned by these kinds are ephemeral."""
 
-_KEPT: Final = (
+_RELEVANT_METADATA_KEYS: Final = (
     *sorted({owner.label for owner in DATA_OWNERS.values()} - {""}),
     LABEL_AGENT,
     LABEL_PERSON,
@@ -48,18 +49,18 @@ _KEPT: Final = (
 
 
 @dataclass(frozen=True, slots=True)
-class Above:
+class OwnerChain:
     """The owners of an object, and their owners."""
 
     owners: tuple[Target, ...] = ()
-    tops: tuple[tuple[GroupResource, JsonObject], ...] = ()
-    """The owners that nothing owns, with their kinds."""
-    unclear: tuple[str, ...] = ()
+    top_owners: tuple[tuple[GroupResource, JsonObject], ...] = ()
+    """The owners that have no owner themselves, with their kinds."""
+    unreadable: tuple[str, ...] = ()
     """Describes owners that could not be read."""
 
 
 @dataclass(frozen=True, slots=True)
-class _Owner:
+class _ResolvedOwner:
     target: Target | None = None
     """None if the owner no longer exists."""
     document: JsonObject = field(default_factory=dict)
@@ -67,10 +68,10 @@ class _Owner:
     unclear: str = ""
 
 
-class Ancestry:
+class OwnerResolver:
     """Follows ownerReferences upwards.
 
-    It reads each object once: create a new instance for a new look.
+    It caches each owner, so create a new instance for each live read.
     """
 
     def __init__(self, api: Api, read: Callable[[Target], Awaitable[JsonObject | None]]) -> None:
@@ -78,23 +79,23 @@ class Ancestry:
         self._api = api
         self._read = read
         self._served: dict[str, Sequence[JsonObject]] = {}
-        self._known: dict[str, _Owner] = {}
+        self._known: dict[str, _ResolvedOwner] = {}
 
-    async def above(self, document: JsonObject) -> Above:
-        """Unreadable owners end up in `unclear`; nothing is raised."""
-        found: dict[str, _Owner] = {}
+    async def find_owners(self, document: JsonObject) -> OwnerChain:
+        """Owners that cannot be read are listed in the result's `unreadable`; nothing is raised."""
+        found: dict[str, _ResolvedOwner] = {}
         waiting = [document]
         while waiting:
             dependant = waiting.pop()
-            for reference in items(dependant, "metadata", "ownerReferences"):
-                uid = text(reference, "uid")
-                if uid in found or _is_temporary(reference):
+            for reference in get_list(dependant, "metadata", "ownerReferences"):
+                uid = get_string(reference, "uid")
+                if uid in found or _is_ephemeral_owner(reference):
                     continue
-                if len(found) >= _MOST:
-                    found[""] = _Owner(unclear=f"more than {_MOST} owners")
+                if len(found) >= _MAX_OWNERS:
+                    found[""] = _ResolvedOwner(unclear=f"more than {_MAX_OWNERS} owners")
                     break
                 if uid not in self._known:
-                    self._known[uid] = await self._owner(reference, namespace_of(dependant))
+                    self._known[uid] = await self._read_owner(reference, get_namespace(dependant))
                 found[uid] = self._known[uid]
                 waiting.append(found[uid].document)
         owners = tuple(each.target for each in found.values() if each.target is not None)
@@ -103,82 +104,96 @@ class Ancestry:
             for each in found.values()
             if each.target
             and each.document
-            and not items(each.document, "metadata", "ownerReferences")
+            and not get_list(each.document, "metadata", "ownerReferences")
         )
-        return Above(owners, tops, tuple(each.unclear for each in found.values() if each.unclear))
+        return OwnerChain(
+            owners, tops, tuple(each.unclear for each in found.values() if each.unclear)
+        )
 
-    async def _owner(self, reference: JsonObject, namespace: str) -> _Owner:
+    async def _read_owner(self, reference: JsonObject, namespace: str) -> _ResolvedOwner:
         try:
-            target = await self._target(reference, namespace)
+            target = await self._resolve_owner_reference(reference, namespace)
         except ApiError as error:
-            return _Owner(
-                unclear=f"{text(reference, 'kind')} of {text(reference, 'apiVersion')} ({error})"
+            return _ResolvedOwner(
+                unclear=f"{get_string(reference, 'kind')} of {get_string(reference, 'apiVersion')} ({error})"
             )
         try:
             live = await self._read(target)
-        except UnableError:
-            return _Owner(target, unclear=str(target.kind))
+        except CannotDecideError:
+            return _ResolvedOwner(target, unclear=str(target.kind))
         return (
-            _Owner(target, what_owns(live))
-            if live is not None and uid_of(live) == target.uid
-            else _Owner()
+            _ResolvedOwner(target, trim_to_ownership_fields(live))
+            if live is not None and get_uid(live) == target.uid
+            else _ResolvedOwner()
         )
 
-    async def _target(self, reference: JsonObject, namespace: str) -> Target:
-        """The target of a reference.
+    async def _resolve_owner_reference(self, reference: JsonObject, namespace: str) -> Target:
+        """Converts an ownerReference into a Target.
 
-        It needs the plural name of the kind, which the API server knows. Raises ApiError.
+        It looks up the kind's plural name with API discovery. Raises ApiError.
         """
-        served_in, kind = text(reference, "apiVersion"), text(reference, "kind")
+        served_in, kind = get_string(reference, "apiVersion"), get_string(reference, "kind")
         if not _API_VERSION.fullmatch(served_in):
             raise ApiError(0, "not an API version")
         group, _, version = served_in.rpartition("/")
         if served_in not in self._served:
-            self._served[served_in] = items(
+            self._served[served_in] = get_list(
                 await self._api.get(f"/apis/{served_in}" if group else f"/api/{served_in}"),
                 "resources",
             )
         for served in self._served[served_in]:
-            if text(served, "kind") == kind and "/" not in (plural := text(served, "name")):
+            if get_string(served, "kind") == kind and "/" not in (
+                plural := get_string(served, "name")
+            ):
                 within = namespace if served.get("namespaced") else ""
                 return Target(
-                    group, version, plural, text(reference, "name"), within, text(reference, "uid")
+                    group,
+                    version,
+                    plural,
+                    get_string(reference, "name"),
+                    within,
+                    get_string(reference, "uid"),
                 )
         raise ApiError(0, "not served")
 
 
-def is_scratch(claim: JsonObject) -> bool:
-    """Whether it is a temporary claim, as those of Pods and Jobs are."""
+def is_ephemeral_pvc(pvc: JsonObject) -> bool:
+    """Whether the PVC is ephemeral, as those owned by Pods and Jobs are."""
     return any(
-        _is_temporary(reference) for reference in items(claim, "metadata", "ownerReferences")
+        _is_ephemeral_owner(reference) for reference in get_list(pvc, "metadata", "ownerReferences")
     )
 
 
-def _is_temporary(owner: JsonObject) -> bool:
+def _is_ephemeral_owner(owner: JsonObject) -> bool:
     return (
-        ".".join(filter(None, (text(owner, "kind"), text(owner, "apiVersion").rpartition("/")[0])))
-        in _SCRATCH
+        ".".join(
+            filter(
+                None,
+                (get_string(owner, "kind"), get_string(owner, "apiVersion").rpartition("/")[0]),
+            )
+        )
+        in _EPHEMERAL_OWNER_KINDS
     )
 
 
-def what_owns(document: JsonObject) -> JsonObject:
-    """The parts of an object that `claims_under` and `Makers` need.
+def trim_to_ownership_fields(document: JsonObject) -> JsonObject:
+    """The parts of an object that `find_owned_pvcs` and `CreatorFinder` need.
 
     The other parts may be very large.
     """
-    metadata = mapping(document, "metadata")
+    metadata = get_mapping(document, "metadata")
     kept = {
         key: metadata[key]
         for key in ("name", "namespace", "uid", "ownerReferences", "creationTimestamp")
         if key in metadata
     }
-    texts = {member: strings(metadata, member) for member in ("labels", "annotations")}
-    volume = text(document, "spec", "volumeName")
+    texts = {member: get_string_map(metadata, member) for member in ("labels", "annotations")}
+    volume = get_string(document, "spec", "volumeName")
     return {
         "metadata": {
             **kept,
             **{
-                member: {key: found[key] for key in _KEPT if key in found}
+                member: {key: found[key] for key in _RELEVANT_METADATA_KEYS if key in found}
                 for member, found in texts.items()
             },
         },
@@ -186,36 +201,36 @@ def what_owns(document: JsonObject) -> JsonObject:
     }
 
 
-async def claims_under(
+async def find_owned_pvcs(
     target: Target,
     namespaces: Iterable[JsonObject],
-    claims: Iterable[JsonObject],
-    ancestry: Ancestry,
+    pvcs: Iterable[JsonObject],
+    owner_resolver: OwnerResolver,
 ) -> Losses:
-    """The claims that would be deleted with an object, or with a namespace that the object owns.
+    """The PVCs that would be deleted with the target, or with a namespace that the target owns.
 
-    An owner that cannot be read counts as this object.
+    An owner that cannot be read is assumed to be the target.
 
-    `volumes` is None instead of 0 if a namespace would be deleted, or if the object's controller
-    may delete claims that we cannot find.
+    `volumes` is None instead of 0 if a namespace would be deleted, or if the target's controller
+    may delete PVCs that we cannot find.
     """
     known, owners = DATA_OWNERS.get(target.kind), set[str]()
 
     async def is_owned(document: JsonObject) -> bool:
-        above = await ancestry.above(document)
+        above = await owner_resolver.find_owners(document)
         owners.update(owner.uid for owner in above.owners)
-        return bool(above.unclear) or any(owner.uid == target.uid for owner in above.owners)
+        return bool(above.unreadable) or any(owner.uid == target.uid for owner in above.owners)
 
     # An OpenShift project is another form of its namespace, with the same UID.
     deleted = {
-        name_of(each) for each in namespaces if uid_of(each) == target.uid or await is_owned(each)
+        get_name(each) for each in namespaces if get_uid(each) == target.uid or await is_owned(each)
     }
     going, touched = [], {*deleted}
-    for claim in claims:
-        namespace, name = namespace_of(claim), name_of(claim)
+    for claim in pvcs:
+        namespace, name = get_namespace(claim), get_name(claim)
         labelled = (
             known is not None
-            and strings(claim, "metadata", "labels").get(known.label) == target.name
+            and get_string_map(claim, "metadata", "labels").get(known.label) == target.name
         )
         if labelled or namespace in deleted or await is_owned(claim):
             going.append(name if target.namespace else f"{namespace}/{name}")
@@ -224,5 +239,5 @@ async def claims_under(
         volumes=len(going) or (None if known or deleted else 0),
         claims=tuple(sorted(going)),
         namespaces=tuple(sorted(touched)),
-        owns_surely=target.uid in owners,
+        is_confirmed_owner=target.uid in owners,
     )

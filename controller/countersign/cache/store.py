@@ -1,6 +1,6 @@
-"""Keeps the view of the cluster that comes from watches.
+"""The in-memory cache of the cluster's state, filled by watches.
 
-Objects are parsed once, and indexed for decisions.
+Objects are parsed once, and indexed for admission decisions.
 """
 
 import logging
@@ -15,7 +15,7 @@ from countersign.api.names import (
     ANNOTATION_ENVIRONMENTS,
     LABEL_ACCOUNTS,
     LABEL_PROTECTED,
-    cluster_name,
+    derive_cluster_name,
 )
 from countersign.api.types import (
     Approval,
@@ -24,12 +24,12 @@ from countersign.api.types import (
     Namespace,
     ProtectedEnvironment,
 )
-from countersign.decision.passkeys import Page
-from countersign.decision.queues import Queues
+from countersign.decision.passkeys import WebUiConfig
+from countersign.decision.queues import RequestQueues
 from countersign.decision.snapshot import Snapshot
-from countersign.kube.document import JsonObject, name_of
-from countersign.kube.errors import CountersignError, UnableError
-from countersign.signatures.statement import act_of, render
+from countersign.kube.document import JsonObject, get_name
+from countersign.kube.errors import CannotDecideError, CountersignError
+from countersign.signatures.statement import compute_act_digest, render_statement
 
 T = TypeVar("T")
 
@@ -43,68 +43,70 @@ _PARSERS: Final[Mapping[str, Callable[[JsonObject], Any]]] = {
     "approvals": wire.parse_approval,
     "namespaces": wire.parse_namespace,
 }
-# An unreadable object of these kinds could change a decision. So Countersign refuses guarded
-# requests until it can read all of them.
-_VITAL: Final = ("agentidentities", "reviewers", "protectedenvironments")
+# An unparsable object of these kinds could change a decision, so Countersign denies protected
+# requests until it can parse all of them.
+_CRITICAL_RESOURCES: Final = ("agentidentities", "reviewers", "protectedenvironments")
 _CLUSTER_NAMESPACE: Final = "kube-system"
-_ANNOTATIONS: Final = (ANNOTATION_CREATED_BY, ANNOTATION_ENVIRONMENTS)
-_LONGEST: Final = 4096  # of an annotation: longer than any that we write
+_CACHED_ANNOTATIONS: Final = (ANNOTATION_CREATED_BY, ANNOTATION_ENVIRONMENTS)
+_MAX_ANNOTATION_LENGTH: Final = 4096  # Longer than any annotation that we write
 
 
-class ClusterStore:
-    """Objects by plural and name.
+class ClusterCache:
+    """Caches objects by plural and name.
 
-    Not thread-safe: one event loop. Without a name, the cluster is called after its UID.
+    It is not thread-safe, so use it from one event loop. If no cluster name is configured, one is
+    derived from the cluster's UID.
     """
 
-    def __init__(self, cluster_name: str, page: Page | None = None) -> None:
+    def __init__(self, cluster_name: str, page: WebUiConfig | None = None) -> None:
         self._cluster_name = cluster_name
         self._page = page
         self._objects: dict[str, dict[str, Any]] = {plural: {} for plural in _PARSERS}
         self._unreadable: dict[str, set[str]] = {plural: set() for plural in _PARSERS}
         self._rounds: dict[str, tuple[ChangeRequest, ...]] = {}
         self._approvals: dict[str, tuple[Approval, ...]] = {}
-        self._queues = Queues()
-        # The labels of namespaces that are kept.
-        self._selecting = {LABEL_PROTECTED, LABEL_ACCOUNTS}
+        self._queues = RequestQueues()
+        # The keys of the namespace labels that are cached; other labels are dropped.
+        self._cached_label_keys = {LABEL_PROTECTED, LABEL_ACCOUNTS}
         self._snapshot: Snapshot | None = None
 
     @staticmethod
-    def plurals() -> tuple[str, ...]:
+    def list_cached_resources() -> tuple[str, ...]:
         return tuple(_PARSERS)
 
-    def apply(self, plural: str, event: str, document: JsonObject) -> bool:
-        """Take one event: ADDED, MODIFIED or DELETED. True if an environment now selects by a label
-        that the store has not kept so far.
+    def apply_watch_event(self, plural: str, event: str, document: JsonObject) -> bool:
+        """Applies one event: ADDED, MODIFIED or DELETED. Returns True if an environment now selects
+        by a label that was not cached so far.
         """
-        known = len(self._selecting)
-        name = name_of(document)
-        self._remove(plural, name)
+        known = len(self._cached_label_keys)
+        name = get_name(document)
+        self._remove_object(plural, name)
         if event != "DELETED":
-            self._put(plural, name, document)
-        if plural in _VITAL or (plural == "namespaces" and name == _CLUSTER_NAMESPACE):
+            self._add_object(plural, name, document)
+        if plural in _CRITICAL_RESOURCES or (plural == "namespaces" and name == _CLUSTER_NAMESPACE):
             self._snapshot = None
-        return len(self._selecting) > known
+        return len(self._cached_label_keys) > known
 
     def snapshot(self) -> Snapshot:
-        """The current view; read it before the next await.
+        """The current view of the cache. Read it before the next await, because the cache may
+        change then.
 
         Raises UnableError if it cannot be trusted.
         """
-        for plural in _VITAL:
+        for plural in _CRITICAL_RESOURCES:
             if self._unreadable[plural]:
-                raise UnableError(
+                raise CannotDecideError(
                     f"an administrator must correct or delete the {plural} that it cannot read: {', '.join(sorted(self._unreadable[plural]))}."
                 )
         if self._snapshot is None:
             cluster = self._objects["namespaces"].get(_CLUSTER_NAMESPACE)
             if cluster is None:
-                raise UnableError(
+                raise CannotDecideError(
                     "the cluster's identity (the UID of kube-system) is not known yet."
                 )
             self._snapshot = Snapshot(
                 cluster=Cluster(
-                    self._cluster_name or cluster_name(cluster.meta.uid), cluster.meta.uid
+                    self._cluster_name or derive_cluster_name(cluster.meta.uid), cluster.meta.uid
                 ),
                 identities=self._objects["agentidentities"],
                 reviewers=self._objects["reviewers"],
@@ -118,7 +120,7 @@ class ClusterStore:
             )
         return self._snapshot
 
-    def _put(self, plural: str, name: str, document: JsonObject) -> None:
+    def _add_object(self, plural: str, name: str, document: JsonObject) -> None:
         try:
             parsed = _PARSERS[plural](document)
         except CountersignError as error:
@@ -127,15 +129,15 @@ class ClusterStore:
             return
         match parsed:
             case Namespace():
-                parsed = self._kept(parsed)
+                parsed = self._trim_namespace(parsed)
             case ProtectedEnvironment(selector=selector):
-                self._selecting |= {
+                self._cached_label_keys |= {
                     *selector.match_labels,
                     *(each.key for each in selector.match_expressions),
                 }
             case ChangeRequest():
-                parsed = _lean(parsed)
-                digest = act_of(parsed)
+                parsed = _compact_change_request(parsed)
+                digest = compute_act_digest(parsed)
                 self._rounds[digest] = (*self._rounds.get(digest, ()), parsed)
                 self._queues.add(parsed)
             case Approval():
@@ -147,56 +149,58 @@ class ClusterStore:
                 pass
         self._objects[plural][name] = parsed
 
-    def _kept(self, namespace: Namespace) -> Namespace:
-        labels = {key: namespace.labels[key] for key in self._selecting if key in namespace.labels}
+    def _trim_namespace(self, namespace: Namespace) -> Namespace:
+        labels = {
+            key: namespace.labels[key] for key in self._cached_label_keys if key in namespace.labels
+        }
         notes = {
-            key: namespace.annotations[key][:_LONGEST]
-            for key in _ANNOTATIONS
+            key: namespace.annotations[key][:_MAX_ANNOTATION_LENGTH]
+            for key in _CACHED_ANNOTATIONS
             if key in namespace.annotations
         }
         return replace(namespace, labels=labels, annotations=notes)
 
-    def _remove(self, plural: str, name: str) -> None:
+    def _remove_object(self, plural: str, name: str) -> None:
         self._unreadable[plural].discard(name)
         match self._objects[plural].pop(name, None):
             case ChangeRequest() as request:
-                _drop(self._rounds, act_of(request), name)
+                _remove_from_index(self._rounds, compute_act_digest(request), name)
                 self._queues.remove(request)
             case Approval() as approval:
-                _drop(self._approvals, approval.change_request, name)
+                _remove_from_index(self._approvals, approval.change_request, name)
             case _:
                 pass
 
 
-def _lean(request: ChangeRequest) -> ChangeRequest:
-    """The request in a form that needs less memory, since there may be tens of thousands. Equal
-    values are stored once, and a statement that follows from the other fields is left out.
+def _compact_change_request(request: ChangeRequest) -> ChangeRequest:
+    """The request in a form that needs less memory, because there may be tens of thousands. Equal
+    values are shared, and a statement that can be derived from the other fields is omitted.
     """
     target = request.target
     group, version, resource, namespace = map(
-        _one, (target.group, target.version, target.resource, target.namespace)
+        _intern_value, (target.group, target.version, target.resource, target.namespace)
     )
     return replace(
         request,
-        cluster=_one(request.cluster),
-        operation=_one(request.operation),
+        cluster=_intern_value(request.cluster),
+        operation=_intern_value(request.operation),
         target=replace(
             target, group=group, version=version, resource=resource, namespace=namespace
         ),
-        losses=_one(request.losses),
-        requester=_one(request.requester),
-        environments=_one(request.environments),
-        statement=None if request.statement == render(request) else request.statement,
+        losses=_intern_value(request.losses),
+        requester=_intern_value(request.requester),
+        environments=_intern_value(request.environments),
+        statement=None if request.statement == render_statement(request) else request.statement,
     )
 
 
 @lru_cache(maxsize=4096)
-def _one(value: T) -> T:
-    """The first of equal values."""
+def _intern_value(value: T) -> T:
+    """Returns the first instance seen of an equal value, so that equal values share memory."""
     return value
 
 
-def _drop(index: dict[str, Any], key: str, name: str) -> None:
+def _remove_from_index(index: dict[str, Any], key: str, name: str) -> None:
     left = tuple(entry for entry in index.get(key, ()) if entry.meta.name != name)
     if left:
         index[key] = left

@@ -1,12 +1,12 @@
-"""The two views of the cluster that decisions use: the one in memory, and a live look at the API
-server.
+"""The two views of the cluster that decisions use: the in-memory cache, and a live read from the
+API server.
 """
 
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 from typing import Protocol
 
-from countersign.api.deployers import Consumer, Reference
+from countersign.api.deployers import FluxReference, FluxSourceConsumer
 from countersign.api.types import (
     Losses,
     Namespace,
@@ -17,61 +17,67 @@ from countersign.kube.document import JsonObject
 
 
 class Watches(Protocol):
-    """Lists and watches (cache/informer.py)."""
+    """The interface of the informer, which lists and watches collections (cache/informer.py)."""
 
     @property
     def faults(self) -> Mapping[str, str]:
-        """Why a collection cannot be followed at the moment, by its path."""
+        """The current watch error of each collection, by API path."""
 
-    def follow(self, path: str, listener: Callable[[str, JsonObject], None]) -> None:
-        """Receive ADDED, MODIFIED or DELETED, with the object."""
+    def add_listener(self, path: str, listener: Callable[[str, JsonObject], None]) -> None:
+        """Registers a listener that receives the event type (ADDED, MODIFIED or DELETED) and the
+        object.
+        """
 
     def check(self, paths: Collection[str]) -> None:
-        """Raises UnableError if one of them was not listed yet, or was silent for too long."""
+        """Raises UnableError if one of the collections is not synced yet, or its watch was silent
+        for too long.
+        """
 
 
-class State(Protocol):
+class CachedState(Protocol):
     def snapshot(self) -> Snapshot:
-        """The current view. Raises UnableError while it is not synced, or too old."""
+        """The current view of the cache. Raises UnableError while it is not synced, or is stale."""
 
 
 @dataclass(frozen=True, slots=True)
-class Question:
-    """What a live look must read besides Reviewers, AgentIdentities and ProtectedEnvironments."""
+class LiveReadQuery:
+    """What a live read must fetch besides Reviewers, AgentIdentities and ProtectedEnvironments."""
 
     requests: tuple[str, ...] = ()
-    """These change requests, with their approvals."""
+    """The names of the change requests to read, with their approvals."""
     namespace: str = ""
     losses: tuple[Target, ...] = ()
     """The targets whose losses to count."""
-    makers: bool = False
+    with_creators: bool = False
     """Whether to find out who created the lost objects."""
     all_requests: bool = False
     """Whether to read all change requests. They show whether registration is closed."""
     disks: Target | None = None
-    """The target whose disks to check."""
+    """The target for which to check that its volumes are retained."""
     replaced: tuple[Target, ...] = ()
-    """Read the requests to delete earlier objects of these names, with their approvals."""
+    """For these targets, read the requests to delete earlier objects with the same name, and their
+    approvals.
+    """
 
-    def and_also(self, other: "Question") -> "Question":
-        """Both questions in one, since a verdict may need the answers to both."""
-        return Question(
+    def merge_with(self, other: "LiveReadQuery") -> "LiveReadQuery":
+        """Combines two queries, because a decision may need the results of both."""
+        return LiveReadQuery(
             requests=tuple(dict.fromkeys((*self.requests, *other.requests))),
             namespace=other.namespace,
             losses=tuple(dict.fromkeys((*self.losses, *other.losses))),
-            makers=self.makers or other.makers,
+            with_creators=self.with_creators or other.with_creators,
             all_requests=self.all_requests or other.all_requests,
             disks=self.disks or other.disks,
             replaced=tuple(dict.fromkeys((*self.replaced, *other.replaced))),
         )
 
-    def answers(self, other: "Question") -> bool:
-        """Whether a look for this question also answers the other one."""
+    def is_superset_of(self, other: "LiveReadQuery") -> bool:
+        """Whether the result of this query also contains everything that the other one asks for."""
         return (
             set(other.requests) <= set(self.requests)
             and set(other.losses) <= set(self.losses)
             and other.namespace == self.namespace
-            and (self.makers or not other.makers)
+            and (self.with_creators or not other.with_creators)
             and (self.all_requests or not other.all_requests)
             and other.disks in (None, self.disks)
             and set(other.replaced) <= set(self.replaced)
@@ -79,35 +85,38 @@ class Question:
 
 
 @dataclass(frozen=True, slots=True)
-class Look:
-    """A consistent view that was read after the review arrived."""
+class LiveReadResult:
+    """A consistent view of the cluster that was read after the admission request arrived."""
 
     snapshot: Snapshot
     namespace: Namespace | None
-    """None if it no longer exists."""
+    """None if the namespace no longer exists."""
     losses: Mapping[Target, Losses]
     disks: tuple[str, ...] = ()
-    """Volumes that would be deleted with the target, since they are not on Retain."""
+    """Volumes that would be deleted with the target, because their reclaim policy is not Retain."""
 
 
-class LiveLook(Protocol):
-    async def look(self, question: Question, *, timeout: float) -> Look:
+class LiveReader(Protocol):
+    async def read_live(self, query: LiveReadQuery, *, timeout: float) -> LiveReadResult:
         """Read everything from the API server, without a resourceVersion.
 
         Raises UnableError if any read fails.
         """
 
-    async def losses(self, target: Target, *, timeout: float) -> Losses:
-        """Count the losses for people.
+    async def count_losses(self, target: Target, *, timeout: float) -> Losses:
+        """Counts the losses to show to reviewers.
 
-        The numbers may be as old as memory, so they never allow a request. Raises UnableError.
+        The numbers may be as stale as the cache, so they are never used to allow a request. Raises
+        UnableError.
         """
 
-    async def target(self, target: Target, *, timeout: float) -> JsonObject | None:
+    async def read_target(self, target: Target, *, timeout: float) -> JsonObject | None:
         """The live object; None if it no longer exists. Raises UnableError."""
 
-    async def consumers(self, source: Reference, *, timeout: float) -> list[Consumer]:
+    async def list_flux_consumers(
+        self, source: FluxReference, *, timeout: float
+    ) -> list[FluxSourceConsumer]:
         """The Kustomizations and HelmReleases that deploy from a source. Raises UnableError."""
 
-    async def claims(self, namespace: str, *, timeout: float) -> tuple[str, ...]:
-        """The names of all claims in a namespace. Raises UnableError."""
+    async def list_pvc_names(self, namespace: str, *, timeout: float) -> tuple[str, ...]:
+        """The names of all PVCs in a namespace. Raises UnableError."""

@@ -1,9 +1,9 @@
-"""The operator's own certificate authority, which creates the webhook's certificate unless somebody
-else does.
+"""The operator's built-in certificate authority (CA), which issues the webhook's certificate unless
+an external issuer does.
 
-Only the operator can read the Secret with the authority's key. The authority is valid for ten
-years, since API servers may have it in a file (docs/authorizer.md). Certificates are valid for 90
-days, and renewed after 60.
+Only the operator can read the Secret with the CA's key. The CA is valid for ten years, because API
+servers may have it in a file (docs/authorizer.md). Certificates are valid for 90 days, and renewed
+after 60.
 """
 
 from collections.abc import Sequence
@@ -15,83 +15,102 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
 from countersign.certificates.validity import (
-    SECRET,
-    Pair,
-    UnusableError,
-    general_name,
-    issued,
-    verified,
+    TLS_SECRET,
+    TlsKeyPair,
+    UnusableCertificateError,
+    build_subject_alt_name,
+    issue_certificate,
+    verify_certificate_chain,
 )
 from countersign.kube.api import Api, NotFoundError
-from countersign.kube.document import JsonObject, mapping
+from countersign.kube.document import JsonObject, get_mapping
 
-AUTHORITY_SECRET: Final = "countersign-webhook-ca"  # noqa: S105  # the name of an object
-AUTHORITY_LIFE: Final = timedelta(days=3650)
-LIFE: Final = timedelta(days=90)
-_RENEWED_BEFORE: Final = timedelta(days=30)
+AUTHORITY_SECRET: Final = "countersign-webhook-ca"  # noqa: S105  # The name of a Secret, not a password
+CA_LIFETIME: Final = timedelta(days=3650)
+CERTIFICATE_LIFETIME: Final = timedelta(days=90)
+_RENEW_BEFORE: Final = timedelta(days=30)
 
 
-class OwnAuthority:
+class SelfSignedAuthority:
     """`name`: the host name with which the API server calls the webhook."""
 
     def __init__(
-        self, api: Api, *, namespace: str, name: str, life: timedelta = AUTHORITY_LIFE
+        self, api: Api, *, namespace: str, name: str, life: timedelta = CA_LIFETIME
     ) -> None:
         self._api = api
         self._secrets = f"/api/v1/namespaces/{namespace}/secrets"
         self._name = name
         self._life = life
 
-    async def renewed(self, now: datetime, references: Sequence[JsonObject]) -> JsonObject:
-        """The webhook's Secret, renewed if its certificate is missing, invalid or ends soon.
+    async def ensure_certificate(
+        self, now: datetime, owner_references: Sequence[JsonObject]
+    ) -> JsonObject:
+        """Returns the webhook's Secret, after renewing its certificate if that is missing, invalid
+        or about to expire.
 
-        `references` own it. Raises ApiError.
+        Raises ApiError.
         """
-        authority = await self._authority(now, references)
-        secret = await self._read(SECRET)
+        authority = await self._ensure_ca(now, owner_references)
+        secret = await self._read_secret(TLS_SECRET)
         try:
-            certificate = verified(Pair.of(secret), authority.certificates, self._name, now)[0]
-            if certificate.not_valid_after_utc - now > _RENEWED_BEFORE:
+            certificate = verify_certificate_chain(
+                TlsKeyPair.from_secret(secret), authority.certificates, self._name, now
+            )[0]
+            if certificate.not_valid_after_utc - now > _RENEW_BEFORE:
                 return secret
-        except UnusableError:
-            pass  # unusable: create a new one, as if there were none
-        return await self._write(
-            SECRET, secret, new_certificate(authority, self._name, now), references
+        except UnusableCertificateError:
+            pass  # The certificate is invalid: issue a new one, as if there were none
+        return await self._write_secret(
+            TLS_SECRET,
+            secret,
+            issue_server_certificate(authority, self._name, now),
+            owner_references,
         )
 
-    async def _authority(self, now: datetime, references: Sequence[JsonObject]) -> Pair:
-        secret = await self._read(AUTHORITY_SECRET)
+    async def _ensure_ca(self, now: datetime, owner_references: Sequence[JsonObject]) -> TlsKeyPair:
+        secret = await self._read_secret(AUTHORITY_SECRET)
         try:
-            authority = Pair.of(secret)
+            authority = TlsKeyPair.from_secret(secret)
             certificate = authority.certificates[0]
-            if certificate.not_valid_before_utc <= now < certificate.not_valid_after_utc - LIFE:
+            if (
+                certificate.not_valid_before_utc
+                <= now
+                < certificate.not_valid_after_utc - CERTIFICATE_LIFETIME
+            ):
                 return authority
-        except UnusableError:
-            pass  # as above
-        authority = new_authority(now, self._life)
-        await self._write(AUTHORITY_SECRET, secret, authority, references)
+        except UnusableCertificateError:
+            pass  # The CA is invalid: create a new one, as if there were none
+        authority = generate_ca(now, self._life)
+        await self._write_secret(AUTHORITY_SECRET, secret, authority, owner_references)
         return authority
 
-    async def _read(self, name: str) -> JsonObject:
+    async def _read_secret(self, name: str) -> JsonObject:
         try:
             return await self._api.get(f"{self._secrets}/{name}")
         except NotFoundError:
             return {}
 
-    async def _write(
-        self, name: str, present: JsonObject, pair: Pair, references: Sequence[JsonObject]
+    async def _write_secret(
+        self,
+        name: str,
+        existing: JsonObject,
+        pair: TlsKeyPair,
+        owner_references: Sequence[JsonObject],
     ) -> JsonObject:
-        # Somebody else may have created it without ownerReferences, so uninstalling the chart would
-        # not remove it.
-        if present:
-            metadata = {**mapping(present, "metadata"), "ownerReferences": list(references)}
+        # Set the ownerReferences on an existing Secret too: somebody else may have created it
+        # without them, and uninstalling the chart would then not remove it.
+        if existing:
+            metadata = {
+                **get_mapping(existing, "metadata"),
+                "ownerReferences": list(owner_references),
+            }
             return await self._api.replace(
-                f"{self._secrets}/{name}", {**present, "metadata": metadata, "data": pair.data}
+                f"{self._secrets}/{name}", {**existing, "metadata": metadata, "data": pair.data}
             )
         metadata = {
             "name": name,
             "labels": {"app.kubernetes.io/managed-by": "countersign-operator"},
-            "ownerReferences": list(references),
+            "ownerReferences": list(owner_references),
         }
         body = {
             "apiVersion": "v1",
@@ -103,28 +122,36 @@ class OwnAuthority:
         return await self._api.create(self._secrets, body)
 
 
-def new_authority(now: datetime, life: timedelta = AUTHORITY_LIFE) -> Pair:
-    # certificates, and lists of revoked ones.
+def generate_ca(now: datetime, lifetime: timedelta = CA_LIFETIME) -> TlsKeyPair:
+    # The two true flags let the key sign certificates and certificate revocation lists.
     signs = x509.KeyUsage(False, False, False, False, False, True, True, False, False)
-    return issued(
+    return issue_certificate(
         "countersign-webhook-ca",
-        _key(),
+        _generate_private_key(),
         None,
         now,
-        life,
+        lifetime,
         x509.BasicConstraints(ca=True, path_length=0),
         signs,
     )
 
 
-def new_certificate(authority: Pair, name: str, now: datetime) -> Pair:
-    """A certificate for the server `name`, which is a DNS name or an address."""
+def issue_server_certificate(authority: TlsKeyPair, name: str, now: datetime) -> TlsKeyPair:
+    """A certificate for the server `name`, which is a DNS name or an IP address."""
     names, usage = (
-        x509.SubjectAlternativeName([general_name(name)]),
+        x509.SubjectAlternativeName([build_subject_alt_name(name)]),
         x509.ExtendedKeyUsage([ExtendedKeyUsageOID.SERVER_AUTH]),
     )
-    return issued("countersign-webhook", _key(), authority, now, LIFE, names, usage)
+    return issue_certificate(
+        "countersign-webhook",
+        _generate_private_key(),
+        authority,
+        now,
+        CERTIFICATE_LIFETIME,
+        names,
+        usage,
+    )
 
 
-def _key() -> ec.EllipticCurvePrivateKey:
+def _generate_private_key() -> ec.EllipticCurvePrivateKey:
     return ec.generate_private_key(ec.SECP256R1())

@@ -1,4 +1,6 @@
-"""Validates the webhook's certificate as an API server does. Pure: the time is an argument."""
+"""Validates the webhook's certificate as an API server does. The module does no I/O, and takes the
+time as an argument.
+"""
 
 import base64
 import ipaddress
@@ -12,22 +14,26 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.x509 import verification
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
-from countersign.kube.document import JsonObject, text
+from countersign.kube.document import JsonObject, get_string
 from countersign.kube.errors import CountersignError
 
-SECRET: Final = "countersign-webhook-tls"  # noqa: S105  # the name of an object
-_BACKDATED: Final = timedelta(days=1)  # allowed difference between two clocks
-_FOR_SERVERS: Final = {ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.ANY_EXTENDED_KEY_USAGE}
+TLS_SECRET: Final = "countersign-webhook-tls"  # noqa: S105  # The name of a Secret, not a password
+# Certificates are backdated by this much, to tolerate clock skew
+_CLOCK_SKEW: Final = timedelta(days=1)
+_SERVER_KEY_USAGES: Final = {
+    ExtendedKeyUsageOID.SERVER_AUTH,
+    ExtendedKeyUsageOID.ANY_EXTENDED_KEY_USAGE,
+}
 
 
-class UnusableError(CountersignError):
+class UnusableCertificateError(CountersignError):
     """An API server would not accept this certificate."""
 
 
 @dataclass(frozen=True, slots=True)
-class Pair:
-    """A Secret of the type kubernetes.io/tls: a certificate with its intermediates, its key, and
-    the authorities to trust it by.
+class TlsKeyPair:
+    """The content of a kubernetes.io/tls Secret: a certificate with its intermediates, its private
+    key, and its CA certificates.
     """
 
     certificates: tuple[x509.Certificate, ...]
@@ -35,20 +41,21 @@ class Pair:
     authorities: tuple[x509.Certificate, ...] = field(compare=False)
 
     @classmethod
-    def of(cls, secret: JsonObject) -> "Pair":
-        """Raises UnusableError."""
+    def from_secret(cls, secret: JsonObject) -> "TlsKeyPair":
+        """Raises UnusableCertificateError."""
         certificates, authorities = (
-            parse(text(secret, "data", name), name) for name in ("tls.crt", "ca.crt")
+            parse_certificates(get_string(secret, "data", name), name)
+            for name in ("tls.crt", "ca.crt")
         )
         try:
             key = serialization.load_pem_private_key(
-                base64.b64decode(text(secret, "data", "tls.key")), password=None
+                base64.b64decode(get_string(secret, "data", "tls.key")), password=None
             )
             belongs = key.public_key() == certificates[0].public_key()
-        except Exception as error:  # cryptography raises many kinds
-            raise UnusableError(f"tls.key: {error}") from error
+        except Exception as error:  # The cryptography library raises many exception types
+            raise UnusableCertificateError(f"tls.key: {error}") from error
         if not belongs:
-            raise UnusableError("tls.key is not the key of tls.crt")
+            raise UnusableCertificateError("tls.key is not the key of tls.crt")
         return cls(certificates, key, authorities)
 
     @property
@@ -61,103 +68,104 @@ class Pair:
 
     @property
     def data(self) -> dict[str, str]:
-        """What `of` reads."""
+        """The Secret's `data`, in the form that `from_secret` parses."""
         parts = {
-            "tls.crt": bundle(self.certificates),
+            "tls.crt": encode_pem_bundle(self.certificates),
             "tls.key": self.key_pem,
-            "ca.crt": bundle(self.authorities),
+            "ca.crt": encode_pem_bundle(self.authorities),
         }
         return {name: base64.b64encode(part).decode("ascii") for name, part in parts.items()}
 
 
-def parse(encoded: str, name: str) -> tuple[x509.Certificate, ...]:
-    """At least one certificate, from PEM in base64. `name` is its key in the Secret.
+def parse_certificates(encoded: str, name: str) -> tuple[x509.Certificate, ...]:
+    """Parses one or more certificates from base64-encoded PEM. `name` is their key in the Secret.
 
-    Raises UnusableError.
+    Raises UnusableCertificateError.
     """
     try:
         return tuple(x509.load_pem_x509_certificates(base64.b64decode(encoded)))
-    except Exception as error:  # as above
-        raise UnusableError(f"{name}: {error}") from error
+    except Exception as error:  # The cryptography library raises many exception types
+        raise UnusableCertificateError(f"{name}: {error}") from error
 
 
-def bundle(certificates: Iterable[x509.Certificate]) -> bytes:
-    """PEM."""
+def encode_pem_bundle(certificates: Iterable[x509.Certificate]) -> bytes:
+    """The certificates, concatenated in PEM format."""
     return b"".join(each.public_bytes(serialization.Encoding.PEM) for each in certificates)
 
 
-def verified(
-    pair: Pair, authorities: Sequence[x509.Certificate], name: str, now: datetime
+def verify_certificate_chain(
+    pair: TlsKeyPair, authorities: Sequence[x509.Certificate], host: str, now: datetime
 ) -> Sequence[x509.Certificate]:
-    """The chain from the certificate to the authority, if an API server that calls `name` would
-    accept it. Raises UnusableError.
+    """Returns the chain from the certificate to its CA, if an API server that calls `host` would
+    accept it. Otherwise raises UnusableCertificateError.
     """
     certificate, *between = pair.certificates
     builder = (
         verification.PolicyBuilder()
         .time(now)
-        .extension_policies(ca_policy=_AUTHORITY, ee_policy=_CERTIFICATE)
+        .extension_policies(ca_policy=_CA_POLICY, ee_policy=_LEAF_POLICY)
     )
     try:
         return (
             builder.store(verification.Store(list(authorities)))
-            .build_server_verifier(general_name(name))
+            .build_server_verifier(build_subject_alt_name(host))
             .verify(certificate, between)
         )
-    except Exception as error:  # as above
-        raise UnusableError(str(error)) from error
+    except Exception as error:  # The cryptography library raises many exception types
+        raise UnusableCertificateError(str(error)) from error
 
 
-def issued(
+def issue_certificate(
     common_name: str,
     key: Any,
-    by: Pair | None,
+    ca: TlsKeyPair | None,
     now: datetime,
-    life: timedelta,
+    lifetime: timedelta,
     *extensions: x509.ExtensionType,
-) -> Pair:
-    """A new certificate for a new key. With `by` None it is self-signed."""
+) -> TlsKeyPair:
+    """Issues a certificate for a new key. It is self-signed if `ca` is None."""
     subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, common_name)])
-    issuer, signer = (by.certificates[0].subject, by.key) if by else (subject, key)
-    # With these two identifiers, a client can choose between several authorities that have the same
-    # name.
+    issuer, signer = (ca.certificates[0].subject, ca.key) if ca else (subject, key)
+    # These two key identifiers let a client choose between several CAs that have the same name.
     own = x509.SubjectKeyIdentifier.from_public_key(key.public_key())
     authority = x509.AuthorityKeyIdentifier.from_issuer_public_key(signer.public_key())
-    serial = int.from_bytes(own.digest) >> 1  # 159 bits at the most
+    serial = int.from_bytes(own.digest) >> 1  # A serial number has at most 159 bits
     builder = x509.CertificateBuilder(
-        issuer, subject, key.public_key(), serial, now - _BACKDATED, now + life
+        issuer, subject, key.public_key(), serial, now - _CLOCK_SKEW, now + lifetime
     )
     for extension in (own, authority, *extensions):
         builder = builder.add_extension(
             extension, critical=isinstance(extension, x509.BasicConstraints)
         )
     certificate = builder.sign(signer, hashes.SHA256())
-    return Pair((certificate,), key, by.certificates if by else (certificate,))
+    return TlsKeyPair((certificate,), key, ca.certificates if ca else (certificate,))
 
 
-def general_name(name: str) -> x509.IPAddress | x509.DNSName:
+def build_subject_alt_name(host: str) -> x509.IPAddress | x509.DNSName:
     try:
-        return x509.IPAddress(ipaddress.ip_address(name))
+        return x509.IPAddress(ipaddress.ip_address(host))
     except ValueError:
-        return x509.DNSName(name)
+        return x509.DNSName(host)
 
 
-def _check_usage(
+def _check_server_key_usage(
     _policy: verification.Policy,
     _certificate: x509.Certificate,
     usage: x509.ExtendedKeyUsage | None,
 ) -> None:
-    if usage is not None and not _FOR_SERVERS & set(usage):
+    if usage is not None and not _SERVER_KEY_USAGES & set(usage):
         raise ValueError("it is not a server certificate")
 
 
-# The rules of Go's crypto/x509, which API servers use. The library's defaults are stricter, since
-# they are for the Web.
-_AUTHORITY: Final = verification.ExtensionPolicy.permit_all().require_present(
+# These policies follow Go's crypto/x509, which API servers use. The cryptography library's defaults
+# are stricter, because they are meant for the Web PKI.
+_CA_POLICY: Final = verification.ExtensionPolicy.permit_all().require_present(
     x509.BasicConstraints, verification.Criticality.AGNOSTIC, None
 )
-_CERTIFICATE: Final = (
+_LEAF_POLICY: Final = (
     verification.ExtensionPolicy.permit_all()
     .require_present(x509.SubjectAlternativeName, verification.Criticality.AGNOSTIC, None)
-    .may_be_present(x509.ExtendedKeyUsage, verification.Criticality.AGNOSTIC, _check_usage)
+    .may_be_present(
+        x509.ExtendedKeyUsage, verification.Criticality.AGNOSTIC, _check_server_key_usage
+    )
 )

@@ -1,5 +1,5 @@
-"""Creates the kubeconfig with which an agent logs in, without the person's credentials, and checks
-that the API server recognises the agent.
+"""Creates an agent's kubeconfig, which has none of the user's own credentials, and checks that the
+API server authenticates it as the agent.
 """
 
 import tempfile
@@ -11,65 +11,70 @@ from pathlib import Path
 from countersign.api.names import MANUAL
 from countersign.cli.agent_token import (
     LATEST,
-    Account,
-    Token,
-    account_in,
-    identity_of,
-    new_token,
-    renewal_in,
-    write_private,
+    AgentServiceAccount,
+    AgentTokenFile,
+    compute_renewal_delay,
+    fetch_agent_identity,
+    find_agent_service_account,
+    request_agent_token,
+    write_private_json,
 )
-from countersign.cli.current_context import current_context
-from countersign.cli.kubectl import Cluster, KubectlError, username_of
-from countersign.kube.document import Json, JsonObject, items, mapping, text
+from countersign.cli.current_context import load_current_context
+from countersign.cli.kubectl import KubectlClient, KubectlError, fetch_username
+from countersign.kube.document import Json, JsonObject, get_list, get_mapping, get_string
 from countersign.kube.errors import CountersignError
 
 
 @dataclass(frozen=True, slots=True)
-class Context:
+class AgentContext:
     """A context in the agent's kubeconfig."""
 
     name: str
     place: JsonObject
-    """A cluster from the person's kubeconfig."""
+    """A `clusters` entry from the user's kubeconfig."""
     namespace: str
     user: JsonObject
-    """The agent's credentials for it."""
+    """The agent's credentials for that cluster."""
 
 
-def kubeconfig(agent: str, contexts: Sequence[Context]) -> Json:
-    """The first context is the current one. Those of the same cluster share a login."""
-    places = {text(each.place, "name"): each for each in reversed(contexts)}
+def build_agent_kubeconfig(agent: str, contexts: Sequence[AgentContext]) -> Json:
+    """Build a kubeconfig whose first context is the current one. Contexts of the same cluster share
+    one user entry.
+    """
+    places = {get_string(each.place, "name"): each for each in reversed(contexts)}
     return {
         "apiVersion": "v1",
         "kind": "Config",
         "clusters": [
-            {"name": name, "cluster": mapping(each.place, "cluster")}
+            {"name": name, "cluster": get_mapping(each.place, "cluster")}
             for name, each in places.items()
         ],
         "users": [{"name": f"{agent}@{name}", "user": each.user} for name, each in places.items()],
-        "contexts": [{"name": each.name, "context": _members(agent, each)} for each in contexts],
+        "contexts": [
+            {"name": each.name, "context": _build_context_entry(agent, each)} for each in contexts
+        ],
         "current-context": contexts[0].name,
     }
 
 
-def _members(agent: str, context: Context) -> Json:
-    place = text(context.place, "name")
+def _build_context_entry(agent: str, context: AgentContext) -> Json:
+    place = get_string(context.place, "name")
     return {"cluster": place, "user": f"{agent}@{place}"} | (
         {"namespace": context.namespace} if context.namespace else {}
     )
 
 
-def check_login(cluster: Cluster, account: Account) -> str:
-    """The username. Raises CountersignError if the API server does not know the user of `cluster`
-    as the agent.
+def verify_service_account_identity(cluster: KubectlClient, account: AgentServiceAccount) -> str:
+    """Return the username, after checking that `cluster` authenticates as the agent's
+    ServiceAccount. Raises CountersignError if it does not.
     """
     direct = "Choose a context that connects directly to the API server: --context NAME (`kubectl config get-contexts` lists them)."
     try:
-        seen = username_of(cluster)
+        seen = fetch_username(cluster)
     except KubectlError as error:
         if f'"{account.username}"' in error.answer:
-            # The agent may not use `whoami`, but the API server's error names its username.
+            # The agent is not allowed to call `whoami`, but the API server's error names its
+            # username.
             return account.username
         if "plugin" in error.answer and "allow" in error.answer:
             raise KubectlError(
@@ -89,33 +94,35 @@ def check_login(cluster: Cluster, account: Account) -> str:
     return seen
 
 
-def check_mark(cluster: Cluster, identity: JsonObject) -> str:
-    """The username with which `cluster` logs in.
+def verify_agent_subject(cluster: KubectlClient, identity: JsonObject) -> str:
+    """Return the username with which `cluster` authenticates.
 
-    Raises CountersignError if that login is not the agent's.
+    Raises CountersignError if that user matches no subject of the AgentIdentity.
     """
-    from countersign.api.v1alpha1 import parse_agent_identity  # noqa: PLC0415  # as above
-    from countersign.decision.identify import matches, shown  # noqa: PLC0415  # few agents log in with marks, and schemas take long to load
-    from countersign.decision.request import UserInfo  # noqa: PLC0415  # as above
+    from countersign.api.v1alpha1 import parse_agent_identity  # noqa: PLC0415  # also imported lazily
+    from countersign.decision.identify import format_subject, subject_matches_user  # noqa: PLC0415  # imported lazily: few agents are identified by a group or extra field, and the schemas are slow to import
+    from countersign.decision.request import UserInfo  # noqa: PLC0415  # also imported lazily
 
-    seen = mapping(cluster.read("auth", "whoami"), "status", "userInfo")
+    seen = get_mapping(cluster.run_json("auth", "whoami"), "status", "userInfo")
     user = UserInfo(
-        text(seen, "username"),
-        groups=frozenset(items(seen, "groups")),
-        extra={key: tuple(values) for key, values in mapping(seen, "extra").items()},
+        get_string(seen, "username"),
+        groups=frozenset(get_list(seen, "groups")),
+        extra={key: tuple(values) for key, values in get_mapping(seen, "extra").items()},
     )
     agent = parse_agent_identity(identity)
-    if not any(matches(subject, user) for subject in agent.subjects):
+    if not any(subject_matches_user(subject, user) for subject in agent.subjects):
         raise CountersignError(
             f"This context authenticates as {user.username}, which does not match AgentIdentity {agent.meta.name!a}. That expects "
-            f"{' or '.join(map(shown, agent.subjects))}.\n"
+            f"{' or '.join(map(format_subject, agent.subjects))}.\n"
             f"Choose the context that has the agent's credentials: --context NAME. To set one up, see {MANUAL}agent-logins.md"
         )
     return user.username
 
 
-def private_folder() -> tempfile.TemporaryDirectory[str]:
-    """A folder for an agent's login. Raises CountersignError if there is no place for one."""
+def create_private_temp_dir() -> tempfile.TemporaryDirectory[str]:
+    """Create a temporary directory for an agent's credentials. Raises CountersignError if that
+    fails.
+    """
     try:
         return tempfile.TemporaryDirectory(prefix="countersign-")
     except OSError as error:
@@ -124,125 +131,150 @@ def private_folder() -> tempfile.TemporaryDirectory[str]:
         ) from None
 
 
-def kubeconfig_with_token(
-    cluster: Cluster, agent: str, duration: str, namespace: str
+def build_token_kubeconfig(
+    cluster: KubectlClient, agent: str, duration: str, namespace: str
 ) -> tuple[Json, str]:
-    """A kubeconfig that needs no other file, and the time when its token ends (RFC 3339).
+    """Return a self-contained kubeconfig with the agent's token, and the token's expiry time (RFC
+    3339).
 
     Raises CountersignError.
     """
-    account = account_in(identity_of(cluster, agent))
+    account = find_agent_service_account(fetch_agent_identity(cluster, agent))
     if account is None:
         raise CountersignError(
             f"The agent {agent!a} has no ServiceAccount, so no token can be issued for it. Use the kubeconfig that has its own credentials."
         )
-    token, ends = new_token(cluster, agent, account, duration)
-    own = current_context(cluster)
-    place = items(own, "clusters")[0]
-    # Its own name: people merge such files with theirs.
-    context = Context(
-        f"{agent}@{text(place, 'name')}", place, namespace or _namespace(own), {"token": token}
+    token, ends = request_agent_token(cluster, agent, account, duration)
+    own = load_current_context(cluster)
+    place = get_list(own, "clusters")[0]
+    # Give the context a distinct name, since users merge such files with their own kubeconfig.
+    context = AgentContext(
+        f"{agent}@{get_string(place, 'name')}",
+        place,
+        namespace or _get_context_namespace(own),
+        {"token": token},
     )
-    made = kubeconfig(agent, [context])
-    with private_folder() as folder:
+    made = build_agent_kubeconfig(agent, [context])
+    with create_private_temp_dir() as folder:
         file = Path(folder) / "config"
-        write_private(file, made)
-        check_login(cluster.logged_in_by(str(file)), account)
+        write_private_json(file, made)
+        verify_service_account_identity(cluster.with_kubeconfig(str(file)), account)
     return made, ends
 
 
-class Login:
-    """The files of one run: a kubeconfig with a context for each cluster, and the tokens beside it.
+class AgentCredentialFiles:
+    """The credential files for one agent run: a kubeconfig with a context for each cluster, and the
+    token files next to it.
 
-    Once the agent has started, the kubeconfig is not written again: the agent may have chosen
-    another namespace in it.
+    The kubeconfig is not rewritten after the agent has started, since the agent may have changed
+    the namespace in it.
     """
 
-    def __init__(self, agent: str, folder: Path, left_out: Collection[str] = ()) -> None:
-        """`left_out`: variables of the person's that the agent's environment lacks."""
-        self.kubeconfig = folder / "config"
-        self.tokens: list[Token] = []
-        self._agent = agent
-        self._chosen: dict[str, Context] = {}
-        self._others: dict[str, Context] = {}
-        self._left_out = left_out
-
-    def add(self, cluster: Cluster, identity: JsonObject, namespace: str = "") -> str:
-        """The agent's username there.
-
-        Raises CountersignError, also if the API server does not know the login as the agent.
+    def __init__(self, agent: str, folder: Path, removed_variables: Collection[str] = ()) -> None:
+        """`removed_variables` are the user's environment variables that are removed from the
+        agent's environment.
         """
-        own = current_context(cluster)
-        account = account_in(identity)
+        self.kubeconfig = folder / "config"
+        self.tokens: list[AgentTokenFile] = []
+        self._agent = agent
+        self._chosen: dict[str, AgentContext] = {}
+        self._others: dict[str, AgentContext] = {}
+        self._removed_variables = removed_variables
+
+    def add_cluster(self, cluster: KubectlClient, identity: JsonObject, namespace: str = "") -> str:
+        """Add a context for this cluster, and return the agent's username there.
+
+        Raises CountersignError, also if the API server does not authenticate the credentials as the
+        agent.
+        """
+        own = load_current_context(cluster)
+        account = find_agent_service_account(identity)
         if account:
             self.tokens.append(
-                Token(
+                AgentTokenFile(
                     cluster,
                     self._agent,
                     account,
                     self.kubeconfig.with_name(f"credential-{len(self.tokens)}.json"),
                 )
             )
-            user = self.tokens[-1].user()
+            user = self.tokens[-1].build_user_entry()
         else:
-            user = dict(mapping((items(own, "users") or [{}])[0], "user"))
-        place = items(own, "clusters")[0]
-        context = Context(
-            text(items(own, "contexts")[0], "name"), place, namespace or _namespace(own), user
+            user = dict(get_mapping((get_list(own, "users") or [{}])[0], "user"))
+        place = get_list(own, "clusters")[0]
+        context = AgentContext(
+            get_string(get_list(own, "contexts")[0], "name"),
+            place,
+            namespace or _get_context_namespace(own),
+            user,
         )
-        write_private(self.kubeconfig, kubeconfig(self._agent, [context]))
-        agents = cluster.logged_in_by(str(self.kubeconfig), self._left_out)
+        write_private_json(self.kubeconfig, build_agent_kubeconfig(self._agent, [context]))
+        agents = cluster.with_kubeconfig(str(self.kubeconfig), self._removed_variables)
         try:
-            username = check_login(agents, account) if account else check_mark(agents, identity)
+            username = (
+                verify_service_account_identity(agents, account)
+                if account
+                else verify_agent_subject(agents, identity)
+            )
         except KubectlError as error:
-            if account or not self._left_out:
+            if account or not self._removed_variables:
                 raise
-            left_out = f"These variables were removed from the agent's environment: {', '.join(self._left_out)}. If its credential plugin needs one, add --keep NAME."
+            left_out = f"These variables were removed from the agent's environment: {', '.join(self._removed_variables)}. If its credential plugin needs one, add --keep NAME."
             raise KubectlError(f"{error}\n{left_out}", error.answer) from None
         self._chosen[context.name] = context
-        # Makefiles and Terraform name the person's usual context, which may be another one of this
-        # cluster.
-        for each in _contexts_beside(cluster.read("config", "view", "--raw"), context.name):
-            self._others[text(each, "name")] = Context(
-                text(each, "name"), place, text(each, "context", "namespace"), user
+        # Also add the user's other contexts for this cluster, since Makefiles and Terraform may
+        # refer to them by name.
+        for each in _find_same_cluster_contexts(
+            cluster.run_json("config", "view", "--raw"), context.name
+        ):
+            self._others[get_string(each, "name")] = AgentContext(
+                get_string(each, "name"), place, get_string(each, "context", "namespace"), user
             )
-        write_private(self.kubeconfig, kubeconfig(self._agent, self.contexts))
+        write_private_json(self.kubeconfig, build_agent_kubeconfig(self._agent, self.contexts))
         return username
 
     @property
-    def contexts(self) -> list[Context]:
-        """The chosen ones first."""
+    def contexts(self) -> list[AgentContext]:
+        """All contexts, starting with those that the user selected."""
         return list({**self._chosen, **self._others, **self._chosen}.values())
 
-    def due(self, now: datetime) -> float:
+    def get_seconds_until_renewal(self, now: datetime) -> float:
         """Seconds until the tokens should be renewed."""
-        return min((renewal_in(token.ends, now) for token in self.tokens), default=LATEST)
+        return min(
+            (compute_renewal_delay(token.expires_at, now) for token in self.tokens), default=LATEST
+        )
 
 
-def _contexts_beside(config: JsonObject, name: str) -> list[JsonObject]:
-    """The contexts that lead to the same cluster as the context `name`, with that one.
+def _find_same_cluster_contexts(config: JsonObject, name: str) -> list[JsonObject]:
+    """Return all contexts that point to the same cluster as the context `name`, including that one.
 
     Their cluster entries may have different names.
     """
     clusters, users = (
-        {text(each, "name"): each for each in items(config, kind)} for kind in ("clusters", "users")
+        {get_string(each, "name"): each for each in get_list(config, kind)}
+        for kind in ("clusters", "users")
     )
 
-    def way(context: JsonObject) -> object:
-        place = mapping(clusters.get(text(context, "context", "cluster")), "cluster")
-        login = items(users.get(text(context, "context", "user")), "user", "exec", "args")
-        # Behind Teleport, all clusters have one address, and the login program chooses one.
+    def identify_cluster(context: JsonObject) -> object:
+        place = get_mapping(clusters.get(get_string(context, "context", "cluster")), "cluster")
+        login = get_list(users.get(get_string(context, "context", "user")), "user", "exec", "args")
+        # Behind Teleport, all clusters share one address, and an argument of the exec plugin
+        # selects the cluster.
         return {**place, "extensions": None}, [
             each for each in login if each.startswith("--kube-cluster=")
         ]
 
-    contexts = {text(each, "name"): each for each in items(config, "contexts")}
+    contexts = {get_string(each, "name"): each for each in get_list(config, "contexts")}
     return (
-        [each for each in contexts.values() if way(each) == way(contexts[name])]
+        [
+            each
+            for each in contexts.values()
+            if identify_cluster(each) == identify_cluster(contexts[name])
+        ]
         if name in contexts
         else []
     )
 
 
-def _namespace(own: JsonObject) -> str:
-    return text(items(own, "contexts")[0], "context", "namespace")
+def _get_context_namespace(config: JsonObject) -> str:
+    return get_string(get_list(config, "contexts")[0], "context", "namespace")

@@ -1,10 +1,12 @@
-"""Creates the manifests for a new agent: its own account, the people who run it, and its rights."""
+"""Builds the manifests for a new agent: its ServiceAccount, its AgentIdentity with the sponsors,
+and its RBAC.
+"""
 
 from collections.abc import Sequence
 from typing import Final
 
 from countersign.api.names import ALL_AGENTS, API_VERSION, GROUP, LABEL_ACCOUNTS, RBAC
-from countersign.cli.resource_names import agent_name, reviewer_name
+from countersign.cli.resource_names import derive_agent_name, derive_reviewer_name
 from countersign.kube.document import Json
 
 AGENTS_NAMESPACE: Final = "agents"
@@ -14,7 +16,7 @@ _READ_IDENTITY: Final = {"apiGroups": [GROUP], "resources": ["agentidentities"],
 _GET_TOKEN: Final = {"apiGroups": [""], "resources": ["serviceaccounts/token"], "verbs": ["create"]}
 
 
-def agent_documents(
+def build_agent_manifests(
     name: str,
     sponsors: Sequence[str],
     *,
@@ -23,16 +25,17 @@ def agent_documents(
     only_in: Sequence[str] = (),
     starters: Sequence[str] = (),
 ) -> list[Json]:
-    """The objects in the order in which they must be created: Countersign must know the agent
-    before it gets rights.
+    """Return the manifests in the order in which they must be created: Countersign must know the
+    agent before it gets permissions.
 
-    `sponsors`: usernames, or names of Reviewers. `only_in`: the namespaces in which the agent
-    works; none stands for the whole cluster.
-    `starters`: usernames of those who may start it with `run`, without any other right.
+    `sponsors` are usernames or names of Reviewers. `only_in` are the namespaces in which the agent
+    works; empty means the whole cluster. `starters` are the usernames of people who may start it
+    with `run`, which grants them nothing else.
     """
     account = {"kind": "ServiceAccount", "namespace": namespace, "name": name}
     return [
-        # With this label, all accounts in the namespace are agents, from their first request on.
+        # With this label, every ServiceAccount in the namespace counts as an agent from its first
+        # request.
         *(
             [
                 {
@@ -55,28 +58,37 @@ def agent_documents(
             "metadata": {"name": name},
             "spec": {"sponsors": list(sponsors), "subjects": [account]},
         },
-        *(_binding(f"agent-{name}", AGENT_ROLE, [account], place) for place in only_in or [""]),
+        *(
+            _build_role_binding(f"agent-{name}", AGENT_ROLE, [account], place)
+            for place in only_in or [""]
+        ),
         # Change requests are cluster-scoped. Without this binding, the agent could not read whether
-        # people have signed its requests.
-        *([limited_binding(name, account)] if only_in else []),
-        *(_right_to_start(name, namespace, starters) if starters else []),
+        # its requests were approved.
+        *([build_change_request_binding(name, account)] if only_in else []),
+        *(_build_run_rbac(name, namespace, starters) if starters else []),
     ]
 
 
-def personal_agent(name: str, username: str) -> str:
-    """The agent of this person, where each has one: claude-frank."""
-    return agent_name(f"{name}-{reviewer_name(username)}")
+def derive_personal_agent_name(name: str, username: str) -> str:
+    """Return the name of this user's own agent, such as claude-frank, for setups with one agent per
+    person.
+    """
+    return derive_agent_name(f"{name}-{derive_reviewer_name(username)}")
 
 
-def limited_binding(name: str, account: Json) -> Json:
-    """The binding that only an agent with limited namespaces has."""
-    return _binding(f"agent-{name}-requests", _REQUESTS_ROLE, [account])
+def build_change_request_binding(name: str, account: Json) -> Json:
+    """Return the ClusterRoleBinding for change requests, which only an agent that is limited to
+    some namespaces needs.
+    """
+    return _build_role_binding(f"agent-{name}-requests", _REQUESTS_ROLE, [account])
 
 
-def marked_agents(name: str, group: str) -> list[Json]:
-    """Agents that log in as their humans, with this group besides. They keep their humans' rights.
+def build_group_agent_manifests(name: str, group: str) -> list[Json]:
+    """Return the manifests for agents that authenticate as their sponsor plus this group. They have
+    their sponsor's permissions.
 
-    Everybody may read this one identity: `run` compares the login with it.
+    Every authenticated user may read this one AgentIdentity, since `run` checks the credentials
+    against it.
     """
     spec = {"sponsorFrom": "Username", "subjects": [{"kind": "Group", "name": group}]}
     return [
@@ -86,7 +98,7 @@ def marked_agents(name: str, group: str) -> list[Json]:
             "metadata": {"name": name},
             "spec": spec,
         },
-        *_right(
+        *_build_role_and_binding(
             name,
             "",
             _READ_IDENTITY,
@@ -95,42 +107,49 @@ def marked_agents(name: str, group: str) -> list[Json]:
     ]
 
 
-def _right_to_start(name: str, namespace: str, usernames: Sequence[str]) -> list[Json]:
-    """The rights to read this identity and to get tokens of this account.
+def _build_run_rbac(name: str, namespace: str, usernames: Sequence[str]) -> list[Json]:
+    """Return the RBAC objects that let these users read the AgentIdentity and request tokens of its
+    ServiceAccount.
 
-    One ClusterRole for both would also allow tokens of accounts with the same name.
+    A single ClusterRole for both would also allow tokens of ServiceAccounts with the same name in
+    other namespaces.
     """
     people = [{"apiGroup": RBAC, "kind": "User", "name": username} for username in usernames]
-    return [*_right(name, "", _READ_IDENTITY, people), *_right(name, namespace, _GET_TOKEN, people)]
+    return [
+        *_build_role_and_binding(name, "", _READ_IDENTITY, people),
+        *_build_role_and_binding(name, namespace, _GET_TOKEN, people),
+    ]
 
 
-def _right(name: str, place: str, rule: Json, subjects: Sequence[Json]) -> list[Json]:
-    """A role with this rule for the objects of the agent `name`, and its binding."""
-    role = "Role" if place else "ClusterRole"
+def _build_role_and_binding(
+    name: str, namespace: str, rule: Json, subjects: Sequence[Json]
+) -> list[Json]:
+    """Return a role with this rule, limited to the objects named after the agent, and its binding."""
+    role = "Role" if namespace else "ClusterRole"
     rules = [{**rule, "resourceNames": [name]}]
     return [
         {
             "apiVersion": f"{RBAC}/v1",
             "kind": role,
-            "metadata": _named(f"run-{name}", place),
+            "metadata": _build_metadata(f"run-{name}", namespace),
             "rules": rules,
         },
-        _binding(f"run-{name}", f"run-{name}", subjects, place, role),
+        _build_role_binding(f"run-{name}", f"run-{name}", subjects, namespace, role),
     ]
 
 
-def _binding(
+def _build_role_binding(
     name: str, role: str, subjects: Sequence[Json], place: str = "", kind: str = "ClusterRole"
 ) -> Json:
-    """A binding in the namespace `place`, or in the whole cluster for ""."""
+    """Return a RoleBinding in the namespace, or a ClusterRoleBinding if the namespace is ""."""
     return {
         "apiVersion": f"{RBAC}/v1",
         "kind": "RoleBinding" if place else "ClusterRoleBinding",
-        "metadata": _named(name, place),
+        "metadata": _build_metadata(name, place),
         "roleRef": {"apiGroup": RBAC, "kind": kind, "name": role},
         "subjects": list(subjects),
     }
 
 
-def _named(name: str, place: str) -> Json:
-    return {"name": name} | ({"namespace": place} if place else {})
+def _build_metadata(name: str, namespace: str) -> Json:
+    return {"name": name} | ({"namespace": namespace} if namespace else {})

@@ -1,5 +1,5 @@
-"""Short-lived tokens of an agent's ServiceAccount, and the remedy for people who may not get
-one.
+"""Requests short-lived tokens of an agent's ServiceAccount, and explains what to do if the user may
+not request one.
 """
 
 import json
@@ -14,14 +14,15 @@ from typing import Final
 from countersign.api.names import GROUP
 from countersign.api.views import read_agent
 from countersign.cli.agent_setup import AGENTS_NAMESPACE
-from countersign.cli.kubectl import Cluster, KubectlError, username_of
-from countersign.cli.program_name import program
-from countersign.kube.document import Json, JsonObject, text
+from countersign.cli.kubectl import KubectlClient, KubectlError, fetch_username
+from countersign.cli.program_name import get_program_name
+from countersign.kube.document import Json, JsonObject, get_string
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import parse_time
 
-LIFETIME: Final = "1h"
-"""The lifetime that we request for a token. Some API servers give less, down to ten minutes."""
+TOKEN_DURATION: Final = "1h"
+"""The lifetime that the CLI requests for a token. Some API servers grant less, down to ten minutes.
+"""
 _SOONEST, LATEST = 60.0, 20 * 60.0
 """The shortest and the longest time until a token is renewed, in seconds.
 
@@ -32,7 +33,7 @@ EXEC_API: Final = "client.authentication.k8s.io/v1"
 
 
 @dataclass(frozen=True, slots=True)
-class Account:
+class AgentServiceAccount:
     namespace: str
     name: str
 
@@ -41,42 +42,46 @@ class Account:
         return f"system:serviceaccount:{self.namespace}:{self.name}"
 
 
-def identity_of(cluster: Cluster, agent: str, making: str = "") -> JsonObject:
-    """The AgentIdentity of this name.
+def fetch_agent_identity(
+    cluster: KubectlClient, agent: str, create_command: str = ""
+) -> JsonObject:
+    """Return the AgentIdentity with this name.
 
-    Raises CountersignError with the remedy. `making`: the command that creates it, if not `run`.
+    Raises a CountersignError that says what to do. `create_command` is the command to suggest for
+    creating it, instead of `run`.
     """
     try:
-        found: JsonObject = cluster.read("get", f"agentidentities.{GROUP}", agent)
+        found: JsonObject = cluster.run_json("get", f"agentidentities.{GROUP}", agent)
     except KubectlError as error:
-        if error.not_found:
+        if error.is_not_found:
             raise CountersignError(
                 f"There is no agent {agent!a}. List the agents with: kubectl get agentidentities.{GROUP}\n"
-                f"To create it, run: {program()} {making or f'run --new {agent} -- COMMAND'}"
+                f"To create it, run: {get_program_name()} {create_command or f'run --new {agent} -- COMMAND'}"
             ) from None
-        if error.not_permitted:
-            raise not_yours(cluster, agent, error) from None
+        if error.is_rbac_denial:
+            raise build_not_sponsor_error(cluster, agent, error) from None
         raise
     return found
 
 
-def account_in(identity: JsonObject) -> Account | None:
-    """The account under which the agent runs: the first that its identity names.
+def find_agent_service_account(identity: JsonObject) -> AgentServiceAccount | None:
+    """Return the ServiceAccount that the agent runs as, which is the first one that its
+    AgentIdentity names.
 
-    None if it names no single ServiceAccount.
+    Return None if it names no specific ServiceAccount.
     """
     for subject in read_agent(identity).service_accounts:
         if subject.name != "*":
-            return Account(subject.namespace, subject.name)
+            return AgentServiceAccount(subject.namespace, subject.name)
     return None
 
 
-def new_token(
-    cluster: Cluster, agent: str, account: Account, duration: str = LIFETIME
+def request_agent_token(
+    cluster: KubectlClient, agent: str, account: AgentServiceAccount, duration: str = TOKEN_DURATION
 ) -> tuple[str, str]:
-    """A token and the time when it ends (RFC 3339). Raises KubectlError."""
+    """Return a new token and its expiry time (RFC 3339). Raises KubectlError."""
     try:
-        made = cluster.read(
+        made = cluster.run_json(
             "create",
             "token",
             account.name,
@@ -84,23 +89,25 @@ def new_token(
             f"--duration={duration}",
         )
     except KubectlError as error:
-        if not error.not_permitted:
+        if not error.is_rbac_denial:
             raise
-        if account == Account(AGENTS_NAMESPACE, agent):
-            raise not_yours(cluster, agent, error) from None
+        if account == AgentServiceAccount(AGENTS_NAMESPACE, agent):
+            raise build_not_sponsor_error(cluster, agent, error) from None
         raise KubectlError(
             f"You do not have permission to request a token for the agent's ServiceAccount {account.namespace}/{account.name}. Ask a cluster administrator to run:\n"
             f"  kubectl create role run-{account.name} --namespace={account.namespace} --verb=create --resource=serviceaccounts/token "
             f"--resource-name={account.name}\n"
-            f"  kubectl create rolebinding run-{account.name} --namespace={account.namespace} --role=run-{account.name} --user={_username(cluster)}",
+            f"  kubectl create rolebinding run-{account.name} --namespace={account.namespace} --role=run-{account.name} --user={_get_quoted_username(cluster)}",
             error.answer,
         ) from None
-    return text(made, "status", "token"), text(made, "status", "expirationTimestamp")
+    return get_string(made, "status", "token"), get_string(made, "status", "expirationTimestamp")
 
 
-def not_yours(cluster: Cluster, agent: str, error: KubectlError) -> KubectlError:
-    """The error if RBAC refuses this person what a sponsor may do."""
-    username = _username(cluster)
+def build_not_sponsor_error(
+    cluster: KubectlClient, agent: str, error: KubectlError
+) -> KubectlError:
+    """Return the error for a user whom RBAC denies the permissions of this agent's sponsor."""
+    username = _get_quoted_username(cluster)
     if username.startswith("system:serviceaccount:"):
         return KubectlError(
             "Only people may start agents. If you are an AI agent, ask the person you work for.",
@@ -108,47 +115,50 @@ def not_yours(cluster: Cluster, agent: str, error: KubectlError) -> KubectlError
         )
     return KubectlError(
         f"You do not have permission to start agent {agent!a}. Ask a cluster administrator to run the command below. It makes you the agent's sponsor, "
-        f"so you can no longer approve its requests:\n  {program()} add agent {agent} --sponsor {username}",
+        f"so you can no longer approve its requests:\n  {get_program_name()} add agent {agent} --sponsor {username}",
         error.answer,
     )
 
 
-def _username(cluster: Cluster) -> str:
+def _get_quoted_username(cluster: KubectlClient) -> str:
     """The person's username, quoted for a shell."""
     try:
-        return quote(username_of(cluster))
+        return quote(fetch_username(cluster))
     except KubectlError:
         return "YOU"
 
 
-class Token:
-    """An agent's token for one cluster, in a file.
+class AgentTokenFile:
+    """An agent's token for one cluster, stored in a file.
 
-    Clients read it by an exec plugin that prints the file. All of them know such plugins, since
-    clouds need them, and ask again once a token has ended. `tokenFile` would be simpler, but
-    JavaScript's client, and so many an MCP server, does not read it.
+    Clients read it through an exec plugin that prints the file. All clients support exec plugins,
+    since cloud providers need them, and call them again when a token expires. `tokenFile` would be
+    simpler, but the JavaScript client, which many MCP servers use, ignores it.
     """
 
-    def __init__(self, cluster: Cluster, agent: str, account: Account, file: Path) -> None:
-        """Raises KubectlError."""
+    def __init__(
+        self, cluster: KubectlClient, agent: str, account: AgentServiceAccount, file: Path
+    ) -> None:
+        """Requests the first token. Raises KubectlError."""
         self._cluster = cluster
         self._agent = agent
         self._account = account
         self._file = file
-        self.ends = ""
-        """When the token ends (RFC 3339)."""
-        self.renew()
-        self._cluster = cluster.unattended()  # from now on, the agent has the keyboard
+        self.expires_at = ""
+        """When the token expires (RFC 3339)."""
+        self.renew_token()
+        # from now on the agent owns stdin, so kubectl must not prompt
+        self._cluster = cluster.without_stdin()
 
-    def renew(self) -> None:
+    def renew_token(self) -> None:
         """Raises KubectlError, and OSError if the file cannot be written."""
-        token, self.ends = new_token(self._cluster, self._agent, self._account)
-        status = {"token": token, "expirationTimestamp": self.ends}
-        write_private(
+        token, self.expires_at = request_agent_token(self._cluster, self._agent, self._account)
+        status = {"token": token, "expirationTimestamp": self.expires_at}
+        write_private_json(
             self._file, {"apiVersion": EXEC_API, "kind": "ExecCredential", "status": status}
         )
 
-    def user(self) -> Json:
+    def build_user_entry(self) -> Json:
         """The user entry for a kubeconfig."""
         printing = ["cmd", "/c", "type"] if os.name == "nt" else [shutil.which("cat") or "cat"]
         plugin = {
@@ -161,18 +171,20 @@ class Token:
         return {"exec": plugin}
 
 
-def renewal_in(ends: str, now: datetime) -> float:
-    """Seconds until a token that ends then should be renewed: two renewals may fail."""
-    return min(max((parse_time(ends) - now).total_seconds() / 3, _SOONEST), LATEST)
+def compute_renewal_delay(expires_at: str, now: datetime) -> float:
+    """Return the seconds until a token should be renewed, leaving enough time for two renewals to
+    fail.
+    """
+    return min(max((parse_time(expires_at) - now).total_seconds() / 3, _SOONEST), LATEST)
 
 
-def write_private(path: Path, document: Json) -> None:
-    """Replace the file in one step, since another program may read it at the same time.
+def write_private_json(path: Path, document: Json) -> None:
+    """Replace the file atomically, since another program may read it at the same time.
 
-    Only this user can read it.
+    Only the current user can read it.
     """
     whole = path.with_suffix(".new")
-    with open(  # noqa: PTH123  # with its mode from the start
+    with open(  # noqa: PTH123  # os.open sets the file mode at creation
         os.open(whole, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "w", encoding="utf-8"
     ) as file:
         json.dump(document, file, indent=2)

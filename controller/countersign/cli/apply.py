@@ -1,6 +1,6 @@
-"""Adds objects to the cluster for a person.
+"""Applies manifests on behalf of the CLI user.
 
-It shows them as YAML, then applies them with kubectl, or prints them for GitOps.
+It shows them as YAML and applies them with kubectl, or only prints them for GitOps.
 """
 
 import argparse
@@ -12,21 +12,36 @@ from functools import partial
 from typing import Any, Final
 
 from countersign.api.names import API_VERSION, MANUAL
-from countersign.cli.accounts import warn_of_absent_accounts, warn_of_strangers
-from countersign.cli.arguments import kubectl_of
-from countersign.cli.current_context import current_context
-from countersign.cli.kubectl import Cluster, KubectlError, at_once
+from countersign.cli.accounts import warn_of_missing_accounts, warn_of_unregistered_sponsors
+from countersign.cli.arguments import build_kubectl
+from countersign.cli.current_context import load_current_context
+from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
 from countersign.cli.manifest_yaml import to_yaml
-from countersign.cli.program_name import program
-from countersign.cli.terminal import NoTerminalError, Terminal, green, red, write_document
-from countersign.kube.document import Json, JsonObject, full_name_of, name_of, namespace_of, text
+from countersign.cli.program_name import get_program_name
+from countersign.cli.terminal import (
+    NoTerminalError,
+    Terminal,
+    style_green,
+    style_red,
+    write_utf8_output,
+)
+from countersign.kube.document import (
+    Json,
+    JsonObject,
+    get_name,
+    get_namespace,
+    get_namespaced_name,
+    get_string,
+)
 from countersign.kube.errors import CountersignError
 
-_IN_FORCE: Final = frozenset({"AgentIdentity", "ProtectedEnvironment"})
-"""Kinds that the operator compiles into guards, and reports on by this condition."""
+_KINDS_WITH_IN_FORCE: Final = frozenset({"AgentIdentity", "ProtectedEnvironment"})
+"""Kinds that the operator compiles into admission policies and webhook entries. Their InForce
+condition says when that is done.
+"""
 
 
-def add_flags(parser: argparse.ArgumentParser) -> None:
+def add_apply_flags(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "-y", "--yes", action="store_true", help="apply the changes without asking for confirmation"
     )
@@ -45,103 +60,108 @@ def is_dry_run(options: argparse.Namespace) -> bool:
     return bool(options.dry_run or options.output)
 
 
-def submit(
+def apply_or_print_manifests(
     options: argparse.Namespace, documents: Sequence[JsonObject], *, replace: bool = False
 ) -> int:
-    """Print them if that was asked for, else `add` them. Raises CountersignError."""
+    """Print the manifests for a dry run, or otherwise call `apply_manifests`. Raises
+    CountersignError.
+    """
     if not is_dry_run(options):
         try:
-            return add(kubectl_of(options), Terminal(), documents, replace=replace, yes=options.yes)
+            return apply_manifests(
+                build_kubectl(options), Terminal(), documents, replace=replace, yes=options.yes
+            )
         except NoTerminalError as error:
             raise NoTerminalError(
                 f"{error}\nTo apply the changes without a prompt, add --yes. To only print them, add --dry-run=client -o yaml."
             ) from None
     for document in documents:
-        _check(document)
-    write_document(to_yaml(documents))
+        _validate_manifest(document)
+    write_utf8_output(to_yaml(documents))
     return 0
 
 
-def add(
-    cluster: Cluster,
+def apply_manifests(
+    cluster: KubectlClient,
     terminal: Terminal,
     documents: Sequence[JsonObject],
     *,
     replace: bool = False,
     yes: bool = False,
 ) -> int:
-    """Show the changes, ask unless `yes`, and apply them in this order. It stops at the first
-    failure, so that an agent gets no rights before its identity is in force.
+    """Show the changes, ask for confirmation unless `yes`, and apply the manifests in order. Stop
+    at the first failure, so that an agent gets no permissions before its AgentIdentity is enforced.
 
-    Existing objects keep all their values; with `replace`, only their metadata. Raises
+    Existing objects keep all their values, or with `replace` only their metadata. Raises
     CountersignError.
     """
-    *live, context = at_once(
-        *(partial(existing, cluster, document) for document in documents),
-        partial(_context, cluster),
+    *live, context = run_concurrently(
+        *(partial(get_existing_object, cluster, document) for document in documents),
+        partial(_get_context_name, cluster),
     )
     merged = [
-        _merged(old, document, replace=replace)
+        _merge_with_existing(old, document, replace=replace)
         for document, old in zip(documents, live, strict=True)
     ]
     new = [document for document in merged if document]
     if not new:
-        terminal.say("Nothing to do: these objects already exist and are up to date.")
+        terminal.print_line("Nothing to do: these objects already exist and are up to date.")
         return 0
     for each in new:
-        _check(each)
-    terminal.say(to_yaml(new))
+        _validate_manifest(each)
+    terminal.print_line(to_yaml(new))
     for change, old in zip(merged, live, strict=True):
         if change and old:
-            _try_change(cluster, change)
-            terminal.say(
-                f"{text(change, 'kind')} {name_of(change)} already exists, and will be changed as follows:"
+            _dry_run_patch(cluster, change)
+            terminal.print_line(
+                f"{get_string(change, 'kind')} {get_name(change)} already exists, and will be changed as follows:"
             )
-            _say_difference(
+            _print_diff(
                 terminal, {key: old.get(key) for key in change if key != "metadata"}, change
             )
-    created = [full_name_of(each) for each in documents if each["kind"] == "ServiceAccount"]
+    created = [get_namespaced_name(each) for each in documents if each["kind"] == "ServiceAccount"]
     if identities := [each for each in new if each["kind"] == "AgentIdentity"]:
-        warn_of_strangers(cluster, terminal, identities)
+        warn_of_unregistered_sponsors(cluster, terminal, identities)
     for each in identities:
-        warn_of_absent_accounts(cluster, terminal, each, created)
-    if not yes and terminal.ask(f"Apply this to {context}? [y/N] ").lower() not in ("y", "yes"):
+        warn_of_missing_accounts(cluster, terminal, each, created)
+    if not yes and terminal.prompt(f"Apply this to {context}? [y/N] ").lower() not in ("y", "yes"):
         raise CountersignError("Cancelled. Nothing was changed.")
     for document, change, old in zip(documents, merged, live, strict=True):
-        kind, name = text(document, "kind"), name_of(document)
+        kind, name = get_string(document, "kind"), get_name(document)
         if change and old:
-            _change(cluster, change, old)
+            _patch_object(cluster, change, old)
         elif change:
-            _create(cluster, change)
-        if kind in _IN_FORCE:
+            _create_object(cluster, change)
+        if kind in _KINDS_WITH_IN_FORCE:
             _wait_until_in_force(cluster, document)
         if change:
-            terminal.say(
-                green(f"{kind} {name}"), " is in force." if kind in _IN_FORCE else " is applied."
+            terminal.print_line(
+                style_green(f"{kind} {name}"),
+                " is in force." if kind in _KINDS_WITH_IN_FORCE else " is applied.",
             )
     return 0
 
 
-def _create(cluster: Cluster, document: JsonObject) -> None:
+def _create_object(cluster: KubectlClient, document: JsonObject) -> None:
     try:
-        cluster.write("create", document)
+        cluster.send_manifest("create", document)
     except KubectlError as error:
-        _stop_at_unknown_fields(document, error)
+        _fail_on_unknown_fields(document, error)
         raise
 
 
-def _try_change(cluster: Cluster, document: JsonObject) -> None:
-    """Raises CountersignError if the API server would drop a field.
+def _dry_run_patch(cluster: KubectlClient, document: JsonObject) -> None:
+    """Raises CountersignError if the API server would drop an unknown field.
 
-    For a patch it only warns of that, and stores the rest.
+    For a real patch, the API server only warns about that and stores the rest.
     """
     if document["apiVersion"] != API_VERSION:
         return
-    name, patch = name_of(document), json.dumps({"spec": document["spec"]})
+    name, patch = get_name(document), json.dumps({"spec": document["spec"]})
     try:
-        cluster.text(
+        cluster.run_text(
             "patch",
-            _resource(document),
+            _derive_resource_name(document),
             name,
             "--type=merge",
             f"--patch={patch}",
@@ -149,131 +169,140 @@ def _try_change(cluster: Cluster, document: JsonObject) -> None:
             "--warnings-as-errors",
         )
     except KubectlError as error:
-        _stop_at_unknown_fields(document, error)  # the real request reports all else
+        _fail_on_unknown_fields(document, error)  # other errors are reported by the real request
 
 
-def _stop_at_unknown_fields(document: JsonObject, error: KubectlError) -> None:
+def _fail_on_unknown_fields(document: JsonObject, error: KubectlError) -> None:
     if fields := re.findall(r'unknown field "(spec\.[^"]+)"', error.answer):
         raise CountersignError(
             f"This cluster runs an older version of Countersign, which does not support {', '.join(fields)}. "
-            f"{document['kind']} {name_of(document)} was not applied. Upgrade Countersign first: {MANUAL}upgrade.md"
+            f"{document['kind']} {get_name(document)} was not applied. Upgrade Countersign first: {MANUAL}upgrade.md"
         ) from None
 
 
-def _wait_until_in_force(cluster: Cluster, document: JsonObject) -> None:
-    kind, name = text(document, "kind"), name_of(document)
+def _wait_until_in_force(cluster: KubectlClient, document: JsonObject) -> None:
+    kind, name = get_string(document, "kind"), get_name(document)
     try:
-        cluster.text(
-            "wait", "--for=condition=InForce", f"{_resource(document)}/{name}", "--timeout=60s"
+        cluster.run_text(
+            "wait",
+            "--for=condition=InForce",
+            f"{_derive_resource_name(document)}/{name}",
+            "--timeout=60s",
         )
     except KubectlError as error:
         if "timed out waiting" not in error.answer:
             raise
         raise KubectlError(
-            f"{kind} {name} was applied, but is not in force after a minute, so the remaining objects were not applied. To see why, run: {program()} doctor\n"
+            f"{kind} {name} was applied, but is not in force after a minute, so the remaining objects were not applied. To see why, run: {get_program_name()} doctor\n"
             "Then run the same command again to continue.",
             error.answer,
         ) from None
 
 
-def existing(cluster: Cluster, document: JsonObject) -> JsonObject:
-    """The object of this kind and name as the cluster has it; empty if there is none.
+def get_existing_object(cluster: KubectlClient, document: JsonObject) -> JsonObject:
+    """Return the live object with the manifest's kind and name, or {} if there is none.
 
     Raises KubectlError.
     """
-    namespace = namespace_of(document)
+    namespace = get_namespace(document)
     try:
-        found: JsonObject = cluster.read(
+        found: JsonObject = cluster.run_json(
             "get",
-            _resource(document),
-            name_of(document),
+            _derive_resource_name(document),
+            get_name(document),
             *([f"--namespace={namespace}"] if namespace else []),
         )
     except KubectlError as error:
-        if error.not_found:
+        if error.is_not_found:
             return {}
         raise
     return found
 
 
-def _merged(old: JsonObject, document: JsonObject, *, replace: bool) -> Json:
-    """The document together with what the existing object has.
+def _merge_with_existing(old: JsonObject, document: JsonObject, *, replace: bool) -> Json:
+    """Return the manifest merged with the existing object's values.
 
-    Empty if the object needs no change.
+    Return {} if the object needs no change.
     """
     kept = {key: old[key] for key in document if key in old and key != "metadata"}
     new = {key: value for key, value in document.items() if key != "metadata"}
-    wanted = new if replace else _united(kept, new)
+    wanted = new if replace else _merge_values(kept, new)
     return {} if wanted == kept else {**document, **wanted}
 
 
-def _say_difference(terminal: Terminal, old: JsonObject, new: JsonObject) -> None:
+def _print_diff(terminal: Terminal, old: JsonObject, new: JsonObject) -> None:
     new = {key: new[key] for key in old}
     for line in unified_diff(
         to_yaml([old]).splitlines(), to_yaml([new]).splitlines(), n=0, lineterm=""
     ):
         if not line.startswith(("---", "+++", "@@")):
-            terminal.say((green if line.startswith("+") else red)(line))
+            terminal.print_line((style_green if line.startswith("+") else style_red)(line))
 
 
-def _change(cluster: Cluster, document: JsonObject, old: JsonObject) -> None:
+def _patch_object(cluster: KubectlClient, document: JsonObject, old: JsonObject) -> None:
     """Patch an existing object.
 
-    `kubectl apply` would also remove labels and annotations that an earlier `kubectl apply` has
-    set.
+    `kubectl apply` is not used, since it would remove labels and annotations that an earlier
+    `kubectl apply` set.
 
-    `old`: the object that the person has seen. If it has changed since, this raises
-    CountersignError: a key that a colleague has removed must not come back.
+    `old` is the version that the user has seen. If the object has changed since, this raises
+    CountersignError, so that a key that a colleague has just removed is not added again.
     """
-    now = existing(cluster, document)
+    now = get_existing_object(cluster, document)
     patch = {key: value for key, value in document.items() if key != "metadata"}
     if any(now.get(key) != old.get(key) for key in patch):
         raise CountersignError(
-            f"Somebody has changed {document['kind']} {name_of(document)} in the meantime, so it was not overwritten. Run the command again."
+            f"Somebody has changed {document['kind']} {get_name(document)} in the meantime, so it was not overwritten. Run the command again."
         )
-    patch["metadata"] = {"resourceVersion": text(now, "metadata", "resourceVersion")}
-    cluster.write("patch", document, "--type=merge", f"--patch={json.dumps(patch)}")
+    patch["metadata"] = {"resourceVersion": get_string(now, "metadata", "resourceVersion")}
+    cluster.send_manifest("patch", document, "--type=merge", f"--patch={json.dumps(patch)}")
 
 
-def _united(old: Any, new: Any) -> Any:
-    """Both values combined: lists get the missing entries, and single values get the new value."""
+def _merge_values(old: Any, new: Any) -> Any:
+    """Merge two values: lists gain the missing entries, and scalars take the new value."""
     if isinstance(old, Mapping) and isinstance(new, Mapping):
         return {
             **old,
             **{
-                key: _united(old[key], value) if key in old else value for key, value in new.items()
+                key: _merge_values(old[key], value) if key in old else value
+                for key, value in new.items()
             },
         }
     if isinstance(old, list) and isinstance(new, list):
-        return united_keys(old, new)
+        return merge_key_lists(old, new)
     return new
 
 
-def united_keys(old: Sequence[Any], new: Sequence[Any]) -> list[Any]:
-    """Both lists, without repetitions.
+def merge_key_lists(old: Sequence[Any], new: Sequence[Any]) -> list[Any]:
+    """Merge two lists without duplicates.
 
-    A public key that stands in both is as in the new one: it may have been renewed.
+    For a public key that is in both, the new entry wins, since its expiry may have been extended.
     """
-    renewed = {key: each for each in new if (key := text(each, "publicKey"))}
-    kept = [renewed.get(text(each, "publicKey"), each) for each in old]
+    renewed = {key: each for each in new if (key := get_string(each, "publicKey"))}
+    kept = [renewed.get(get_string(each, "publicKey"), each) for each in old]
     return [*kept, *(each for each in new if each not in kept)]
 
 
-def _context(cluster: Cluster) -> str:
-    return text(current_context(cluster), "current-context")
+def _get_context_name(cluster: KubectlClient) -> str:
+    return get_string(load_current_context(cluster), "current-context")
 
 
-def _resource(document: JsonObject) -> str:
-    kind, group = text(document, "kind").lower(), text(document, "apiVersion").rpartition("/")[0]
+def _derive_resource_name(document: JsonObject) -> str:
+    kind, group = (
+        get_string(document, "kind").lower(),
+        get_string(document, "apiVersion").rpartition("/")[0],
+    )
     return ".".join(filter(None, (f"{kind[:-1]}ies" if kind.endswith("y") else f"{kind}s", group)))
 
 
-def _check(document: JsonObject) -> None:
-    """Raises WireError, which says what to write instead."""
+def _validate_manifest(document: JsonObject) -> None:
+    """Validate a Countersign manifest against its schema. Raises a WireError that says how to fix
+    it.
+    """
     if document["apiVersion"] != API_VERSION:
         return
-    from countersign.api.v1alpha1 import KINDS  # noqa: PLC0415  # pydantic takes longer than most commands run
-    from countersign.api.v1alpha1.base import read  # noqa: PLC0415  # the same
+    from countersign.api.v1alpha1 import KINDS  # noqa: PLC0415  # importing pydantic takes longer than most commands
+    from countersign.api.v1alpha1.base import parse_meta_and_spec  # noqa: PLC0415  # also slow to import
 
     (kind,) = (each for each in KINDS if each.kind == document["kind"])
-    read(kind, kind.spec, document)
+    parse_meta_and_spec(kind, kind.spec, document)

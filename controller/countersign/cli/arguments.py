@@ -1,5 +1,5 @@
-"""The command line of every command: its help, and kubectl's own flags, which are handed on to
-kubectl.
+"""Argument parsing that all commands share: help text, and kubectl's own flags, which are passed on
+to kubectl.
 """
 
 import argparse
@@ -13,12 +13,12 @@ from datetime import datetime, timedelta
 from typing import Final, NoReturn
 
 from countersign.cli.kubectl import Kubectl
-from countersign.cli.program_name import program
+from countersign.cli.program_name import get_program_name
 from countersign.kube.clock import SystemClock
 from countersign.kube.durations import parse_duration
 
 _NARROWEST: Final = 40
-_FLAGS: Final = (
+_KUBECTL_FLAGS: Final = (
     ("--context", "NAME", "the kubeconfig context to use (default: the current context)"),
     ("--kubeconfig", "FILE", "the kubeconfig file to use"),
     ("--as", "USERNAME", "impersonate this user"),
@@ -76,89 +76,98 @@ def plain_parser(
         for line in description.splitlines()
     )
     return _Parser(
-        prog=f"{program()} {name}".strip(),
+        prog=f"{get_program_name()} {name}".strip(),
         description="\n".join(wrapped),
-        epilog=f"Examples:\n{examples.format(program=program())}" if examples else None,
+        epilog=f"Examples:\n{examples.format(program=get_program_name())}" if examples else None,
         formatter_class=argparse.RawDescriptionHelpFormatter,
         allow_abbrev=False,
         add_help=add_help,
     )
 
 
-def command_parser(
+def build_command_parser(
     name: str, description: str, examples: str = "", *, add_help: bool = True
 ) -> argparse.ArgumentParser:
     """A `plain_parser` with kubectl's flags."""
     parser = plain_parser(name, description, examples, add_help=add_help)
     flags = parser.add_argument_group("kubectl's flags")
-    for flag, metavar, text in _FLAGS:
+    for flag, metavar, text in _KUBECTL_FLAGS:
         flags.add_argument(
-            flag, action="append", default=[], metavar=metavar, help=text, dest=_destination(flag)
+            flag,
+            action="append",
+            default=[],
+            metavar=metavar,
+            help=text,
+            dest=_derive_argparse_dest(flag),
         )
     return parser
 
 
-def parts_parser(name: str, description: str, parts: Sequence[str]) -> argparse.ArgumentParser:
+def build_subcommand_parser(
+    name: str, description: str, subcommands: Sequence[str]
+) -> argparse.ArgumentParser:
     """A parser for a command that has subcommands."""
     parser = argparse.ArgumentParser(
-        prog=f"{program()} {name}",
+        prog=f"{get_program_name()} {name}",
         description=f"{description[:1].upper()}{description[1:]}.",
         allow_abbrev=False,
     )
-    parser.add_argument("what", choices=parts, help="the subcommand; each has its own --help")
+    parser.add_argument("what", choices=subcommands, help="the subcommand; each has its own --help")
     return parser
 
 
-def divided(arguments: Sequence[str]) -> tuple[Sequence[str], Sequence[str]]:
-    """Our own arguments, and the command after `--`."""
+def split_at_double_dash(arguments: Sequence[str]) -> tuple[Sequence[str], Sequence[str]]:
+    """Return the arguments before `--`, and the command after it."""
     at = arguments.index("--") if "--" in arguments else len(arguments)
     return arguments[:at], arguments[at + 1 :]
 
 
-def ask_for_dashes(
-    parser: argparse.ArgumentParser, arguments: Sequence[str], first: str
+def fail_for_missing_double_dash(
+    parser: argparse.ArgumentParser, arguments: Sequence[str], command_name: str
 ) -> NoReturn:
-    """End with the line that was meant. `first`: the word with which the command begins."""
-    at = arguments.index(first)
+    """Exit with an error that shows the command line with `--` inserted before `command_name`."""
+    at = arguments.index(command_name)
     meant = shlex.join([*arguments[:at], "--", *arguments[at:]])
     parser.error(f"put two dashes before the command: {parser.prog} {meant}")
 
 
-def flags_of(options: argparse.Namespace) -> tuple[str, ...]:
+def collect_kubectl_flags(options: argparse.Namespace) -> tuple[str, ...]:
     """The flags for kubectl, as they were given."""
     return tuple(
-        f"{flag}={value}" for flag, _, _ in _FLAGS for value in getattr(options, _destination(flag))
+        f"{flag}={value}"
+        for flag, _, _ in _KUBECTL_FLAGS
+        for value in getattr(options, _derive_argparse_dest(flag))
     )
 
 
-def kubectl_of(options: argparse.Namespace) -> Kubectl:
-    return Kubectl(flags_of(options))
+def build_kubectl(options: argparse.Namespace) -> Kubectl:
+    return Kubectl(collect_kubectl_flags(options))
 
 
-def contexts_of(options: argparse.Namespace) -> list[Kubectl]:
-    """One for each --context, for commands that take several.
+def build_kubectl_per_context(options: argparse.Namespace) -> list[Kubectl]:
+    """Return one Kubectl for each --context, for commands that accept several.
 
-    Without one, the current context's.
+    Without the flag, return one for the current context.
     """
-    name = _destination("--context")
+    name = _derive_argparse_dest("--context")
     chosen = [[each] for each in dict.fromkeys(getattr(options, name))] or [[]]
     return [
-        kubectl_of(argparse.Namespace(**{**vars(options), name: context})) for context in chosen
+        build_kubectl(argparse.Namespace(**{**vars(options), name: context})) for context in chosen
     ]
 
 
-def duration(written: str) -> timedelta:
-    """The `type` of a flag such as --expire-in 30d."""
+def parse_duration_argument(value: str) -> timedelta:
+    """The argparse `type` for a flag such as --expire-in 30d."""
     try:
-        return parse_duration(written)
+        return parse_duration(value)
     except ValueError as error:
         raise argparse.ArgumentTypeError(str(error)) from None
 
 
-def ago(written: str) -> datetime:
-    """The `type` of a flag such as --since 7d."""
-    return SystemClock().now() - duration(written)
+def parse_since_argument(value: str) -> datetime:
+    """The argparse `type` for a flag such as --since 7d. Returns the time that long ago."""
+    return SystemClock().now() - parse_duration_argument(value)
 
 
-def _destination(flag: str) -> str:
+def _derive_argparse_dest(flag: str) -> str:
     return "kubectl" + flag.replace("-", "_")

@@ -1,4 +1,4 @@
-"""Runs a program without the person's credentials in its environment, and ends with it."""
+"""Runs a child process without the user's credentials in its environment, and exits when it does."""
 
 import os
 import re
@@ -16,12 +16,12 @@ from typing import Final
 
 from countersign.kube.errors import CountersignError
 
-_CREDENTIAL: Final = re.compile(
+_CREDENTIAL_VARIABLE: Final = re.compile(
     r"^(AWS|AZURE|ARM|GOOGLE|GCLOUD|CLOUDSDK|GCP|OCI)_(?!.*(REGION|CA_))|^(SSH_AUTH_SOCK|SSH_AGENT_PID|GPG_AGENT_INFO|DOCKER_CONFIG|KRB5CCNAME|MYSQL_PWD|PGPASSFILE|SSHPASS)$|^(BW|OP)_SESSION"
     r"|KUBE_?CONFIG|^KUBE_CLIENT_|TOKEN(?!I)|SECRET|PASSW|PASSPHRASE|CREDENTIAL|PRIVATE_?KEY|API_?KEY|ACCESS_?KEY|AGE_KEY|AUTH(_|$)",
     re.IGNORECASE,
 )
-_OF_THE_AGENT: Final = (
+_MODEL_VARIABLE_PREFIXES: Final = (
     "ANTHROPIC_",
     "CLAUDE_",
     "CODEX_",
@@ -30,10 +30,10 @@ _OF_THE_AGENT: Final = (
     "OPENAI_",
     "OPENROUTER_",
 )
-"""Prefixes of variables with which coding agents log in to their models."""
+"""Prefixes of the variables with which coding agents authenticate to their model providers."""
 
-_LOGIN_IN_URL: Final = re.compile(r"://[^/@\s]*:[^/@\s]+@")
-_FILES: Final = (
+_PASSWORD_IN_URL: Final = re.compile(r"://[^/@\s]*:[^/@\s]+@")
+_CREDENTIAL_FILES: Final = (
     ".ssh",
     ".aws",
     ".azure",
@@ -45,11 +45,11 @@ _FILES: Final = (
     ".netrc",
     ".vault-token",
 )
-_OF_THE_POD: Final = Path("/var/run/secrets/kubernetes.io/serviceaccount/token")
-"""kubectl logs in with this token if there is no kubeconfig."""
-_STARTING_ELSEWHERE: Final = frozenset(
+_POD_TOKEN_FILE: Final = Path("/var/run/secrets/kubernetes.io/serviceaccount/token")
+"""kubectl authenticates with this token if there is no kubeconfig."""
+_DELEGATING_PROGRAMS: Final = frozenset(
     [
-        # terminals and editors: a new window belongs to the program that runs already
+        # terminals and editors, whose new windows belong to an already running process
         *(
             "byobu",
             "screen",
@@ -88,7 +88,8 @@ _STARTING_ELSEWHERE: Final = frozenset(
             "open",
             "xdg-open",
         ),
-        # another user, a service, a container, another machine
+        # programs that run a command as another user or a service, in a container, or on another
+        # machine
         *(
             "at",
             "batch",
@@ -117,48 +118,50 @@ _STARTING_ELSEWHERE: Final = frozenset(
         ),
     ]
 )
-_KEYBOARD: Final = ("SIGINT", "SIGQUIT")
-_ENDING: Final = ("SIGTERM", "SIGHUP")
-_SIGNALLED: Final = 128  # shells add the signal's number
-_LOOK: Final = 15.0  # seconds between two looks at the clock, which goes on while a laptop sleeps
-_LAST_RENEWAL: Final = 5.0  # seconds: longer than that, it waits for a person to log in
+_KEYBOARD_SIGNALS: Final = ("SIGINT", "SIGQUIT")
+_TERMINATION_SIGNALS: Final = ("SIGTERM", "SIGHUP")
+_SIGNAL_EXIT_BASE: Final = 128  # shells report death by a signal as 128 plus its number
+# seconds between checks of the wall clock, which keeps running while a laptop sleeps
+_CLOCK_CHECK_INTERVAL: Final = 15.0
+# seconds; a renewal that takes longer is waiting for the user to log in
+_RENEWAL_JOIN_TIMEOUT: Final = 5.0
 
 
-def credentials_in(environment: Mapping[str, str]) -> list[str]:
-    """The variables with credentials of the person, or with the way to them.
+def find_credential_variables(environment: Mapping[str, str]) -> list[str]:
+    """Return the environment variables that contain or point to the user's credentials.
 
-    Proxies are not included, since the agent needs them too.
+    Proxy variables are not included, since the agent needs them too.
     """
     return sorted(
         name
         for name, value in environment.items()
-        if not name.upper().startswith(_OF_THE_AGENT)
+        if not name.upper().startswith(_MODEL_VARIABLE_PREFIXES)
         and (
-            _CREDENTIAL.search(name)
-            or (_LOGIN_IN_URL.search(value) and not name.upper().endswith("_PROXY"))
+            _CREDENTIAL_VARIABLE.search(name)
+            or (_PASSWORD_IN_URL.search(value) and not name.upper().endswith("_PROXY"))
         )
     )
 
 
-def files_in_reach(home: Path) -> list[str]:
-    """The person's usual files with credentials that exist.
+def find_credential_files(home: Path) -> list[str]:
+    """Return the well-known credential files that exist in the user's home directory.
 
-    The program can read them, whatever its environment is.
+    The child process can read them regardless of its environment.
     """
-    return [f"~/{name}" for name in _FILES if (home / name).exists()]
+    return [f"~/{name}" for name in _CREDENTIAL_FILES if (home / name).exists()]
 
 
-def logins_in_reach(home: Path, kubeconfigs: str) -> list[str]:
-    """Files with which kubectl would log in to a cluster as somebody else.
+def find_cluster_credential_files(home: Path, kubeconfigs: str) -> list[str]:
+    """Return the files with which the agent's kubectl could authenticate as somebody else.
 
-    `kubeconfigs`: the person's variable KUBECONFIG.
+    `kubeconfigs` is the value of the user's KUBECONFIG variable.
     """
     found = [
         path
         for path in (
             home / ".kube/config",
             *map(Path, filter(None, kubeconfigs.split(os.pathsep))),
-            _OF_THE_POD,
+            _POD_TOKEN_FILE,
         )
         if path.exists()
     ]
@@ -168,15 +171,15 @@ def logins_in_reach(home: Path, kubeconfigs: str) -> list[str]:
     ]
 
 
-def starts_elsewhere(name: str) -> bool:
+def may_delegate_execution(program_name: str) -> bool:
     """Whether this program may pass its work to a program that already runs, or that runs as
     another user or on another machine.
     """
-    return Path(name).stem.lower() in _STARTING_ELSEWHERE
+    return Path(program_name).stem.lower() in _DELEGATING_PROGRAMS
 
 
-def program(name: str) -> str:
-    """The full path, which Windows needs for scripts.
+def resolve_program_path(name: str) -> str:
+    """Return the program's full path, which Windows needs to run scripts.
 
     Raises CountersignError if there is no such program.
     """
@@ -191,17 +194,19 @@ def program(name: str) -> str:
     return found
 
 
-def end_in_order() -> None:
-    """From now on, a signal that would end this process lets it clean up first."""
-    for number in _heeded(_ENDING):
-        signal.signal(number, _leave)
+def install_exit_handlers() -> None:
+    """Make SIGTERM and SIGHUP raise SystemExit from now on, so that this process can clean up."""
+    for number in _list_unignored_signals(_TERMINATION_SIGNALS):
+        signal.signal(number, _exit_on_signal)
 
 
 @contextmanager
-def ending_in_order() -> Iterator[None]:
-    """The same, for a while."""
-    before = {number: signal.getsignal(number) for number in _numbers(_ENDING)}
-    end_in_order()
+def use_exit_handlers() -> Iterator[None]:
+    """Like `install_exit_handlers`, but only inside the `with` block."""
+    before = {
+        number: signal.getsignal(number) for number in _list_available_signals(_TERMINATION_SIGNALS)
+    }
+    install_exit_handlers()
     try:
         yield
     finally:
@@ -209,30 +214,34 @@ def ending_in_order() -> Iterator[None]:
             signal.signal(number, handler)
 
 
-def _leave(number: int, _frame: FrameType | None) -> None:
-    sys.exit(_SIGNALLED + number)
+def _exit_on_signal(signal_number: int, _frame: FrameType | None) -> None:
+    sys.exit(_SIGNAL_EXIT_BASE + signal_number)
 
 
-def run(
-    command: Sequence[str], environment: Mapping[str, str], renew: Callable[[], float], wait: float
+def run_child_process(
+    command: Sequence[str],
+    environment: Mapping[str, str],
+    renew: Callable[[], float],
+    renew_after: float,
 ) -> int:
-    """The child's exit status.
+    """Run the command, and return its exit status.
 
-    `renew` is called after `wait` seconds by the clock on the wall, returns how long to wait again,
-    and must not raise.
+    `renew` is called after `renew_after` seconds of wall-clock time. It returns the delay until its
+    next call, and must not raise.
 
-    Signals go to the child, and we end after it. What the keyboard sends reaches it anyway. Raises
-    CountersignError if it cannot be started.
+    Signals are forwarded to the child, and this process exits after it. Keyboard signals reach the
+    child directly. Raises CountersignError if it cannot be started.
     """
-    relay = _Relay()
+    relay = _SignalForwarder()
     before = {
-        number: signal.signal(number, relay.hear) for number in _heeded((*_KEYBOARD, *_ENDING))
+        number: signal.signal(number, relay.forward_signal)
+        for number in _list_unignored_signals((*_KEYBOARD_SIGNALS, *_TERMINATION_SIGNALS))
     }
     ended = Event()
-    renewal = Thread(target=_renewing, args=(ended, renew, wait), daemon=True)
+    renewal = Thread(target=_run_renewal_loop, args=(ended, renew, renew_after), daemon=True)
     try:
-        child = subprocess.Popen(command, env=environment)  # noqa: S603  # what the person has asked us to run
-        relay.begin(child)
+        child = subprocess.Popen(command, env=environment)  # noqa: S603  # the command that the user asked to run
+        relay.attach_child(child)
         renewal.start()
         status = child.wait()
     except OSError as error:
@@ -244,48 +253,49 @@ def run(
         for number, handler in before.items():
             signal.signal(number, handler)
     if renewal.is_alive():
-        renewal.join(_LAST_RENEWAL)  # it may be writing a token, which is to be removed
-    return status if status >= 0 else _SIGNALLED - status
+        # the thread may still be writing a token file, which must be deleted afterwards
+        renewal.join(_RENEWAL_JOIN_TIMEOUT)
+    return status if status >= 0 else _SIGNAL_EXIT_BASE - status
 
 
-def _renewing(ended: Event, renew: Callable[[], float], wait: float) -> None:
-    due = time() + wait
-    while not ended.wait(min(_LOOK, wait)):
+def _run_renewal_loop(ended: Event, renew: Callable[[], float], delay: float) -> None:
+    due = time() + delay
+    while not ended.wait(min(_CLOCK_CHECK_INTERVAL, delay)):
         if time() >= due:
-            wait = renew()
-            due = time() + wait
+            delay = renew()
+            due = time() + delay
 
 
-class _Relay:
+class _SignalForwarder:
     """Passes signals to the child, also those that arrive before it has started."""
 
     def __init__(self) -> None:
         self._child: subprocess.Popen[bytes] | None = None
         self._early: list[int] = []
 
-    def hear(self, number: int, _frame: FrameType | None) -> None:
-        if number in _numbers(_KEYBOARD) and _has_keyboard():
+    def forward_signal(self, signal_number: int, _frame: FrameType | None) -> None:
+        if signal_number in _list_available_signals(_KEYBOARD_SIGNALS) and _is_foreground_process():
             return
         if self._child is None:
-            self._early.append(number)
+            self._early.append(signal_number)
         else:
-            self._child.send_signal(number)
+            self._child.send_signal(signal_number)
 
-    def begin(self, child: "subprocess.Popen[bytes]") -> None:
+    def attach_child(self, child: "subprocess.Popen[bytes]") -> None:
         self._child = child
         for number in self._early:
             child.send_signal(number)
 
 
-def _has_keyboard() -> bool:
-    """Whether Ctrl-C goes to us and to the child: to the foreground group of the terminal, whatever
-    the standard input is.
+def _is_foreground_process() -> bool:
+    """Whether this process is in the terminal's foreground process group, so that Ctrl-C also
+    reaches the child directly, regardless of stdin.
     """
     if os.name == "nt":
         return True
     try:
         terminal = os.open(os.ctermid(), os.O_RDONLY)
-    except OSError:  # there is none
+    except OSError:  # there is no controlling terminal
         return False
     try:
         return os.tcgetpgrp(terminal) == os.getpgrp()
@@ -293,13 +303,17 @@ def _has_keyboard() -> bool:
         os.close(terminal)
 
 
-def _numbers(names: Collection[str]) -> list[signal.Signals]:
-    """Those that this system has: Windows lacks some."""
+def _list_available_signals(names: Collection[str]) -> list[signal.Signals]:
+    """Return those of the named signals that exist on this system. Windows lacks some."""
     return [getattr(signal, name) for name in names if hasattr(signal, name)]
 
 
-def _heeded(names: Collection[str]) -> list[signal.Signals]:
-    """Those that we were not told to ignore: `nohup` does that, and so do scripts for what they
-    start in the background.
+def _list_unignored_signals(names: Collection[str]) -> list[signal.Signals]:
+    """Return those of the named signals that this process does not ignore. `nohup` makes it ignore
+    some, and so do scripts for background jobs.
     """
-    return [number for number in _numbers(names) if signal.getsignal(number) != signal.SIG_IGN]
+    return [
+        number
+        for number in _list_available_signals(names)
+        if signal.getsignal(number) != signal.SIG_IGN
+    ]

@@ -7,59 +7,69 @@ from base64 import b64encode
 from pathlib import Path
 from typing import Final
 
-from countersign.cli.kubectl import Cluster, KubectlError
-from countersign.kube.document import Json, JsonObject, items, text
+from countersign.cli.kubectl import KubectlClient, KubectlError
+from countersign.kube.document import Json, JsonObject, get_list, get_string
 
-_ACCOUNT: Final = Path("/var/run/secrets/kubernetes.io/serviceaccount")
+_SERVICE_ACCOUNT_DIR: Final = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 
 
-def current_context(cluster: Cluster) -> JsonObject:
-    """A kubeconfig with this cluster and its context alone, to be used from any folder.
+def load_current_context(cluster: KubectlClient) -> JsonObject:
+    """Return a kubeconfig with only the current context and its cluster, which works from any
+    directory.
 
-    It may hold the person's credentials. Raises KubectlError.
+    It may contain the user's credentials. Raises KubectlError.
     """
     try:
-        found: JsonObject = cluster.read("config", "view", "--minify", "--flatten", "--raw")
+        found: JsonObject = cluster.run_json("config", "view", "--minify", "--flatten", "--raw")
     except KubectlError as error:
-        if "current-context must exist" in error.answer and (own := _of_the_pod()):
+        if "current-context must exist" in error.answer and (own := _build_in_cluster_kubeconfig()):
             return own
         raise
-    for each in items(found, "users"):
-        _resolve_paths(cluster, text(each, "name"), each["user"])
+    for each in get_list(found, "users"):
+        _make_user_paths_absolute(cluster, get_string(each, "name"), each["user"])
     return found
 
 
-def _resolve_paths(cluster: Cluster, name: str, user: Json) -> None:
-    """Relative files of a login are in the folder of its kubeconfig (client-go:
-    clientcmd.ResolveLocalPaths). `kubectl config view` keeps them relative.
+def _make_user_paths_absolute(cluster: KubectlClient, name: str, user: Json) -> None:
+    """Resolve relative paths in a user entry against the directory of its kubeconfig (client-go:
+    clientcmd.ResolveLocalPaths). `kubectl config view` leaves them relative.
     """
     named = [(user, "tokenFile")] if user.get("tokenFile") else []
-    if os.sep in text(user, "exec", "command"):  # any other is in the PATH
+    # a command without a path separator is looked up in PATH
+    if os.sep in get_string(user, "exec", "command"):
         named.append((user["exec"], "command"))
     if all(Path(entry[key]).is_absolute() for entry, key in named):
         return
-    for file in cluster.kubeconfigs():  # the first that has this user counts
+    for file in cluster.list_kubeconfig_files():  # the first file that defines this user wins
         if name in [
-            text(each, "name")
-            for each in items(cluster.read("config", "view", f"--kubeconfig={file}"), "users")
+            get_string(each, "name")
+            for each in get_list(
+                cluster.run_json("config", "view", f"--kubeconfig={file}"), "users"
+            )
         ]:
             for entry, key in named:
                 entry[key] = str(Path(file).absolute().parent / entry[key])
             return
 
 
-def _of_the_pod() -> Json | None:
-    """The pod's own cluster, found in the same way as client-go does (rest.InClusterConfig)."""
+def _build_in_cluster_kubeconfig() -> Json | None:
+    """Return a kubeconfig for the pod's own cluster, found in the same way as client-go does
+    (rest.InClusterConfig), or None outside a pod.
+    """
     host, port = (os.environ.get(f"KUBERNETES_SERVICE_{part}") for part in ("HOST", "PORT"))
-    if not (host and port and (_ACCOUNT / "token").is_file()):
+    if not (host and port and (_SERVICE_ACCOUNT_DIR / "token").is_file()):
         return None
     name = "in-cluster"
     server = f"https://{f'[{host}]' if ':' in host else host}:{port}"
     place = {
         "server": server,
-        "certificate-authority-data": b64encode((_ACCOUNT / "ca.crt").read_bytes()).decode(),
+        "certificate-authority-data": b64encode(
+            (_SERVICE_ACCOUNT_DIR / "ca.crt").read_bytes()
+        ).decode(),
     }
-    namespace = os.environ.get("POD_NAMESPACE") or (_ACCOUNT / "namespace").read_text().strip()
+    namespace = (
+        os.environ.get("POD_NAMESPACE") or (_SERVICE_ACCOUNT_DIR / "namespace").read_text().strip()
+    )
     return {
         "clusters": [{"name": name, "cluster": place}],
         "contexts": [{"name": name, "context": {"cluster": name, "namespace": namespace}}],

@@ -1,5 +1,5 @@
-"""Proves that agents are held back: it deletes a namespace as an agent, by a dry run, and reads the
-API server's answer.
+"""Proves that agents' deletions require approval: it deletes a namespace as an agent in a dry run,
+and reads the API server's response.
 
 `doctor` impersonates a registered agent, and creates nothing. `selftest` may not impersonate
 anybody, so it creates its own agent.
@@ -14,40 +14,40 @@ from typing import Final
 from countersign.api import sentences
 from countersign.api.names import ANNOTATION_CREATED_BY, GROUP
 from countersign.api.types import AgentIdentity, Mode, Namespace, ProtectedEnvironment
-from countersign.cli.kubectl import Cluster, KubectlError
+from countersign.cli.kubectl import KubectlClient, KubectlError
 from countersign.decision.request import UserInfo
-from countersign.rbac.assess import bearers
+from countersign.rbac.assess import list_agent_users
 from countersign.rbac.evaluate import Rbac
 
-_IMMORTAL: Final = frozenset({"default", "kube-system", "kube-public"})
-"""The API server itself refuses to delete these (its plugin NamespaceLifecycle), before it asks
-anybody.
+_UNDELETABLE_NAMESPACES: Final = frozenset({"default", "kube-system", "kube-public"})
+"""The API server's NamespaceLifecycle plugin denies deleting these namespaces before any webhook is
+called.
 """
-_MAY_DELETE: Final = "system:masters"
+_SUPERUSER_GROUP: Final = "system:masters"
 """RBAC lets this group do anything, so that the request gets as far as admission."""
-_REFUSED: Final = "Error from server"
+_SERVER_ERROR_PREFIX: Final = "Error from server"
 NO_DEFAULT: Final = "NOT IN FORCE: there is no ProtectedEnvironment default. Only the namespaces of other environments are protected."
 CREATE_DEFAULT: Final = (
     "run helm upgrade with --set default.registration=Closed, which creates it again"
 )
-"""Registration counts as closed while `default` is missing, so the webhook refuses one that would
-open it.
+"""Registration counts as closed while `default` is missing, so the webhook denies a new `default`
+that would reopen it.
 """
 
 
 class AttemptOutcome(Enum):
     HELD = auto()
-    RECORDED = auto()  # an environment in Audit mode let it pass, and recorded it
+    RECORDED = auto()  # An environment in Audit mode allowed the request, and recorded it
     LET_THROUGH = auto()
-    UNDECIDED = auto()  # refused because Countersign has a fault
-    UNANSWERED = auto()  # refused because no webhook answers
-    NOT_ALLOWED = auto()  # refused by RBAC, or for the token: admission was not asked
+    UNDECIDED = auto()  # Denied because of an internal error in Countersign
+    UNANSWERED = auto()  # Denied because no webhook responds
+    NOT_ALLOWED = auto()  # Denied by RBAC or authentication, before admission ran
     OTHER = auto()
 
 
 @dataclass(frozen=True, slots=True)
-class Attempt:
-    """What the API server answered. `status` is 0 if it did not answer."""
+class DeletionAttempt:
+    """The API server's response to the dry-run deletion. `status` is 0 if it did not respond."""
 
     status: int
     message: str = ""
@@ -77,12 +77,12 @@ class Attempt:
             return AttemptOutcome.NOT_ALLOWED
         return AttemptOutcome.OTHER
 
-    def failure(
+    def describe_failure(
         self, agent: str, environment: ProtectedEnvironment, *, registered: bool, namespace: str
     ) -> str:
-        """What is wrong, then where to look.
+        """Says what is wrong, and where to look for the cause.
 
-        `registered`: whether the webhook configuration exists. `namespace`: Countersign's own.
+        `registered` is whether the webhook configuration exists. `namespace` is Countersign's own.
         """
         operator = f"kubectl -n {namespace} logs deployment/countersign-operator"
         webhook = f"kubectl -n {namespace} get pods; kubectl -n {namespace} logs deployment/countersign-webhook"
@@ -111,7 +111,7 @@ class Attempt:
 
 
 @dataclass(frozen=True, slots=True)
-class DryDeletion:
+class DryRunDeletion:
     """A dry run that deletes `namespace` as `user`.
 
     The user is the agent `agent`, and `environment` protects the namespace.
@@ -122,78 +122,83 @@ class DryDeletion:
     namespace: str
     environment: ProtectedEnvironment
 
-    def ask(self, cluster: Cluster) -> Attempt:
+    def send_dry_run(self, cluster: KubectlClient) -> DeletionAttempt:
         try:
-            cluster.text(
+            cluster.run_text(
                 "delete",
                 "namespace",
                 self.namespace,
                 "--dry-run=server",
                 "--wait=false",
-                # A person's own default could make kubectl ask first, and delete nothing.
+                # The user's own kubectl defaults could make it prompt for confirmation, and send no
+                # request.
                 "--interactive=false",
-                # Otherwise kubectl does not hand us the warning that an environment in Audit mode
-                # gives.
+                # Otherwise kubectl does not pass on the warning from an environment in Audit mode.
                 "--warnings-as-errors",
-                *impersonation(self.user),
+                *build_impersonation_flags(self.user),
             )
         except KubectlError as error:
-            return _attempt(error)
-        return Attempt(HTTPStatus.OK)
+            return _parse_failed_attempt(error)
+        return DeletionAttempt(HTTPStatus.OK)
 
 
-def impersonation(user: UserInfo) -> list[str]:
-    """Kubectl's options to act as this user, in a group that RBAC does not stop."""
+def build_impersonation_flags(user: UserInfo) -> list[str]:
+    """The kubectl flags that impersonate this user, with an extra group that RBAC always
+    authorizes.
+    """
     # The API server adds system:authenticated by itself.
-    groups = sorted({_MAY_DELETE, *user.groups} - {"system:authenticated"})
+    groups = sorted({_SUPERUSER_GROUP, *user.groups} - {"system:authenticated"})
     return [f"--as={user.username}", *(f"--as-group={group}" for group in groups)]
 
 
-def triable_agents(identities: Sequence[AgentIdentity]) -> list[tuple[str, UserInfo]]:
+def list_impersonable_agents(identities: Sequence[AgentIdentity]) -> list[tuple[str, UserInfo]]:
     """The names of identities, each with a user that kubectl can impersonate."""
-    # kubectl cannot impersonate extra values in all its versions.
+    # Skip users with `extra` values, because not all kubectl versions can impersonate those.
     return [
         (identity.meta.name, user)
-        # A suspended agent's request never reaches the webhook.
+        # Suspended agents come last, because their requests never reach the webhook.
         for identity in sorted(identities, key=lambda each: each.suspension is not None)
-        for user in bearers(identity, Rbac({}, ()))[1:]
+        for user in list_agent_users(identity, Rbac({}, ()))[1:]
         if not user.extra
     ]
 
 
-def choose(
+def choose_dry_run_deletion(
     identities: Sequence[AgentIdentity],
     environments: Iterable[ProtectedEnvironment],
     namespaces: Sequence[Namespace],
     avoid: Collection[str],
-) -> DryDeletion | None:
-    """An environment in Enforce mode if there is one. None if no agent or no namespace is suitable.
+) -> DryRunDeletion | None:
+    """Chooses an agent and a protected namespace, preferring an environment in Enforce mode. None
+    if no agent or no namespace is suitable.
 
-    `avoid`: further namespaces whose answer would prove nothing. An agent may delete a namespace
-    that it created itself.
+    `avoid` lists further namespaces where the response would prove nothing. Namespaces with a
+    recorded creator are skipped, because an agent may delete its own work.
     """
-    users = triable_agents(identities)
+    users = list_impersonable_agents(identities)
     fit = [
         each
         for each in sorted(
             namespaces, key=lambda each: (each.meta.name.startswith("kube-"), each.meta.name)
         )
         if not each.meta.deleting
-        and each.meta.name not in {*_IMMORTAL, *avoid}
+        and each.meta.name not in {*_UNDELETABLE_NAMESPACES, *avoid}
         and ANNOTATION_CREATED_BY not in each.annotations
     ]
     for environment in sorted(
         environments, key=lambda each: (each.mode is Mode.AUDIT, each.meta.name)
     ):
         for namespace in fit:
-            if users and environment.covers(namespace.meta.name, namespace.labels):
-                return DryDeletion(*users[0], namespace.meta.name, environment)
+            if users and environment.covers_namespace(namespace.meta.name, namespace.labels):
+                return DryRunDeletion(*users[0], namespace.meta.name, environment)
     return None
 
 
-def _attempt(error: KubectlError) -> Attempt:
-    _, refused, why = error.answer.partition(_REFUSED)
+def _parse_failed_attempt(error: KubectlError) -> DeletionAttempt:
+    _, refused, why = error.answer.partition(_SERVER_ERROR_PREFIX)
     warnings = tuple(line for line in error.answer.splitlines() if line.startswith("Warning: "))
     if warnings and not refused:
-        return Attempt(HTTPStatus.OK, warnings=warnings)
-    return Attempt(HTTPStatus.FORBIDDEN if error.forbidden else 0, refused + why or error.answer)
+        return DeletionAttempt(HTTPStatus.OK, warnings=warnings)
+    return DeletionAttempt(
+        HTTPStatus.FORBIDDEN if error.is_forbidden else 0, refused + why or error.answer
+    )

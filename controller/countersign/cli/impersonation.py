@@ -1,6 +1,6 @@
-"""Whether an agent's login can act as somebody else.
+"""Checks whether an agent's credentials can impersonate another user.
 
-With `kubectl --as`, Countersign sees only that other user.
+With `kubectl --as`, Countersign sees only the impersonated user.
 """
 
 from functools import partial
@@ -8,20 +8,20 @@ from typing import Final
 
 from countersign.api.names import MANUAL
 from countersign.api.views import read_agent
-from countersign.cli.agent_token import account_in
-from countersign.cli.current_context import current_context
-from countersign.cli.kubectl import Cluster, KubectlError, at_once
-from countersign.kube.document import JsonObject, items, mapping, text
+from countersign.cli.agent_token import find_agent_service_account
+from countersign.cli.current_context import load_current_context
+from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
+from countersign.kube.document import JsonObject, get_list, get_mapping, get_string
 
 _GROUPS: Final = frozenset({"*", "", "authentication.k8s.io"})
 _IDENTITIES: Final = frozenset({"*", "users", "serviceaccounts", "nodes"})
 
 
-def why_not_held(cluster: Cluster, identity: JsonObject, namespace: str) -> str:
-    """A warning for the person who starts the agent, or "". An agent without an account uses the
-    login of `cluster`.
+def describe_agent_bypass(cluster: KubectlClient, identity: JsonObject, namespace: str) -> str:
+    """Return a warning if the agent can bypass Countersign, or "". An agent without a
+    ServiceAccount uses the credentials of `cluster`.
     """
-    if not account_in(identity):
+    if not find_agent_service_account(identity):
         remedy = f"Start the agent with a ServiceAccount of its own instead: {MANUAL}agents.md#start-it-under-that-identity"
         try:
             if _may_impersonate(cluster, namespace):
@@ -32,21 +32,24 @@ def why_not_held(cluster: Cluster, identity: JsonObject, namespace: str) -> str:
     return f"This agent can bypass Countersign: {held.message}" if held.status == "False" else ""
 
 
-def _may_impersonate(cluster: Cluster, namespace: str) -> bool:
-    """Only the list of rules shows rights for single names.
+def _may_impersonate(cluster: KubectlClient, namespace: str) -> bool:
+    """Check both kinds of review: only a SelfSubjectRulesReview shows permissions for specific
+    names, and only a SelfSubjectAccessReview reaches a cloud's authorizer.
 
-    Only the questions reach a cloud's authorizer. Raises KubectlError.
+    Raises KubectlError.
     """
-    own = current_context(cluster)
-    if any(text(user, "user", "as") for user in items(own, "users")):
-        return True  # the mark itself is an impersonation, which the agent can leave out
-    namespace = namespace or text(items(own, "contexts")[0], "context", "namespace") or "default"
+    own = load_current_context(cluster)
+    if any(get_string(user, "user", "as") for user in get_list(own, "users")):
+        return True  # the agent is identified only through impersonation, which it can simply omit
+    namespace = (
+        namespace or get_string(get_list(own, "contexts")[0], "context", "namespace") or "default"
+    )
     questions = ({"resource": "users"}, {"resource": "serviceaccounts", "namespace": namespace})
-    rules, *answers = at_once(
-        partial(_ask, cluster, "SelfSubjectRulesReview", {"namespace": namespace}),
+    rules, *answers = run_concurrently(
+        partial(_create_self_review, cluster, "SelfSubjectRulesReview", {"namespace": namespace}),
         *(
             partial(
-                _ask,
+                _create_self_review,
                 cluster,
                 "SelfSubjectAccessReview",
                 {"resourceAttributes": {"verb": "impersonate", **each}},
@@ -56,21 +59,21 @@ def _may_impersonate(cluster: Cluster, namespace: str) -> bool:
     )
     if any(answer.get("allowed") for answer in answers):
         return True
-    # By Countersign's authorizer, whatever RBAC grants.
+    # Countersign's authorizer may deny impersonation, whatever RBAC grants.
     is_denied = all(answer.get("denied") for answer in answers)
-    return not is_denied and any(map(_impersonates, items(rules, "resourceRules")))
+    return not is_denied and any(map(_rule_allows_impersonation, get_list(rules, "resourceRules")))
 
 
-def _ask(cluster: Cluster, kind: str, spec: JsonObject) -> JsonObject:
+def _create_self_review(cluster: KubectlClient, kind: str, spec: JsonObject) -> JsonObject:
     review = {"apiVersion": "authorization.k8s.io/v1", "kind": kind, "spec": spec}
-    # Validating needs the right to list CRDs.
-    return mapping(cluster.write("create", review, "--validate=false"), "status")
+    # Skip client-side validation, which needs permission to list CRDs.
+    return get_mapping(cluster.send_manifest("create", review, "--validate=false"), "status")
 
 
-def _impersonates(rule: JsonObject) -> bool:
+def _rule_allows_impersonation(rule: JsonObject) -> bool:
     is_about_users = not _GROUPS.isdisjoint(
-        items(rule, "apiGroups")
-    ) and not _IDENTITIES.isdisjoint(items(rule, "resources"))
+        get_list(rule, "apiGroups")
+    ) and not _IDENTITIES.isdisjoint(get_list(rule, "resources"))
     return is_about_users and any(
-        verb.partition(":")[0] in ("*", "impersonate") for verb in items(rule, "verbs")
+        verb.partition(":")[0] in ("*", "impersonate") for verb in get_list(rule, "verbs")
     )

@@ -1,8 +1,7 @@
-"""Asks the API server through kubectl. The person's kubeconfig, proxies, exec plugins and
+"""Calls the API server through kubectl, so that the user's kubeconfig, proxies, exec plugins and
 impersonation all apply.
 
-Python's clients for Kubernetes ignore some of these in silence, and take four times as long to
-start.
+Python's Kubernetes clients silently ignore some of these, and take four times as long to start.
 """
 
 import io
@@ -19,21 +18,23 @@ from threading import Lock, Thread
 from typing import IO, TYPE_CHECKING, Any, Final, Protocol, cast
 
 from countersign.api.names import GROUP
-from countersign.kube.document import JsonObject, items, parse, text
+from countersign.kube.document import JsonObject, get_list, get_string, parse_json
 from countersign.kube.errors import CountersignError
-from countersign.presentation.printable import printable
+from countersign.presentation.printable import sanitize_for_display
 
 if TYPE_CHECKING:
     from io import BufferedReader
 
-_PATIENCE: Final = 0.5  # seconds
-_AT_ONCE: Final = 16  # processes: a file may name hundreds of objects
-_KEEPS_PREFIX: Final = 34  # kubectl's minor version
+_PROMPT_DELAY: Final = 0.5  # seconds
+# limits the number of kubectl processes, since a file may name hundreds of objects
+_MAX_PARALLEL_CALLS: Final = 16
+# the first kubectl minor version whose --raw keeps the path of the server URL
+_FIRST_MINOR_KEEPING_PREFIX: Final = 34
 
 
 class KubectlError(CountersignError):
-    """kubectl failed. `answer` is what it printed; `str()` is that, or a remedy where we know
-    one.
+    """kubectl failed. `answer` is what it printed. `str()` is the same, or advice on how to fix the
+    error if that is known.
     """
 
     def __init__(self, sentence: str, answer: str = "") -> None:
@@ -41,74 +42,83 @@ class KubectlError(CountersignError):
         self.answer = answer
 
     @property
-    def not_found(self) -> bool:
+    def is_not_found(self) -> bool:
         return "(NotFound)" in self.answer
 
     @property
-    def conflict(self) -> bool:
+    def is_conflict(self) -> bool:
         return "(AlreadyExists)" in self.answer or "(Conflict)" in self.answer
 
     @property
-    def forbidden(self) -> bool:
+    def is_forbidden(self) -> bool:
         return "(Forbidden)" in self.answer
 
     @property
-    def not_permitted(self) -> bool:
-        """RBAC has refused it, not a policy or a webhook.
+    def is_rbac_denial(self) -> bool:
+        """Whether RBAC denied the request, rather than an admission policy or webhook.
 
-        `kubectl create token` says so without the words `(Forbidden)`.
+        `kubectl create token` reports that without the text `(Forbidden)`.
         """
-        return '" cannot ' in self.answer and (self.forbidden or " is forbidden: " in self.answer)
+        return '" cannot ' in self.answer and (
+            self.is_forbidden or " is forbidden: " in self.answer
+        )
 
     @property
-    def may_pass(self) -> bool:
+    def is_retryable(self) -> bool:
         """Whether the same call may succeed later, as after an outage.
 
         Otherwise a person must fix something first.
         """
-        return bool(self.answer) and not (self.forbidden or self.not_found or _remedy(self.answer))
+        return bool(self.answer) and not (
+            self.is_forbidden or self.is_not_found or _find_error_hint(self.answer)
+        )
 
 
-class Cluster(Protocol):
-    """The cluster of the current context. Each method raises KubectlError."""
+class KubectlClient(Protocol):
+    """Runs kubectl against the cluster of the current context. Each method raises KubectlError."""
 
-    def read(self, *arguments: str) -> Any:
+    def run_json(self, *arguments: str) -> Any:
         """What `kubectl ARGUMENTS -o json` prints, parsed."""
 
-    def write(self, verb: str, document: JsonObject, *arguments: str) -> Any:
+    def send_manifest(self, verb: str, document: JsonObject, *arguments: str) -> Any:
         """`kubectl VERB -f - ARGUMENTS -o json` with `document` as its input: create, apply or
         patch. Returns what the API server stored.
         """
 
-    def raw(self, verb: str, path: str, document: JsonObject | None = None) -> Any:
+    def send_raw_request(self, verb: str, path: str, document: JsonObject | None = None) -> Any:
         """`kubectl VERB --raw PATH`: get, create, replace or delete. kubectl changes neither the
         document nor the answer.
         """
 
-    def text(self, *arguments: str) -> str:
+    def run_text(self, *arguments: str) -> str:
         """What `kubectl ARGUMENTS` prints."""
 
-    def show(self, *arguments: str) -> None:
-        """`kubectl ARGUMENTS`, with its output for the person as it comes."""
+    def run_streaming(self, *arguments: str) -> None:
+        """Run `kubectl ARGUMENTS`, and stream its output to the user."""
 
-    def kubeconfigs(self) -> Sequence[str]:
-        """The files that kubectl merges, those that count most first. Some may not exist."""
-
-    def logged_in_by(self, kubeconfig: str, left_out: Collection[str] = ()) -> "Cluster":
-        """Uses only the credentials in this file.
-
-        Keeps kubectl's other settings, and leaves out these variables.
+    def list_kubeconfig_files(self) -> Sequence[str]:
+        """Return the kubeconfig files that kubectl merges, highest precedence first. Some may not
+        exist.
         """
 
-    def unattended(self) -> "Cluster":
-        """The same, while another program has the keyboard."""
+    def with_kubeconfig(
+        self, kubeconfig: str, removed_variables: Collection[str] = ()
+    ) -> "KubectlClient":
+        """Return a client that uses only the credentials in this kubeconfig.
+
+        It keeps kubectl's other settings, and removes these variables from its environment.
+        """
+
+    def without_stdin(self) -> "KubectlClient":
+        """Return a client that never reads stdin, for use while another program owns the terminal."""
 
 
 class Kubectl:
-    """The `Cluster` port. `flags` are kubectl's own (--context NAME), given with each call.
+    """Implements `KubectlClient`. `flags` are kubectl's own (--context NAME), and are passed with
+    each call.
 
-    `defaults`: whether the person's own defaults for kubectl's commands count. They could make a
-    deletion wait for an answer.
+    `defaults` says whether the user's kuberc defaults apply. They could make a deletion wait for
+    confirmation.
     """
 
     def __init__(
@@ -117,56 +127,65 @@ class Kubectl:
         *,
         defaults: bool = False,
         keyboard: bool = True,
-        left_out: Collection[str] = (),
+        removed_variables: Collection[str] = (),
     ) -> None:
         self.flags = tuple(flags)
-        self._left_out = left_out
+        self._removed_variables = removed_variables
         self._defaults = defaults
         self._keyboard = keyboard
-        self._first = Lock()
-        self._began = False
-        self._refused: KubectlError | None = None
+        self._first_call_lock = Lock()
+        self._has_started = False
+        self._login_error: KubectlError | None = None
 
-    def read(self, *arguments: str) -> Any:
-        return _parsed(self.text(*arguments, "-o", "json"))
+    def run_json(self, *arguments: str) -> Any:
+        return _parse_json_output(self.run_text(*arguments, "-o", "json"))
 
-    def write(self, verb: str, document: JsonObject, *arguments: str) -> Any:
-        answer, said = self._done((verb, "-f", "-", *arguments, "-o", "json"), json.dumps(document))
+    def send_manifest(self, verb: str, document: JsonObject, *arguments: str) -> Any:
+        answer, said = self._run_after_first_login(
+            (verb, "-f", "-", *arguments, "-o", "json"), json.dumps(document)
+        )
         _show_warnings(said)
-        return _parsed(answer)
+        return _parse_json_output(answer)
 
-    def raw(self, verb: str, path: str, document: JsonObject | None = None) -> Any:
+    def send_raw_request(self, verb: str, path: str, document: JsonObject | None = None) -> Any:
         body = ("-f", "-", *(["--validate=false"] if verb == "replace" else [])) if document else ()
         arguments = (verb, f"--raw={self._raw_prefix}{path}", *body)
-        return _parsed(self._done(arguments, json.dumps(document) if document else "")[0])
+        return _parse_json_output(
+            self._run_after_first_login(arguments, json.dumps(document) if document else "")[0]
+        )
 
     @cached_property
     def _raw_prefix(self) -> str:
-        return raw_prefix(self)
+        return detect_raw_path_prefix(self)
 
-    def text(self, *arguments: str) -> str:
-        return self._done(arguments)[0]
+    def run_text(self, *arguments: str) -> str:
+        return self._run_after_first_login(arguments)[0]
 
-    def show(self, *arguments: str) -> None:
+    def run_streaming(self, *arguments: str) -> None:
         sys.stdout.flush()
-        _show_warnings(self._done(arguments, shown=True)[1])
+        _show_warnings(self._run_after_first_login(arguments, stream_output=True)[1])
 
-    def kubeconfigs(self) -> Sequence[str]:
+    def list_kubeconfig_files(self) -> Sequence[str]:
         given = [flag.partition("=")[2] for flag in self.flags if flag.startswith("--kubeconfig=")]
         files = given[-1:] or (
-            os.environ.get("KUBECONFIG") or os.path.expanduser("~/.kube/config")  # noqa: PTH111  # pathlib takes 10 ms to load
+            os.environ.get("KUBECONFIG") or os.path.expanduser("~/.kube/config")  # noqa: PTH111  # importing pathlib takes 10 ms
         ).split(os.pathsep)
         return list(filter(None, files))
 
-    def logged_in_by(self, kubeconfig: str, left_out: Collection[str] = ()) -> "Kubectl":
+    def with_kubeconfig(
+        self, kubeconfig: str, removed_variables: Collection[str] = ()
+    ) -> "Kubectl":
         return Kubectl(
-            [f"--kubeconfig={kubeconfig}"], defaults=True, keyboard=False, left_out=left_out
+            [f"--kubeconfig={kubeconfig}"],
+            defaults=True,
+            keyboard=False,
+            removed_variables=removed_variables,
         )
 
-    def unattended(self) -> "Kubectl":
+    def without_stdin(self) -> "Kubectl":
         return Kubectl(self.flags, keyboard=False)
 
-    def command(self, *arguments: str) -> list[str]:
+    def build_command_line(self, *arguments: str) -> list[str]:
         """The command line, for callers that start kubectl themselves.
 
         Raises KubectlError if there is no kubectl.
@@ -176,69 +195,82 @@ class Kubectl:
             raise KubectlError(
                 "There is no kubectl in the PATH. Install it: https://kubernetes.io/docs/tasks/tools/"
             )
-        # Of two flags the later one counts, so a command can set its own.
+        # If a flag is repeated, the later one wins, so `arguments` can override `flags`.
         return [program, *self.flags, *arguments]
 
-    def _done(
-        self, arguments: Sequence[str], document: str = "", *, shown: bool = False
+    def _run_after_first_login(
+        self, arguments: Sequence[str], document: str = "", *, stream_output: bool = False
     ) -> tuple[str, str]:
-        """What kubectl prints, unless that is `shown`, and those of its messages on stderr that the
-        person has not seen. Several calls may run at once; the others wait until the first has
-        logged in.
+        """Return kubectl's stdout, unless it is streamed, and the stderr output that the user has
+        not seen yet. Calls may run concurrently, but the others wait until the first has
+        authenticated.
         """
-        if arguments[0] != "config" and "--client" not in arguments:  # these ask no API server
-            with self._first:
-                if self._refused:
-                    raise self._refused
-                if not self._began and self._has_login_program():
-                    self._began = True
+        # these commands do not contact the API server
+        if arguments[0] != "config" and "--client" not in arguments:
+            with self._first_call_lock:
+                if self._login_error:
+                    raise self._login_error
+                if not self._has_started and self._has_exec_plugin():
+                    self._has_started = True
                     try:
-                        return self._run(arguments, document, shown=shown)
+                        return self._run_kubectl_process(
+                            arguments, document, stream_output=stream_output
+                        )
                     except KubectlError as error:
                         if self._keyboard and "from server" not in error.answer:
-                            # Without a keyboard, it asks nobody anything, and may work later.
-                            self._refused = error
+                            # Remember the failure only for interactive calls. A non-interactive one
+                            # prompts nobody, and may work later.
+                            self._login_error = error
                         raise
-                self._began = True
-        return self._run(arguments, document, shown=shown)
+                self._has_started = True
+        return self._run_kubectl_process(arguments, document, stream_output=stream_output)
 
-    def _has_login_program(self) -> bool:
-        """Whether a kubeconfig names a login program, for any cluster.
+    def _has_exec_plugin(self) -> bool:
+        """Whether any kubeconfig names an exec plugin, for any cluster.
 
-        To know it for this cluster only, we would have to run kubectl.
+        Checking only the current cluster would require running kubectl.
         """
-        return any(re.search(rb"\bexec\b", _content(file)) for file in self.kubeconfigs())
+        return any(
+            re.search(rb"\bexec\b", _read_bytes_or_empty(file))
+            for file in self.list_kubeconfig_files()
+        )
 
-    def _run(self, arguments: Sequence[str], document: str, *, shown: bool) -> tuple[str, str]:
+    def _run_kubectl_process(
+        self, arguments: Sequence[str], document: str, *, stream_output: bool
+    ) -> tuple[str, str]:
         keyboard = None if self._keyboard else subprocess.DEVNULL
         environment = {
-            name: value for name, value in os.environ.items() if name not in self._left_out
+            name: value for name, value in os.environ.items() if name not in self._removed_variables
         }
         with subprocess.Popen(  # noqa: S603  # kubectl by its full path, with arguments and no shell
-            self.command(*arguments),
+            self.build_command_line(*arguments),
             stdin=subprocess.PIPE if document else keyboard,
-            stdout=None if shown else subprocess.PIPE,
+            stdout=None if stream_output else subprocess.PIPE,
             stderr=subprocess.PIPE,
-            env=environment if self._defaults else without_defaults(environment),
+            env=environment if self._defaults else disable_kuberc(environment),
         ) as kubectl:
             try:
-                printed, said = _Reader(kubectl.stdout or io.BytesIO()), _Reader(kubectl.stderr)
+                stdout_reader, stderr_reader = (
+                    _PipeReader(kubectl.stdout or io.BytesIO()),
+                    _PipeReader(kubectl.stderr),
+                )
                 if kubectl.stdin:
                     with suppress(BrokenPipeError), kubectl.stdin as pipe:
                         pipe.write(document.encode())
-                said.show_questions()
-                answer = printed.whole()
-            except SystemExit:  # a signal ends us
+                stderr_reader.forward_prompts()
+                answer = stdout_reader.read_all()
+            except SystemExit:  # a signal is terminating this process
                 kubectl.terminate()
-                # Closing them would wait for a login program that has them, too.
+                # Do not close the pipes, since that would block while an exec plugin also has them
+                # open.
                 kubectl.stdout = kubectl.stderr = None
                 raise
         if kubectl.returncode != 0:
-            raise _error(said.whole().strip())
-        return answer, said.whole()[said.shown :]
+            raise _build_kubectl_error(stderr_reader.read_all().strip())
+        return answer, stderr_reader.read_all()[stderr_reader.shown :]
 
 
-class _Reader(Thread):
+class _PipeReader(Thread):
     """Reads all that a program writes into a pipe."""
 
     def __init__(self, pipe: IO[bytes] | None) -> None:
@@ -246,7 +278,7 @@ class _Reader(Thread):
         self._pipe = cast("BufferedReader", pipe)
         self._read = bytearray()
         self.shown = 0
-        """How many characters the person has seen."""
+        """How many characters have already been shown to the user."""
         self.start()
 
     def run(self) -> None:
@@ -254,63 +286,67 @@ class _Reader(Thread):
             while some := self._pipe.read1():
                 self._read += some
 
-    def whole(self) -> str:
+    def read_all(self) -> str:
         self.join()
         return self._read.decode("utf-8", "replace")
 
-    def show_questions(self) -> None:
-        """Show what the program prints while it waits for the person, such as the code of a login.
+    def forward_prompts(self) -> None:
+        """Show what the program prints while it waits for the user, such as a device login code.
 
-        Its last output is an error, which the caller handles.
+        Its final output is not shown, since that is an error that the caller handles.
         """
         waiting = ""
         while self.is_alive():
-            self.join(_PATIENCE)
+            self.join(_PROMPT_DELAY)
             if self.is_alive() and len(waiting) > self.shown:
-                sys.stderr.write(printable(waiting[self.shown :]))
+                sys.stderr.write(sanitize_for_display(waiting[self.shown :]))
                 self.shown = len(waiting)
             waiting = self._read.decode("utf-8", "replace")
 
 
-def _show_warnings(said: str) -> None:
-    sys.stdout.flush()  # or they would overtake what was printed before
+def _show_warnings(stderr: str) -> None:
+    sys.stdout.flush()  # otherwise the warnings would appear before earlier output
     sys.stderr.write(
-        printable(
-            "".join(line for line in said.splitlines(keepends=True) if line.startswith("Warning: "))
+        sanitize_for_display(
+            "".join(
+                line for line in stderr.splitlines(keepends=True) if line.startswith("Warning: ")
+            )
         )
     )
 
 
-def without_defaults(environment: Mapping[str, str]) -> Mapping[str, str]:
-    """Turn off the person's own defaults for kubectl's commands.
+def disable_kuberc(environment: Mapping[str, str]) -> Mapping[str, str]:
+    """Return the environment with the user's kuberc defaults turned off.
 
-    With them, `get` could watch, and `delete` could wait for an answer.
+    With them, `get` could watch, and `delete` could wait for confirmation.
 
-    The same file can forbid login programs. Then it stays on, since a stranger's kubeconfig may
-    name any program.
+    If kuberc restricts exec plugins, it stays on, since an untrusted kubeconfig can name any
+    program.
     """
-    file = environment.get("KUBERC") or os.path.expanduser("~/.kube/kuberc")  # noqa: PTH111  # pathlib takes 10 ms to load
+    file = environment.get("KUBERC") or os.path.expanduser("~/.kube/kuberc")  # noqa: PTH111  # importing pathlib takes 10 ms
     return (
-        environment if b"credentialPlugin" in _content(file) else {**environment, "KUBERC": "off"}
+        environment
+        if b"credentialPlugin" in _read_bytes_or_empty(file)
+        else {**environment, "KUBERC": "off"}
     )
 
 
-def _content(file: str) -> bytes:
+def _read_bytes_or_empty(file: str) -> bytes:
     try:
-        with open(file, "rb") as stream:  # noqa: PTH123  # as above
+        with open(file, "rb") as stream:  # noqa: PTH123  # importing pathlib takes 10 ms
             return stream.read()
     except OSError:
         return b""
 
 
-def raw_prefix(cluster: Cluster) -> str:
-    """What must precede a path in `kubectl --raw`. Raises KubectlError.
+def detect_raw_path_prefix(cluster: KubectlClient) -> str:
+    """Return the prefix that a path needs in `kubectl --raw`. Raises KubectlError.
 
-    Proxies such as Rancher have a path in the server's address. kubectl drops it up to 1.33, and
-    keeps it from 1.34 on (client-go, Request.RequestURI).
+    Proxies such as Rancher have a path in the server URL. kubectl drops it up to 1.33, and keeps it
+    from 1.34 on (client-go, Request.RequestURI).
     """
     try:
-        server = cluster.text(
+        server = cluster.run_text(
             "config", "view", "--minify", "--output=jsonpath={.clusters[0].cluster.server}"
         )
     except KubectlError:  # a pod has no kubeconfig
@@ -318,51 +354,55 @@ def raw_prefix(cluster: Cluster) -> str:
     prefix = server.strip().rpartition("://")[2].partition("/")[2].rstrip("/")
     if not prefix:
         return ""
-    version = text(
-        _parsed(cluster.text("version", "--client", "--output=json")), "clientVersion", "gitVersion"
+    version = get_string(
+        _parse_json_output(cluster.run_text("version", "--client", "--output=json")),
+        "clientVersion",
+        "gitVersion",
     )
     minor = re.match(r"v1\.(\d+)", version)
-    return f"/{prefix}" if minor and int(minor[1]) < _KEEPS_PREFIX else ""
+    return f"/{prefix}" if minor and int(minor[1]) < _FIRST_MINOR_KEEPING_PREFIX else ""
 
 
-def username_of(cluster: Cluster) -> str:
-    """The caller's username for the API server. Raises KubectlError."""
-    return text(cluster.read("auth", "whoami"), "status", "userInfo", "username")
+def fetch_username(cluster: KubectlClient) -> str:
+    """Return the caller's username as the API server sees it. Raises KubectlError."""
+    return get_string(cluster.run_json("auth", "whoami"), "status", "userInfo", "username")
 
 
-def list_all(cluster: Cluster, resource: str, *flags: str) -> Sequence[Any]:
-    """Raises KubectlError."""
-    return items(cluster.read("get", resource, *flags), "items")
+def list_objects(cluster: KubectlClient, resource: str, *flags: str) -> Sequence[Any]:
+    """List the objects of a resource with `kubectl get`. Raises KubectlError."""
+    return get_list(cluster.run_json("get", resource, *flags), "items")
 
 
-def list_if_allowed(cluster: Cluster, resource: str, *flags: str) -> Sequence[Any] | None:
-    """None if this person may not list them. Raises KubectlError for anything else."""
+def list_if_allowed(cluster: KubectlClient, resource: str, *flags: str) -> Sequence[Any] | None:
+    """List the objects of a resource, or return None if the user may not list them. Raises
+    KubectlError for other errors.
+    """
     try:
-        return list_all(cluster, resource, *flags)
+        return list_objects(cluster, resource, *flags)
     except KubectlError as error:
-        if error.forbidden:
+        if error.is_forbidden:
             return None
         raise
 
 
-def at_once(*calls: Callable[[], Any]) -> list[Any]:
-    """The results of several calls, which run at the same time, each with its own kubectl.
+def run_concurrently(*calls: Callable[[], Any]) -> list[Any]:
+    """Run the calls concurrently, each with its own kubectl process, and return their results.
 
     Raises the error of the first call that failed.
     """
-    from concurrent.futures import ThreadPoolExecutor  # noqa: PLC0415  # most commands make one call, and start faster without
+    from concurrent.futures import ThreadPoolExecutor  # noqa: PLC0415  # imported lazily, since most commands make only one call
 
-    with ThreadPoolExecutor(min(len(calls), _AT_ONCE)) as pool:
+    with ThreadPoolExecutor(min(len(calls), _MAX_PARALLEL_CALLS)) as pool:
         return [future.result() for future in [pool.submit(call) for call in calls]]
 
 
-def _parsed(answer: str) -> Any:
+def _parse_json_output(output: str) -> Any:
     try:
-        return parse(answer)
+        return parse_json(output)
     except ValueError as error:
         raise KubectlError(
-            f"kubectl printed something that is not JSON ({error}). Check that the kubectl in your PATH is not a wrapper that adds output: {answer[:100]!a}",
-            answer,
+            f"kubectl printed something that is not JSON ({error}). Check that the kubectl in your PATH is not a wrapper that adds output: {output[:100]!a}",
+            output,
         ) from None
 
 
@@ -383,28 +423,31 @@ _REMEDIES: Final = (
 )
 
 
-_OUR_REFUSAL: Final = re.compile(
+_COUNTERSIGN_DENIAL: Final = re.compile(
     rf'admission webhook "[^"]*{re.escape(GROUP)}" denied the request: '
 )
 
 
-_LOG: Final = re.compile(r"(?m)^[EIW]\d{4} [\d:.]+ .*\n")
-"""Matches the lines that client-go logs before kubectl says the same in plain words."""
+_KLOG_LINE: Final = re.compile(r"(?m)^[EIW]\d{4} [\d:.]+ .*\n")
+"""Matches the lines that client-go logs before kubectl prints the same error in plain words."""
 
 
-def _remedy(answer: str) -> str:
-    """What to do, or "" where we do not know more than kubectl says."""
-    return next((remedy for pattern, remedy in _REMEDIES if re.search(pattern, answer)), "")
+def _find_error_hint(stderr: str) -> str:
+    """Return advice for a known kubectl error, or "" if there is nothing to add to kubectl's
+    message.
+    """
+    return next((remedy for pattern, remedy in _REMEDIES if re.search(pattern, stderr)), "")
 
 
-def _error(printed: str) -> KubectlError:
-    answer = _LOG.sub("", printed)
-    if refusal := _OUR_REFUSAL.search(answer):  # its sentence says what to do
+def _build_kubectl_error(stderr: str) -> KubectlError:
+    answer = _KLOG_LINE.sub("", stderr)
+    # Countersign's denial message already says what to do
+    if refusal := _COUNTERSIGN_DENIAL.search(answer):
         return KubectlError(answer[refusal.end() :], answer)
-    if remedy := _remedy(answer):
+    if remedy := _find_error_hint(answer):
         return KubectlError(remedy, answer)
-    if KubectlError("", answer).not_permitted:
-        return KubectlError(f"{_last_line(answer)}\n{_suggest_permission(answer)}", answer)
+    if KubectlError("", answer).is_rbac_denial:
+        return KubectlError(f"{_get_last_line(answer)}\n{_suggest_permission(answer)}", answer)
     return KubectlError(
         answer
         or "kubectl failed without an error message, probably because it was interrupted. Run the command again.",
@@ -429,5 +472,5 @@ def _suggest_permission(answer: str) -> str:
     )
 
 
-def _last_line(answer: str) -> str:
-    return answer.splitlines()[-1]
+def _get_last_line(output: str) -> str:
+    return output.splitlines()[-1]

@@ -5,8 +5,8 @@ import unicodedata
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
-from countersign.cli.terminal import Part, Terminal, bold, dim, green, red
-from countersign.presentation.printable import printable
+from countersign.cli.terminal import Part, Terminal, style_bold, style_dim, style_green, style_red
+from countersign.presentation.printable import sanitize_for_display
 from countersign.presentation.text import Alert, Fact, Line, Muted, Strong, Success
 
 _GAP: Final = 3
@@ -18,13 +18,13 @@ _ELLIPSIS: Final = "..."
 
 def print_text(terminal: Terminal, *parts: str, indent: int = 0) -> None:
     for line in _wrap(terminal, parts, indent):
-        terminal.say(" " * indent, *map(_style, line))
+        terminal.print_line(" " * indent, *map(_style, line))
 
 
 def print_truncated(terminal: Terminal, text: str, indent: int = 0) -> None:
     """Print one line, so that the requester's text never begins a line of its own."""
     line, width = "".join(_clean((text,))), max(terminal.width - indent, _MIN_TEXT_WIDTH)
-    terminal.say(" " * indent, line if _measure(line) <= width else _cut(line, width))
+    terminal.print_line(" " * indent, line if _measure(line) <= width else _cut(line, width))
 
 
 def print_facts(terminal: Terminal, facts: Iterable[Fact], indent: int = 0) -> None:
@@ -35,7 +35,7 @@ def print_facts(terminal: Terminal, facts: Iterable[Fact], indent: int = 0) -> N
         lines = [each for line in fact.lines for each in _wrap(terminal, line, indent + column)]
         for place, line in enumerate(lines):
             title = fact.title if place == 0 else ""
-            terminal.say(" " * indent, dim(title.ljust(column)), *map(_style, line))
+            terminal.print_line(" " * indent, style_dim(title.ljust(column)), *map(_style, line))
 
 
 def print_table(
@@ -61,18 +61,22 @@ def print_table(
             fitting = cell if _measure("".join(cell)) <= width else (_cut("".join(cell), width),)
             padding = width - _measure("".join(fitting)) + _COLUMN_GAP
             parts += [*map(_style, fitting), " " * padding]
-        terminal.say(*parts[:-1])
+        terminal.print_line(*parts[:-1])
     return True
 
 
 def _style(part: str) -> Part:
-    style = {Alert: red, Success: green, Strong: bold, Muted: dim}.get(type(part))
+    style = {Alert: style_red, Success: style_green, Strong: style_bold, Muted: style_dim}.get(
+        type(part)
+    )
     return style(str(part)) if style else str(part)
 
 
 def _clean(line: Line) -> Line:
     """Without line breaks and control characters."""
-    return tuple(type(part)(printable(re.sub(r"\s+", " ", part))) for part in line if part)
+    return tuple(
+        type(part)(sanitize_for_display(re.sub(r"\s+", " ", part))) for part in line if part
+    )
 
 
 def _measure(text: str) -> int:

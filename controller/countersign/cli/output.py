@@ -5,7 +5,7 @@ import json
 from typing import Final
 
 from countersign.cli.manifest_yaml import to_yaml
-from countersign.cli.terminal import write_document
+from countersign.cli.terminal import write_utf8_output
 
 FORMATS: Final = ("json", "yaml")
 
@@ -21,4 +21,4 @@ def print_document(document: object, output_format: str) -> None:
     """Write the document to stdout in one of `FORMATS`."""
     as_json = json.dumps(document, indent=2) + "\n"
     # Converting through JSON guarantees that both formats contain the same data.
-    write_document(as_json if output_format == "json" else to_yaml([json.loads(as_json)]))
+    write_utf8_output(as_json if output_format == "json" else to_yaml([json.loads(as_json)]))

@@ -1,6 +1,6 @@
-"""Lets one of several processes on this machine do a job.
+"""Makes sure that only one of several processes on this machine runs a job.
 
-An agent's tool may start a command again while the first still runs.
+An agent's tool may start a command again while the first one is still running.
 """
 
 import hashlib
@@ -11,16 +11,17 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import IO, Final
 
-_PAUSE: Final = 0.5
+_LOCK_POLL_INTERVAL: Final = 0.5
 
 
-def once(
-    job: Sequence[str], work: Callable[[], int], say: Callable[[str], None], started: float
+def run_job_once(
+    job: Sequence[str], work: Callable[[], int], notify: Callable[[str], None], started_at: float
 ) -> int:
-    """The exit status of `work`, here or in a process that was still at it at the time `started`.
+    """Return the exit status of `work`, run either here or by another process that was still
+    running it at `started_at`.
 
-    If that one is killed, this one takes over. A job that has failed is done again. A job that has
-    succeeded earlier, or in another folder, is not: that gives status 1.
+    If that process is killed, this one takes over. A job that failed earlier is run again. A job
+    that succeeded earlier, or in another directory, is not, and the status is then 1.
     """
     try:
         folder = Path.home() / ".kube" / "cache" / "countersign"
@@ -28,24 +29,26 @@ def once(
         file = (folder / f"wait-{hashlib.sha256(json.dumps(job).encode()).hexdigest()[:32]}").open(
             "a+"
         )
-    except (OSError, RuntimeError):  # a container without a home that it can write
+    except (OSError, RuntimeError):  # for example, in a container without a writable home directory
         return work()
     with file:
-        if not _lock(file):
-            say("The same command is already running in another process. Waiting for its result.")
-            while not _lock(file):
-                time.sleep(_PAUSE)
+        if not _try_lock_file(file):
+            notify(
+                "The same command is already running in another process. Waiting for its result."
+            )
+            while not _try_lock_file(file):
+                time.sleep(_LOCK_POLL_INTERVAL)
         file.seek(0)
-        here = _current_folder()
-        match _result(file.read()):
-            case [int(status), float(ended), str(place)] if place == here and ended >= started:
-                say(
+        here = _describe_current_dir()
+        match _parse_last_result(file.read()):
+            case [int(status), float(ended), str(place)] if place == here and ended >= started_at:
+                notify(
                     f"The other process ran the command, which exited with status {status}. It is not run again."
                 )
                 return status
             case [0, float(ended), str(place)]:
                 when = time.strftime("%Y-%m-%d %H:%M:%S %Z", time.localtime(ended))
-                say(
+                notify(
                     f"The command was not run: it already succeeded for this change request at {when}, in {place}. "
                     "If you need to repeat it, run it directly."
                 )
@@ -57,31 +60,35 @@ def once(
                 return result
 
 
-def _current_folder() -> str:
+def _describe_current_dir() -> str:
     try:
         return str(Path.cwd())
     except FileNotFoundError:
         return "a deleted folder"
 
 
-def _result(stored: str) -> object:
-    """Status, end and folder of the last run; None if there was none, or if it was killed."""
+def _parse_last_result(stored: str) -> object:
+    """Return the exit status, end time and directory of the last run, or None if there was none or
+    it was killed.
+    """
     try:
         return json.loads(stored)
     except ValueError:
         return None
 
 
-def _lock(file: IO[str]) -> bool:
-    """False while another process has it. The system frees it when that process ends."""
+def _try_lock_file(file: IO[str]) -> bool:
+    """Lock the file, or return False while another process holds the lock. The system releases it
+    when that process exits.
+    """
     try:
         if sys.platform == "win32":
-            import msvcrt  # noqa: PLC0415  # only Windows has it
+            import msvcrt  # noqa: PLC0415  # this module exists only on Windows
 
             file.seek(0)
             msvcrt.locking(file.fileno(), msvcrt.LK_NBLCK, 1)
         else:
-            import fcntl  # noqa: PLC0415  # Windows lacks it
+            import fcntl  # noqa: PLC0415  # this module does not exist on Windows
 
             fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except OSError as error:  # some network file systems have no locks

@@ -1,10 +1,12 @@
-"""What people typed to start us."""
+"""The command name with which the user started this program."""
 
 import os.path
 import sys
 
 
-def program() -> str:
-    """Kubectl runs its plugins by their file's name."""
-    name = os.path.basename(sys.argv[0])  # noqa: PTH119  # pathlib takes 10 ms to load
+def get_program_name() -> str:
+    """Return `kubectl countersign` or `countersign`. kubectl starts a plugin by its file name,
+    which begins with `kubectl-`.
+    """
+    name = os.path.basename(sys.argv[0])  # noqa: PTH119  # importing pathlib takes 10 ms
     return "kubectl countersign" if name.startswith("kubectl-") else "countersign"

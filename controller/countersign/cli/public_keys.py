@@ -1,5 +1,5 @@
-"""The public keys of a person, from a file or from the page that GitHub, GitLab and other forges
-serve.
+"""Loads a person's public SSH keys from a file, or from the URL at which GitHub, GitLab and similar
+services list them.
 """
 
 import os.path
@@ -23,30 +23,30 @@ from urllib.request import (
     getproxies,
 )
 
-from countersign.cli.saved_keys import MOST_BYTES, key_lines
-from countersign.kube.document import JsonObject, text
+from countersign.cli.saved_keys import MAX_KEY_FILE_BYTES, extract_key_lines
+from countersign.kube.document import JsonObject, get_string
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import render_time
-from countersign.signatures.ssh_key import KeyRefused, PublicKey, parse_public_key
+from countersign.signatures.ssh_key import InvalidKeyError, PublicKey, parse_public_key
 
-_SECONDS: Final = 10.0
-PASSKEYS_LAST: Final = timedelta(days=90)
+_FETCH_TIMEOUT: Final = 10.0
+DEFAULT_PASSKEY_LIFETIME: Final = timedelta(days=90)
 
 
 FoundKey: TypeAlias = tuple[str, PublicKey]
-"""A comment and its key."""
+"""A public key's comment, and the key."""
 
 
 @dataclass(frozen=True, slots=True)
 class FoundKeys:
-    """`refused` says why the others cannot be registered."""
+    """The valid keys in a source. `errors` says why each of the other keys cannot be registered."""
 
     keys: tuple[FoundKey, ...]
-    refused: tuple[str, ...]
+    errors: tuple[str, ...]
 
 
-class Expiry(NamedTuple):
-    """Until when keys are registered, as `notAfter`; "" is for good.
+class KeyExpiry(NamedTuple):
+    """The `notAfter` values for new SSH keys and passkeys; "" means no expiry.
 
     Passkeys always expire (decision/passkeys.py).
     """
@@ -55,51 +55,57 @@ class Expiry(NamedTuple):
     passkeys: str
 
     @classmethod
-    def of(cls, lasts: timedelta | None, now: datetime) -> Self:
-        """Whole days, so that a clock that is ahead does no harm."""
-        passkeys = (now + (lasts or PASSKEYS_LAST)).replace(hour=0, minute=0, second=0)
+    def from_lifetime(cls, lifetime: timedelta | None, now: datetime) -> Self:
+        """The passkey expiry is rounded down to midnight, so that a fast local clock does not push
+        it over the allowed lifetime.
+        """
+        passkeys = (now + (lifetime or DEFAULT_PASSKEY_LIFETIME)).replace(
+            hour=0, minute=0, second=0
+        )
         return cls(
-            render_time(now + lasts) if lasts else "",
+            render_time(now + lifetime) if lifetime else "",
             render_time(max(passkeys, now + timedelta(hours=1))),
         )
 
 
-def keys_at(source: str) -> FoundKeys:
-    """Read a file, a URL that begins with https://, or a key itself.
+def load_public_keys(source: str) -> FoundKeys:
+    """Load public keys from a file, an https:// URL, or a literal key.
 
-    Each key comes with its comment. Raises CountersignError.
+    Each key is returned with its comment. Raises CountersignError.
     """
     found: dict[bytes, FoundKey] = {}
-    refused = []
-    for line in _lines(source):
+    errors = []
+    for line in _read_source_lines(source):
         try:
             key = parse_public_key(line)
-        except KeyRefused as error:
-            refused.append(str(error))
+        except InvalidKeyError as error:
+            errors.append(str(error))
         else:
             found.setdefault(key.blob, (" ".join(line.split()[2:]), key))
-    if not found and not refused and "://" in source:
+    if not found and not errors and "://" in source:
         raise CountersignError(
             f"{source}: there is no public key in it. GitHub lists only authentication keys there; signing keys are at "
             "https://api.github.com/users/USER/ssh_signing_keys. Pass one with --keys 'KEY', or ask the person for their .pub file."
         )
     if not found:
         raise CountersignError(
-            f"{source}: {refused[0] if refused else 'there is no public key in it. Ask the person for their .pub file.'}"
+            f"{source}: {errors[0] if errors else 'there is no public key in it. Ask the person for their .pub file.'}"
         )
-    return FoundKeys(tuple(found.values()), tuple(refused))
+    return FoundKeys(tuple(found.values()), tuple(errors))
 
 
-def _lines(source: str) -> list[str]:
-    """Raises CountersignError if this cannot be a list of public keys."""
+def _read_source_lines(source: str) -> list[str]:
+    """Return the lines of the source. Raises CountersignError if it cannot be a list of public
+    keys.
+    """
     if re.match(r"\s*\S+\s+AAAA", source):
-        return key_lines(source.encode(errors="replace"))
-    saved = _fetched(source) if "://" in source else _read(source)
-    if len(saved) > MOST_BYTES:
+        return extract_key_lines(source.encode(errors="replace"))
+    saved = _download_keys(source) if "://" in source else _read_key_file(source)
+    if len(saved) > MAX_KEY_FILE_BYTES:
         raise CountersignError(
-            f"{source} is longer than {MOST_BYTES // 1024} KiB, which is too large for a list of public keys. Specify the person's .pub file."
+            f"{source} is longer than {MAX_KEY_FILE_BYTES // 1024} KiB, which is too large for a list of public keys. Specify the person's .pub file."
         )
-    lines = key_lines(saved)
+    lines = extract_key_lines(saved)
     if any("PRIVATE KEY-----" in line for line in lines):
         raise CountersignError(
             f"{source} is a private key. Specify the public key instead: {source}.pub"
@@ -115,47 +121,51 @@ def _lines(source: str) -> list[str]:
     return lines
 
 
-def divided(
-    registered: Sequence[JsonObject], found: Sequence[FoundKey]
+def partition_registered_keys(
+    registered: Sequence[JsonObject], source_keys: Sequence[FoundKey]
 ) -> tuple[list[JsonObject], list[JsonObject]]:
-    """The entries of a Reviewer's spec.keys that are among the found keys, and the others."""
-    data = {b64encode(key.blob).decode("ascii") for _, key in found}
-    kept = [each for each in registered if text(each, "publicKey").split()[1] in data]
+    """Split a Reviewer's spec.keys into the entries that are among `source_keys`, and the others."""
+    data = {b64encode(key.blob).decode("ascii") for _, key in source_keys}
+    kept = [each for each in registered if get_string(each, "publicKey").split()[1] in data]
     return kept, [each for each in registered if each not in kept]
 
 
-def passkeys_of(keys: Sequence[JsonObject]) -> list[JsonObject]:
+def list_passkeys(keys: Sequence[JsonObject]) -> list[JsonObject]:
     """Those of a Reviewer's keys that a browser created."""
-    return [key for key in keys if _site(text(key, "publicKey"))]
+    return [key for key in keys if _get_passkey_site(get_string(key, "publicKey"))]
 
 
-def _site(public_key: str) -> str:
+def _get_passkey_site(public_key: str) -> str:
     try:
         return parse_public_key(public_key).site
-    except KeyRefused:
+    except InvalidKeyError:
         return ""
 
 
-def fingerprint(registered: JsonObject) -> str:
-    """That of an entry of spec.keys; "" for a key that we no longer accept."""
+def compute_key_fingerprint(key_entry: JsonObject) -> str:
+    """Return the fingerprint of an entry of spec.keys, or "" if Countersign no longer accepts that
+    key.
+    """
     try:
-        return parse_public_key(text(registered, "publicKey")).fingerprint
-    except KeyRefused:
+        return parse_public_key(get_string(key_entry, "publicKey")).fingerprint
+    except InvalidKeyError:
         return ""
 
 
-def entries(
-    found: Sequence[FoundKey], registered: Sequence[JsonObject], expiry: Expiry
+def build_new_key_entries(
+    source_keys: Sequence[FoundKey], registered: Sequence[JsonObject], expiry: KeyExpiry
 ) -> list[dict[str, str]]:
-    """What a Reviewer's spec.keys lacks of these. Each is named by its comment, or by its type."""
-    known = {text(each, "publicKey").split()[1] for each in registered}
-    names = {text(each, "name") for each in registered}
+    """Return spec.keys entries for the keys that are not registered yet. Each is named after its
+    comment, or else its type.
+    """
+    known = {get_string(each, "publicKey").split()[1] for each in registered}
+    names = {get_string(each, "name") for each in registered}
     made = []
-    for comment, key in found:
+    for comment, key in source_keys:
         encoded = b64encode(key.blob).decode("ascii")
         if encoded not in known:
             until = expiry.passkeys if key.site else expiry.keys
-            name = _free_name(
+            name = _choose_unused_name(
                 re.sub(r"[^A-Za-z0-9._]+", "-", comment or key.type).strip("-._")[:50] or "key",
                 names,
             )
@@ -167,27 +177,27 @@ def entries(
     return made
 
 
-def _free_name(name: str, taken: Collection[str]) -> str:
+def _choose_unused_name(name: str, taken: Collection[str]) -> str:
     number = 1
     while (tried := name if number == 1 else f"{name}-{number}") in taken:
         number += 1
     return tried
 
 
-def _read(file: str) -> bytes:
-    """Raises CountersignError."""
+def _read_key_file(file: str) -> bytes:
+    """Raises CountersignError if the download fails."""
     try:
-        with open(os.path.expanduser(file), "rb") as stream:  # noqa: PTH111, PTH123  # pathlib fails for ~NOBODY
-            return stream.read(MOST_BYTES + 1)
+        with open(os.path.expanduser(file), "rb") as stream:  # noqa: PTH111, PTH123  # pathlib raises an error for ~USER if that user does not exist
+            return stream.read(MAX_KEY_FILE_BYTES + 1)
     except OSError as error:
         raise CountersignError(
             f"{file} cannot be read: {error.strerror}. Check the path and its permissions."
         ) from None
 
 
-def _fetched(url: str) -> bytes:
-    """Raises CountersignError."""
-    # Without a handler for plain HTTP and files, no redirect can lead there.
+def _download_keys(url: str) -> bytes:
+    """Raises CountersignError if the download fails."""
+    # The opener has no handler for http:// or file://, so no redirect can lead there.
     opener = OpenerDirector()
     opener.add_handler(
         ProxyHandler({scheme: proxy for scheme, proxy in getproxies().items() if scheme == "https"})
@@ -200,14 +210,15 @@ def _fetched(url: str) -> bytes:
         HTTPErrorProcessor,
     ):
         opener.add_handler(handler())
-    ends = monotonic() + _SECONDS
+    ends = monotonic() + _FETCH_TIMEOUT
     page = b""
     try:
-        with opener.open(url, timeout=_SECONDS) as answer:
-            while (part := answer.read1(MOST_BYTES)) and len(page) <= MOST_BYTES:
+        with opener.open(url, timeout=_FETCH_TIMEOUT) as answer:
+            while (part := answer.read1(MAX_KEY_FILE_BYTES)) and len(page) <= MAX_KEY_FILE_BYTES:
                 page += part
                 if monotonic() > ends:
-                    raise TimeoutError("it takes too long")  # told like every other failure
+                    # caught below, and reported like any other failure
+                    raise TimeoutError("it takes too long")
     except HTTPError as error:
         raise CountersignError(
             f"{url} returned {error.code} {error.reason}. Check the URL and the username in it."

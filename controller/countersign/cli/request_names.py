@@ -1,45 +1,47 @@
-"""Finds change requests by parts of their names, and processes several."""
+"""Finds change requests by a part of their name, and runs a command's action on each of them."""
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from shlex import quote
 from typing import Final, TypeVar
 
 from countersign.api.names import GROUP
-from countersign.cli.kubectl import Cluster, list_all
-from countersign.cli.program_name import program
-from countersign.cli.terminal import NoTerminalError, complain
-from countersign.kube.document import JsonObject, items, name_of
+from countersign.cli.kubectl import KubectlClient, list_objects
+from countersign.cli.program_name import get_program_name
+from countersign.cli.terminal import NoTerminalError, print_error
+from countersign.kube.document import JsonObject, get_list, get_name
 from countersign.kube.errors import CountersignError
 from countersign.presentation.change_requests import select_latest_rounds
 from countersign.presentation.request_view import RequestView, identify_act, read_request
 
 CHANGE_REQUESTS: Final = f"changerequests.{GROUP}"
 REVIEWERS: Final = f"reviewers.{GROUP}"
-STILL_COUNT: Final = (
+GET_OPEN_REQUESTS: Final = (
     "get",
     CHANGE_REQUESTS,
     "--field-selector=status.outcome!=Executed,status.outcome!=Expired,status.outcome!=Rejected",
 )
-"""The kubectl arguments for change requests that people can still sign or use."""
+"""The kubectl arguments that list the change requests which can still be approved or used."""
 
 
 _Acted = TypeVar("_Acted")
 
 
 class NoKeyError(CountersignError):
-    """No key on this machine counts for this person, for any request."""
+    """This machine has none of the reviewer's registered keys, so no request can be signed."""
 
 
-def find(cluster: Cluster, names: Sequence[str]) -> Iterator[JsonObject | CountersignError]:
-    """The change request for each name.
+def find_change_requests(
+    cluster: KubectlClient, names: Sequence[str]
+) -> Iterator[JsonObject | CountersignError]:
+    """Yields the change request, or an error, for each name.
 
-    A part of a name is enough if it fits only one. Open requests have priority, in their latest
-    round.
+    A part of a name is enough if it matches only one request. Open requests take precedence, in
+    their latest round.
 
     Raises KubectlError.
     """
-    open_ones = items(cluster.read(*STILL_COUNT), "items")
-    by_name = {name_of(each): each for each in open_ones}
+    open_ones = get_list(cluster.run_json(*GET_OPEN_REQUESTS), "items")
+    by_name = {get_name(each): each for each in open_ones}
     latest = {
         each.act: by_name[each.name] for each in select_latest_rounds(map(read_request, open_ones))
     }
@@ -48,59 +50,63 @@ def find(cluster: Cluster, names: Sequence[str]) -> Iterator[JsonObject | Counte
     for name in names:
         matching = list(
             {
-                name_of(each): each
-                for each in [latest[identify_act(each)] for each in _matching(name, open_ones)]
+                get_name(each): each
+                for each in [
+                    latest[identify_act(each)] for each in _match_requests_by_name(name, open_ones)
+                ]
             }.values()
         )
         if not matching:
-            every = every or list_all(cluster, CHANGE_REQUESTS)
-            matching = list(_matching(name, every))
+            every = every or list_objects(cluster, CHANGE_REQUESTS)
+            matching = list(_match_requests_by_name(name, every))
         if not matching:
             yield CountersignError(
-                f"No change request has {name!a} in its name. It may have been cleaned up, or be in another cluster. Check your context, and list the pending requests with: {program()} list"
+                f"No change request has {name!a} in its name. It may have been cleaned up, or be in another cluster. Check your context, and list the pending requests with: {get_program_name()} list"
             )
         elif len(matching) > 1:
             yield CountersignError(
                 "\n  ".join(
                     [
                         f"{name!a} matches several change requests. Run the command again with one of these names:",
-                        *map(name_of, matching),
+                        *map(get_name, matching),
                     ]
                 )
             )
-        elif name_of(matching[0]) not in found:
-            found.add(name_of(matching[0]))
+        elif get_name(matching[0]) not in found:
+            found.add(get_name(matching[0]))
             yield matching[0]
 
 
-def each_by_itself(found: Iterable[_Acted | CountersignError], act: Callable[[_Acted], int]) -> int:
-    """Process each request, also after an error. Returns the worst exit status.
+def process_each_request(
+    requests: Iterable[_Acted | CountersignError], action: Callable[[_Acted], int]
+) -> int:
+    """Runs the action on each request, and continues after errors. Returns the highest exit status.
 
-    Raises NoTerminalError and NoKeyError, since all other requests would fail too.
+    Raises NoTerminalError and NoKeyError, because all other requests would fail too.
     """
     worst = 0
-    for each in found:
+    for each in requests:
         try:
             if isinstance(each, CountersignError):
                 raise each
-            worst = max(worst, act(each))
+            worst = max(worst, action(each))
         except (NoTerminalError, NoKeyError):
             raise
         except CountersignError as error:
-            complain(error)
+            print_error(error)
             worst = 1
     return worst
 
 
-def _matching(part: str, requests: Sequence[JsonObject]) -> Sequence[JsonObject]:
-    part = part.rpartition("/")[2]  # as `kubectl get -o name` writes it
+def _match_requests_by_name(part: str, requests: Sequence[JsonObject]) -> Sequence[JsonObject]:
+    part = part.rpartition("/")[2]  # Strip the prefix that `kubectl get -o name` prints
     ways: Sequence[Callable[[str], bool]] = (
         part.__eq__,
         lambda name: name.endswith(f"-{part}"),
         lambda name: part in name,
     )
     return next(
-        filter(None, ([each for each in requests if fits(name_of(each))] for fits in ways)), []
+        filter(None, ([each for each in requests if fits(get_name(each))] for fits in ways)), []
     )
 
 
@@ -113,4 +119,4 @@ def format_command(
     """
     names = [request.name for request in requests]
     shown = names if len(names) == 1 else [name.rpartition("-")[2] for name in names]
-    return " ".join([program(), verb, *shown, *map(quote, flags)])
+    return " ".join([get_program_name(), verb, *shown, *map(quote, flags)])

@@ -1,35 +1,35 @@
-"""Names of objects for people and agents: Kubernetes takes only small Latin letters, digits, `-`
-and `.` there.
+"""Derives object names for reviewers and agents. Kubernetes allows only lower-case ASCII letters,
+digits, `-` and `.` in names.
 """
 
 import re
 from typing import Final
 
-from countersign.api.usernames import folded
+from countersign.api.usernames import casefold_username
 from countersign.kube.errors import CountersignError
 
 _LABEL: Final = "[a-z0-9]([-a-z0-9]*[a-z0-9])?"
-# RFC 1123, as the API server checks it.
+# A DNS subdomain (RFC 1123), as the API server validates it.
 _SUBDOMAIN: Final = re.compile(rf"{_LABEL}([.]{_LABEL})*", re.ASCII)
-_LONGEST: Final = 253
-_READABLE: Final = 40  # characters of a name that cannot stay whole
-_REALM: Final = re.compile(r"[:/\\#|]+")
+_MAX_NAME_LENGTH: Final = 253
+_READABLE_PREFIX_LENGTH: Final = 40  # how many characters remain of a name that has to be rewritten
+_REALM_SEPARATOR: Final = re.compile(r"[:/\\#|]+")
 """The end of a prefix that all usernames of one login have, such as oidc:alice or CORP\\alice."""
 
 
-def agent_name(name: str) -> str:
-    """What somebody calls an agent, as the name of its objects."""
-    return _resource_name(folded(name), name, "bot")
+def derive_agent_name(name: str) -> str:
+    """Convert the name that a user gave an agent into a valid name for its Kubernetes objects."""
+    return _to_valid_resource_name(casefold_username(name), name, "bot")
 
 
-def reviewer_name(username: str) -> str:
-    """bob@example.com is called bob."""
-    person = folded(username).partition("@")[0]
-    return _resource_name(_REALM.sub("-", person), username, "person")
+def derive_reviewer_name(username: str) -> str:
+    """Derive a Reviewer's name from a username: bob@example.com becomes bob."""
+    person = casefold_username(username).partition("@")[0]
+    return _to_valid_resource_name(_REALM_SEPARATOR.sub("-", person), username, "person")
 
 
-def namespace_name(name: str) -> str:
-    """The name, unchanged. Raises CountersignError if no namespace can have it."""
+def validate_namespace_name(name: str) -> str:
+    """Return the name unchanged. Raises CountersignError if it is not a valid namespace name."""
     if not re.fullmatch(_LABEL, name, re.ASCII):
         raise CountersignError(
             f"{name!a} is not a valid namespace name: use lowercase letters and digits, with '-' only between them."
@@ -37,20 +37,21 @@ def namespace_name(name: str) -> str:
     return name
 
 
-def _resource_name(wanted: str, whole: str, kind: str) -> str:
-    """`wanted` if Kubernetes accepts it.
+def _to_valid_resource_name(preferred: str, original: str, fallback_prefix: str) -> str:
+    """Return `preferred` if it is a valid Kubernetes name.
 
-    Otherwise its accepted characters and a digest of the whole, so that two names never become one.
+    Otherwise return its valid characters and a digest of `original`, so that two different names
+    never collide.
 
     Raises CountersignError for an empty name.
     """
-    if not whole.strip():
+    if not original.strip():
         raise CountersignError(
             "The name is empty. Specify a name; in a script, check that the variable is set."
         )
-    if _SUBDOMAIN.fullmatch(wanted) and len(wanted) <= _LONGEST:
-        return wanted
-    from hashlib import sha256  # noqa: PLC0415  # it takes long to load, and few names need it
+    if _SUBDOMAIN.fullmatch(preferred) and len(preferred) <= _MAX_NAME_LENGTH:
+        return preferred
+    from hashlib import sha256  # noqa: PLC0415  # imported lazily: it is slow to import, and few names need it
 
-    readable = re.sub("[^a-z0-9]+", "-", wanted)[:_READABLE].strip("-")
-    return f"{readable or kind}-{sha256(folded(whole).encode()).hexdigest()[:8]}"
+    readable = re.sub("[^a-z0-9]+", "-", preferred)[:_READABLE_PREFIX_LENGTH].strip("-")
+    return f"{readable or fallback_prefix}-{sha256(casefold_username(original).encode()).hexdigest()[:8]}"

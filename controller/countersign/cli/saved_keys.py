@@ -1,14 +1,14 @@
-"""Public keys as people save them: with PowerShell's encodings, or with PuTTY, which writes RFC
-4716.
+"""Normalizes public key files as people save them: in PowerShell's encodings, or in the RFC 4716
+format that PuTTY writes.
 """
 
 import re
 from typing import Final
 
-from countersign.signatures.ssh_wire import Reader, WireFault, decode_base64
+from countersign.signatures.ssh_wire import SshWireReader, WireFault, decode_base64
 
-MOST_BYTES: Final = 64 * 1024
-"""No file or page of public keys is longer."""
+MAX_KEY_FILE_BYTES: Final = 64 * 1024
+"""The size limit for a file or download of public keys."""
 
 _RFC_4716: Final = re.compile(
     r"^---- BEGIN SSH2 PUBLIC KEY ----\n((?:(?!----).*\n)*)---- END SSH2 PUBLIC KEY ----$",
@@ -16,33 +16,40 @@ _RFC_4716: Final = re.compile(
 )
 
 
-def key_lines(saved: bytes) -> list[str]:
-    """Each key as a line `TYPE BASE64 [comment]`, and all other lines except comments."""
-    encoding = "utf-16" if saved.startswith((b"\xff\xfe", b"\xfe\xff")) else "utf-8-sig"
-    written = "\n".join(map(str.strip, _plain(saved.decode(encoding, "replace")).splitlines()))
+def extract_key_lines(data: bytes) -> list[str]:
+    """Return each key as a line `TYPE BASE64 [comment]`, together with all other lines that are not
+    comments.
+    """
+    encoding = "utf-16" if data.startswith((b"\xff\xfe", b"\xfe\xff")) else "utf-8-sig"
+    written = "\n".join(
+        map(str.strip, _strip_invisible_characters(data.decode(encoding, "replace")).splitlines())
+    )
     return [
         line
-        for line in _RFC_4716.sub(_as_line, written).splitlines()
+        for line in _RFC_4716.sub(_convert_rfc4716_block, written).splitlines()
         if line and not line.startswith("#")
     ]
 
 
-def _plain(pasted: str) -> str:
-    """Chats, wikis and mail programs insert no-break spaces and invisible characters.
+def _strip_invisible_characters(pasted: str) -> str:
+    """Remove the invisible characters and no-break spaces that chats, wikis and mail programs
+    insert.
 
-    Joiners stay, since Persian and Indic names need them.
+    Zero-width joiners stay, since Persian and Indic names need them.
     """
     visible = re.sub("[\u00ad\u200b\u200e\u200f\u202a-\u202e\u2060\u2066-\u2069\ufeff]", "", pasted)
     return re.sub("[\u00a0\u2000-\u200a\u202f\u205f\u3000]", " ", visible)
 
 
-def _as_line(found: re.Match[str]) -> str:
-    """The block itself if it holds no key. The caller then reports it."""
-    body = found[1].replace("\\\n", "")  # a header may go on in the next line
+def _convert_rfc4716_block(block: re.Match[str]) -> str:
+    """Convert an RFC 4716 block to one OpenSSH line. A block without a valid key is returned
+    unchanged, so that the caller reports it.
+    """
+    body = block[1].replace("\\\n", "")  # a header may continue on the next line
     comment = re.search(r'^comment: *"?(.*?)"?$', body, re.IGNORECASE | re.MULTILINE)
     data = "".join(line for line in body.splitlines() if ":" not in line)
     try:
-        kind = Reader(decode_base64(data)).text()
+        kind = SshWireReader(decode_base64(data)).read_name()
     except WireFault:
-        return found[0]
+        return block[0]
     return f"{kind} {data} {comment[1] if comment else ''}".strip()

@@ -1,4 +1,6 @@
-"""A person's SSH keys, and ssh-keygen, which signs with them. Private keys are never read here."""
+"""Finds the user's SSH keys, and signs with them through ssh-keygen. This module never reads a
+private key.
+"""
 
 import os
 import shutil
@@ -9,40 +11,42 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from countersign.api.names import MANUAL
-from countersign.cli.saved_keys import MOST_BYTES, key_lines
+from countersign.cli.saved_keys import MAX_KEY_FILE_BYTES, extract_key_lines
 from countersign.kube.errors import CountersignError
-from countersign.presentation.printable import printable
+from countersign.presentation.printable import sanitize_for_display
 
-_KEYS_THEMSELVES: Final = ("key::", "ssh-", "sk-", "ecdsa-")
-"""Git's setting may hold a key instead of the name of a file.
+_LITERAL_KEY_PREFIXES: Final = ("key::", "ssh-", "sk-", "ecdsa-")
+"""Git's user.signingkey may hold a literal public key instead of a file name.
 
-Then ssh-agent has the private half.
+In that case, ssh-agent has the private key.
 """
 
 _HOSTS: Final = ("github.com", "localhost")
-"""ssh's configuration depends on the host.
+"""The hosts whose ssh configuration is read, since it can differ by host.
 
-People set up their agent for all hosts, or for the forge that has their key.
+People configure their ssh-agent either for all hosts, or for the Git service that has their key.
 """
 
-_USUAL_AGENT: Final = "SSH_AUTH_SOCK"
-"""In ssh's configuration, this word stands for the agent in the variable of the same name."""
+_DEFAULT_SSH_AGENT: Final = "SSH_AUTH_SOCK"
+"""In ssh's IdentityAgent setting, this value means the ssh-agent in the environment variable of the
+same name.
+"""
 
-_SECONDS: Final = 5.0
+_COMMAND_TIMEOUT: Final = 5.0
 
 
-class OwnKey(NamedTuple):  # dataclasses would take 20 ms to load
+class LocalSshKey(NamedTuple):  # importing dataclasses would take 20 ms
     line: str
     """The public key, as in a .pub file."""
     file: Path | None = None
-    """The private key on this disk."""
+    """The private key file, if it is on this machine."""
     agent: str = ""
-    """The address of an ssh-agent that has it."""
+    """The socket address of an ssh-agent that holds the private key."""
 
     @property
     def data(self) -> str:
-        """The key itself, without its type and comment."""
-        return data_of(self.line)
+        """The key's base64 data, without its type and comment."""
+        return extract_key_data(self.line)
 
     @property
     def is_hardware(self) -> bool:
@@ -53,61 +57,65 @@ class OwnKey(NamedTuple):  # dataclasses would take 20 ms to load
         return bool(self.file or self.agent)
 
 
-class OwnKeys(NamedTuple):
+class LocalSshKeys(NamedTuple):
     """`unread` says which files could not be read, and why."""
 
-    keys: Sequence[OwnKey]
+    keys: Sequence[LocalSshKey]
     unread: Sequence[str] = ()
 
 
-def data_of(line: str) -> str:
-    """The second word of a public key's line, which tells it from all others."""
+def extract_key_data(line: str) -> str:
+    """Return the base64 field of a public key line, which uniquely identifies the key."""
     return next(iter(line.split()[1:]), "")
 
 
-def own_keys() -> OwnKeys:
-    """The person's keys: those that ssh or git would use, those in ~/.ssh, and those that only an
-    ssh-agent has.
+def find_local_keys() -> LocalSshKeys:
+    """Return the user's SSH keys: those that ssh or git would use, those in ~/.ssh, and those that
+    only an ssh-agent has.
     """
-    settings = _ssh_settings()
-    keys: dict[str, OwnKey] = {}
+    settings = _read_ssh_config()
+    keys: dict[str, LocalSshKey] = {}
     unread = []
-    for file in dict.fromkeys(_private_halves(settings)):
+    for file in dict.fromkeys(_find_private_key_paths(settings)):
         try:
-            key = _key_in(file)
+            key = _load_key_pair(file)
         except CountersignError as error:
             unread.append(str(error))
         else:
             keys.setdefault(key.data, key)
-    return OwnKeys(list(_with_agents(keys, settings).values()), unread)
+    return LocalSshKeys(list(_add_ssh_agent_keys(keys, settings).values()), unread)
 
 
-def own_key(file: Path) -> OwnKey:
-    """The key in a file with its private or public half. Raises CountersignError."""
-    key = _key_in(_private_half(str(file)))
-    return _with_agents({key.data: key}, _ssh_settings())[key.data]
+def load_local_key(file: Path) -> LocalSshKey:
+    """Load the SSH key whose private or public key file this is. Raises CountersignError."""
+    key = _load_key_pair(_derive_private_key_path(str(file)))
+    return _add_ssh_agent_keys({key.data: key}, _read_ssh_config())[key.data]
 
 
-def _with_agents(
-    keys: Mapping[str, OwnKey], settings: Sequence[tuple[str, str]]
-) -> dict[str, OwnKey]:
-    """The given keys and the keys of every ssh-agent, by their data."""
+def _add_ssh_agent_keys(
+    keys: Mapping[str, LocalSshKey], settings: Sequence[tuple[str, str]]
+) -> dict[str, LocalSshKey]:
+    """Return the given keys and the keys of every ssh-agent, indexed by their base64 data."""
     found = dict(keys)
     agents = [
-        _USUAL_AGENT,
+        _DEFAULT_SSH_AGENT,
         *(value for name, value in settings if name == "identityagent" and value != "none"),
     ]
     for agent in dict.fromkeys(agents):
-        for line in _answer("ssh-add", "-L", environment=_reaching(agent)).splitlines():
-            key = found.get(data_of(line), OwnKey(line))
+        for line in _capture_output_or_empty(
+            "ssh-add", "-L", environment=_build_ssh_agent_environment(agent)
+        ).splitlines():
+            key = found.get(extract_key_data(line), LocalSshKey(line))
             found[key.data] = key if key.agent else key._replace(agent=agent)
     return found
 
 
-def _ssh_settings() -> list[tuple[str, str]]:
-    """The settings that ssh reads from its configuration. This command connects to no host."""
+def _read_ssh_config() -> list[tuple[str, str]]:
+    """Return ssh's effective configuration, from `ssh -G`, which connects to no host."""
     answers = [
-        _answer("ssh", "-G", "-o", "CanonicalizeHostname=no", *_configuration(), host)
+        _capture_output_or_empty(
+            "ssh", "-G", "-o", "CanonicalizeHostname=no", *_build_ssh_config_flags(), host
+        )
         for host in _HOSTS
     ]
     return [
@@ -117,13 +125,13 @@ def _ssh_settings() -> list[tuple[str, str]]:
     ]
 
 
-def _configuration() -> Sequence[str]:
-    """The ssh programs use the account's home folder.
+def _build_ssh_config_flags() -> Sequence[str]:
+    """Return the flags that make ssh read its configuration from HOME.
 
-    If HOME is another one, these flags tell them.
+    They are needed if HOME differs from the account's home directory, which ssh uses by default.
     """
     try:
-        import pwd  # noqa: PLC0415  # Windows has none, and no such difference
+        import pwd  # noqa: PLC0415  # Windows has no pwd module, and no such difference between home directories
 
         if Path(pwd.getpwuid(os.getuid()).pw_dir) == Path.home():
             return ()
@@ -133,74 +141,80 @@ def _configuration() -> Sequence[str]:
     return ("-F", str(file) if _is_file(file) else "none")
 
 
-def _private_halves(settings: Sequence[tuple[str, str]]) -> Iterator[Path]:
-    """The private half's file of each pair, if either half exists."""
-    yield from map(_private_half, map(str, sorted((Path.home() / ".ssh").glob("*.pub"))))
-    signs_commits = _answer("git", "config", "user.signingkey").strip()
+def _find_private_key_paths(settings: Sequence[tuple[str, str]]) -> Iterator[Path]:
+    """Yield the private key path of each key pair for which the private or the public file exists."""
+    yield from map(_derive_private_key_path, map(str, sorted((Path.home() / ".ssh").glob("*.pub"))))
+    signs_commits = _capture_output_or_empty("git", "config", "user.signingkey").strip()
     named = [value for name, value in settings if name == "identityfile"]
     for file in (signs_commits, *named):
-        if file and not file.startswith(_KEYS_THEMSELVES):
-            half = _private_half(file)
-            if _is_file(half) or _is_file(_public_half(half)):
+        if file and not file.startswith(_LITERAL_KEY_PREFIXES):
+            half = _derive_private_key_path(file)
+            if _is_file(half) or _is_file(_derive_public_key_path(half)):
                 yield half
 
 
-def _private_half(file: str) -> Path:
-    return Path(os.path.expanduser(file).removesuffix(".pub"))  # noqa: PTH111  # pathlib fails for ~NOBODY
+def _derive_private_key_path(file: str) -> Path:
+    return Path(os.path.expanduser(file).removesuffix(".pub"))  # noqa: PTH111  # pathlib raises an error for ~USER if that user does not exist
 
 
-def _public_half(file: Path) -> Path:
+def _derive_public_key_path(file: Path) -> Path:
     return Path(f"{file}.pub")
 
 
-def _key_in(file: Path) -> OwnKey:
-    """`file`: the private half, which need not be there. Raises CountersignError."""
-    public = _public_half(file)
-    private = file if _is_file(file) else None
+def _load_key_pair(private_path: Path) -> LocalSshKey:
+    """Load the key pair at `private_path`. The private key file itself need not exist. Raises
+    CountersignError.
+    """
+    public = _derive_public_key_path(private_path)
+    private = private_path if _is_file(private_path) else None
     if not (private or os.path.lexists(public)):
         raise CountersignError(
-            f"There is no key file {file}. Specify an SSH key file, such as ~/.ssh/id_ed25519."
+            f"There is no key file {private_path}. Specify an SSH key file, such as ~/.ssh/id_ed25519."
         )
     lines, fault = [], "it is empty"
     try:
-        lines = key_lines(_content(public))
+        lines = extract_key_lines(_read_public_key_file(public))
     except OSError as error:
         fault = error.strerror or str(error)
-    # Most private keys tell the public half without their passphrase, and `-P` keeps ssh-keygen
-    # from asking.
+    # Most private key files reveal the public key without the passphrase, and `-P` stops ssh-keygen
+    # from prompting for it.
     if private and not lines:
-        lines = key_lines(_answer("ssh-keygen", "-e", "-P", "", "-f", str(private)).encode())
+        lines = extract_key_lines(
+            _capture_output_or_empty("ssh-keygen", "-e", "-P", "", "-f", str(private)).encode()
+        )
     if not lines:
-        remedy = f" To create it, run: ssh-keygen -y -f {file} > {public}" if private else ""
+        remedy = (
+            f" To create it, run: ssh-keygen -y -f {private_path} > {public}" if private else ""
+        )
         raise CountersignError(f"{public} cannot be read: {fault}.{remedy}")
-    return OwnKey(lines[0], private)
+    return LocalSshKey(lines[0], private)
 
 
-def _content(file: Path) -> bytes:
-    """Raises OSError, also for a pipe, which might never end."""
+def _read_public_key_file(file: Path) -> bytes:
+    """Raises OSError, also for a pipe, since reading one might block forever."""
     if file.exists() and not file.is_file():
         raise OSError(0, "it is not a regular file")
     with file.open("rb") as stream:
-        content = stream.read(MOST_BYTES + 1)
-    if len(content) > MOST_BYTES:
-        raise OSError(0, f"it is longer than {MOST_BYTES // 1024} KiB")
+        content = stream.read(MAX_KEY_FILE_BYTES + 1)
+    if len(content) > MAX_KEY_FILE_BYTES:
+        raise OSError(0, f"it is longer than {MAX_KEY_FILE_BYTES // 1024} KiB")
     return content
 
 
 def _is_file(path: Path) -> bool:
-    return os.path.isfile(path)  # noqa: PTH113  # pathlib fails if it may not look
+    return os.path.isfile(path)  # noqa: PTH113  # pathlib raises an error if permission is denied
 
 
-def sign(statement: str, namespace: str, key: OwnKey) -> str:
-    """An armored SSHSIG. ssh-keygen itself asks for a passphrase or a PIN, and says what went
-    wrong. Raises CountersignError.
+def sign_statement(statement: str, namespace: str, key: LocalSshKey) -> str:
+    """Sign the statement, and return an armored SSHSIG. ssh-keygen itself prompts for a passphrase
+    or PIN, and reports its errors. Raises CountersignError.
 
-    ssh-keygen signs a file here. With the statement as its input, it could not ask for a passphrase
-    if DISPLAY is set.
+    The statement is passed as a file. If it came from stdin, ssh-keygen could not prompt for a
+    passphrase while DISPLAY is set.
     """
-    from tempfile import TemporaryDirectory  # noqa: PLC0415  # it takes long to load, and people first read what they sign
+    from tempfile import TemporaryDirectory  # noqa: PLC0415  # imported lazily: it is slow to import, and reviewers read the request before they sign
 
-    from countersign.cli.child_process import ending_in_order  # noqa: PLC0415  # as above
+    from countersign.cli.child_process import use_exit_handlers  # noqa: PLC0415  # the program is run by its full path, with arguments and no shell
 
     program = shutil.which("ssh-keygen")
     if program is None:
@@ -210,13 +224,13 @@ def sign(statement: str, namespace: str, key: OwnKey) -> str:
             "The private key is neither on this machine nor in an ssh-agent. Load it with ssh-add, or choose another key with --key FILE."
         )
     try:
-        with ending_in_order(), TemporaryDirectory(prefix="countersign-") as folder:
-            signature = _signed_in(Path(folder), program, statement, namespace, key)
+        with use_exit_handlers(), TemporaryDirectory(prefix="countersign-") as folder:
+            signature = _run_ssh_keygen_sign(Path(folder), program, statement, namespace, key)
     except OSError as error:
         raise CountersignError(
             f"Cannot create a temporary file for the text to sign: {error}. Free some space, or set TMPDIR to another folder."
         ) from None
-    if not signature and _lacks_signing(program):
+    if not signature and _is_too_old_to_sign(program):
         raise CountersignError(
             f"{program} is too old to sign, so nothing was sent. Install OpenSSH 8.2 or newer (`ssh -V` shows yours), "
             f"or approve in the web UI: {MANUAL}page.md"
@@ -228,60 +242,69 @@ def sign(statement: str, namespace: str, key: OwnKey) -> str:
     return signature
 
 
-def _lacks_signing(program: str) -> bool:
-    """Whether it rejects -Y, as before OpenSSH 8.1. Hardware keys need 8.2."""
+def _is_too_old_to_sign(ssh_keygen: str) -> bool:
+    """Whether ssh-keygen rejects -Y, as it did before OpenSSH 8.1. Hardware keys need 8.2."""
     done = subprocess.run(  # noqa: S603  # ssh-keygen by its full path, with arguments and no shell
-        [program, "-Y", "sign"], stdin=subprocess.DEVNULL, capture_output=True, check=False
+        [ssh_keygen, "-Y", "sign"], stdin=subprocess.DEVNULL, capture_output=True, check=False
     )
     return b"option -- Y" in done.stderr.replace(b"'", b"")
 
 
-def _signed_in(folder: Path, program: str, statement: str, namespace: str, key: OwnKey) -> str:
-    """The signature, or "" if ssh-keygen makes none. Raises OSError."""
+def _run_ssh_keygen_sign(
+    folder: Path, ssh_keygen: str, statement: str, namespace: str, key: LocalSshKey
+) -> str:
+    """Return the signature, or "" if ssh-keygen did not produce one. Raises OSError."""
     text, public = folder / "statement", folder / "key.pub"
     text.write_bytes(statement.encode("ascii"))
     public.write_text(key.line, encoding="utf-8", errors="replace")
     ways = []
     if key.agent:
         ways.append((public, key.agent))
-    # While an agent has the key, ssh-keygen looks at no file, even if that agent refuses.
+    # Disable the ssh-agent for this attempt: while one holds the key, ssh-keygen ignores the file,
+    # even if the ssh-agent refuses to sign.
     if key.file:
         ways.append((key.file, f"{folder}/none"))
     for half, agent in ways:
         if key.agent and half == key.file:
-            sys.stderr.write(printable(f"Your ssh-agent did not sign, so {half} is used.\n"))
-        command = [program, "-q", "-Y", "sign", "-n", namespace, "-f", str(half), str(text)]
-        with subprocess.Popen(command, env=_reaching(agent)) as keygen:  # noqa: S603  # ssh-keygen by its full path, with arguments and no shell
+            sys.stderr.write(
+                sanitize_for_display(f"Your ssh-agent did not sign, so {half} is used.\n")
+            )
+        command = [ssh_keygen, "-q", "-Y", "sign", "-n", namespace, "-f", str(half), str(text)]
+        with subprocess.Popen(command, env=_build_ssh_agent_environment(agent)) as keygen:  # noqa: S603  # ssh-keygen by its full path, with arguments and no shell
             try:
                 status = keygen.wait()
-            except SystemExit:  # a signal ends us
-                keygen.terminate()  # so that the terminal shows again what is typed
+            except SystemExit:  # a signal is terminating this process
+                keygen.terminate()  # so that ssh-keygen turns the terminal's echo back on
                 raise
         if status == 0:
             return (folder / "statement.sig").read_text(encoding="ascii")
     return ""
 
 
-def _reaching(agent: str) -> Mapping[str, str]:
-    """The environment in which the ssh programs use this agent.
+def _build_ssh_agent_environment(agent_address: str) -> Mapping[str, str]:
+    """Return the environment in which the ssh programs use this ssh-agent.
 
-    Its address may be in a variable, as ssh_config(5) says.
+    The address may name an environment variable, as described in ssh_config(5).
     """
-    if agent == _USUAL_AGENT:
+    if agent_address == _DEFAULT_SSH_AGENT:
         return os.environ
     return {
         **os.environ,
-        "SSH_AUTH_SOCK": os.environ.get(agent[1:], "") if agent.startswith("$") else agent,
+        "SSH_AUTH_SOCK": os.environ.get(agent_address[1:], "")
+        if agent_address.startswith("$")
+        else agent_address,
     }
 
 
-def _answer(program: str, *arguments: str, environment: Mapping[str, str] = os.environ) -> str:
-    """What a program prints, or nothing if it fails, hangs or does not exist."""
+def _capture_output_or_empty(
+    program: str, *arguments: str, environment: Mapping[str, str] = os.environ
+) -> str:
+    """Return a program's stdout, or "" if it fails, times out or does not exist."""
     path = shutil.which(program)
     if path is None:
         return ""
     try:
-        done = subprocess.run(  # noqa: S603  # as above
+        done = subprocess.run(  # noqa: S603  # the program is run by its full path, with arguments and no shell
             [path, *arguments],
             stdin=subprocess.DEVNULL,
             capture_output=True,
@@ -289,7 +312,7 @@ def _answer(program: str, *arguments: str, environment: Mapping[str, str] = os.e
             encoding="utf-8",
             errors="replace",
             check=False,
-            timeout=_SECONDS,
+            timeout=_COMMAND_TIMEOUT,
         )
     except subprocess.TimeoutExpired:
         return ""

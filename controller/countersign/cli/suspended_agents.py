@@ -1,5 +1,5 @@
-"""Finds the agents that `suspend` and `resume` name, and says for other commands who is
-suspended.
+"""Looks up the agents named in `suspend` and `resume`, and reports suspended agents for other
+commands.
 """
 
 import argparse
@@ -8,44 +8,44 @@ from difflib import get_close_matches
 from typing import Final
 
 from countersign.api.names import API_ROOT, GROUP, MANUAL
-from countersign.api.suspension import describe, is_suspended, is_suspension_enforced
+from countersign.api.suspension import describe_suspension, is_suspended, is_suspension_enforced
 from countersign.api.types import Suspension
 from countersign.api.views import read_agent
-from countersign.cli.commands.doctor_setup import NAMED, Finding, State
-from countersign.cli.kubectl import NOT_INSTALLED, Cluster, KubectlError
-from countersign.cli.program_name import program
-from countersign.kube.document import JsonObject, items, mapping, name_of
+from countersign.cli.commands.doctor_setup import MAX_NAMES_LISTED, Finding, FindingState
+from countersign.cli.kubectl import NOT_INSTALLED, KubectlClient, KubectlError
+from countersign.cli.program_name import get_program_name
+from countersign.kube.document import JsonObject, get_list, get_mapping, get_name
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import parse_time
-from countersign.kube.words import listed
+from countersign.kube.words import format_truncated_list
 
 IDENTITIES: Final = f"agentidentities.{GROUP}"
 
 
-def add_agent_arguments(parser: argparse.ArgumentParser, every: str) -> None:
+def add_agent_arguments(parser: argparse.ArgumentParser, all_help: str) -> None:
     parser.add_argument("agents", nargs="*", metavar="AGENT", help="the name of an AgentIdentity")
-    parser.add_argument("--all", action="store_true", help=every)
+    parser.add_argument("--all", action="store_true", help=all_help)
 
 
-def agent_names(parser: argparse.ArgumentParser, options: argparse.Namespace) -> list[str]:
-    """Empty for --all."""
+def parse_agent_names(parser: argparse.ArgumentParser, options: argparse.Namespace) -> list[str]:
+    """The agent names on the command line; empty for --all."""
     if bool(options.agents) == options.all:
         parser.error("specify at least one agent or --all, but not both")
     return list(dict.fromkeys(name.rpartition("/")[2] for name in options.agents))
 
 
-def list_identities(cluster: Cluster) -> dict[str, JsonObject]:
-    """By name. Raises KubectlError."""
+def list_identities(cluster: KubectlClient) -> dict[str, JsonObject]:
+    """All AgentIdentities, by name. Raises KubectlError."""
     try:
-        found = items(cluster.raw("get", f"{API_ROOT}/agentidentities"), "items")
+        found = get_list(cluster.send_raw_request("get", f"{API_ROOT}/agentidentities"), "items")
     except KubectlError as error:
-        if error.not_found:
+        if error.is_not_found:
             raise KubectlError(NOT_INSTALLED, error.answer) from None
         raise
-    return {name_of(each): each for each in found}
+    return {get_name(each): each for each in found}
 
 
-def unknown_agent(name: str, known: Sequence[str]) -> CountersignError:
+def build_unknown_agent_error(name: str, known: Sequence[str]) -> CountersignError:
     meant = "".join(f" Did you mean {each}?" for each in get_close_matches(name, known, 1))
     return CountersignError(
         f"There is no agent {name!a}.{meant} List them with: kubectl get {IDENTITIES}\n"
@@ -53,53 +53,58 @@ def unknown_agent(name: str, known: Sequence[str]) -> CountersignError:
     )
 
 
-def suspension_of(identity: JsonObject) -> Suspension:
-    """Of an identity that has one in its status."""
+def parse_suspension(identity: JsonObject) -> Suspension:
+    """The identity must have a suspension in its status."""
     number, by, since, reason = read_agent(identity).suspension
     return Suspension(number, by, parse_time(since), reason)
 
 
-def _is_in_force(identity: JsonObject) -> bool:
-    """By the operator's latest dry run."""
+def _is_suspension_in_force(identity: JsonObject) -> bool:
+    """Whether the operator's latest dry run has proven the identity's suspension."""
     return is_suspended(identity) and is_suspension_enforced(
-        mapping(identity, "status"), suspension_of(identity)
+        get_mapping(identity, "status"), parse_suspension(identity)
     )
 
 
 def check_suspensions(identities: Sequence[JsonObject]) -> Iterator[Finding]:
-    """For `doctor`. Agents that one command has suspended share a finding."""
+    """The `doctor` findings for suspended agents. Agents that were suspended by the same command
+    share a finding.
+    """
     groups: dict[tuple[Suspension, bool], list[str]] = {}
     for each in filter(is_suspended, identities):
-        groups.setdefault((suspension_of(each), _is_in_force(each)), []).append(name_of(each))
+        groups.setdefault((parse_suspension(each), _is_suspension_in_force(each)), []).append(
+            get_name(each)
+        )
     for (suspension, in_force), names in groups.items():
-        said = f"agent {listed(names, NAMED)}: Suspended {describe(suspension)}."
+        said = f"agent {format_truncated_list(names, MAX_NAMES_LISTED)}: Suspended {describe_suspension(suspension)}."
         if in_force:
-            remedy = f"to allow it to write again, run: {program()} resume {names[0]}"
-            yield Finding(State.CHECK, said, remedy)
+            remedy = f"to allow it to write again, run: {get_program_name()} resume {names[0]}"
+            yield Finding(FindingState.CHECK, said, remedy)
         else:
-            remedy = f"to see why, and which role bindings to delete, run: {program()} suspend {names[0]}"
-            yield Finding(State.FAILED, f"{said} NOT IN FORCE: it may still write.", remedy)
+            remedy = f"to see why, and which role bindings to delete, run: {get_program_name()} suspend {names[0]}"
+            yield Finding(FindingState.FAILED, f"{said} NOT IN FORCE: it may still write.", remedy)
 
 
-def active_agent_hints(cluster: Cluster, by: str) -> list[str]:
-    """For `undo --by`: a warning for each agent that could repeat what is reverted.
+def build_active_agent_warnings(cluster: KubectlClient, by: str) -> list[str]:
+    """For `undo --by`: a warning for each agent that is not suspended, and so could repeat the
+    reverted changes.
 
-    `by`: an agent's name or username. Raises KubectlError.
+    `by` is an agent's name or username. Raises KubectlError.
     """
     try:
         identities = list_identities(cluster)
     except KubectlError as error:
-        if error.forbidden:
+        if error.is_forbidden:
             return []
         raise
     return [
-        f"The agent {name} is still active, and may repeat its changes. To stop it: {program()} suspend {name}"
+        f"The agent {name} is still active, and may repeat its changes. To stop it: {get_program_name()} suspend {name}"
         for name, each in identities.items()
-        if by.casefold() in (name, *_usernames(each)) and not is_suspended(each)
+        if by.casefold() in (name, *_list_subject_usernames(each)) and not is_suspended(each)
     ]
 
 
-def _usernames(identity: JsonObject) -> Iterator[str]:
+def _list_subject_usernames(identity: JsonObject) -> Iterator[str]:
     for kind, namespace, name in read_agent(identity).subjects:
         if namespace:
             yield f"system:serviceaccount:{namespace}:{name}"

@@ -1,6 +1,6 @@
-"""Shows text to a person, and asks questions.
+"""Prints text to the user's terminal, and prompts for input.
 
-Text from strangers, such as an agent's reason, cannot colour, hide or overwrite other text.
+Untrusted text, such as an agent's reason, cannot colour, hide or overwrite other text.
 """
 
 import io
@@ -13,62 +13,66 @@ from collections.abc import Iterable, Sequence
 from typing import NamedTuple, TextIO
 
 from countersign.kube.errors import CountersignError
-from countersign.presentation.printable import printable
+from countersign.presentation.printable import sanitize_for_display
 
 
 class NoTerminalError(CountersignError):
     """The program must ask a question, but there is no terminal."""
 
 
-class Styled(NamedTuple):  # dataclasses would take 20 ms to load
-    """Text in a style: its SGR code (ECMA-48, 8.3.117)."""
+class StyledText(NamedTuple):  # importing dataclasses would take 20 ms
+    """Text with a terminal style, given as an SGR code (ECMA-48, 8.3.117)."""
 
     text: str
     code: int
 
 
-Part = str | Styled
+Part = str | StyledText
 
 
-def bold(text: str) -> Styled:
-    return Styled(text, 1)
+def style_bold(text: str) -> StyledText:
+    return StyledText(text, 1)
 
 
-def dim(text: str) -> Styled:
-    return Styled(text, 2)
+def style_dim(text: str) -> StyledText:
+    return StyledText(text, 2)
 
 
-def red(text: str) -> Styled:
-    return Styled(text, 31)
+def style_red(text: str) -> StyledText:
+    return StyledText(text, 31)
 
 
-def green(text: str) -> Styled:
-    return Styled(text, 32)
+def style_green(text: str) -> StyledText:
+    return StyledText(text, 32)
 
 
-def yellow(text: str) -> Styled:
-    return Styled(text, 33)
+def style_yellow(text: str) -> StyledText:
+    return StyledText(text, 33)
 
 
-def write_document(text: str) -> None:
-    """Output for programs: always UTF-8, as kubectl writes it."""
+def write_utf8_output(text: str) -> None:
+    """Write machine-readable output to stdout, always as UTF-8, like kubectl."""
     sys.stdout.flush()
     sys.stdout.buffer.write(text.encode())
     sys.stdout.buffer.flush()
 
 
-def complain(error: CountersignError) -> None:
-    """Print an error to stderr. It may contain text from a stranger's webhook or policy."""
-    sys.stdout.flush()  # or it would overtake what was printed before
-    # kubectl's errors may begin with it.
-    sys.stderr.write(f"error: {printable(str(error).removeprefix('error: '))}\n")
+def print_error(error: CountersignError) -> None:
+    """Print an error to stderr. It is sanitized, since it may contain text from a third-party
+    webhook or policy.
+    """
+    sys.stdout.flush()  # otherwise the error would appear before earlier output
+    # Remove the prefix first, since kubectl's errors may already begin with "error: ".
+    sys.stderr.write(f"error: {sanitize_for_display(str(error).removeprefix('error: '))}\n")
 
 
 class Terminal:
-    """Colour only on a terminal, and not where NO_COLOR is set (https://no-color.org)."""
+    """Prints to the user and prompts for input. It uses colour only on a terminal, and only if
+    NO_COLOR is not set (https://no-color.org).
+    """
 
     def __init__(self, out: TextIO | None = None, typed: TextIO | None = None) -> None:
-        self._out = _lenient(sys.stdout if out is None else out)
+        self._out = _replace_encoding_errors(sys.stdout if out is None else out)
         self._typed = sys.stdin if typed is None else typed
         self._colour = (
             self._out.isatty()
@@ -92,39 +96,43 @@ class Terminal:
             return False
         return True
 
-    def say(self, *parts: Part) -> None:
-        """One line, or several, at once: the program may wait after them."""
-        self._out.write("".join(map(self._shown, parts)) + "\n")
+    def print_line(self, *parts: Part) -> None:
+        """Print the parts and a newline, and flush immediately, since the program may block
+        afterwards.
+        """
+        self._out.write("".join(map(self._render_part, parts)) + "\n")
         self._out.flush()
 
-    def table(self, titles: Sequence[str], rows: Sequence[Sequence[Part]]) -> None:
-        """Print a table in kubectl's form. Text from strangers never starts a new line."""
-        lines = [[_in_one_line(cell) for cell in line] for line in (titles, *rows)]
-        widths = [max(len(_text(line[column])) for line in lines) for column in range(len(titles))]
+    def print_table(self, titles: Sequence[str], rows: Sequence[Sequence[Part]]) -> None:
+        """Print a table in kubectl's format. Untrusted text in a cell cannot start a new line."""
+        lines = [[_collapse_to_one_line(cell) for cell in line] for line in (titles, *rows)]
+        widths = [
+            max(len(_get_plain_text(line[column])) for line in lines)
+            for column in range(len(titles))
+        ]
         for line in lines:
             cells = [
-                self._shown(cell) + " " * (width - len(_text(cell)))
+                self._render_part(cell) + " " * (width - len(_get_plain_text(cell)))
                 for cell, width in zip(line, widths, strict=True)
             ]
             self._out.write("   ".join(cells).rstrip() + "\n")
 
-    def facts(self, rows: Iterable[tuple[str, Sequence[Part]]]) -> None:
-        """Print rows with a title and lines.
+    def print_facts(self, rows: Iterable[tuple[str, Sequence[Part]]]) -> None:
+        """Print rows that each have a title and lines.
 
-        Long lines are wrapped inside their column, so that text from strangers cannot look like one
-        of our rows.
+        Long lines are wrapped inside their column, so that untrusted text cannot imitate a row.
         """
         given = [(title, lines) for title, lines in rows if lines]
         indent = max((len(title) for title, _ in given), default=0) + 3
         for title, lines in given:
             for part in lines:
-                for line in self._wrapped(_text(part), indent):
-                    shown = Styled(line, part.code) if isinstance(part, Styled) else line
-                    self.say(dim(title.ljust(indent)), shown)
-                    title = ""  # noqa: PLW2901  # it stands beside the first line alone
+                for line in self._wrap_to_width(_get_plain_text(part), indent):
+                    shown = StyledText(line, part.code) if isinstance(part, StyledText) else line
+                    self.print_line(style_dim(title.ljust(indent)), shown)
+                    title = ""  # noqa: PLW2901  # show the title only next to the first line
 
-    def _wrapped(self, text: str, indent: int) -> list[str]:
-        text = printable(" ".join(text.split()))
+    def _wrap_to_width(self, text: str, indent: int) -> list[str]:
+        text = sanitize_for_display(" ".join(text.split()))
         if not self._out.isatty():
             return [text]
         columns = (
@@ -134,12 +142,12 @@ class Terminal:
             text, max(self.width - indent, 20) // columns, break_on_hyphens=False
         ) or [text]
 
-    def clear(self) -> None:
+    def clear_screen(self) -> None:
         if self._out.isatty():
             self._out.write("\x1b[H\x1b[2J")
 
-    def ask(self, question: str) -> str:
-        """What a person types, without white space around it.
+    def prompt(self, question: str) -> str:
+        """Ask the question, and return the user's answer without surrounding white space.
 
         Raises NoTerminalError if nobody can answer.
         """
@@ -147,9 +155,9 @@ class Terminal:
             raise NoTerminalError(
                 "This command asks a person for confirmation, so it needs an interactive terminal. Run it in one."
             )
-        self._out.write(self._shown(question))
+        self._out.write(self._render_part(question))
         self._out.flush()
-        line = _lenient(self._typed).readline()
+        line = _replace_encoding_errors(self._typed).readline()
         if not line:
             self._out.write("\n")
             raise NoTerminalError(
@@ -157,27 +165,29 @@ class Terminal:
             )
         return line.strip()
 
-    def _shown(self, part: Part) -> str:
-        text = printable(_text(part))
+    def _render_part(self, part: Part) -> str:
+        text = sanitize_for_display(_get_plain_text(part))
         return (
-            f"\x1b[{part.code}m{text}\x1b[0m" if self._colour and isinstance(part, Styled) else text
+            f"\x1b[{part.code}m{text}\x1b[0m"
+            if self._colour and isinstance(part, StyledText)
+            else text
         )
 
 
-def _lenient(stream: TextIO) -> TextIO:
-    """Replace characters that the code page lacks by question marks.
+def _replace_encoding_errors(stream: TextIO) -> TextIO:
+    """Make the stream replace characters that its encoding lacks with question marks.
 
-    Otherwise Python would end the program, for example on Windows with a pipe.
+    Otherwise Python would raise an error, for example when writing to a pipe on Windows.
     """
     if isinstance(stream, io.TextIOWrapper) and stream.errors != "replace":
         stream.reconfigure(errors="replace")
     return stream
 
 
-def _text(part: Part) -> str:
-    return part.text if isinstance(part, Styled) else part
+def _get_plain_text(part: Part) -> str:
+    return part.text if isinstance(part, StyledText) else part
 
 
-def _in_one_line(part: Part) -> Part:
-    line = " ".join(_text(part).split())
-    return Styled(line, part.code) if isinstance(part, Styled) else line
+def _collapse_to_one_line(part: Part) -> Part:
+    line = " ".join(_get_plain_text(part).split())
+    return StyledText(line, part.code) if isinstance(part, StyledText) else line

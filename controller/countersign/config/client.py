@@ -1,4 +1,4 @@
-"""The version and the API client, for all processes."""
+"""The package version and the Kubernetes API client factory, which all processes share."""
 
 from importlib.metadata import version
 
@@ -9,7 +9,7 @@ from countersign.kube.clock import SystemClock
 VERSION = version("kubectl-countersign")
 
 
-def build_api(settings: Settings, process: str) -> KubernetesApi:
+def build_api_client(settings: Settings, process: str) -> KubernetesApi:
     return KubernetesApi(
         server=settings.api_server,
         ca_file=settings.api_ca_file,

@@ -1,6 +1,6 @@
-"""Reads the environment variables of a process into one frozen `Settings`.
+"""Parses the environment variables of a process into one frozen `Settings`.
 
-It reports all faults together.
+All invalid values are reported together.
 """
 
 import logging
@@ -22,31 +22,31 @@ from pydantic_settings import (
 )
 
 from countersign.api.types import Profile
-from countersign.decision.passkeys import Page
+from countersign.decision.passkeys import WebUiConfig
 from countersign.kube.durations import parse_duration
 from countersign.kube.errors import CountersignError
 
-_ACCOUNT: Final = Path("/var/run/secrets/kubernetes.io/serviceaccount")
-_LEVELS: Final = ("debug", "info", "warning", "error")
-_BY_OTHERS: Final = (
+_SERVICE_ACCOUNT_DIR: Final = Path("/var/run/secrets/kubernetes.io/serviceaccount")
+_LOG_LEVELS: Final = ("debug", "info", "warning", "error")
+_EXTERNAL_CERTIFICATE_HINT: Final = (
     "With COUNTERSIGN_OWN_CERTIFICATE=false, others fill the Secret countersign-webhook-tls."
 )
-_WITHOUT_EFFECT: Final = {
-    "CERTIFICATE_CA": _BY_OTHERS,
-    "CERTIFICATE_SECRET": _BY_OTHERS,
-    "CERTIFICATE_SOURCE": _BY_OTHERS,
+_OBSOLETE_VARIABLES: Final = {
+    "CERTIFICATE_CA": _EXTERNAL_CERTIFICATE_HINT,
+    "CERTIFICATE_SECRET": _EXTERNAL_CERTIFICATE_HINT,
+    "CERTIFICATE_SOURCE": _EXTERNAL_CERTIFICATE_HINT,
     "NOTE_EVERY": "Change requests show where the decision log stood.",
 }
-"""Variables of earlier versions, and what does their work today."""
+"""Environment variables of earlier versions, each with a hint about what replaces it."""
 
 _log: Final = logging.getLogger(__name__)
 
 
 class SettingsError(CountersignError):
-    """One line for each fault in the environment."""
+    """Environment variables are missing or invalid. The message has one line for each problem."""
 
 
-def _in_cluster(environment: Mapping[str, str]) -> str | None:
+def _get_in_cluster_api_url(environment: Mapping[str, str]) -> str | None:
     host, port = (
         environment.get("KUBERNETES_SERVICE_HOST"),
         environment.get("KUBERNETES_SERVICE_PORT", "443"),
@@ -56,28 +56,30 @@ def _in_cluster(environment: Mapping[str, str]) -> str | None:
     return f"https://[{host}]:{port}" if ":" in host else f"https://{host}:{port}"
 
 
-def _https(text: str) -> str:
+def _parse_https_url(text: str) -> str:
     parts = urlsplit(text)
     if parts.scheme != "https" or not parts.hostname or parts.username:
         raise ValueError("give an https:// URL without user information")
     return text.rstrip("/")
 
 
-def _listen(text: str) -> tuple[str, int]:
+def _parse_listen_address(text: str) -> tuple[str, int]:
     host, _, port = text.rpartition(":")
     if not host or not port.isdigit() or not 0 < int(port) < 65536:  # noqa: PLR2004  # the range of TCP ports
         raise ValueError("give HOST:PORT, such as 0.0.0.0:8443, or *:8443")
     return host.strip("[]"), int(port)
 
 
-def _dns_label(text: str) -> str:
+def _parse_namespace_name(text: str) -> str:
     if not re.fullmatch(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?", text):
         raise ValueError("give the name of a namespace")
     return text
 
 
-def _host(text: str) -> str:
-    """Not `localhost`: any local program could serve a page there, and ask for signatures."""
+def _parse_web_ui_host(text: str) -> str:
+    """Validate the web UI's host name. `localhost` is invalid, because any local program could
+    serve a site there and request passkey signatures.
+    """
     if text and not re.fullmatch(
         r"(?=.{4,253}$)[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*\.[a-z][-a-z0-9]*[a-z0-9]",
         text,
@@ -88,13 +90,13 @@ def _host(text: str) -> str:
     return text
 
 
-def _cluster_name(text: str) -> str:
+def _parse_cluster_name(text: str) -> str:
     if text and not re.fullmatch(r"[A-Za-z0-9][-A-Za-z0-9._]{0,62}", text):
         raise ValueError("give letters, digits, '-', '.' and '_', 63 at the most")
     return text
 
 
-def _owners(text: str) -> tuple[str, ...]:
+def _parse_namespace_owner_kinds(text: str) -> tuple[str, ...]:
     owners = tuple(part.strip() for part in text.split(",") if part.strip())
     if not all(re.fullmatch(r"[a-z0-9][-a-z0-9.]*/[A-Z][A-Za-z0-9]*", owner) for owner in owners):
         raise ValueError(
@@ -103,32 +105,32 @@ def _owners(text: str) -> tuple[str, ...]:
     return owners
 
 
-def _profile(text: str) -> Profile:
+def _parse_profile(text: str) -> Profile:
     if text not in tuple(Profile):
         raise ValueError(f"give {' or '.join(Profile)}")
     return Profile(text)
 
 
-def _switch(text: str) -> bool:
+def _parse_bool(text: str) -> bool:
     if text not in {"true", "false"}:
         raise ValueError("give true or false")
     return text == "true"
 
 
-def _folder(text: str) -> str:
+def _parse_absolute_path(text: str) -> str:
     if not re.fullmatch(r"(/[-A-Za-z0-9._]+)+", text):
         raise ValueError("give the absolute path of a folder, such as /etc/kubernetes/countersign")
     return text
 
 
-def _positive(text: str) -> timedelta:
+def _parse_positive_duration(text: str) -> timedelta:
     duration = parse_duration(text)
     if not duration:
         raise ValueError("give a duration longer than nothing")
     return duration
 
 
-def _authorities(text: str) -> str:
+def _parse_ca_certificates(text: str) -> str:
     if text:
         try:
             ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER).load_verify_locations(cadata=text)
@@ -137,32 +139,32 @@ def _authorities(text: str) -> str:
     return text
 
 
-def _names(text: str) -> tuple[str, ...]:
+def _parse_comma_separated(text: str) -> tuple[str, ...]:
     return tuple(part.strip() for part in text.split(",") if part.strip())
 
 
-def _count(text: str) -> int:
+def _parse_positive_int(text: str) -> int:
     if not re.fullmatch(r"[0-9]{1,5}", text) or int(text) == 0:
         raise ValueError("give a number from 1 to 99999")
     return int(text)
 
 
-def _level(text: str) -> str:
-    if text.lower() not in _LEVELS:
-        raise ValueError(f"give one of {', '.join(_LEVELS)}")
+def _parse_log_level(text: str) -> str:
+    if text.lower() not in _LOG_LEVELS:
+        raise ValueError(f"give one of {', '.join(_LOG_LEVELS)}")
     return text.lower()
 
 
 _Duration = Annotated[timedelta, PlainValidator(parse_duration)]
-_PositiveDuration = Annotated[timedelta, PlainValidator(_positive)]
-_Count = Annotated[int, PlainValidator(_count)]
-_Switch = Annotated[bool, PlainValidator(_switch)]
-_Address = Annotated[tuple[str, int], PlainValidator(_listen)]
-_HttpsUrl = Annotated[str, PlainValidator(_https)]
+_PositiveDuration = Annotated[timedelta, PlainValidator(_parse_positive_duration)]
+_Count = Annotated[int, PlainValidator(_parse_positive_int)]
+_Switch = Annotated[bool, PlainValidator(_parse_bool)]
+_Address = Annotated[tuple[str, int], PlainValidator(_parse_listen_address)]
+_HttpsUrl = Annotated[str, PlainValidator(_parse_https_url)]
 
 
 class Settings(BaseSettings):
-    """Each field is read from the environment variable COUNTERSIGN_<FIELD>. Create it with `read`."""
+    """Each field is read from the environment variable COUNTERSIGN_<FIELD>. Create it with `load_settings`."""
 
     model_config = SettingsConfigDict(
         alias_generator=lambda field: f"COUNTERSIGN_{field.upper()}",
@@ -176,11 +178,11 @@ class Settings(BaseSettings):
     """The host `*` stands for all addresses of the pod's IP family."""
     pod_ip: str = ""
     api_server: _HttpsUrl
-    api_ca_file: Path = _ACCOUNT / "ca.crt"
-    token_file: Path = _ACCOUNT / "token"
-    namespace: Annotated[str, PlainValidator(_dns_label)] = "countersign"
+    api_ca_file: Path = _SERVICE_ACCOUNT_DIR / "ca.crt"
+    token_file: Path = _SERVICE_ACCOUNT_DIR / "token"
+    namespace: Annotated[str, PlainValidator(_parse_namespace_name)] = "countersign"
     """The namespace that Countersign is installed in."""
-    cluster_name: Annotated[str, PlainValidator(_cluster_name)] = ""
+    cluster_name: Annotated[str, PlainValidator(_parse_cluster_name)] = ""
     """If empty, the cluster is named after the UID of its namespace kube-system."""
     webhook_url: _HttpsUrl = ""
     """If empty, the API server calls the webhook's Service."""
@@ -192,11 +194,11 @@ class Settings(BaseSettings):
     """How long an ended change request stays before the operator deletes it."""
     max_open_requests: _Count = 100
     """The limit of pending change requests for each requester."""
-    client_authorities: Annotated[str, PlainValidator(_authorities)] = Field(
+    client_authorities: Annotated[str, PlainValidator(_parse_ca_certificates)] = Field(
         default="", validation_alias="COUNTERSIGN_CLIENT_CA"
     )
     """The CAs that sign the API server's client certificate, in PEM. Requires `client_names`."""
-    client_names: Annotated[tuple[str, ...], PlainValidator(_names)] = Field(
+    client_names: Annotated[tuple[str, ...], PlainValidator(_parse_comma_separated)] = Field(
         default="", validate_default=True
     )
     """The common names that the API server's client certificate may have."""
@@ -207,14 +209,16 @@ class Settings(BaseSettings):
     stale_after: _PositiveDuration = timedelta(seconds=60)
     """How long a watch may be silent before its cache counts as stale."""
     drain: _Duration = timedelta(seconds=10)
-    """How long a server still answers after SIGTERM."""
-    namespace_owners: Annotated[tuple[str, ...], PlainValidator(_owners)] = ()
+    """How long a server keeps answering requests after SIGTERM."""
+    namespace_owners: Annotated[tuple[str, ...], PlainValidator(_parse_namespace_owner_kinds)] = ()
     """The kinds that may own namespaces, as `group/Kind`."""
-    profile: Annotated[Profile, PlainValidator(_profile)] = Profile.STANDARD
+    profile: Annotated[Profile, PlainValidator(_parse_profile)] = Profile.STANDARD
     authorizer: _Switch = False
     """Whether the webhook answers the API server's SubjectAccessReviews."""
-    authorizer_folder: Annotated[str, PlainValidator(_folder)] = "/etc/kubernetes/countersign"
-    """Where the API server finds the authorizer's files, on its own host."""
+    authorizer_folder: Annotated[str, PlainValidator(_parse_absolute_path)] = (
+        "/etc/kubernetes/countersign"
+    )
+    """The directory on the API server's host that contains the authorization webhook's files."""
     policy_jail: _Switch = False
     split_webhooks: _Switch = False
     lockdown_after_tampering: _Switch = False
@@ -226,8 +230,8 @@ class Settings(BaseSettings):
     notifications: Path = Path("/etc/countersign/notifications")
     """The folder with the recipients' notification URLs, one file for each recipient."""
     replica: str = "local"
-    log_level: Annotated[str, PlainValidator(_level)] = "info"
-    page_host: Annotated[str, PlainValidator(_host)] = ""
+    log_level: Annotated[str, PlainValidator(_parse_log_level)] = "info"
+    page_host: Annotated[str, PlainValidator(_parse_web_ui_host)] = ""
     """The host name of the web UI; empty if the web UI is off."""
     page_local: _Address = ("127.0.0.1", 8081)
     """Where the web UI listens for `kubectl port-forward`: the pod's loopback address."""
@@ -243,7 +247,7 @@ class Settings(BaseSettings):
         dotenv_settings: PydanticBaseSettingsSource,  # noqa: ARG003  # as above
         file_secret_settings: PydanticBaseSettingsSource,  # noqa: ARG003  # as above
     ) -> tuple[PydanticBaseSettingsSource, ...]:
-        """The environment is an argument of `read`, so no other source may add to it."""
+        """The environment is an argument of `load_settings`, so no other source may add to it."""
         return (init_settings,)
 
     @field_validator("client_names")
@@ -267,11 +271,13 @@ class Settings(BaseSettings):
         return self.listen[1]
 
     @property
-    def page(self) -> Page | None:
-        """The page on which people sign with passkeys."""
+    def page(self) -> WebUiConfig | None:
+        """The configuration of the web UI, in which reviewers approve with passkeys. None if it is
+        disabled.
+        """
         if not self.page_host:
             return None
-        return Page(
+        return WebUiConfig(
             self.page_host,
             f"system:serviceaccount:{self.namespace}:countersign-page",
             self.page_keys_last,
@@ -283,16 +289,16 @@ class Settings(BaseSettings):
         return urlsplit(self.webhook_url).hostname or f"countersign-webhook.{self.namespace}.svc"
 
 
-def read(environment: Mapping[str, str], *, listen: str) -> Settings:
-    """Read `COUNTERSIGN_*`; `listen` is the default HOST:PORT. Raises SettingsError that names
-    every fault.
+def load_settings(environment: Mapping[str, str], *, default_listen: str) -> Settings:
+    """Parse the `COUNTERSIGN_*` variables. `default_listen` is the default HOST:PORT. Raises a
+    SettingsError that lists every problem.
     """
-    for name, instead in _WITHOUT_EFFECT.items():
+    for name, instead in _OBSOLETE_VARIABLES.items():
         if environment.get(f"COUNTERSIGN_{name}"):
             _log.warning("COUNTERSIGN_%s has no effect. %s", name, instead)
     defaults = {
-        "COUNTERSIGN_LISTEN": listen,
-        "COUNTERSIGN_API_SERVER": _in_cluster(environment),
+        "COUNTERSIGN_LISTEN": default_listen,
+        "COUNTERSIGN_API_SERVER": _get_in_cluster_api_url(environment),
         "COUNTERSIGN_REPLICA": environment.get("HOSTNAME") or None,
     }
     source = EnvSettingsSource(Settings)
@@ -316,21 +322,22 @@ def _describe_error(error: ErrorDetails) -> str:
             return error["msg"]
 
 
-def api_of(environment: Mapping[str, str]) -> tuple[str, Path, Path] | None:
-    """The API server, its CA and the token, where they are configured or it is a pod's environment.
+def read_api_connection(environment: Mapping[str, str]) -> tuple[str, Path, Path] | None:
+    """Return the API server's URL, CA file and token file, or None if no server is configured and
+    this is not a pod.
 
     Raises SettingsError.
     """
-    server = environment.get("COUNTERSIGN_API_SERVER") or _in_cluster(environment)
+    server = environment.get("COUNTERSIGN_API_SERVER") or _get_in_cluster_api_url(environment)
     if server is None:
         return None
     try:
-        server = _https(server)
+        server = _parse_https_url(server)
     except ValueError as error:
         raise SettingsError(f"COUNTERSIGN_API_SERVER={server!r}: {error}.") from error
-    ca_file = environment.get("COUNTERSIGN_API_CA_FILE") or str(_ACCOUNT / "ca.crt")
+    ca_file = environment.get("COUNTERSIGN_API_CA_FILE") or str(_SERVICE_ACCOUNT_DIR / "ca.crt")
     return (
         server,
         Path(ca_file),
-        Path(environment.get("COUNTERSIGN_TOKEN_FILE") or str(_ACCOUNT / "token")),
+        Path(environment.get("COUNTERSIGN_TOKEN_FILE") or str(_SERVICE_ACCOUNT_DIR / "token")),
     )

@@ -1,58 +1,62 @@
-"""What kind of guarded change a request is, if any (docs/rules.md, What is guarded)."""
+"""Classifies an admission request by the kind of protected change that it makes, if any
+(docs/rules.md, What is guarded).
+"""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final, TypeAlias
 
-from countersign.api.digests import digest_deleted, digest_written
+from countersign.api.digests import compute_deletion_digest, compute_write_digest
 from countersign.api.names import GROUP
 from countersign.api.protected_kinds import (
     AUTOSCALERS,
+    CONFIG_KINDS,
     KINDS,
     NAMESPACES,
-    SCALED,
+    SCALABLE_KINDS,
     SERVICES,
-    SETTINGS,
     STATEFUL_SETS,
 )
 from countersign.api.types import Change, GroupResource, Target
 from countersign.decision.request import Operation, Request
-from countersign.kube.document import JsonObject, items, mapping, strings, text
-from countersign.signatures.statement import change_lines
+from countersign.kube.document import JsonObject, get_list, get_mapping, get_string, get_string_map
+from countersign.signatures.statement import format_change_lines
 
 APPROVALS: Final = GroupResource(GROUP, "approvals")
 PODS: Final = GroupResource("", "pods")
 
 
 @dataclass(frozen=True, slots=True)
-class NotGuarded:
+class UnprotectedRequest:
     """No rule covers this request."""
 
 
 @dataclass(frozen=True, slots=True)
-class Misunderstood:
-    """A request that Countersign cannot interpret. It is refused; `why` says what is missing."""
+class UnrecognizedRequest:
+    """A request that Countersign cannot interpret. It is denied; `why` says what is missing."""
 
     why: str
 
 
 @dataclass(frozen=True, slots=True)
 class Deletion:
-    """`labels`: those of the old object.
+    """A request that deletes an object, or is treated like its deletion. `labels` are those of the
+    old object.
 
-    `held_in`: the namespace whose environments hold the deletion. For a volume, this is the
-    namespace of its claim.
+    The environments of `protecting_namespace` apply to it. For a PersistentVolume, this is the
+    namespace of its PVC.
     """
 
     target: Target
     change: Change
     labels: Mapping[str, str]
     annotations: Mapping[str, str]
-    held_in: str
+    protecting_namespace: str
     stop: Change | None = None
     """Set if the request only scales to zero.
 
-    The same environments hold it, but people sign for less (decision/scale_to_zero.py).
+    The same environments apply, but the approval does not cover a deletion
+    (decision/scale_to_zero.py).
     """
 
     @property
@@ -61,7 +65,7 @@ class Deletion:
 
 
 @dataclass(frozen=True, slots=True)
-class Relabelling:
+class NamespaceRelabel:
     """An update of a namespace that changes its labels."""
 
     target: Target
@@ -71,10 +75,10 @@ class Relabelling:
 
 
 @dataclass(frozen=True, slots=True)
-class Setting:
-    """A write to an identity, a reviewer or an environment.
+class ConfigResourceWrite:
+    """A write to an AgentIdentity, a Reviewer or a ProtectedEnvironment.
 
-    `generated`: the API server made up its name (generateName).
+    `generated` means that the API server generated its name (generateName).
     """
 
     target: Target
@@ -88,44 +92,43 @@ class Setting:
 
 
 @dataclass(frozen=True, slots=True)
-class Shrinking:
-    """A change after which a StatefulSet may lose claims: fewer replicas, an autoscaler, or a `new`
-    set that adopts existing claims.
+class StatefulSetShrink:
+    """A change after which a StatefulSet may lose PVCs: fewer replicas, an autoscaler, or a `new`
+    StatefulSet that adopts existing PVCs.
 
-    `owned`: set if the update also gives an autoscaler a new owner. The update then needs the same
-    signatures as deleting the autoscaler.
-    `stops`: whether no replica is left.
+    `owned` is set if the update also gives an autoscaler a new owner. The update then requires the
+    same approval as deleting the autoscaler. `scales_to_zero` means that no replica is left.
     """
 
     target: Target
     stateful_set: Target
     new: JsonObject | None = None
     owned: Deletion | None = None
-    stops: bool = False
+    scales_to_zero: bool = False
 
 
 @dataclass(frozen=True, slots=True)
-class Stopping:
-    """A request for the subresource `scale` that removes the last replica.
+class ScaleToZero:
+    """A request to the `scale` subresource that removes the last replica.
 
-    It does not contain the object, which `deletion_of` needs.
+    It does not contain the workload object, which `parse_deletion` needs.
     """
 
     target: Target
 
 
 @dataclass(frozen=True, slots=True)
-class Entering:
+class PodExec:
     """`kubectl exec` or `attach`."""
 
     pod: Target
 
 
 @dataclass(frozen=True, slots=True)
-class Access:
-    """What a rule of the table lets people sign for, such as the use of a ServiceAccount.
+class AccessRequest:
+    """An action that an agent rule allows with approval, such as using a ServiceAccount.
 
-    The target's resource ends in the deed, such as `/exec` (agent_rules/acts.py).
+    The target's resource ends with the action, such as `/exec` (agent_rules/acts.py).
     """
 
     target: Target
@@ -133,26 +136,26 @@ class Access:
 
 
 @dataclass(frozen=True, slots=True)
-class Countersigning:
+class ApprovalCreation:
     """The creation of an Approval."""
 
 
 Classified: TypeAlias = (
-    NotGuarded
-    | Misunderstood
+    UnprotectedRequest
+    | UnrecognizedRequest
     | Deletion
-    | Relabelling
-    | Setting
-    | Shrinking
-    | Stopping
-    | Entering
-    | Countersigning
+    | NamespaceRelabel
+    | ConfigResourceWrite
+    | StatefulSetShrink
+    | ScaleToZero
+    | PodExec
+    | ApprovalCreation
 )
-GuardedChange: TypeAlias = Deletion | Relabelling | Setting | Access
+ProtectedChange: TypeAlias = Deletion | NamespaceRelabel | ConfigResourceWrite | AccessRequest
 
 
-def classify(request: Request) -> Classified:
-    """The class of a request; `Misunderstood` if no case fits.
+def classify_request(request: Request) -> Classified:
+    """The class of a request; `UnrecognizedRequest` if no case fits.
 
     All kinds of objects have the same class for deletions: decision/coverage.py counts the losses.
 
@@ -161,96 +164,113 @@ def classify(request: Request) -> Classified:
     deletion.
     """
     if request.kind == PODS and request.subresource in ("attach", "exec"):
-        return Entering(_target(request))
-    if _may_shrink(request):
-        return _shrinking(request)
-    if request.kind in SCALED and request.subresource == "scale":
-        return Stopping(_target(request))
-    # An update of the status can change the metadata of Kubernetes' own kinds too.
+        return PodExec(_build_target(request))
+    if _can_shrink_stateful_set(request):
+        return _classify_stateful_set_shrink(request)
+    if request.kind in SCALABLE_KINDS and request.subresource == "scale":
+        return ScaleToZero(_build_target(request))
+    # For built-in kinds, an update of the status subresource can also change the metadata.
     gives_an_owner = (
-        request.subresource == "status" and request.group != GROUP and _is_newly_owned(request)
+        request.subresource == "status"
+        and request.group != GROUP
+        and _adds_owner_reference(request)
     )
     if (
         request.subresource
         and (request.kind, request.subresource) != (NAMESPACES, "finalize")
         and not gives_an_owner
     ):
-        return Misunderstood(
+        return UnrecognizedRequest(
             f"Countersign has no rule for {request.kind}/{request.subresource}, so it should not have received this request. Ask your platform team to check its webhook configuration."
         )
     match request.operation:
         case Operation.DELETE if request.group != GROUP:
-            return deletion_of(request)
+            return parse_deletion(request)
         case Operation.UPDATE if (
-            request.kind == NAMESPACES and not request.subresource and not _is_newly_owned(request)
+            request.kind == NAMESPACES
+            and not request.subresource
+            and not _adds_owner_reference(request)
         ):
-            return _relabelling(request)
+            return _classify_namespace_update(request)
         case Operation.UPDATE if request.group != GROUP:
-            return deletion_of(request)
-        case Operation.CREATE | Operation.UPDATE | Operation.DELETE if request.kind in SETTINGS:
-            return _setting(request)
+            return parse_deletion(request)
+        case Operation.CREATE | Operation.UPDATE | Operation.DELETE if request.kind in CONFIG_KINDS:
+            return _classify_config_write(request)
         case Operation.CREATE if request.kind == APPROVALS:
-            return Countersigning()
+            return ApprovalCreation()
         case Operation.CREATE | Operation.UPDATE | Operation.DELETE | Operation.CONNECT:
-            return Misunderstood(
+            return UnrecognizedRequest(
                 f"Countersign has no rule for {request.operation} of {request.kind}, so it should not have received this request. Ask your platform team to check its webhook configuration."
             )
 
 
-def deletion_of(request: Request) -> Deletion | Misunderstood:
+def parse_deletion(request: Request) -> Deletion | UnrecognizedRequest:
     old = request.old_object
     if old is None or not request.target_name or not request.target_uid:
-        return Misunderstood(
+        return UnrecognizedRequest(
             "The deletion names no object with a UID, so nobody can approve it. Report this to your platform team."
         )
-    target = _target(request)
+    target = _build_target(request)
     row = KINDS.get(request.kind)
     return Deletion(
         target=target,
-        change=Change(old=digest_deleted(old)),
-        labels=strings(old, "metadata", "labels"),
-        annotations=strings(old, "metadata", "annotations"),
-        held_in=text(old, *row.namespace_in) if row and row.namespace_in else target.namespace,
+        change=Change(old=compute_deletion_digest(old)),
+        labels=get_string_map(old, "metadata", "labels"),
+        annotations=get_string_map(old, "metadata", "annotations"),
+        protecting_namespace=get_string(old, *row.namespace_field_path)
+        if row and row.namespace_field_path
+        else target.namespace,
     )
 
 
-def _relabelling(request: Request) -> Relabelling | NotGuarded | Misunderstood:
+def _classify_namespace_update(
+    request: Request,
+) -> NamespaceRelabel | UnprotectedRequest | UnrecognizedRequest:
     old, new = request.old_object, request.object
     if old is None or new is None or not request.target_uid:
-        return Misunderstood(
+        return UnrecognizedRequest(
             "The update of a namespace does not contain both the old and the new object. Report this to your platform team."
         )
-    before, after = strings(old, "metadata", "labels"), strings(new, "metadata", "labels")
+    before, after = (
+        get_string_map(old, "metadata", "labels"),
+        get_string_map(new, "metadata", "labels"),
+    )
     if before == after:
-        return NotGuarded()
-    return Relabelling(_target(request), _update(old, new, generation=False), before, after)
+        return UnprotectedRequest()
+    return NamespaceRelabel(
+        _build_target(request), _build_update_change(old, new, generation=False), before, after
+    )
 
 
-def _is_newly_owned(request: Request) -> bool:
+def _adds_owner_reference(request: Request) -> bool:
     """Whether the garbage collector may now delete the object together with an owner."""
     before, after = (
-        {text(owner, "uid") for owner in items(tree, "metadata", "ownerReferences")}
+        {get_string(owner, "uid") for owner in get_list(tree, "metadata", "ownerReferences")}
         for tree in (request.old_object, request.object)
     )
     return not after <= before
 
 
-def stops(request: Request) -> bool:
+def is_only_scale_to_zero(request: Request) -> bool:
     """Whether the request scales to zero and nothing more."""
-    return leaves_no_replica(request) and not _is_newly_owned(request)
+    return has_zero_replicas(request) and not _adds_owner_reference(request)
 
 
-def leaves_no_replica(request: Request) -> bool:
-    """For the subresource `scale`, a missing number means zero."""
-    replicas = mapping(request.object, "spec").get(
+def has_zero_replicas(request: Request) -> bool:
+    """In the `scale` subresource, a missing `replicas` field means zero."""
+    replicas = get_mapping(request.object, "spec").get(
         "replicas", 0 if request.subresource == "scale" else 1
     )
-    return request.kind in SCALED and request.operation is Operation.UPDATE and replicas == 0
+    return (
+        request.kind in SCALABLE_KINDS and request.operation is Operation.UPDATE and replicas == 0
+    )
 
 
-def gives_up_address(request: Request) -> bool:
-    """Whether a Service gets another type than LoadBalancer."""
-    before, after = (text(tree, "spec", "type") for tree in (request.old_object, request.object))
+def is_load_balancer_removal(request: Request) -> bool:
+    """Whether the update changes a Service of type LoadBalancer to another type."""
+    before, after = (
+        get_string(tree, "spec", "type") for tree in (request.old_object, request.object)
+    )
     return (
         request.kind == SERVICES
         and request.operation is Operation.UPDATE
@@ -258,72 +278,81 @@ def gives_up_address(request: Request) -> bool:
     )
 
 
-def _may_shrink(request: Request) -> bool:
+def _can_shrink_stateful_set(request: Request) -> bool:
     if request.kind == STATEFUL_SETS:
         return request.operation is Operation.CREATE or request.subresource == "scale"
     return request.kind in AUTOSCALERS and request.operation is not Operation.DELETE
 
 
-def _shrinking(request: Request) -> Shrinking | Misunderstood:
+def _classify_stateful_set_shrink(request: Request) -> StatefulSetShrink | UnrecognizedRequest:
     if request.kind == STATEFUL_SETS:
         new = request.object if request.operation is Operation.CREATE else None
-        return Shrinking(_target(request), _target(request), new, stops=stops(request))
-    name = text(request.object, "spec", "scaleTargetRef", "name")
+        return StatefulSetShrink(
+            _build_target(request),
+            _build_target(request),
+            new,
+            scales_to_zero=is_only_scale_to_zero(request),
+        )
+    name = get_string(request.object, "spec", "scaleTargetRef", "name")
     stateful_set = Target(
         STATEFUL_SETS.group, "v1", STATEFUL_SETS.resource, name, request.namespace
     )
     owned = (
-        deletion_of(request)
-        if request.operation is Operation.UPDATE and _is_newly_owned(request)
+        parse_deletion(request)
+        if request.operation is Operation.UPDATE and _adds_owner_reference(request)
         else None
     )
     return (
         owned
-        if isinstance(owned, Misunderstood)
-        else Shrinking(_target(request), stateful_set, owned=owned)
+        if isinstance(owned, UnrecognizedRequest)
+        else StatefulSetShrink(_build_target(request), stateful_set, owned=owned)
     )
 
 
-def _setting(request: Request) -> Setting | Misunderstood:
+def _classify_config_write(request: Request) -> ConfigResourceWrite | UnrecognizedRequest:
     old, new = request.old_object, request.object
     match request.operation:
         case Operation.CREATE if new is not None:
             if not request.target_name:
-                return Misunderstood(
+                return UnrecognizedRequest(
                     f"Creating {request.kind} requires approval, and reviewers cannot approve a generated name. Set metadata.name, and retry."
                 )
-            change = Change(new=digest_written(new), lines=change_lines({}, new))
+            change = Change(new=compute_write_digest(new), lines=format_change_lines({}, new))
         case Operation.UPDATE if old is not None and new is not None:
-            change = _update(old, new, generation=True)
+            change = _build_update_change(old, new, generation=True)
         case Operation.DELETE if old is not None:
-            change = Change(old=digest_deleted(old, generation=True), lines=change_lines(old, {}))
+            change = Change(
+                old=compute_deletion_digest(old, generation=True),
+                lines=format_change_lines(old, {}),
+            )
         case _:
-            return Misunderstood(
+            return UnrecognizedRequest(
                 f"The {request.operation} of {request.kind} does not contain the objects that it changes. Report this to your platform team."
             )
     generated = (
         request.operation is Operation.CREATE
         and not request.name
-        and bool(text(new, "metadata", "generateName"))
+        and bool(get_string(new, "metadata", "generateName"))
     )
-    return Setting(_target(request), change, request.operation, generated)
+    return ConfigResourceWrite(_build_target(request), change, request.operation, generated)
 
 
-def _update(old: JsonObject, new: JsonObject, *, generation: bool) -> Change:
+def _build_update_change(old: JsonObject, new: JsonObject, *, generation: bool) -> Change:
     return Change(
-        old=digest_written(old, generation=generation),
-        new=digest_written(new),
-        lines=change_lines(old, new),
+        old=compute_write_digest(old, generation=generation),
+        new=compute_write_digest(new),
+        lines=format_change_lines(old, new),
     )
 
 
-def _target(request: Request) -> Target:
+def _build_target(request: Request) -> Target:
     return Target(
         group=request.group,
         version=request.version,
         resource=request.resource,
         name=request.target_name,
-        # For a Namespace, the API server puts the object's own name here (requestinfo.go).
+        # For a Namespace, the API server sets the request's namespace to the object's own name
+        # (requestinfo.go).
         namespace="" if request.kind == NAMESPACES else request.namespace,
-        uid=text(mapping(request.old_object, "metadata"), "uid"),
+        uid=get_string(get_mapping(request.old_object, "metadata"), "uid"),
     )

@@ -1,5 +1,5 @@
-"""Which environments hold back a change to our settings (docs/rules.md, Removing protection: from
-whom).
+"""Determines which environments require approval for a change to an AgentIdentity, Reviewer or
+ProtectedEnvironment (docs/rules.md, Removing protection).
 """
 
 from collections.abc import Iterable
@@ -17,228 +17,278 @@ from countersign.api.types import (
     ReviewerKey,
 )
 from countersign.decision import weakening
-from countersign.decision.classify import Setting
-from countersign.decision.coverage import Environments, Hold, hold, signing_for
-from countersign.decision.emergency import describe
-from countersign.decision.identify import Actor, Agent, matches_exactly, shown
-from countersign.decision.registration import registration_is_closed
+from countersign.decision.classify import ConfigResourceWrite
+from countersign.decision.coverage import (
+    ApplicableEnvironments,
+    Environments,
+    find_reviewer_environments,
+    select_applicable_environments,
+)
+from countersign.decision.emergency import describe_break_glass
+from countersign.decision.identify import Actor, Agent, format_subject, subject_matches_user_exactly
+from countersign.decision.registration import is_registration_closed
 from countersign.decision.request import Operation, UserInfo
 from countersign.decision.snapshot import Snapshot
-from countersign.kube.words import listed
-from countersign.signatures.ssh_key import KeyRefused, parse_public_key
+from countersign.kube.words import format_truncated_list
+from countersign.signatures.ssh_key import InvalidKeyError, parse_public_key
 
 
 @dataclass(frozen=True, slots=True)
-class SettingHold:
-    hold: Hold
-    weaker: tuple[str, ...] = ()
-    """The protection that the change removes."""
-    closed_for_good: bool = False
-    """Nobody can sign for the change, since no environment says who may."""
+class ConfigApprovalRequirement:
+    hold: ApplicableEnvironments
+    weakenings: tuple[str, ...] = ()
+    """One phrase for each protection that the change removes."""
+    unapprovable: bool = False
+    """Nobody can approve the change, because no environment defines who may."""
 
 
-Writable: TypeAlias = AgentIdentity | Reviewer | ProtectedEnvironment
+ConfigResource: TypeAlias = AgentIdentity | Reviewer | ProtectedEnvironment
 
-_FREE = SettingHold(Hold((), ()))
-_SHOWN: Final = 5  # things that one sentence names
+_NO_APPROVAL_NEEDED = ConfigApprovalRequirement(ApplicableEnvironments((), ()))
+_MAX_NAMES_LISTED: Final = 5  # The maximum number of items in one message
 
 
-def setting_hold(
-    change: Setting,
-    old: Writable | None,
-    new: Writable | None,
-    who: Actor,
+def assess_config_change(
+    change: ConfigResourceWrite,
+    old: ConfigResource | None,
+    new: ConfigResource | None,
+    actor: Actor,
     user: UserInfo,
     snapshot: Snapshot,
     now: datetime,
-) -> SettingHold:
-    """What holds back one change to a setting; `old` and `new` are the parsed objects."""
+) -> ConfigApprovalRequirement:
+    """The approval that a change to one of our custom resources requires; `old` and `new` are the
+    parsed objects.
+    """
     match old, new:
         case (ProtectedEnvironment() as before, None) if change.kind == ENVIRONMENTS:
-            return SettingHold(hold((before,), who, user), ("an environment is deleted",))
+            return ConfigApprovalRequirement(
+                select_applicable_environments((before,), actor, user),
+                ("an environment is deleted",),
+            )
         case (ProtectedEnvironment() as before, ProtectedEnvironment() as after) if (
             change.kind == ENVIRONMENTS
         ):
-            weaker = weakening.of_environment(before, after)
-            if weakening.LIFTS in weaker:
-                # Always a second human, also for a requester in `except`, and in a trial: the
-                # lockdown stays lifted when the trial ends.
-                return SettingHold(Hold(_enforcing(_all_of(snapshot)), ()), weaker)
+            weaker = weakening.list_environment_weakenings(before, after)
+            if weakening.LOCKDOWN_LIFTED in weaker:
+                # Lifting a lockdown always needs a second human, even for a requester in `except`
+                # and in Audit mode, because it stays lifted when enforcement begins.
+                return ConfigApprovalRequirement(
+                    ApplicableEnvironments(
+                        _force_enforce_mode(_list_all_environments(snapshot)), ()
+                    ),
+                    weaker,
+                )
             if not weaker:
-                return _FREE
-            held = hold(
-                _all_of(snapshot) if _lets_others_register(before, after) else (before,), who, user
+                return _NO_APPROVAL_NEEDED
+            held = select_applicable_environments(
+                _list_all_environments(snapshot)
+                if _adds_default_exception(before, after)
+                else (before,),
+                actor,
+                user,
             )
             if not held.environments:
-                others = weakening.taken_over(
+                others = weakening.find_namespaces_covered_elsewhere(
                     before, after, snapshot.environments.values(), snapshot.namespaces
                 )
-                weaker = weakening.of_environment(before, after, others)
-            return SettingHold(held, weaker)
+                weaker = weakening.list_environment_weakenings(before, after, others)
+            return ConfigApprovalRequirement(held, weaker)
         case (None, ProtectedEnvironment() as after) if (
-            change.operation is Operation.CREATE and _lets_others_register(None, after)
+            change.operation is Operation.CREATE and _adds_default_exception(None, after)
         ):
-            return SettingHold(
-                hold(_all_of(snapshot), who, user),
+            return ConfigApprovalRequirement(
+                select_applicable_environments(_list_all_environments(snapshot), actor, user),
                 ("more identities may register Reviewers without approval",),
             )
         case (AgentIdentity(), None) if change.kind == IDENTITIES:
-            return SettingHold(hold(_all_of(snapshot), who, user), ("an agent is unregistered",))
+            return ConfigApprovalRequirement(
+                select_applicable_environments(_list_all_environments(snapshot), actor, user),
+                ("an agent is unregistered",),
+            )
         case (AgentIdentity() as before, AgentIdentity() as after) if change.kind == IDENTITIES:
-            weaker = weakening.of_identity(before, after)
-            return SettingHold(hold(_all_of(snapshot), who, user), weaker) if weaker else _FREE
+            weaker = weakening.list_identity_weakenings(before, after)
+            return (
+                ConfigApprovalRequirement(
+                    select_applicable_environments(_list_all_environments(snapshot), actor, user),
+                    weaker,
+                )
+                if weaker
+                else _NO_APPROVAL_NEEDED
+            )
         case (Reviewer() | None as before, Reviewer() as after) if change.kind == REVIEWERS:
-            return _registration(before, after, who, user, snapshot, now)
+            return _assess_reviewer_change(before, after, actor, user, snapshot, now)
         case (Reviewer(), None) if (
             change.kind == REVIEWERS and change.operation is Operation.DELETE
         ):
-            return _FREE
+            return _NO_APPROVAL_NEEDED
         case (None, ProtectedEnvironment() | AgentIdentity()) if (
             change.operation is Operation.CREATE
         ):
-            return _FREE
+            return _NO_APPROVAL_NEEDED
         case _:
-            return SettingHold(Hold((), ()), closed_for_good=True)
+            return ConfigApprovalRequirement(ApplicableEnvironments((), ()), unapprovable=True)
 
 
-def _all_of(snapshot: Snapshot) -> Environments:
-    """Settings that belong to no single environment are held like the strictest one."""
+def _list_all_environments(snapshot: Snapshot) -> Environments:
+    """Changes that belong to no single environment must satisfy all environments, and so the
+    strictest one.
+    """
     return tuple(snapshot.environments.values())
 
 
-def _enforcing(environments: Environments) -> Environments:
-    """The environments as they are without a trial."""
+def _force_enforce_mode(environments: Environments) -> Environments:
+    """Copies of the environments in Enforce mode, even if they are in Audit mode."""
     return tuple(replace(each, mode=Mode.ENFORCE) for each in environments)
 
 
-def _lets_others_register(before: ProtectedEnvironment | None, after: ProtectedEnvironment) -> bool:
+def _adds_default_exception(
+    before: ProtectedEnvironment | None, after: ProtectedEnvironment
+) -> bool:
     """Whether the change adds somebody to `default.spec.except`.
 
-    They could then register reviewers, who sign for every environment.
+    That user could then register reviewers, who can approve for every environment.
     """
     known = before.exceptions if before is not None else ()
-    return after.meta.name == DEFAULT_ENVIRONMENT and not weakening.all_covered(
+    return after.meta.name == DEFAULT_ENVIRONMENT and not weakening.are_subjects_covered(
         after.exceptions, by=known
     )
 
 
-def notes(
-    old: Writable | None, new: Writable | None, weaker: tuple[str, ...], *, passes: bool = True
+def build_config_change_warnings(
+    old: ConfigResource | None,
+    new: ConfigResource | None,
+    weakenings: tuple[str, ...],
+    *,
+    is_allowed: bool = True,
 ) -> tuple[str, ...]:
-    """Warnings for the requester: what the change does, or would do if the request did not fail.
+    """Warnings for the requester about what the change does, or would do if it were allowed.
 
     A mutating policy or webhook may have rewritten the request, and nobody can tell which parts the
-    person wrote. So the warning names the key that the change registers, and the protection that it
+    user wrote. So the warnings name the keys that the change registers, and the protection that it
     removes.
     """
-    removes = "this removes" if passes else "this would remove"
+    removes = "this removes" if is_allowed else "this would remove"
     removed = (
-        (f"{removes} protection: {'; '.join(weaker)}",)
-        if weaker and (old is not None or new is None)
+        (f"{removes} protection: {'; '.join(weakenings)}",)
+        if weakenings and (old is not None or new is None)
         else ()
     )
     match new:
         case Reviewer():
             return (
-                *_keys_registered(old if isinstance(old, Reviewer) else None, new, passes=passes),
+                *_describe_added_keys(
+                    old if isinstance(old, Reviewer) else None, new, is_allowed=is_allowed
+                ),
                 *removed,
             )
         case AgentIdentity() if old is None:
             return (
-                _said_of(
-                    f"requests from these identities {'now' if passes else 'would'} count as the agent {new.meta.name}:",
-                    (shown(each) for each in new.subjects),
+                _format_prefixed_list(
+                    f"requests from these identities {'now' if is_allowed else 'would'} count as the agent {new.meta.name}:",
+                    (format_subject(each) for each in new.subjects),
                 ),
             )
         case ProtectedEnvironment() if old is None:
-            lets = "lets" if passes else "would let"
-            let_through = _said_of(
+            lets = "lets" if is_allowed else "would let"
+            let_through = _format_prefixed_list(
                 f"the environment {new.meta.name} {lets} these identities work without approval:",
-                (shown(each) for each in new.exceptions),
+                (format_subject(each) for each in new.exceptions),
             )
             return (
-                *_glass_announced(None, new, passes=passes),
+                *_describe_break_glass_announcement(None, new, is_allowed=is_allowed),
                 *((let_through,) if new.exceptions else ()),
             )
         case ProtectedEnvironment() if isinstance(old, ProtectedEnvironment):
-            return (*_glass_announced(old, new, passes=passes), *removed)
+            return (*_describe_break_glass_announcement(old, new, is_allowed=is_allowed), *removed)
         case _:
             return removed
 
 
-def _keys_registered(old: Reviewer | None, new: Reviewer, *, passes: bool) -> tuple[str, ...]:
+def _describe_added_keys(
+    old: Reviewer | None, new: Reviewer, *, is_allowed: bool
+) -> tuple[str, ...]:
     before = (
-        {weakening.material(key.public_key) for key in (*old.keys, *old.confirming_keys)}
+        {weakening.strip_key_comment(key.public_key) for key in (*old.keys, *old.confirming_keys)}
         if old
         else set()
     )
     added = [
-        f"{key.name} {_fingerprint(key)}"
+        f"{key.name} {_format_key_fingerprint(key)}"
         for key in (*new.keys, *new.confirming_keys)
-        if weakening.material(key.public_key) not in before
+        if weakening.strip_key_comment(key.public_key) not in before
     ]
     if not added:
         return ()
-    sentence = _said_of(
+    sentence = _format_prefixed_list(
         f"{new.meta.name} can now approve with the key"
-        if passes
+        if is_allowed
         else f"{new.meta.name} could approve with the key",
         added,
     )
     return (f"{sentence} (check the fingerprint with ssh-keygen -l)",)
 
 
-def _glass_announced(
-    old: ProtectedEnvironment | None, new: ProtectedEnvironment, *, passes: bool
+def _describe_break_glass_announcement(
+    old: ProtectedEnvironment | None, new: ProtectedEnvironment, *, is_allowed: bool
 ) -> tuple[str, ...]:
     if new.glass is None or (old is not None and old.glass == new.glass):
         return ()
-    announces = "this announces" if passes else "this would announce"
-    return (f"{announces} break-glass: {describe(new.glass)}. To cancel it, remove spec.glass",)
+    announces = "this announces" if is_allowed else "this would announce"
+    return (
+        f"{announces} break-glass: {describe_break_glass(new.glass)}. To cancel it, remove spec.glass",
+    )
 
 
-def _fingerprint(key: ReviewerKey) -> str:
+def _format_key_fingerprint(key: ReviewerKey) -> str:
     try:
         return parse_public_key(key.public_key).fingerprint
-    except KeyRefused:
+    except InvalidKeyError:
         return "(unreadable)"
 
 
-def _said_of(beginning: str, things: Iterable[str]) -> str:
-    return f"{beginning} {listed(list(things), _SHOWN)}"
+def _format_prefixed_list(prefix: str, things: Iterable[str]) -> str:
+    return f"{prefix} {format_truncated_list(list(things), _MAX_NAMES_LISTED)}"
 
 
-def _registration(
+def _assess_reviewer_change(
     before: Reviewer | None,
     after: Reviewer,
-    who: Actor,
+    actor: Actor,
     user: UserInfo,
     snapshot: Snapshot,
     now: datetime,
-) -> SettingHold:
-    """What holds back a change to a Reviewer.
+) -> ConfigApprovalRequirement:
+    """The approval that a change to a Reviewer requires.
 
-    Once registration is closed, only people in `default.spec.except` register others without
-    signatures.
+    Once registration is closed, only users in `default.spec.except` can register others without
+    approval.
     """
-    weaker = weakening.of_reviewer(before, after)
+    weaker = weakening.list_reviewer_weakenings(before, after)
     confirming = weakening.adds_confirming_keys(before, after)
-    unbarred = weakening.frees_a_sponsor(before, after, snapshot.identities.values())
-    freeing = hold(_all_of(snapshot), who, user) if unbarred else Hold((), ())
+    unbarred = weakening.list_dropped_sponsorships(before, after, snapshot.identities.values())
+    freeing = (
+        select_applicable_environments(_list_all_environments(snapshot), actor, user)
+        if unbarred
+        else ApplicableEnvironments((), ())
+    )
     if confirming:
-        # Also while registration is open: an agent with a person's login could make such a key.
+        # A new confirming key requires approval even while registration is open, because an agent
+        # with a person's credentials could create one.
         weaker = (*weaker, "somebody confirms their own changes with a new key")
-    elif not weaker or not registration_is_closed(snapshot, now):
-        return SettingHold(freeing, unbarred) if unbarred else _FREE
-    default, weaker = snapshot.default, (*weaker, *unbarred)
+    elif not weaker or not is_registration_closed(snapshot, now):
+        return ConfigApprovalRequirement(freeing, unbarred) if unbarred else _NO_APPROVAL_NEEDED
+    default, weaker = snapshot.default_environment, (*weaker, *unbarred)
     if default is None:
-        return SettingHold(Hold((), ()), weaker, closed_for_good=True)
-    if not isinstance(who, Agent) and any(
-        matches_exactly(subject, user) for subject in default.exceptions
+        return ConfigApprovalRequirement(ApplicableEnvironments((), ()), weaker, unapprovable=True)
+    if not isinstance(actor, Agent) and any(
+        subject_matches_user_exactly(subject, user) for subject in default.exceptions
     ):
-        return SettingHold(Hold(freeing.environments, (default,)), weaker)
-    signing = signing_for(after, snapshot, confirming=confirming)
+        return ConfigApprovalRequirement(
+            ApplicableEnvironments(freeing.environments, (default,)), weaker
+        )
+    signing = find_reviewer_environments(after, snapshot, confirming=confirming)
     further = tuple(each for each in freeing.environments if each not in signing)
-    if confirming:  # also in a trial: the key stays when the trial ends
-        signing = _enforcing(signing)
-    return SettingHold(Hold((*signing, *further), ()), weaker)
+    if confirming:  # Even in Audit mode, because the key stays when enforcement begins
+        signing = _force_enforce_mode(signing)
+    return ConfigApprovalRequirement(ApplicableEnvironments((*signing, *further), ()), weaker)

@@ -1,8 +1,8 @@
-"""A confirmation lets a person's own request through: they touch a key, which no agent with their
-login can do (docs/rules.md, Confirmations).
+"""A confirmation allows a person's own request: they touch a key, which an agent that uses their
+credentials cannot do (docs/rules.md, Confirmations).
 
-It is no approval. It counts only for the person who asked, only where each environment that holds
-them accepts it, and never for an agent, a machine or a change of Countersign's own settings.
+It is not an approval. It counts only for the requester, and only if every environment that applies
+accepts confirmations. It never counts for an agent, a machine, or a change to our custom resources.
 """
 
 from collections.abc import Iterable
@@ -18,126 +18,142 @@ from countersign.api.types import (
     Target,
 )
 from countersign.decision.identify import Actor, Human
-from countersign.decision.passkeys import site_fault
+from countersign.decision.passkeys import check_passkey_host
 from countersign.decision.snapshot import Snapshot
-from countersign.decision.votes import ApprovalRefused, Fault, Vote, check_request, prove, readable
-from countersign.signatures.statement import timestamp
+from countersign.decision.votes import (
+    ApprovalFault,
+    ApprovalRefused,
+    Vote,
+    rebuild_statement,
+    try_parse_public_key,
+    verify_approval_signature,
+)
+from countersign.signatures.statement import format_timestamp
 
 
-def confirmer(
+def find_request_confirmer(
     request: ChangeRequest,
     environments: Iterable[ProtectedEnvironment],
     snapshot: Snapshot,
     now: datetime,
     who: Actor | None = None,
 ) -> Reviewer | None:
-    """The person who may confirm the request: the one who asked, if one of their keys counts now.
+    """The Reviewer who may confirm the change request: its requester, if one of their confirming
+    keys is currently valid.
 
-    `who` asks now, None if that is unknown.
+    `actor` is the user who sends the admission request now, or None if that is unknown.
     """
-    asker = who or snapshot.directory.named(request.requester.username)
+    asker = who or snapshot.directory.identify_username(request.requester.username)
     if request.requester.agents or asker.username != request.requester.username:
         return None
-    return may_confirm(asker, request.target, environments, snapshot, now)
+    return find_eligible_confirmer(asker, request.target, environments, snapshot, now)
 
 
-def may_confirm(
-    who: Actor,
+def find_eligible_confirmer(
+    actor: Actor,
     target: Target,
     environments: Iterable[ProtectedEnvironment],
     snapshot: Snapshot,
     now: datetime,
 ) -> Reviewer | None:
-    """The requester, as a person whose own touch would let a change of this target through now."""
+    """The requester's Reviewer, if their own confirmation would currently allow a change to this
+    target; otherwise None.
+    """
     held = tuple(environments)
     if (
-        not isinstance(who, Human)
+        not isinstance(actor, Human)
         or target.group == GROUP
         or not held
         or not all(each.people_confirm for each in held)
     ):
         return None
-    reviewer = snapshot.reviewers.get(who.reviewer)
+    reviewer = snapshot.reviewers.get(actor.reviewer)
     return (
         reviewer
         if reviewer is not None
-        and any(_counts(key, held, snapshot, now) for key in reviewer.confirming_keys)
+        and any(
+            _is_valid_confirming_key(key, held, snapshot, now) for key in reviewer.confirming_keys
+        )
         else None
     )
 
 
-def _counts(
+def _is_valid_confirming_key(
     key: ReviewerKey,
     environments: Iterable[ProtectedEnvironment],
     snapshot: Snapshot,
     now: datetime,
 ) -> bool:
-    """Whether the key has not expired, belongs to this cluster's page if it is a passkey, and is
-    one that these environments accept.
+    """Whether the key has not expired, is accepted by these environments and, if it is a passkey,
+    belongs to this cluster's web UI.
     """
-    public = readable(key.public_key)
+    public = try_parse_public_key(key.public_key)
     if (
         public is None
         or (key.not_after is not None and now >= key.not_after)
-        or site_fault(public, snapshot.page)
+        or check_passkey_host(public, snapshot.page)
     ):
         return False
-    return accepts(environments, hardware=public.hardware)
+    return is_key_type_accepted(environments, hardware=public.hardware)
 
 
-def accepts(environments: Iterable[ProtectedEnvironment], *, hardware: bool) -> bool:
-    """Whether people may confirm with such a key there: a passkey may be a copy, so
-    `hardwareKeysOnly` leaves it out.
+def is_key_type_accepted(environments: Iterable[ProtectedEnvironment], *, hardware: bool) -> bool:
+    """Whether these environments accept such a key for confirmations. A passkey may be a copy, so
+    `hardwareKeysOnly` excludes it.
     """
     return hardware or not any(each.approvals.hardware_keys_only for each in environments)
 
 
-def confirmed(
+def find_valid_confirmation(
     request: ChangeRequest,
-    by: Reviewer | None,
+    reviewer: Reviewer | None,
     environments: Iterable[ProtectedEnvironment],
     snapshot: Snapshot,
     now: datetime,
 ) -> Vote | None:
-    """The earliest confirmation that counts."""
-    if by is None:
+    """The earliest valid confirmation, or None."""
+    if reviewer is None:
         return None
     votes, held = [], tuple(environments)
     for approval in snapshot.approvals.get(request.meta.name, ()):
         created = approval.meta.created
         if (
             approval.verdict is not ReviewerVerdict.CONFIRM
-            or approval.reviewer != by.meta.name
+            or approval.reviewer != reviewer.meta.name
             or created is None
         ):
             continue
         try:
-            key, public = prove(approval, by, check_request(request, snapshot), now, snapshot.page)
+            key, public = verify_approval_signature(
+                approval, reviewer, rebuild_statement(request, snapshot), now, snapshot.page
+            )
         except ApprovalRefused:
             continue
-        if created <= request.expires_at and accepts(held, hardware=public.hardware):
-            votes.append(Vote(approval.meta.name, by.meta.name, key.name, public.hardware, created))
+        if created <= request.expires_at and is_key_type_accepted(held, hardware=public.hardware):
+            votes.append(
+                Vote(approval.meta.name, reviewer.meta.name, key.name, public.hardware, created)
+            )
     return min(votes, key=lambda vote: vote.at, default=None)
 
 
 def check_confirmer(
-    name: str, by: Reviewer | None, request: ChangeRequest, now: datetime
+    name: str, eligible: Reviewer | None, request: ChangeRequest, now: datetime
 ) -> Reviewer:
-    """Whether this Reviewer may confirm the request now. Raises ApprovalRefused."""
-    if by is None:
+    """Raises ApprovalRefused unless the Reviewer `name` may confirm the request now."""
+    if eligible is None:
         raise ApprovalRefused(
-            Fault.NOT_OWN,
+            ApprovalFault.NOT_OWN,
             f"The change request {request.meta.name} cannot be confirmed by its requester. Ask a reviewer to approve it. "
             "You can confirm only your own change, with a registered confirming key, in an environment that sets peopleConfirm.",
         )
-    if by.meta.name != name:
+    if eligible.meta.name != name:
         raise ApprovalRefused(
-            Fault.NOT_OWN,
-            f"Only {by.meta.name}, who requested this change, can confirm it. You can approve or reject it.",
+            ApprovalFault.NOT_OWN,
+            f"Only {eligible.meta.name}, who requested this change, can confirm it. You can approve or reject it.",
         )
     if now >= request.expires_at:
         raise ApprovalRefused(
-            Fault.ENDED,
-            f"The change request {request.meta.name} expired at {timestamp(request.expires_at)}. Run the denied command again to create a new one.",
+            ApprovalFault.ENDED,
+            f"The change request {request.meta.name} expired at {format_timestamp(request.expires_at)}. Run the denied command again to create a new one.",
         )
-    return by
+    return eligible

@@ -1,11 +1,17 @@
-"""Which environments hold a guarded change back from a requester."""
+"""Determines which environments require approval for a protected change by a given requester."""
 
 from dataclasses import dataclass
 from typing import TypeAlias
 
 from countersign.api.cloud import CloudAccount
 from countersign.api.names import ANNOTATION_ENVIRONMENTS, LABEL_HISTORY, LABEL_KEPT
-from countersign.api.protected_kinds import BUILT_IN, DEFINITIONS, NAMESPACES, RUNNING, SHARED
+from countersign.api.protected_kinds import (
+    CRDS,
+    DATA_KINDS,
+    NAMESPACES,
+    RUNNING_KINDS,
+    SHARED_INFRASTRUCTURE_KINDS,
+)
 from countersign.api.types import (
     Losses,
     Mode,
@@ -15,68 +21,78 @@ from countersign.api.types import (
     ProtectFrom,
     Reviewer,
 )
-from countersign.decision.classify import Deletion, Relabelling
-from countersign.decision.identify import Actor, Agent, Human, Machine, matches_exactly
+from countersign.decision.classify import Deletion, NamespaceRelabel
+from countersign.decision.identify import Actor, Agent, Human, Machine, subject_matches_user_exactly
 from countersign.decision.request import UserInfo
 from countersign.decision.snapshot import Snapshot
-from countersign.kube.errors import UnableError
+from countersign.kube.errors import CannotDecideError
 
 Environments: TypeAlias = tuple[ProtectedEnvironment, ...]
 
 
 @dataclass(frozen=True, slots=True)
-class Hold:
+class ApplicableEnvironments:
     environments: Environments
-    """They hold the change back."""
+    """The environments that require approval for the change."""
     excepted: Environments
-    """They would hold it back too, but name the requester in `except`."""
+    """The environments that would require approval too, but list the requester in `except`."""
 
 
-def matching(
+def find_environments_for_deletion(
     deletion: Deletion,
     snapshot: Snapshot,
-    who: Actor,
+    actor: Actor,
     profile: Profile = Profile.STANDARD,
     losses: Losses | None = None,
 ) -> Environments:
-    """The environments that a deletion by this requester would touch.
+    """The environments that apply to a deletion by this requester.
 
     Raises UnableError if a namespace's labels are unknown.
 
-    `losses`: of the target, None if they were not counted.
+    `losses` are the target's, or None if they were not counted.
     """
     everything, kind = snapshot.environments.values(), deletion.kind
     if kind == NAMESPACES:
-        return snapshot.covering.of(deletion.target.name, deletion.labels)
+        return snapshot.covering.find_for_namespace(deletion.target.name, deletion.labels)
     if (
         str(kind) == "configmaps"
-        and isinstance(who, Human)
+        and isinstance(actor, Human)
         and not deletion.labels.keys().isdisjoint((LABEL_KEPT, LABEL_HISTORY))
     ):
-        kept_for = deletion.annotations.get(ANNOTATION_ENVIRONMENTS, "").split(",")  # `discard`
-        return _with_default(
+        # `discard` deletes such ConfigMaps
+        kept_for = deletion.annotations.get(ANNOTATION_ENVIRONMENTS, "").split(",")
+        return _add_default_environment(
             tuple(e for e in everything if e.meta.name in kept_for or kind in e.resources), snapshot
         )
-    takes_data = kind in BUILT_IN or (losses is not None and losses.volumes != 0)
-    runs = kind in RUNNING or (kind in SHARED and isinstance(who, Agent))
+    takes_data = kind in DATA_KINDS or (losses is not None and losses.volumes != 0)
+    runs = kind in RUNNING_KINDS or (
+        kind in SHARED_INFRASTRUCTURE_KINDS and isinstance(actor, Agent)
+    )
 
-    def by_kind(e: ProtectedEnvironment) -> bool:
-        return kind in e.resources or (runs and protects_running(e, who, profile))
+    def protects_kind(environment: ProtectedEnvironment) -> bool:
+        return kind in environment.resources or (
+            runs and are_workloads_protected(environment, actor, profile)
+        )
 
-    def concerned(e: ProtectedEnvironment) -> bool:
-        return takes_data or by_kind(e)
+    def applies_to_deletion(environment: ProtectedEnvironment) -> bool:
+        return takes_data or protects_kind(environment)
 
     if deletion.target.namespace:
-        return tuple(filter(concerned, _around(deletion.held_in, snapshot)))
-    if kind == DEFINITIONS:
+        return tuple(
+            filter(
+                applies_to_deletion,
+                _find_namespace_environments(deletion.protecting_namespace, snapshot),
+            )
+        )
+    if kind == CRDS:
         defining = (
             e
             for e in everything
-            if any(str(each) == deletion.target.name for each in (*BUILT_IN, *e.resources))
+            if any(str(each) == deletion.target.name for each in (*DATA_KINDS, *e.resources))
         )
-        return _with_default(tuple(defining), snapshot)
+        return _add_default_environment(tuple(defining), snapshot)
     if takes_data:
-        named = {deletion.held_in, *(losses.namespaces if losses else ())}
+        named = {deletion.protecting_namespace, *(losses.namespaces if losses else ())}
         affected = [
             each
             for each in snapshot.namespaces.values()
@@ -85,71 +101,89 @@ def matching(
         touched = (
             e
             for e in everything
-            if by_kind(e) or any(e.covers(each.meta.name, each.labels) for each in affected)
+            if protects_kind(e)
+            or any(e.covers_namespace(each.meta.name, each.labels) for each in affected)
         )
-        return _with_default(tuple(touched), snapshot)
-    return tuple(filter(concerned, everything))
+        return _add_default_environment(tuple(touched), snapshot)
+    return tuple(filter(applies_to_deletion, everything))
 
 
-def losing(relabelling: Relabelling, snapshot: Snapshot) -> Environments:
-    """The environments that a namespace would leave by its new labels (invariant 10)."""
+def find_environments_left_by_relabel(
+    relabelling: NamespaceRelabel, snapshot: Snapshot
+) -> Environments:
+    """The environments that a namespace would leave because of its new labels (invariant 10)."""
     name = relabelling.target.name
     return tuple(
         e
-        for e in snapshot.covering.of(name, relabelling.before)
-        if not e.covers(name, relabelling.after)
+        for e in snapshot.covering.find_for_namespace(name, relabelling.before)
+        if not e.covers_namespace(name, relabelling.after)
     )
 
 
-def guarding(namespace: str, snapshot: Snapshot) -> Environments:
-    """The environments whose people sign for the use of an account: those of its namespace, else
-    `default`, else all that enforce.
+def find_environments_for_access(namespace: str, snapshot: Snapshot) -> Environments:
+    """The environments whose reviewers approve the use of a ServiceAccount: those of its namespace,
+    else `default`, else all that enforce.
 
-    Also those that list a cloud account there.
+    Those that list a cloud account in the namespace are added.
     """
     everything = tuple(snapshot.environments.values())
-    choices = (_around(namespace, snapshot), _with_default((), snapshot))
+    choices = (
+        _find_namespace_environments(namespace, snapshot),
+        _add_default_environment((), snapshot),
+    )
     found = next(
         (each for each in choices if any(e.mode is Mode.ENFORCE for e in each)), everything
     )
-    return (*found, *(e for e in listing(namespace, snapshot) if e not in found))
+    return (
+        *found,
+        *(e for e in find_environments_with_cloud_account(namespace, snapshot) if e not in found),
+    )
 
 
-def listing(namespace: str, snapshot: Snapshot, name: str = "") -> Environments:
-    """The environments that demand signatures for this cloud account, or for any of the
-    namespace.
+def find_environments_with_cloud_account(
+    namespace: str, snapshot: Snapshot, name: str = ""
+) -> Environments:
+    """The environments that require approval for this cloud account or, without a name, for any
+    cloud account in the namespace.
     """
     with_any = (e for e in snapshot.environments.values() if e.cloud_accounts)
     return tuple(
         e
         for e in with_any
         if any(
-            each.namespace == namespace and name in ("", each.name) for each in e.signed_accounts
+            each.namespace == namespace and name in ("", each.name)
+            for each in e.protected_cloud_accounts
         )
     )
 
 
-def cloud_accounts(namespace: str, name: str, snapshot: Snapshot) -> list[CloudAccount]:
-    """The entries of one account that demand signatures."""
+def find_protected_cloud_accounts(
+    namespace: str, name: str, snapshot: Snapshot
+) -> list[CloudAccount]:
+    """The environments' entries for one cloud account that require approval."""
     return [
         each
-        for e in listing(namespace, snapshot)
-        for each in e.signed_accounts
+        for e in find_environments_with_cloud_account(namespace, snapshot)
+        for each in e.protected_cloud_accounts
         if (each.namespace, each.name) == (namespace, name)
     ]
 
 
-def hold(environments: Environments, who: Actor, user: UserInfo) -> Hold:
-    """Which of the environments hold the change back from this requester."""
-    barring = tuple(e for e in environments if protects_from(e.protect_from, who))
-    excepted = tuple(e for e in barring if _is_excepted(e, who, user))
-    return Hold(
+def select_applicable_environments(
+    environments: Environments, actor: Actor, user: UserInfo
+) -> ApplicableEnvironments:
+    """Selects the environments that require approval from this requester, and those that exempt the
+    requester.
+    """
+    barring = tuple(e for e in environments if is_actor_restricted(e.protect_from, actor))
+    excepted = tuple(e for e in barring if _is_excepted(e, actor, user))
+    return ApplicableEnvironments(
         tuple(environment for environment in barring if environment not in excepted), excepted
     )
 
 
-def protects_from(scope: ProtectFrom, who: Actor) -> bool:
-    match who:
+def is_actor_restricted(scope: ProtectFrom, actor: Actor) -> bool:
+    match actor:
         case Agent():
             return True
         case Human():
@@ -158,12 +192,15 @@ def protects_from(scope: ProtectFrom, who: Actor) -> bool:
             return scope is ProtectFrom.EVERYONE and not builtin
 
 
-def protects_running(environment: ProtectedEnvironment, who: Actor, profile: Profile) -> bool:
-    """Whether this requester needs signatures to delete workloads, and what makes them reachable.
+def are_workloads_protected(
+    environment: ProtectedEnvironment, actor: Actor, profile: Profile
+) -> bool:
+    """Whether this requester needs approval to delete workloads, and the Services and routes that
+    expose them.
 
-    Machines replace these all day.
+    Machines never do, because they replace these objects routinely.
     """
-    match who:
+    match actor:
         case Agent():
             return environment.protect is Protect.EVERYTHING or profile is Profile.HARDENED
         case Human():
@@ -172,38 +209,40 @@ def protects_running(environment: ProtectedEnvironment, who: Actor, profile: Pro
             return False
 
 
-def signing_for(
+def find_reviewer_environments(
     reviewer: Reviewer, snapshot: Snapshot, *, confirming: bool = False
 ) -> Environments:
-    """The environments for which this Reviewer could sign; always with `default`.
+    """The environments for which this Reviewer could approve, always including `default`.
 
-    `confirming`: also those where people confirm, whatever their team.
+    With `confirming`, also those that accept confirmations, regardless of teams.
     """
     return tuple(
         e
         for e in snapshot.environments.values()
-        if e is snapshot.default
+        if e is snapshot.default_environment
         or (confirming and e.people_confirm)
         or not e.approvals.teams
         or any(team in e.approvals.teams for team in reviewer.teams)
     )
 
 
-def _around(namespace: str, snapshot: Snapshot) -> Environments:
+def _find_namespace_environments(namespace: str, snapshot: Snapshot) -> Environments:
     known = snapshot.namespaces.get(namespace)
     if known is None:
-        raise UnableError(f"The namespace {namespace!r} is not in the webhook's cache yet.")
-    return snapshot.covering.of(namespace, known.labels)
+        raise CannotDecideError(f"The namespace {namespace!r} is not in the webhook's cache yet.")
+    return snapshot.covering.find_for_namespace(namespace, known.labels)
 
 
-def _with_default(environments: Environments, snapshot: Snapshot) -> Environments:
-    default = snapshot.default
+def _add_default_environment(environments: Environments, snapshot: Snapshot) -> Environments:
+    default = snapshot.default_environment
     return environments if default is None or default in environments else (default, *environments)
 
 
-def _is_excepted(environment: ProtectedEnvironment, who: Actor, user: UserInfo) -> bool:
-    match who:
+def _is_excepted(environment: ProtectedEnvironment, actor: Actor, user: UserInfo) -> bool:
+    match actor:
         case Agent():
             return False
         case Human() | Machine():
-            return any(matches_exactly(subject, user) for subject in environment.exceptions)
+            return any(
+                subject_matches_user_exactly(subject, user) for subject in environment.exceptions
+            )

@@ -1,22 +1,22 @@
-"""Says in a refusal what became of earlier signatures for the same change, or for the same
+"""Explains in a denial message what happened to earlier approvals of the same change or the same
 target.
 """
 
 from countersign.api.types import ChangeRequest
 from countersign.decision.classify import Deletion
-from countersign.decision.decide import Facts
-from countersign.decision.queues import of_requester
-from countersign.decision.quorum import Phase, standing
+from countersign.decision.decide import DecisionFacts
+from countersign.decision.queues import build_requester_queue_key
+from countersign.decision.quorum import RequestPhase, evaluate_change_request
 
 
-def ended_before(request: ChangeRequest, facts: Facts) -> str:
-    """How the previous round ended.
+def explain_previous_round(request: ChangeRequest, facts: DecisionFacts) -> str:
+    """Says how the previous round ended.
 
-    Every refusal says this, since the API server may ask twice about one request and show only the
-    second answer.
+    Every denial includes this, because the API server may call the webhook twice for one request
+    and show only the second response.
     """
     if request.round == 1:
-        return _changed_since(request, facts)
+        return _explain_outdated_approval(request, facts)
     earlier = next(
         (
             each
@@ -26,17 +26,21 @@ def ended_before(request: ChangeRequest, facts: Facts) -> str:
         None,
     )
     return (
-        standing(earlier, facts.snapshot, facts.now, losses=request.losses).why if earlier else ""
+        evaluate_change_request(earlier, facts.snapshot, facts.now, losses=request.losses).why
+        if earlier
+        else ""
     )
 
 
-def _changed_since(request: ChangeRequest, facts: Facts) -> str:
-    """Why an approval does not fit: somebody has changed the target since its deletion was asked
-    for, as a new release does.
+def _explain_outdated_approval(request: ChangeRequest, facts: DecisionFacts) -> str:
+    """Explains that an approval no longer applies because the target changed after its deletion was
+    requested, for example by a new release.
     """
     if not isinstance(facts.change, Deletion):
         return ""
-    for each in reversed(facts.snapshot.queues.open(of_requester(facts.who.key), facts.now)):
+    for each in reversed(
+        facts.snapshot.queues.list_unexpired(build_requester_queue_key(facts.who.key), facts.now)
+    ):
         same = (
             each.operation == request.operation
             and each.target.uid == request.target.uid
@@ -45,7 +49,8 @@ def _changed_since(request: ChangeRequest, facts: Facts) -> str:
         if (
             same
             and each.meta.name in facts.snapshot.approvals
-            and standing(each, facts.snapshot, facts.now).phase is Phase.USABLE
+            and evaluate_change_request(each, facts.snapshot, facts.now).phase
+            is RequestPhase.USABLE
         ):
             return f"{each.meta.name} was approved, but the object has changed since then"
     return ""

@@ -1,33 +1,38 @@
-"""Two emergency states, both stored in the environment `default`: lockdown and broken glass
+"""The two emergency states, both stored in the environment `default`: lockdown and break-glass
 (docs/breaking-glass.md).
 
-After tampering, a lockdown refuses all guarded changes by agents, approved or not, until a second
-human lifts it. Broken glass lets humans, never agents or machines, change guarded objects without
-signatures for an hour. It is announced `ahead` of time.
+After tampering, a lockdown denies all protected changes by agents, approved or not, until a second
+human lifts it. Break-glass lets humans, never agents or machines, change protected objects without
+approval for an hour. It must be announced in advance.
 """
 
 from datetime import UTC, datetime, timedelta
 from typing import Final
 
 from countersign.api.names import DEFAULT_ENVIRONMENT
-from countersign.api.types import Glass, Lockdown, ProtectedEnvironment
+from countersign.api.types import BreakGlass, Lockdown, ProtectedEnvironment
 from countersign.decision.identify import Actor, Human
 from countersign.decision.request import UserInfo
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.times import render_time
 
-GLASS_LASTS: Final = timedelta(hours=1)
-_LONGEST_AHEAD: Final = timedelta(days=1)
-_LATEST: Final = datetime.max.replace(tzinfo=UTC) - GLASS_LASTS
-_SLACK: Final = timedelta(seconds=30)  # allowed difference between the writer's clock and ours
+BREAK_GLASS_DURATION: Final = timedelta(hours=1)
+_MAX_ADVANCE_NOTICE: Final = timedelta(days=1)
+_LATEST_START: Final = datetime.max.replace(tzinfo=UTC) - BREAK_GLASS_DURATION
+# The tolerated difference between the writer's clock and ours
+_CLOCK_SKEW: Final = timedelta(seconds=30)
 
 
-def lockdown_in(snapshot: Snapshot) -> Lockdown | None:
+def get_active_lockdown(snapshot: Snapshot) -> Lockdown | None:
     """The active lockdown. Without `default` there is none, since nobody could lift it."""
-    return unlifted(snapshot.default) if snapshot.default is not None else None
+    return (
+        get_unlifted_lockdown(snapshot.default_environment)
+        if snapshot.default_environment is not None
+        else None
+    )
 
 
-def unlifted(environment: ProtectedEnvironment) -> Lockdown | None:
+def get_unlifted_lockdown(environment: ProtectedEnvironment) -> Lockdown | None:
     lockdown = environment.lockdown
     return (
         lockdown
@@ -36,20 +41,20 @@ def unlifted(environment: ProtectedEnvironment) -> Lockdown | None:
     )
 
 
-def glass_is_broken(snapshot: Snapshot, now: datetime) -> bool:
-    glass = snapshot.default.glass if snapshot.default is not None else None
-    return glass is not None and glass.since <= now < glass.since + GLASS_LASTS
+def is_break_glass_active(snapshot: Snapshot, now: datetime) -> bool:
+    glass = snapshot.default_environment.glass if snapshot.default_environment is not None else None
+    return glass is not None and glass.since <= now < glass.since + BREAK_GLASS_DURATION
 
 
-def glass_faults(
+def validate_break_glass(
     old: ProtectedEnvironment | None,
     new: ProtectedEnvironment,
-    who: Actor,
+    actor: Actor,
     user: UserInfo,
     now: datetime,
-    ahead: timedelta,
+    advance_notice: timedelta,
 ) -> tuple[str, ...]:
-    """The faults of an announcement in this change; empty when there is no announcement."""
+    """The errors in a break-glass announcement that this change makes; empty if it makes none."""
     glass = new.glass
     if glass is None or (old is not None and glass == old.glass):
         return ()
@@ -59,7 +64,7 @@ def glass_faults(
             f"Only the ProtectedEnvironment {DEFAULT_ENVIRONMENT!r} may have spec.glass. Remove the field from this one.",
         ),
         (
-            isinstance(who, Human),
+            isinstance(actor, Human),
             "Only a human may use break-glass, so agents and ServiceAccounts may not set spec.glass. Ask a cluster administrator.",
         ),
         (
@@ -67,21 +72,22 @@ def glass_faults(
             f"Set spec.glass.by to your own username, {user.username!r}. Countersign reports who used break-glass.",
         ),
         (
-            now + ahead - _SLACK <= glass.since <= now + _LONGEST_AHEAD,
-            f"Break-glass must be announced {_minutes(ahead)} ahead, so that others can object. "
-            f"Set spec.glass.from to {render_time(now + ahead)} or later, within a day.",
+            now + advance_notice - _CLOCK_SKEW <= glass.since <= now + _MAX_ADVANCE_NOTICE,
+            f"Break-glass must be announced {_format_minutes(advance_notice)} ahead, so that others can object. "
+            f"Set spec.glass.from to {render_time(now + advance_notice)} or later, within a day.",
         ),
     )
     return tuple(sentence for holds, sentence in rules if not holds)
 
 
-def describe(glass: Glass) -> str:
-    # People may write any time, and this sentence is also part of the warning about it.
-    until = min(glass.since, _LATEST) + GLASS_LASTS
+def describe_break_glass(glass: BreakGlass) -> str:
+    # Cap the time to avoid an overflow: users may write any time, and this message is also part of
+    # the warning about it.
+    until = min(glass.since, _LATEST_START) + BREAK_GLASS_DURATION
     period = f"from {render_time(glass.since)} to {render_time(until)}"
     return f"{glass.by} lets all people (not agents) make protected changes without approval {period}. The reason given: {glass.why}"
 
 
-def _minutes(span: timedelta) -> str:
+def _format_minutes(span: timedelta) -> str:
     seconds = int(span.total_seconds())
     return f"{seconds // 60} minutes" if seconds % 60 == 0 else f"{seconds} seconds"

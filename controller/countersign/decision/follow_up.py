@@ -1,8 +1,8 @@
-"""One refusal closes the road (docs/rules.md, After a refusal): the agent then ends nothing else in
-that namespace that others made.
+"""Follow-up denials (docs/rules.md, After a refusal): once an agent is denied in a namespace, it
+cannot delete, suspend or scale to zero anything there that it did not create.
 
-This helps honest agents, and is no lock. So memory decides, and nothing here ever allows a guarded
-change.
+This guides well-behaved agents, and is not a security boundary. It is therefore decided from the
+cache, and nothing here ever allows a protected change.
 """
 
 from collections.abc import Mapping
@@ -13,99 +13,130 @@ from typing import Final
 from countersign.api.protected_kinds import NAMESPACES
 from countersign.api.types import ChangeRequest
 from countersign.decision.identify import Agent
-from countersign.decision.open_requests import environments_now, why_not_needed
-from countersign.decision.queues import of_requester
-from countersign.decision.quorum import Phase, standing
+from countersign.decision.open_requests import (
+    explain_approval_not_needed,
+    find_current_environments,
+)
+from countersign.decision.queues import build_requester_queue_key
+from countersign.decision.quorum import RequestPhase, evaluate_change_request
 from countersign.decision.request import Operation, Request
 from countersign.decision.snapshot import Snapshot
-from countersign.kube.document import JsonObject, items, mapping, strings, text
-from countersign.signatures.statement import act_of
+from countersign.kube.document import JsonObject, get_list, get_mapping, get_string, get_string_map
+from countersign.signatures.statement import compute_act_digest
 
-_AFTERWARDS: Final = timedelta(hours=1)
-_REPLACING: Final = ("DaemonSet", "Node", "ReplicaSet", "ReplicationController", "StatefulSet")
+_BLOCK_DURATION: Final = timedelta(hours=1)
+_POD_REPLACING_KINDS: Final = (
+    "DaemonSet",
+    "Node",
+    "ReplicaSet",
+    "ReplicationController",
+    "StatefulSet",
+)
 """The controllers that are known to replace a pod. A Node stands for its static pods."""
 
 
 @dataclass(frozen=True, slots=True)
-class Closed:
-    """`until`: None while the request waits."""
+class FollowUpBlock:
+    """The change request that blocks an agent's destructive requests in a namespace. `until` is
+    None while that request is pending.
+    """
 
     request: ChangeRequest
     until: datetime | None = None
     rejected: bool = False
 
 
-def closed_roads(
-    who: Agent, snapshot: Snapshot, now: datetime, only: str = ""
-) -> Mapping[str, Closed]:
-    """By namespace; of all, or `only` of one.
+def find_blocked_namespaces(
+    agent: Agent, snapshot: Snapshot, now: datetime, only_namespace: str = ""
+) -> Mapping[str, FollowUpBlock]:
+    """The agent's follow-up blocks by namespace, for all namespaces or just `only_namespace`.
 
-    A signed deletion of the namespace covers everything in it, so it opens the road.
+    An approved deletion of a namespace covers everything in it, so it lifts the block.
     """
-    found: dict[str, Closed] = {}
+    found: dict[str, FollowUpBlock] = {}
     signed_away = set()
-    for request in snapshot.queues.open(of_requester(who.key), now - _AFTERWARDS):
+    for request in snapshot.queues.list_unexpired(
+        build_requester_queue_key(agent.key), now - _BLOCK_DURATION
+    ):
         is_namespace = request.target.kind == NAMESPACES
         home = request.target.name if is_namespace else request.target.namespace
-        is_own = request.requester.agents and request.requester.username == who.username
+        is_own = request.requester.agents and request.requester.username == agent.username
         if (
             not is_own
-            or only not in ("", home)
+            or only_namespace not in ("", home)
             or (home in found and not is_namespace)
-            or not _is_about(home, request, snapshot)
+            or not _is_request_still_relevant(home, request, snapshot)
         ):
             continue
-        state = standing(request, snapshot, now, environments=environments_now(request, snapshot))
-        if state.phase is Phase.USABLE and is_namespace and request.operation == Operation.DELETE:
+        state = evaluate_change_request(
+            request, snapshot, now, environments=find_current_environments(request, snapshot)
+        )
+        if (
+            state.phase is RequestPhase.USABLE
+            and is_namespace
+            and request.operation == Operation.DELETE
+        ):
             signed_away.add(home)
-        elif state.phase is Phase.PENDING and not request.expired_as:
-            found.setdefault(home, Closed(request))
-        elif (rejection := state.tally.rejection) or request.withdrawn_by == who.username:
+        elif state.phase is RequestPhase.PENDING and not request.expiry_reason:
+            found.setdefault(home, FollowUpBlock(request))
+        elif (rejection := state.tally.rejection) or request.withdrawn_by == agent.username:
             until = (
                 (rejection.meta.created if rejection else request.expired_at) or now
-            ) + _AFTERWARDS
-            if now < until and not _is_asked_again(request, snapshot):
-                found.setdefault(home, Closed(request, until, rejected=rejection is not None))
+            ) + _BLOCK_DURATION
+            if now < until and not _has_later_round(request, snapshot):
+                found.setdefault(
+                    home, FollowUpBlock(request, until, rejected=rejection is not None)
+                )
     return {home: closed for home, closed in found.items() if home not in signed_away}
 
 
-def _is_about(home: str, request: ChangeRequest, snapshot: Snapshot) -> bool:
-    """Whether it is about today's namespace of that name, and an environment still holds it
-    back.
+def _is_request_still_relevant(
+    namespace_name: str, request: ChangeRequest, snapshot: Snapshot
+) -> bool:
+    """Whether the request concerns the current namespace of that name, not an earlier one, and
+    still requires approval.
     """
-    namespace = snapshot.namespaces.get(home)
+    namespace = snapshot.namespaces.get(namespace_name)
     if namespace is None or (
         request.target.kind == NAMESPACES and request.target.uid != namespace.meta.uid
     ):
         return False
     made, asked = namespace.meta.created, request.meta.created
-    return not (made and asked and asked < made) and not why_not_needed(request, snapshot)
+    return not (made and asked and asked < made) and not explain_approval_not_needed(
+        request, snapshot
+    )
 
 
-def _is_asked_again(request: ChangeRequest, snapshot: Snapshot) -> bool:
-    return any(each.round > request.round for each in snapshot.rounds.get(act_of(request), ()))
+def _has_later_round(request: ChangeRequest, snapshot: Snapshot) -> bool:
+    return any(
+        each.round > request.round for each in snapshot.rounds.get(compute_act_digest(request), ())
+    )
 
 
-def ending(request: Request) -> str:
-    """How the request ends its object, or what runs by it, as a verb; "" for deployments and
-    fixes.
+def get_destructive_verb(request: Request) -> str:
+    """A verb for how the request destroys its object or stops what runs on it, such as "delete" or
+    "cordon"; "" for ordinary rollouts and fixes.
     """
     old = request.old_object
-    if old is None or _is_helms(old) or text(old, "metadata", "deletionTimestamp"):
+    if (
+        old is None
+        or _is_helm_record_or_hook(old)
+        or get_string(old, "metadata", "deletionTimestamp")
+    ):
         return ""
     if request.operation is Operation.DELETE:
         return "delete"
-    before, after = mapping(old, "spec"), mapping(request.object, "spec")
+    before, after = get_mapping(old, "spec"), get_mapping(request.object, "spec")
     match str(request.kind):
         case "nodes":
             return (
                 "cordon" if after.get("unschedulable") and not before.get("unschedulable") else ""
             )
         case "resourcequotas":
-            return "set to zero" if _zeros(after) - _zeros(before) else ""
+            return "set to zero" if _list_zero_quotas(after) - _list_zero_quotas(before) else ""
         case "jobs.batch" | "cronjobs.batch":
             return "suspend" if after.get("suspend") and not before.get("suspend") else ""
-        case _:  # a Scale leaves zero out
+        case _:  # A Scale object omits `replicas` when it is zero
             return (
                 "stop"
                 if before.get("replicas")
@@ -115,39 +146,40 @@ def ending(request: Request) -> str:
 
 
 def is_irreplaceable(request: Request) -> bool:
-    """Whether the object has a controller that will not create it again: running work, or the
-    history of a rollout.
+    """Whether the object has a controller that will not recreate it: unfinished work such as a
+    running Job, or a rollout's revision history.
     """
     old = request.old_object
-    if not (controller := controller_of(old)):
+    if not (controller := get_controller_reference(old)):
         return False
     match str(request.kind):
         case "pods":
-            has_ended = text(old, "status", "phase") in ("Succeeded", "Failed")
-            return not has_ended and text(controller, "kind") not in _REPLACING
+            has_ended = get_string(old, "status", "phase") in ("Succeeded", "Failed")
+            return not has_ended and get_string(controller, "kind") not in _POD_REPLACING_KINDS
         case "jobs.batch":
             return not any(
-                text(each, "type") in ("Complete", "Failed") and text(each, "status") == "True"
-                for each in items(old, "status", "conditions")
+                get_string(each, "type") in ("Complete", "Failed")
+                and get_string(each, "status") == "True"
+                for each in get_list(old, "status", "conditions")
             )
         case "replicasets.apps":
-            return not mapping(old, "spec").get("replicas")
+            return not get_mapping(old, "spec").get("replicas")
         case kind:
             return kind == "controllerrevisions.apps"
 
 
-def controller_of(document: JsonObject | None) -> JsonObject:
+def get_controller_reference(document: JsonObject | None) -> JsonObject:
     """The ownerReference of the object's controller; empty if it has none."""
-    owners = items(document, "metadata", "ownerReferences")
+    owners = get_list(document, "metadata", "ownerReferences")
     return next((each for each in owners if each.get("controller")), {})
 
 
-def _zeros(quota: JsonObject) -> set[str]:
-    return {name for name, amount in strings(quota, "hard").items() if amount == "0"}
+def _list_zero_quotas(quota: JsonObject) -> set[str]:
+    return {name for name, amount in get_string_map(quota, "hard").items() if amount == "0"}
 
 
-def _is_helms(document: JsonObject) -> bool:
-    """Each upgrade deletes old records of the release, and the hooks of the one before."""
-    return text(document, "metadata", "labels", "owner") == "helm" or "helm.sh/hook" in strings(
-        document, "metadata", "annotations"
-    )
+def _is_helm_record_or_hook(document: JsonObject) -> bool:
+    """Each Helm upgrade deletes old release records, and the hooks of the previous release."""
+    return get_string(
+        document, "metadata", "labels", "owner"
+    ) == "helm" or "helm.sh/hook" in get_string_map(document, "metadata", "annotations")

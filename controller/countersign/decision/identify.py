@@ -1,6 +1,6 @@
-"""Tells whether the requester is an agent, a human or a machine.
+"""Identifies the requester as an agent, a human or a machine.
 
-Only `userInfo` counts (invariant 5).
+Only the admission request's `userInfo` counts (invariant 5).
 """
 
 import json
@@ -11,14 +11,14 @@ from functools import lru_cache
 from typing import Final, TypeAlias
 
 from countersign.api.types import AgentIdentity, Reviewer, Subject, SubjectKind
-from countersign.api.usernames import folded
+from countersign.api.usernames import casefold_username
 from countersign.decision.request import UserInfo
 
-SERVICE_ACCOUNT: Final = "system:serviceaccount:"
+SERVICE_ACCOUNT_PREFIX: Final = "system:serviceaccount:"
 
-# kube-controller-manager's own accounts (pkg/controller accounts of
-# `--use-service-account-credentials`), never `kube-system:*`.
-# tests/e2e/test_built_in_controllers.py compares them with the API server's own roles.
+# kube-controller-manager's own ServiceAccounts (those of `--use-service-account-credentials`),
+# listed by name rather than as `kube-system:*`. tests/e2e/test_built_in_controllers.py compares
+# them with the API server's built-in roles.
 _CONTROLLERS: Final = (
     "attachdetach-controller",
     "bootstrap-signer",
@@ -72,43 +72,46 @@ _CONTROLLERS: Final = (
 )
 BUILTIN_CONTROLLERS: Final = frozenset(
     {"system:kube-controller-manager"}
-    | {f"{SERVICE_ACCOUNT}kube-system:{name}" for name in _CONTROLLERS}
+    | {f"{SERVICE_ACCOUNT_PREFIX}kube-system:{name}" for name in _CONTROLLERS}
 )
 
-# The clouds' own controllers run outside the cluster, and log in as users. Whole names only: a team
-# may call its people `eks:…` too.
+# Cloud providers' controllers run outside the cluster, and authenticate as users. Match whole names
+# only, because a team may also give its people usernames like `eks:…`.
 _CLOUD_USERS: Final = (
     "arn:aws[a-z-]*:sts::[0-9]+:assumed-role/AWSServiceRoleForAmazonEKS/[^/]+",
     "eks:(managed|addon-manager|node-manager)",
     "(aks|hcp)Service",
     "service-[0-9]+@container-engine-robot[.]iam[.]gserviceaccount[.]com",
 )
-MACHINES: Final = f"^(?s:system:.*|{'|'.join(_CLOUD_USERS)})$"
-"""The usernames of machines, for Python and for the API server's RE2."""
+MACHINE_USERNAME_PATTERN: Final = f"^(?s:system:.*|{'|'.join(_CLOUD_USERS)})$"
+"""Matches the usernames of machines. The pattern is valid both in Python and in the API server's
+RE2.
+"""
 
-_MOST_NAMED: Final = 10_000  # agents may have another username in each session
+# Limits the cache, because agents may have a new username in each session
+_MAX_CACHED_USERNAMES: Final = 10_000
 
 
 @dataclass(frozen=True, slots=True)
 class Agent:
     username: str
     identities: tuple[str, ...]
-    """Sorted, like `sponsors`."""
+    """The names of the matching AgentIdentities, sorted like `sponsors`."""
     sponsors: tuple[str, ...]
     key: str
-    """Names the requester in the act (docs/signed-text.md, The act)."""
+    """Identifies the requester in the signed act (docs/signed-text.md, The act)."""
 
 
 @dataclass(frozen=True, slots=True)
 class Human:
-    """`reviewer` is the registered person of that username, or ""."""
+    """A human requester. `reviewer` is the name of the Reviewer with this username, or ""."""
 
     username: str
     reviewer: str
 
     @property
     def key(self) -> str:
-        return _plain_key(self.username)
+        return _build_username_key(self.username)
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,7 +121,7 @@ class Machine:
 
     @property
     def key(self) -> str:
-        return _plain_key(self.username)
+        return _build_username_key(self.username)
 
 
 Actor: TypeAlias = Agent | Human | Machine
@@ -127,9 +130,9 @@ Actor: TypeAlias = Agent | Human | Machine
 _Entry: TypeAlias = tuple[AgentIdentity, Subject]
 
 
-class Directory:
-    """Identities and people, indexed: exact names, groups and namespaces by lookup, only globs one
-    by one.
+class ActorDirectory:
+    """An index of AgentIdentities and Reviewers. Exact names, groups and namespaces are found by
+    lookup; only globs are tried one by one.
     """
 
     __slots__ = (
@@ -149,7 +152,7 @@ class Directory:
         self._globs: list[tuple[re.Pattern[str], re.Pattern[str], _Entry]] = []
         for identity in identities:
             for subject in identity.subjects:
-                self._add(identity, subject)
+                self._index_subject(identity, subject)
         self._people = {
             username: reviewer.meta.name
             for reviewer in reviewers
@@ -158,112 +161,124 @@ class Directory:
         self._named: dict[str, Actor] = {}
         self._last: tuple[UserInfo, Actor] | None = None
 
-    def _add(self, identity: AgentIdentity, subject: Subject) -> None:
+    def _index_subject(self, identity: AgentIdentity, subject: Subject) -> None:
         entry = (identity, subject)
         match subject.kind:
             case SubjectKind.GROUP:
                 self._by_group.setdefault(subject.name, []).append(entry)
             case SubjectKind.USER if is_glob(subject.name):
-                self._globs.append((glob(subject.name), glob(folded(subject.name)), entry))
+                self._globs.append(
+                    (
+                        compile_glob(subject.name),
+                        compile_glob(casefold_username(subject.name)),
+                        entry,
+                    )
+                )
             case SubjectKind.SERVICE_ACCOUNT if subject.name == "*":
                 self._by_namespace.setdefault(subject.namespace, []).append(entry)
             case SubjectKind.USER | SubjectKind.SERVICE_ACCOUNT:
-                self._by_username.setdefault(folded(exact_username(subject)), []).append(entry)
+                self._by_username.setdefault(
+                    casefold_username(get_exact_username(subject)), []
+                ).append(entry)
 
-    def identify(self, user: UserInfo) -> Actor:
-        """An agent if an AgentIdentity matches; a machine by its name; else a human.
+    def identify_user(self, user: UserInfo) -> Actor:
+        """An agent if an AgentIdentity matches, a machine if the username is a machine's, otherwise
+        a human.
 
-        The last result is kept, since one decision asks several times about the same user.
+        The last result is cached, because one decision asks several times about the same user.
         """
         if self._last is None or self._last[0] != user:
-            self._last = (user, self._identify(user))
+            self._last = (user, self._identify_uncached(user))
         return self._last[1]
 
-    def _identify(self, user: UserInfo) -> Actor:
+    def _identify_uncached(self, user: UserInfo) -> Actor:
         found = [
             (identity, subject)
-            for identity, subject in self._candidates(user)
-            if matches(subject, user)
+            for identity, subject in self._find_candidate_identities(user)
+            if subject_matches_user(subject, user)
         ]
         if found:
-            return _agent(user, found)
-        if names_a_machine(user.username):
+            return _build_agent(user, found)
+        if is_machine_username(user.username):
             return Machine(user.username, user.username in BUILTIN_CONTROLLERS)
         return Human(user.username, self._people.get(user.username, ""))
 
-    def _candidates(self, user: UserInfo) -> Iterator[_Entry]:
+    def _find_candidate_identities(self, user: UserInfo) -> Iterator[_Entry]:
         """The identities that may match this user."""
-        username = folded(user.username)
+        username = casefold_username(user.username)
         yield from self._by_username.get(username, ())
         for group in user.groups:
             yield from self._by_group.get(group, ())
-        if user.username.startswith(SERVICE_ACCOUNT):
+        if user.username.startswith(SERVICE_ACCOUNT_PREFIX):
             yield from self._by_namespace.get(
-                user.username.removeprefix(SERVICE_ACCOUNT).partition(":")[0], ()
+                user.username.removeprefix(SERVICE_ACCOUNT_PREFIX).partition(":")[0], ()
             )
         for exact, pattern, entry in self._globs:
             if exact.fullmatch(user.username) or pattern.fullmatch(username):
                 yield entry
 
-    def named(self, username: str) -> Actor:
-        """The requester with this username, without groups.
+    def identify_username(self, username: str) -> Actor:
+        """Identifies a requester by username alone, without groups.
 
-        Cached, since each count of signatures asks for all who may sign.
+        Cached, because each count of approvals looks up everybody who may approve.
         """
         known = self._named.get(username)
         if known is None:
-            if len(self._named) >= _MOST_NAMED:
+            if len(self._named) >= _MAX_CACHED_USERNAMES:
                 self._named.clear()
-            known = self._named[username] = self._identify(UserInfo(username))
+            known = self._named[username] = self._identify_uncached(UserInfo(username))
         return known
 
 
-def names_a_machine(username: str) -> bool:
-    """A ServiceAccount, a part of Kubernetes, or a cloud's own controller."""
-    return re.fullmatch(MACHINES, username) is not None
+def is_machine_username(username: str) -> bool:
+    """Whether the username is that of a ServiceAccount, a Kubernetes component, or a cloud
+    provider's controller.
+    """
+    return re.fullmatch(MACHINE_USERNAME_PATTERN, username) is not None
 
 
-def exact_username(subject: Subject) -> str:
+def get_exact_username(subject: Subject) -> str:
     """The one username that a subject names; "" for a glob, a whole namespace or a group."""
     match subject.kind:
         case SubjectKind.SERVICE_ACCOUNT if subject.name != "*":
-            return f"{SERVICE_ACCOUNT}{subject.namespace}:{subject.name}"
+            return f"{SERVICE_ACCOUNT_PREFIX}{subject.namespace}:{subject.name}"
         case SubjectKind.USER if not is_glob(subject.name):
             return subject.name
         case SubjectKind.SERVICE_ACCOUNT | SubjectKind.USER | SubjectKind.GROUP:
             return ""
 
 
-def matches(subject: Subject, user: UserInfo) -> bool:
+def subject_matches_user(subject: Subject, user: UserInfo) -> bool:
     """Whether all fields of an agent's subject match the user.
 
-    Upper and lower case are the same in usernames.
+    Usernames are compared case-insensitively.
     """
     is_named = (
-        means(subject.name, user.username)
+        matches_username_pattern(subject.name, user.username)
         if subject.kind is SubjectKind.USER
-        else _name_matches(subject, user)
+        else _subject_name_matches(subject, user)
     )
-    return is_named and _rest_matches(subject, user)
+    return is_named and _groups_and_extra_match(subject, user)
 
 
-def matches_exactly(subject: Subject, user: UserInfo) -> bool:
-    """Like `matches`, but upper and lower case differ.
+def subject_matches_user_exactly(subject: Subject, user: UserInfo) -> bool:
+    """Like `subject_matches_user`, but case-sensitive.
 
-    This is for exceptions, which must not match more people than the team wrote.
+    This is for exceptions, which must not match more users than the team listed.
     """
-    return _name_matches(subject, user) and _rest_matches(subject, user)
+    return _subject_name_matches(subject, user) and _groups_and_extra_match(subject, user)
 
 
-def means(pattern: str, username: str) -> bool:
-    """Whether an agent's username or glob matches a username, in upper or lower case."""
+def matches_username_pattern(pattern: str, username: str) -> bool:
+    """Whether an agent's username or glob matches a username, ignoring case."""
     return bool(
-        glob(pattern).fullmatch(username) or glob(folded(pattern)).fullmatch(folded(username))
+        compile_glob(pattern).fullmatch(username)
+        or compile_glob(casefold_username(pattern)).fullmatch(casefold_username(username))
     )
 
 
-def shown(subject: Subject) -> str:
-    """A subject, for people."""
+def format_subject(subject: Subject) -> str:
+    """A subject as it is shown in messages."""
     name = f"{subject.namespace}/{subject.name}" if subject.namespace else subject.name
     return f"{subject.kind} {name!r}"
 
@@ -273,7 +288,7 @@ def is_glob(name: str) -> bool:
 
 
 @lru_cache(maxsize=4096)
-def glob(pattern: str, *, one: str = ".") -> re.Pattern[str]:
+def compile_glob(pattern: str, *, one: str = ".") -> re.Pattern[str]:
     """An anchored glob: `*` matches any characters, `?` one character (`one`, a regex); everything
     else matches itself.
 
@@ -292,34 +307,34 @@ def glob(pattern: str, *, one: str = ".") -> re.Pattern[str]:
     )
 
 
-def _name_matches(subject: Subject, user: UserInfo) -> bool:
+def _subject_name_matches(subject: Subject, user: UserInfo) -> bool:
     match subject.kind:
         case SubjectKind.SERVICE_ACCOUNT:
-            prefix = f"{SERVICE_ACCOUNT}{subject.namespace}:"
+            prefix = f"{SERVICE_ACCOUNT_PREFIX}{subject.namespace}:"
             return (
                 user.username.startswith(prefix)
                 if subject.name == "*"
                 else user.username == prefix + subject.name
             )
         case SubjectKind.USER:
-            return bool(glob(subject.name).fullmatch(user.username))
+            return bool(compile_glob(subject.name).fullmatch(user.username))
         case SubjectKind.GROUP:
             return subject.name in user.groups
 
 
-def _rest_matches(subject: Subject, user: UserInfo) -> bool:
+def _groups_and_extra_match(subject: Subject, user: UserInfo) -> bool:
     return all(group in user.groups for group in subject.groups) and all(
-        _any_matches(globs, user.extra.get(key, ())) for key, globs in subject.extra.items()
+        _any_glob_matches(globs, user.extra.get(key, ())) for key, globs in subject.extra.items()
     )
 
 
-def _any_matches(globs: Iterable[str], values: Iterable[str]) -> bool:
+def _any_glob_matches(globs: Iterable[str], values: Iterable[str]) -> bool:
     values = tuple(values)
-    return any(glob(pattern).fullmatch(value) for pattern in globs for value in values)
+    return any(compile_glob(pattern).fullmatch(value) for pattern in globs for value in values)
 
 
-def _agent(user: UserInfo, found: list[tuple[AgentIdentity, Subject]]) -> Agent:
-    identities = {identity.meta.name: identity for identity, _ in found}
+def _build_agent(user: UserInfo, matched_subjects: list[tuple[AgentIdentity, Subject]]) -> Agent:
+    identities = {identity.meta.name: identity for identity, _ in matched_subjects}
     sponsors = {sponsor for identity in identities.values() for sponsor in identity.sponsors}
     if any(identity.sponsor_from_username for identity in identities.values()):
         sponsors.add(user.username)
@@ -327,41 +342,48 @@ def _agent(user: UserInfo, found: list[tuple[AgentIdentity, Subject]]) -> Agent:
         username=user.username,
         identities=tuple(sorted(identities)),
         sponsors=tuple(sorted(sponsors)),
-        key=_agent_key(user.username, found),
+        key=_build_agent_key(user.username, matched_subjects),
     )
 
 
-def _agent_key(username: str, found: list[tuple[AgentIdentity, Subject]]) -> str:
-    """The username. If it changes with each session, or if humans have it too, the matched subjects
-    instead.
+def _build_agent_key(username: str, matched_subjects: list[tuple[AgentIdentity, Subject]]) -> str:
+    """Identifies the agent by its username. If that changes with each session, or humans have it
+    too, the matched subjects are used instead.
     """
-    if any(_names_one(subject) and not _is_conditional(subject) for _, subject in found):
-        return _plain_key(username)
+    if any(
+        _is_single_user_subject(subject) and not _has_group_or_extra_condition(subject)
+        for _, subject in matched_subjects
+    ):
+        return _build_username_key(username)
     return json.dumps(
-        sorted({_matched(username, identity, subject) for identity, subject in found})
+        sorted(
+            {
+                _format_matched_subject(username, identity, subject)
+                for identity, subject in matched_subjects
+            }
+        )
     )
 
 
-def _matched(username: str, identity: AgentIdentity, subject: Subject) -> str:
-    return (
-        f"{identity.meta.name}/{subject.kind}:{username if _names_one(subject) else subject.name}"
-    )
+def _format_matched_subject(username: str, identity: AgentIdentity, subject: Subject) -> str:
+    return f"{identity.meta.name}/{subject.kind}:{username if _is_single_user_subject(subject) else subject.name}"
 
 
-def _names_one(subject: Subject) -> bool:
+def _is_single_user_subject(subject: Subject) -> bool:
     return subject.kind is SubjectKind.SERVICE_ACCOUNT or (
         subject.kind is SubjectKind.USER and not is_glob(subject.name)
     )
 
 
-def _is_conditional(subject: Subject) -> bool:
-    """Whether others may have the same username.
+def _has_group_or_extra_condition(subject: Subject) -> bool:
+    """Whether the subject also requires groups or `extra` values, so that other users may have the
+    same username.
 
     An approval for this agent must not cover them (invariant 2).
     """
     return bool(subject.groups or subject.extra)
 
 
-def _plain_key(username: str) -> str:
+def _build_username_key(username: str) -> str:
     """Quotes a username that looks like a list of subjects."""
     return json.dumps(username) if username.startswith(("[", '"')) else username

@@ -1,7 +1,7 @@
-"""Which of our labels and annotations an object gets when somebody writes it.
+"""Determines which of our labels and annotations an object gets when somebody writes it.
 
-The labelling webhook answers by these rules. The mutating policy (policies/metadata.py, label.py) has
-the same rules in CEL, and tests/policies/test_label_webhook.py compares the two.
+The labelling webhook applies these rules. The mutating admission policy (policies/metadata.py,
+label.py) has the same rules in CEL, and tests/policies/test_label_webhook.py compares the two.
 """
 
 import re
@@ -16,82 +16,87 @@ from countersign.api.names import (
     LABEL_AGENT,
     LABEL_PERSON,
     LABEL_PROTECTED,
-    PERSON,
+    PERSON_PREFIX,
 )
-from countersign.api.protected_kinds import DELETIONS, NAMESPACES, NOTED, SECRETS
+from countersign.api.protected_kinds import CREATOR_TRACKED_KINDS, DELETIONS, NAMESPACES, SECRETS
 from countersign.api.types import GroupResource, Protect, ProtectedEnvironment, ProtectFrom
-from countersign.decision.identify import SERVICE_ACCOUNT, names_a_machine
+from countersign.decision.identify import SERVICE_ACCOUNT_PREFIX, is_machine_username
 from countersign.decision.request import Operation, Request, UserInfo
 from countersign.decision.snapshot import Snapshot
-from countersign.kube.document import Json, JsonObject, mapping, strings
+from countersign.kube.document import Json, JsonObject, get_mapping, get_string_map
 
-KEPT: Final = [row.resource for row in DELETIONS if not row.runs]
+FINALIZER_PROTECTED_KINDS: Final = [row.resource for row in DELETIONS if not row.runs]
 """Kinds whose finalizers agents may not remove."""
 
-# A label has at most 63 characters, and a letter or digit at its end.
+# A label value has at most 63 characters, and ends with a letter or digit.
 _LABEL_VALUE: Final = re.compile(r".{0,62}[A-Za-z0-9]")
 
 
 @dataclass(frozen=True, slots=True)
-class Circumstances:
-    """What the rules need besides the request."""
+class LabellingContext:
+    """What the labelling rules need besides the admission request."""
 
     agent: str
-    """The name of the requester's AgentIdentity; "" if the requester is no agent."""
+    """The name of the requester's AgentIdentity; "" if the requester is not an agent."""
     environments: Sequence[ProtectedEnvironment]
     namespace_labels: Mapping[str, str] | None
-    """Of the namespace that holds the object; None if there is none."""
+    """The labels of the object's namespace; None if it has no namespace."""
     operator: str
     """The operator's username."""
     secrets: bool
-    """Whether Secrets get a creator."""
+    """Whether Secrets get the creator annotation."""
 
 
-def kinds_with_creator(*, secrets: bool) -> frozenset[GroupResource]:
-    return NOTED | {SECRETS} if secrets else NOTED
+def list_kinds_with_creator(*, secrets: bool) -> frozenset[GroupResource]:
+    return CREATOR_TRACKED_KINDS | {SECRETS} if secrets else CREATOR_TRACKED_KINDS
 
 
-def holds_people(environment: ProtectedEnvironment) -> bool:
+def restricts_humans(environment: ProtectedEnvironment) -> bool:
     return environment.protect_from is not ProtectFrom.AGENTS
 
 
-def noting_people(environments: Sequence[ProtectedEnvironment]) -> list[ProtectedEnvironment]:
-    """The environments in which people's objects get a label and a creator.
+def select_environments_labelling_humans(
+    environments: Sequence[ProtectedEnvironment],
+) -> list[ProtectedEnvironment]:
+    """The environments in which objects created by people get a label and the creator annotation.
 
-    Elsewhere, Countersign writes nothing on them.
+    In other environments, Countersign writes nothing on people's objects.
     """
     return [
         each
         for each in environments
-        if holds_people(each) and each.protect is Protect.EVERYTHING and each.own_work
+        if restricts_humans(each) and each.protect is Protect.EVERYTHING and each.own_work
     ]
 
 
-def account_among_agents(user: UserInfo, snapshot: Snapshot, own_namespace: str) -> str:
-    """The name of a ServiceAccount in a namespace whose accounts are all agents, else "".
+def get_implicit_agent_name(user: UserInfo, snapshot: Snapshot, own_namespace: str) -> str:
+    """If the user is a ServiceAccount in a namespace whose accounts are all agents, returns its
+    name; otherwise "".
 
-    It counts as an agent even without an AgentIdentity.
+    Such an account counts as an agent even without an AgentIdentity.
     """
-    if not user.username.startswith(SERVICE_ACCOUNT):
+    if not user.username.startswith(SERVICE_ACCOUNT_PREFIX):
         return ""
-    home, _, account = user.username.removeprefix(SERVICE_ACCOUNT).partition(":")
+    home, _, account = user.username.removeprefix(SERVICE_ACCOUNT_PREFIX).partition(":")
     namespace = snapshot.namespaces.get(home)
     if namespace is None or home == own_namespace or home.startswith("kube-"):
         return ""
     return account if namespace.labels.get(LABEL_ACCOUNTS) == ALL_AGENTS else ""
 
 
-def label_patch(request: Request, given: Circumstances) -> list[Json]:
-    """The JSON patch that corrects our labels and annotations; empty if they are right."""
+def build_label_patch(request: Request, context: LabellingContext) -> list[Json]:
+    """The JSON patch that corrects our labels and annotations; empty if they are already correct."""
     new, old = request.object or {}, request.old_object or {}
-    labels, old_labels = (strings(each, "metadata", "labels") for each in (new, old))
+    labels, old_labels = (get_string_map(each, "metadata", "labels") for each in (new, old))
     is_namespace = request.kind == NAMESPACES
-    writer = _agent_label(request, given.agent)
-    by_person = _is_persons_creation(request, given)
-    creator = _creator(request, given, gets_label=bool(writer) or by_person)
-    # A creator counts only beside a label, so they come back together.
-    restored = old_labels if not is_namespace and creator not in ("", _creator_of(new)) else {}
-    keeps_level = is_namespace and request.user.username != given.operator
+    writer = _get_agent_label_value(request, context.agent)
+    by_person = _is_tracked_human_creation(request, context)
+    creator = _compute_creator_annotation(request, context, gets_label=bool(writer) or by_person)
+    # The creator annotation counts only together with a label, so both are restored together.
+    restored = (
+        old_labels if not is_namespace and creator not in ("", _get_creator_annotation(new)) else {}
+    )
+    keeps_level = is_namespace and request.user.username != context.operator
     wanted = {
         LABEL_PROTECTED: (old_labels if keeps_level else labels).get(LABEL_PROTECTED, ""),
         **{key: labels.get(key) or restored.get(key, "") for key in (LABEL_AGENT, LABEL_PERSON)},
@@ -99,93 +104,102 @@ def label_patch(request: Request, given: Circumstances) -> list[Json]:
         **({LABEL_PERSON: "person"} if by_person and not is_namespace else {}),
     }
     return [
-        *_patch(new, "labels", wanted),
-        *_patch(new, "annotations", {ANNOTATION_CREATED_BY: creator}),
-        *(_keep_finalizers(request) if writer else ()),
+        *_build_metadata_patch(new, "labels", wanted),
+        *_build_metadata_patch(new, "annotations", {ANNOTATION_CREATED_BY: creator}),
+        *(_preserve_finalizers(request) if writer else ()),
     ]
 
 
-def _agent_label(request: Request, agent: str) -> str:
-    """The label for an agent's change; "" if the request is none."""
+def _get_agent_label_value(request: Request, agent: str) -> str:
+    """The value of the agent label; "" if the request is not a change by an agent."""
     value = _LABEL_VALUE.match(agent)
-    return value[0] if value and not request.subresource and not _changes_nothing(request) else ""
+    return value[0] if value and not request.subresource and not _is_no_op_update(request) else ""
 
 
-def _is_persons_creation(request: Request, given: Circumstances) -> bool:
+def _is_tracked_human_creation(request: Request, context: LabellingContext) -> bool:
     """Whether a person creates something that may become their own work."""
     if (
         request.operation is not Operation.CREATE
-        or given.agent
-        or names_a_machine(request.user.username)
+        or context.agent
+        or is_machine_username(request.user.username)
     ):
         return False
     if request.kind == NAMESPACES:
-        return any(map(holds_people, given.environments))
-    labels = given.namespace_labels
+        return any(map(restricts_humans, context.environments))
+    labels = context.namespace_labels
     return (
-        _has_creator(request, given)
+        _is_creator_tracked(request, context)
         and labels is not None
         and any(
-            each.covers(request.namespace, labels) for each in noting_people(given.environments)
+            each.covers_namespace(request.namespace, labels)
+            for each in select_environments_labelling_humans(context.environments)
         )
     )
 
 
-def _has_creator(request: Request, given: Circumstances) -> bool:
+def _is_creator_tracked(request: Request, context: LabellingContext) -> bool:
     return any(
-        kind.resource == request.resource for kind in kinds_with_creator(secrets=given.secrets)
+        kind.resource == request.resource
+        for kind in list_kinds_with_creator(secrets=context.secrets)
     )
 
 
-def _creator(request: Request, given: Circumstances, *, gets_label: bool) -> str:
-    """The annotation `created-by` as it should be; "" for none."""
+def _compute_creator_annotation(
+    request: Request, context: LabellingContext, *, gets_label: bool
+) -> str:
+    """The correct value of the `created-by` annotation; "" if it must be absent."""
     new, old = request.object or {}, request.old_object or {}
-    is_namespace, sent = request.kind == NAMESPACES, _creator_of(new)
-    has_label = gets_label or _is_labelled(new) or _is_labelled(old)
-    if not (is_namespace or (has_label and _has_creator(request, given))):
-        return sent  # without a label it counts for nothing
-    requester = ("" if given.agent else PERSON) + request.user.username
+    is_namespace, sent = request.kind == NAMESPACES, _get_creator_annotation(new)
+    has_label = gets_label or _has_creator_label(new) or _has_creator_label(old)
+    if not (is_namespace or (has_label and _is_creator_tracked(request, context))):
+        return sent  # Without one of our labels, the annotation has no effect
+    requester = ("" if context.agent else PERSON_PREFIX) + request.user.username
     if request.operation is Operation.CREATE:
-        is_true = bool(given.agent) or gets_label or (not is_namespace and sent == requester)
+        is_true = bool(context.agent) or gets_label or (not is_namespace and sent == requester)
         return requester if is_true else ""
-    stored = _creator_of(old) if is_namespace or _is_labelled(old) else ""
-    # A client that sends a file sends no UID. Terraform changes the stored object instead: it may
-    # remove the annotation, so that its plan is empty.
-    from_own_file = "uid" not in mapping(new, "metadata") and stored == requester
+    stored = _get_creator_annotation(old) if is_namespace or _has_creator_label(old) else ""
+    # A client that replaces the object from a file sends no UID. Terraform edits the stored object
+    # instead, and is allowed to remove the annotation so that its plan stays empty.
+    from_own_file = "uid" not in get_mapping(new, "metadata") and stored == requester
     return stored if is_namespace or sent or from_own_file else ""
 
 
-def _creator_of(document: JsonObject) -> str:
-    return strings(document, "metadata", "annotations").get(ANNOTATION_CREATED_BY, "")
+def _get_creator_annotation(document: JsonObject) -> str:
+    return get_string_map(document, "metadata", "annotations").get(ANNOTATION_CREATED_BY, "")
 
 
-def _is_labelled(document: JsonObject) -> bool:
-    labels = strings(document, "metadata", "labels")
+def _has_creator_label(document: JsonObject) -> bool:
+    labels = get_string_map(document, "metadata", "labels")
     return LABEL_AGENT in labels or LABEL_PERSON in labels
 
 
-def _changes_nothing(request: Request) -> bool:
+def _is_no_op_update(request: Request) -> bool:
     """Whether an update changes nothing, apart from removing our label or annotation."""
     new, old = request.object or {}, request.old_object or {}
-    now, before = mapping(new, "metadata"), mapping(old, "metadata")
+    now, before = get_mapping(new, "metadata"), get_mapping(old, "metadata")
     return (
         request.operation is Operation.UPDATE
         and {**new, "metadata": None} == {**old, "metadata": None}
         and all(now.get(key) == before.get(key) for key in ("finalizers", "ownerReferences"))
         and all(
-            strings(now, member) in (stored := strings(before, member), _without(stored, ours))
+            get_string_map(now, member)
+            in (stored := get_string_map(before, member), _omit_key(stored, ours))
             for member, ours in (("labels", LABEL_AGENT), ("annotations", ANNOTATION_CREATED_BY))
         )
     )
 
 
-def _without(entries: Mapping[str, str], key: str) -> Mapping[str, str]:
+def _omit_key(entries: Mapping[str, str], key: str) -> Mapping[str, str]:
     return {each: value for each, value in entries.items() if each != key}
 
 
-def _patch(document: JsonObject, member: str, wanted: Mapping[str, str]) -> Iterator[Json]:
-    """The operations that set these labels or annotations, and remove those whose value is ""."""
-    present = strings(document, "metadata", member)
+def _build_metadata_patch(
+    document: JsonObject, member: str, wanted: Mapping[str, str]
+) -> Iterator[Json]:
+    """The JSON patch operations that set these labels or annotations, and remove those whose value
+    is "".
+    """
+    present = get_string_map(document, "metadata", member)
     if not present and any(wanted.values()):
         yield {"op": "add", "path": f"/metadata/{member}", "value": {}}
     for key, value in wanted.items():
@@ -198,15 +212,15 @@ def _patch(document: JsonObject, member: str, wanted: Mapping[str, str]) -> Iter
             )
 
 
-def _keep_finalizers(request: Request) -> Iterator[Json]:
-    """Keep the finalizers of an object that a client replaces from a file without any.
+def _preserve_finalizers(request: Request) -> Iterator[Json]:
+    """Preserves the finalizers of an object that a client replaces from a file without any.
 
-    While the object is being deleted, the client removes them on purpose, and the agent rules deny
+    If the object is terminating, the client is removing them on purpose, and the agent rules deny
     that.
     """
-    now, before = (mapping(each, "metadata") for each in (request.object, request.old_object))
+    now, before = (get_mapping(each, "metadata") for each in (request.object, request.old_object))
     if (
-        any(kind.resource == request.resource for kind in KEPT)
+        any(kind.resource == request.resource for kind in FINALIZER_PROTECTED_KINDS)
         and "finalizers" not in now
         and "finalizers" in before
         and "deletionTimestamp" not in before

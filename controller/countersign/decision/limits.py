@@ -1,9 +1,9 @@
-"""How many change requests may wait at once.
+"""Limits how many change requests may be pending at once.
 
 The limits protect reviewers and the cluster from floods (docs/rules.md, Limits).
 
-There are three limits, since agents may create ServiceAccounts: for one requester, for one agent
-identity under all of its names, and for everybody.
+Agents may create ServiceAccounts, so there are three limits: per requester, per AgentIdentity
+across all of its usernames, and for the whole cluster.
 """
 
 from collections.abc import Collection, Iterable
@@ -11,105 +11,112 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
 
-from countersign.api.names import OUTDATED
+from countersign.api.names import REASON_TARGET_CHANGED
 from countersign.api.types import ChangeRequest, Requester
-from countersign.decision.open_requests import why_not_needed
-from countersign.decision.queues import EVERYBODY, of_identity, of_requester, queues_of
-from countersign.decision.quorum import Phase, standing
+from countersign.decision.open_requests import explain_approval_not_needed
+from countersign.decision.queues import (
+    CLUSTER_QUEUE_KEY,
+    build_identity_queue_key,
+    build_requester_queue_key,
+    list_queue_keys,
+)
+from countersign.decision.quorum import RequestPhase, evaluate_change_request
 from countersign.decision.snapshot import Snapshot
 
-_IDENTITY: Final = 5
-_EVERYBODY: Final = 50
-_GONE: Final = 10
-"""Requests that nobody has to sign any more have their own limit, ten times as high, so that nobody
-can fill the cluster with them.
+_IDENTITY_FACTOR: Final = 5
+_CLUSTER_FACTOR: Final = 50
+_OBSOLETE_FACTOR: Final = 10
+"""Requests that no longer need approval have their own limit, ten times as high, so that nobody can
+fill the cluster with them.
 """
 
 
 @dataclass(frozen=True, slots=True)
-class Bounds:
-    """`requester` is configured by the team; the other limits are multiples of it."""
+class PendingRequestLimits:
+    """`requester` is the configured limit per requester; the other limits are multiples of it."""
 
     requester: int
 
     @property
-    def identity(self) -> int:
-        return self.requester * _IDENTITY
+    def per_identity(self) -> int:
+        return self.requester * _IDENTITY_FACTOR
 
     @property
-    def everybody(self) -> int:
-        return self.requester * _EVERYBODY
+    def per_cluster(self) -> int:
+        return self.requester * _CLUSTER_FACTOR
 
 
 @dataclass(frozen=True, slots=True)
-class Full:
+class ReachedLimit:
     """A limit that was reached."""
 
-    whose: str
-    """Completes "20 change requests of …"."""
+    scope: str
+    """Whose requests the limit counts. It completes the message "20 change requests of …"."""
     most: int
     waiting: tuple[ChangeRequest, ...]
-    """Sorted by expiry."""
+    """The pending change requests, sorted by expiry."""
 
 
-def reached(
+def find_reached_limit(
     requester: Requester,
-    bounds: Bounds,
+    limits: PendingRequestLimits,
     snapshot: Snapshot,
-    unseen: Iterable[ChangeRequest],
+    uncached: Iterable[ChangeRequest],
     now: datetime,
     *,
-    gone: Collection[str] = (),
-) -> Full | None:
+    deleted_uids: Collection[str] = (),
+) -> ReachedLimit | None:
     """The first limit that one more request by this requester would exceed.
 
-    `unseen`: open requests that the snapshot does not have yet. `gone`: the UIDs of targets that
-    are known to be deleted.
+    `uncached` are open requests that the snapshot does not have yet. `deleted_uids` identify
+    targets that are known to be deleted.
     """
     more = [
-        (request, queues_of(request.requester)) for request in unseen if now < request.expires_at
+        (request, list_queue_keys(request.requester))
+        for request in uncached
+        if now < request.expires_at
     ]
     groups = (
-        ("this requester", bounds.requester, of_requester(requester.key)),
+        ("this requester", limits.requester, build_requester_queue_key(requester.key)),
         *(
-            (f"the AgentIdentity {name}", bounds.identity, of_identity(name))
+            (f"the AgentIdentity {name}", limits.per_identity, build_identity_queue_key(name))
             for name in requester.agents
         ),
-        ("all requesters together", bounds.everybody, EVERYBODY),
+        ("all requesters together", limits.per_cluster, CLUSTER_QUEUE_KEY),
     )
     for whose, most, queue in groups:
-        opened = snapshot.queues.open(queue, now) + [
+        opened = snapshot.queues.list_unexpired(queue, now) + [
             request for request, queues in more if queue in queues
         ]
-        # The exact count verifies signatures, which is slow: do it only near the limit.
+        # The exact count verifies signatures, which is slow, so compute it only near the limit.
         if len(opened) < most:
             continue
         waiting = sorted(
-            (request for request in opened if _is_waiting(request, snapshot, now)),
+            (request for request in opened if _is_pending(request, snapshot, now)),
             key=lambda request: request.expires_at,
         )
         there = [
             request
             for request in waiting
             if not (
-                request.target.uid in gone
-                or _has_ended(request)
-                or why_not_needed(request, snapshot)
+                request.target.uid in deleted_uids
+                or _is_withdrawn_or_outdated(request)
+                or explain_approval_not_needed(request, snapshot)
             )
         ]
-        for bound, counted in ((most, there), (most * _GONE, waiting)):
+        for bound, counted in ((most, there), (most * _OBSOLETE_FACTOR, waiting)):
             if len(counted) >= bound:
-                return Full(whose, bound, tuple(counted))
+                return ReachedLimit(whose, bound, tuple(counted))
     return None
 
 
-def _has_ended(request: ChangeRequest) -> bool:
-    return bool(request.withdrawn_by) or request.expired_as == OUTDATED
+def _is_withdrawn_or_outdated(request: ChangeRequest) -> bool:
+    return bool(request.withdrawn_by) or request.expiry_reason == REASON_TARGET_CHANGED
 
 
-def _is_waiting(request: ChangeRequest, snapshot: Snapshot, now: datetime) -> bool:
-    """Whether people still have to decide on it."""
+def _is_pending(request: ChangeRequest, snapshot: Snapshot, now: datetime) -> bool:
+    """Whether reviewers still have to decide on the change request."""
     return (
         request.meta.name not in snapshot.approvals
-        or standing(request, snapshot, now).phase is Phase.PENDING
+        or evaluate_change_request(request, snapshot, now).phase is RequestPhase.PENDING
     )

@@ -1,22 +1,27 @@
-"""Finds open change requests that nobody has to sign any more: the change needs no signatures now,
-or somebody made it in another way.
+"""Finds open change requests that no longer need approval, because the change is now allowed
+without it, or somebody made it in another way.
 
-The operator shows these requests as expired. This allows nothing: if the webhook refuses the same
-change again, the same request waits again.
+The operator shows these requests as expired. That allows nothing: if the webhook denies the same
+change again, the same request becomes pending again.
 """
 
 from countersign.api.protected_kinds import ENVIRONMENTS, IDENTITIES, NAMESPACES, REVIEWERS
 from countersign.api.types import ChangeRequest, Mode, ProtectedEnvironment
 from countersign.decision.classify import Deletion
-from countersign.decision.coverage import Environments, guarding, hold, matching
-from countersign.decision.emergency import lockdown_in
+from countersign.decision.coverage import (
+    Environments,
+    find_environments_for_access,
+    find_environments_for_deletion,
+    select_applicable_environments,
+)
+from countersign.decision.emergency import get_active_lockdown
 from countersign.decision.identify import Agent, Human, Machine
 from countersign.decision.request import Operation, UserInfo
 from countersign.decision.snapshot import Snapshot
 
 
-def why_not_needed(request: ChangeRequest, snapshot: Snapshot) -> str:
-    """Why nobody has to sign for the change now; "" if somebody has to, or if that is unclear."""
+def explain_approval_not_needed(request: ChangeRequest, snapshot: Snapshot) -> str:
+    """Why the change no longer needs approval; "" if it still does, or if that is unclear."""
     target = request.target
     settings = {
         REVIEWERS: snapshot.reviewers,
@@ -27,39 +32,40 @@ def why_not_needed(request: ChangeRequest, snapshot: Snapshot) -> str:
         return f"{target.name} exists now"
     if target.namespace and target.namespace not in snapshot.namespaces:
         return f"the namespace {target.namespace} was deleted"
-    if target.kind == REVIEWERS or (target.kind == ENVIRONMENTS and lockdown_in(snapshot)):
-        return ""  # everybody needs signatures for these, whatever protectFrom says
-    who = asker(request, snapshot)
+    if target.kind == REVIEWERS or (target.kind == ENVIRONMENTS and get_active_lockdown(snapshot)):
+        return ""  # These require approval from every requester, regardless of protectFrom
+    who = identify_requester(request, snapshot)
     user = UserInfo(who.username)
-    # Stop at the first one, since thousands of requests may wait.
+    # Stop at the first matching environment, because thousands of requests may be pending.
     for each in snapshot.environments.values():
         if (
             each.mode is Mode.ENFORCE
-            and _may_hold(each, request, snapshot)
-            and hold((each,), who, user).environments
+            and _may_contain_target(each, request, snapshot)
+            and select_applicable_environments((each,), who, user).environments
         ):
             return ""
     return f"no ProtectedEnvironment restricts this change for {who.username} any more"
 
 
-def asker(request: ChangeRequest, snapshot: Snapshot) -> Agent | Human | Machine:
-    """The requester. They count as an agent if the request says so and the AgentIdentity still
-    exists: a group may have made them one, which the username does not show.
+def identify_requester(request: ChangeRequest, snapshot: Snapshot) -> Agent | Human | Machine:
+    """Identifies the change request's requester. They count as an agent if the request says so and
+    the AgentIdentity still exists, because it may have matched by a group, which the username does
+    not show.
     """
     requester = request.requester
     if any(name in snapshot.identities for name in requester.agents):
         return Agent(requester.username, requester.agents, requester.sponsors, requester.key)
-    return snapshot.directory.identify(UserInfo(requester.username))
+    return snapshot.directory.identify_user(UserInfo(requester.username))
 
 
-def environments_now(
+def find_current_environments(
     request: ChangeRequest, snapshot: Snapshot
 ) -> tuple[ProtectedEnvironment, ...]:
-    """The environments that would hold the change back if it were asked for now, besides those that
-    the request names.
+    """The environments that would require approval if the change were requested now, besides those
+    that the request names.
 
-    Of a volume and of a changed environment, the request does not say enough to find those that
-    came later.
+    For a volume or a changed environment, the request has too little information to find
+    environments that were created later.
     """
     # The request already names the environments of the Reviewer's teams.
     if request.target.kind == REVIEWERS:
@@ -68,17 +74,19 @@ def environments_now(
             for each in snapshot.environments.values()
             if each.mode is Mode.ENFORCE and not each.approvals.teams
         )
-    who = asker(request, snapshot)
-    found = hold(_touched(request, who, snapshot), who, UserInfo(who.username)).environments
+    who = identify_requester(request, snapshot)
+    found = select_applicable_environments(
+        _find_affected_environments(request, who, snapshot), who, UserInfo(who.username)
+    ).environments
     return tuple(each for each in found if each.mode is Mode.ENFORCE)
 
 
-def _touched(
-    request: ChangeRequest, who: Agent | Human | Machine, snapshot: Snapshot
+def _find_affected_environments(
+    request: ChangeRequest, actor: Agent | Human | Machine, snapshot: Snapshot
 ) -> Environments:
-    """The environments that the change touches now.
+    """The environments that the change would affect now.
 
-    What is no relabelling counts as the deletion of its target.
+    Any change other than a namespace relabel is treated as the deletion of its target.
     """
     target = request.target
     if target.kind == ENVIRONMENTS:
@@ -89,30 +97,30 @@ def _touched(
     if namespace is None and (target.namespace or target.kind == NAMESPACES):
         return ()
     if target.is_access:
-        return guarding(target.namespace, snapshot)
+        return find_environments_for_access(target.namespace, snapshot)
     labels = namespace.labels if namespace else {}
-    # The request does not say the new labels. It names the environments that they left at that
-    # time.
-    if request.operation == Operation.UPDATE and not request.is_stop:
+    # The request does not contain the new labels. It already names the environments that the
+    # namespace was leaving at that time, so add only newer ones.
+    if request.operation == Operation.UPDATE and not request.is_scale_to_zero:
         return tuple(
             e
-            for e in snapshot.covering.of(target.name, labels)
-            if not e.selector.is_empty and _came_after(e, request)
+            for e in snapshot.covering.find_for_namespace(target.name, labels)
+            if not e.selector.is_empty and _is_created_after_request(e, request)
         )
-    return matching(
+    return find_environments_for_deletion(
         Deletion(target, request.change, labels, {}, target.namespace),
         snapshot,
-        who,
-        losses=None if request.is_stop else request.losses,
+        actor,
+        losses=None if request.is_scale_to_zero else request.losses,
     )
 
 
-def _came_after(environment: ProtectedEnvironment, request: ChangeRequest) -> bool:
+def _is_created_after_request(environment: ProtectedEnvironment, request: ChangeRequest) -> bool:
     created, asked = environment.meta.created, request.meta.created
     return created is None or asked is None or created >= asked
 
 
-def _may_hold(
+def _may_contain_target(
     environment: ProtectedEnvironment, request: ChangeRequest, snapshot: Snapshot
 ) -> bool:
     """Whether the target may be in the environment.
@@ -122,5 +130,7 @@ def _may_hold(
     name = request.target.name if request.target.kind == NAMESPACES else request.target.namespace
     namespace = snapshot.namespaces.get(name)
     return (
-        namespace is None or request.target.is_access or environment.covers(name, namespace.labels)
+        namespace is None
+        or request.target.is_access
+        or environment.covers_namespace(name, namespace.labels)
     )

@@ -1,18 +1,18 @@
-"""People and agents may delete objects that they created themselves recently (docs/rules.md, Own
-work).
+"""Own work: people and agents may delete objects that they recently created themselves
+(docs/rules.md, Own work).
 
-The API server notes the creator on each object (policies/metadata.py), so the requester cannot claim
-to be the creator.
+The API server records the creator on each object (policies/metadata.py), so a requester cannot
+falsely claim to be the creator.
 """
 
 from collections.abc import Mapping
 from datetime import datetime
 from typing import Final
 
-from countersign.api.data_owners import DEPLOYERS
-from countersign.api.names import ANNOTATION_CREATED_BY, LABEL_AGENT, LABEL_PERSON, PERSON
+from countersign.api.data_owners import GITOPS_KINDS
+from countersign.api.names import ANNOTATION_CREATED_BY, LABEL_AGENT, LABEL_PERSON, PERSON_PREFIX
 from countersign.api.outcomes import ReviewerVerdict
-from countersign.api.protected_kinds import CLAIMS, NAMESPACES, NOTED
+from countersign.api.protected_kinds import CREATOR_TRACKED_KINDS, NAMESPACES, PVCS
 from countersign.api.types import Losses, Protect, ProtectedEnvironment, Target
 from countersign.decision.classify import Deletion
 from countersign.decision.identify import Actor, Human
@@ -20,13 +20,16 @@ from countersign.decision.snapshot import Snapshot
 
 _LABELS: Final = (LABEL_AGENT, LABEL_PERSON)
 NEVER_OWN: Final = "\0"
-"""In `Losses.examples`, in place of the creator of an object that is never own work."""
+"""A placeholder in `Losses.examples`, used instead of the creator for an object that is never own
+work.
+"""
 
 
-def maker(labels: Mapping[str, str], annotations: Mapping[str, str]) -> str:
+def get_creator(labels: Mapping[str, str], annotations: Mapping[str, str]) -> str:
     """Who created an object; "" if that is unknown.
 
-    The API server checks the annotation only on objects with one of the labels.
+    The API server validates the creator annotation only on objects with our agent or person label,
+    so it is ignored on others.
     """
     return (
         annotations.get(ANNOTATION_CREATED_BY, "")
@@ -35,12 +38,12 @@ def maker(labels: Mapping[str, str], annotations: Mapping[str, str]) -> str:
     )
 
 
-def notes_of(who: Actor, username: str) -> frozenset[str]:
-    """How objects name this requester as their creator.
+def list_creator_names(actor: Actor, username: str) -> frozenset[str]:
+    """The values of the creator annotation that stand for this requester.
 
     A person and their agent may share a username, but not their own work.
     """
-    names = {username, PERSON + username} if isinstance(who, Human) else {username}
+    names = {username, PERSON_PREFIX + username} if isinstance(actor, Human) else {username}
     return frozenset(names) if username else frozenset()
 
 
@@ -48,40 +51,41 @@ def is_own_work(
     environment: ProtectedEnvironment,
     deletion: Deletion,
     created: datetime | None,
-    requester: frozenset[str],
+    creator_names: frozenset[str],
     now: datetime,
     losses: Losses | None,
     snapshot: Snapshot,
 ) -> bool:
     """Whether the requester recently created the target and everything that is deleted with it.
 
-    A new namespace, or a person's object, in the place of one that people signed away is no own
-    work. `requester`: the result of `notes_of`.
-    `losses`: None if nobody has counted them yet. Then the target only may be own work, and a live
-    look must confirm it.
+    A namespace, or a person's object, that replaces one deleted with approval is not own work.
+    `creator_names` is the result of `list_creator_names`. If `losses` is None, they have not been
+    counted yet: the result is then provisional, and a live read must confirm it.
     """
     if (
         environment.own_work is None
         or created is None
         or now - created > environment.own_work
-        or not requester
+        or not creator_names
     ):
         return False
-    if deletion.kind != NAMESPACES and not _may_be_own(environment, deletion):
+    if deletion.kind != NAMESPACES and not _can_kind_be_own_work(environment, deletion):
         return False
-    # Every namespace's annotation is checked.
+    # On namespaces the creator annotation is always validated, so it needs no label.
     by = (
         deletion.annotations.get(ANNOTATION_CREATED_BY, "")
         if deletion.kind == NAMESPACES
-        else maker(deletion.labels, deletion.annotations)
+        else get_creator(deletion.labels, deletion.annotations)
     )
-    # A StatefulSet's controller created the claim: the live look finds who created the set.
-    is_unclear = deletion.kind == CLAIMS and not by
-    if by not in requester and not is_unclear:
+    # A PVC without a creator may come from a StatefulSet's controller. The live read finds who
+    # created the StatefulSet.
+    is_unclear = deletion.kind == PVCS and not by
+    if by not in creator_names and not is_unclear:
         return False
-    # `undo` creates under a person's name what others made.
-    is_person = any(name.startswith(PERSON) for name in requester)
-    if (is_person or deletion.kind == NAMESPACES) and _replaces_what_people_signed_for(
+    # `undo` recreates other people's objects under the user's name, which must not make them that
+    # user's own work.
+    is_person = any(name.startswith(PERSON_PREFIX) for name in creator_names)
+    if (is_person or deletion.kind == NAMESPACES) and _is_recreated_after_approved_deletion(
         deletion.target, snapshot
     ):
         return False
@@ -90,31 +94,35 @@ def is_own_work(
     if environment.protect is Protect.DATA:
         return (
             losses.volumes == 0
-            and losses.data_makers is not None
-            and losses.data_makers <= requester
+            and losses.data_creators is not None
+            and losses.data_creators <= creator_names
         )
-    return losses.volumes is not None and losses.makers is not None and losses.makers <= requester
+    return (
+        losses.volumes is not None
+        and losses.creators is not None
+        and losses.creators <= creator_names
+    )
 
 
-def _may_be_own(environment: ProtectedEnvironment, deletion: Deletion) -> bool:
-    """Whether the kind can be own work.
+def _can_kind_be_own_work(environment: ProtectedEnvironment, deletion: Deletion) -> bool:
+    """Whether objects of this kind can be own work.
 
-    A kind that the team lists cannot: its controller may delete other people's objects, as Argo
-    CD's Application does.
+    A kind that the environment lists under `resources` cannot, because its controller may delete
+    other people's objects, as Argo CD does for an Application.
     """
     return (
         environment.protect is Protect.EVERYTHING
-        and deletion.kind in NOTED - DEPLOYERS
+        and deletion.kind in CREATOR_TRACKED_KINDS - GITOPS_KINDS
         and deletion.kind not in environment.resources
     )
 
 
-def _replaces_what_people_signed_for(target: Target, snapshot: Snapshot) -> bool:
-    """Whether the target, or its namespace, has the name of an object whose deletion people
-    approved or confirmed.
+def _is_recreated_after_approved_deletion(target: Target, snapshot: Snapshot) -> bool:
+    """Whether the target, or its namespace, has the name of an object whose deletion was approved
+    or confirmed.
 
-    Otherwise nothing would protect production after a signed "delete and recreate", for as long as
-    `ownWork` lasts.
+    Without this check, production would be unprotected after an approved "delete and recreate", for
+    as long as `ownWork` lasts.
     """
     namespace = snapshot.namespaces.get(target.namespace)
     present = {

@@ -1,4 +1,4 @@
-"""Which passkeys count: those of the page on which this cluster's reviewers sign (docs/page.md)."""
+"""Checks passkeys: only those created for this cluster's web UI are valid (docs/page.md)."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -10,17 +10,17 @@ from countersign.signatures.ssh_key import PublicKey
 
 
 @dataclass(frozen=True, slots=True)
-class Page:
+class WebUiConfig:
     host: str
-    """Each passkey is made for this host name."""
+    """The web UI's host name. Each passkey is bound to it."""
     username: str
-    """Of the page's ServiceAccount."""
-    keys_last: timedelta
-    """The longest time for which a passkey is registered."""
+    """The username of the web UI's ServiceAccount."""
+    max_passkey_lifetime: timedelta
+    """The longest time for which a passkey can be registered."""
 
 
-def site_fault(key: PublicKey, page: Page | None) -> str:
-    """Why this passkey does not count here; "" if it does, or if it is no passkey."""
+def check_passkey_host(key: PublicKey, page: WebUiConfig | None) -> str:
+    """Why this passkey is not valid for this cluster; "" if it is, or if the key is not a passkey."""
     if not key.site or (page is not None and page.host == key.site):
         return ""
     ours = (
@@ -31,22 +31,22 @@ def site_fault(key: PublicKey, page: Page | None) -> str:
     return f"it is a passkey for {key.site}, but {ours}."
 
 
-def passkey_errors(
-    key: ReviewerKey, public: PublicKey, page: Page | None, now: datetime
+def validate_new_passkey(
+    key: ReviewerKey, public: PublicKey, page: WebUiConfig | None, now: datetime
 ) -> Iterator[str]:
-    """What a Reviewer's new key must satisfy.
+    """Yields the errors of a Reviewer's new key, if it is a passkey.
 
-    With kubectl, signing ends when somebody's login does. A passkey needs no login, so it must
-    expire.
+    A reviewer who approves with kubectl loses that ability with their cluster credentials. A
+    passkey needs no cluster credentials, so it must expire.
     """
-    if fault := site_fault(public, page):
+    if fault := check_passkey_host(public, page):
         yield f"The key {key.name!r} cannot be registered: {fault}"
     elif (
         page is not None
         and public.site
-        and (key.not_after is None or key.not_after > now + page.keys_last)
+        and (key.not_after is None or key.not_after > now + page.max_passkey_lifetime)
     ):
         yield (
             f"The key {key.name!r} is a passkey, which works without cluster credentials, so it must expire. "
-            f"Set notAfter to a time within {render_duration(page.keys_last)}, and renew it while this person still works with you."
+            f"Set notAfter to a time within {render_duration(page.max_passkey_lifetime)}, and renew it while this person still works with you."
         )

@@ -1,6 +1,6 @@
-"""Change requests for each requester, in the order in which they expire.
+"""Indexes change requests by requester, sorted by expiry.
 
-So counting the open ones is fast.
+This makes counting the open ones fast.
 """
 
 from bisect import bisect_left, bisect_right, insort
@@ -12,38 +12,42 @@ from typing import Final, TypeAlias
 
 from countersign.api.types import ChangeRequest, Requester
 
-Queue: TypeAlias = tuple[str, ...]
+QueueKey: TypeAlias = tuple[str, ...]
 
-EVERYBODY: Final[Queue] = ()
+CLUSTER_QUEUE_KEY: Final[QueueKey] = ()
 
 _EXPIRY: Final = attrgetter("expires_at")
 
 
-def of_requester(key: str) -> Queue:
+def build_requester_queue_key(key: str) -> QueueKey:
     return (key,)
 
 
-def of_identity(name: str) -> Queue:
+def build_identity_queue_key(name: str) -> QueueKey:
     return ("agent", name)
 
 
-def queues_of(requester: Requester) -> tuple[Queue, ...]:
-    return (EVERYBODY, of_requester(requester.key), *map(of_identity, requester.agents))
+def list_queue_keys(requester: Requester) -> tuple[QueueKey, ...]:
+    return (
+        CLUSTER_QUEUE_KEY,
+        build_requester_queue_key(requester.key),
+        *map(build_identity_queue_key, requester.agents),
+    )
 
 
-class Queues:
+class RequestQueues:
     def __init__(self, requests: Iterable[ChangeRequest] = ()) -> None:
-        self._queues: defaultdict[Queue, list[ChangeRequest]] = defaultdict(list)
+        self._queues: defaultdict[QueueKey, list[ChangeRequest]] = defaultdict(list)
         for request in requests:
             self.add(request)
 
     def add(self, request: ChangeRequest) -> None:
-        for queue in queues_of(request.requester):
+        for queue in list_queue_keys(request.requester):
             insort(self._queues[queue], request, key=_EXPIRY)
 
     def remove(self, request: ChangeRequest) -> None:
         """Remove a request that was added before."""
-        for queue in queues_of(request.requester):
+        for queue in list_queue_keys(request.requester):
             entries = self._queues[queue]
             place = bisect_left(entries, request.expires_at, key=_EXPIRY)
             while entries[place] is not request:
@@ -52,7 +56,7 @@ class Queues:
             if not entries:
                 del self._queues[queue]
 
-    def open(self, queue: Queue, now: datetime) -> list[ChangeRequest]:
-        """Those that have not expired."""
+    def list_unexpired(self, queue: QueueKey, now: datetime) -> list[ChangeRequest]:
+        """The change requests in the queue that have not expired."""
         entries = self._queues.get(queue, [])
         return entries[bisect_right(entries, now, key=_EXPIRY) :]

@@ -1,10 +1,10 @@
-"""Which signatures count for a change request.
+"""Counts the approvals of a change request, and determines whether they reach the quorum.
 
 The webhook decides by this rule, and the operator shows its result.
 
-The rule applies the keys, reviewers, sponsors and environments as they are now. It also applies
-`required`, `sponsors`, `environments` and `losses` as the request has them (docs/rules.md, Quorum
-and its time).
+The rule uses the current keys, reviewers, sponsors and environments. It also uses `required`,
+`sponsors`, `environments` and `losses` as recorded in the request (docs/rules.md, Quorum and its
+time).
 """
 
 from collections.abc import Iterable, Mapping
@@ -13,7 +13,7 @@ from datetime import datetime, timedelta
 from enum import StrEnum
 from typing import Final
 
-from countersign.api.names import LOGIN, OUTDATED
+from countersign.api.names import CLOUD_LOGIN_RESOURCE, REASON_TARGET_CHANGED
 from countersign.api.outcomes import ReviewerVerdict
 from countersign.api.types import (
     Approval,
@@ -22,39 +22,44 @@ from countersign.api.types import (
     ProtectedEnvironment,
     Requester,
 )
-from countersign.api.usernames import folded
-from countersign.decision.confirmation import accepts, check_confirmer, confirmed, confirmer
-from countersign.decision.coverage import cloud_accounts
+from countersign.api.usernames import casefold_username
+from countersign.decision.confirmation import (
+    check_confirmer,
+    find_request_confirmer,
+    find_valid_confirmation,
+    is_key_type_accepted,
+)
+from countersign.decision.coverage import find_protected_cloud_accounts
 from countersign.decision.identify import Agent, Human, Machine
-from countersign.decision.open_requests import environments_now
+from countersign.decision.open_requests import find_current_environments
 from countersign.decision.request import Operation, UserInfo
 from countersign.decision.snapshot import Snapshot
 from countersign.decision.votes import (
+    ApprovalFault,
     ApprovalRefused,
-    Fault,
     Vote,
-    borrows_unregistered_login,
-    check_bearer,
-    check_creator,
-    check_request,
-    is_page,
-    prove,
-    sponsors_now,
+    check_approval_creator,
+    check_reviewer_may_approve,
+    find_current_sponsors,
+    is_web_ui_account,
+    rebuild_statement,
+    uses_unregistered_human_username,
+    verify_approval_signature,
 )
 from countersign.signatures import diagnosis
 from countersign.signatures.ssh_signature import SignatureFault, parse_signature
-from countersign.signatures.statement import act_of, timestamp
+from countersign.signatures.statement import compute_act_digest, format_timestamp
 
-MOST_APPROVALS: Final = 1000
-"""The most approvals that count for one request, the earliest first.
+MAX_APPROVALS: Final = 1000
+"""The maximum number of approvals that count for one request, the earliest first.
 
-This limits the work. Each person can add only one.
+This limits the verification work. Each person can add only one.
 """
 
 
 @dataclass(frozen=True, slots=True)
 class EnvironmentTally:
-    """The result for one environment."""
+    """The approvals that count for one environment, and whether they reach its quorum."""
 
     environment: str
     required: int
@@ -68,32 +73,32 @@ class EnvironmentTally:
 
 
 @dataclass(frozen=True, slots=True)
-class Tally:
+class ApprovalTally:
     votes: tuple[Vote, ...]
     required: int
     environments: tuple[EnvironmentTally, ...]
-    refused: Mapping[str, str]
-    """The reason for each approval that does not count."""
+    invalid: Mapping[str, str]
+    """Why each invalid approval does not count, by its name."""
     rejection: Approval | None
     eligible: tuple[str, ...]
     quorum_at: datetime | None
     usable_until: datetime | None
     """None until the quorum is reached."""
     confirmer: str = ""
-    """The Reviewer who may let the request through alone, by a touch."""
+    """The Reviewer who may confirm the request alone, by touching their key."""
     confirmation: Vote | None = None
-    """That touch."""
+    """The requester's own confirmation, if they have given it."""
 
     @property
-    def signed(self) -> tuple[Vote, ...]:
-        """All signatures that count: other people's, and the requester's own confirmation."""
+    def all_votes(self) -> tuple[Vote, ...]:
+        """All votes that count: other people's approvals, and the requester's own confirmation."""
         return (*self.votes, self.confirmation) if self.confirmation else self.votes
 
     @property
-    def counted(self) -> int:
-        """The number of signatures to show.
+    def displayed_count(self) -> int:
+        """The number of approvals to display.
 
-        It stays below `required` while any environment still waits.
+        It stays below `required` while any environment still lacks its quorum.
         """
         missing = max(
             self.required - len(self.votes),
@@ -103,7 +108,7 @@ class Tally:
         return max(self.required - missing, 0)
 
 
-class Phase(StrEnum):
+class RequestPhase(StrEnum):
     PENDING = "Pending"
     USABLE = "Approved"
     REJECTED = "Rejected"
@@ -111,15 +116,15 @@ class Phase(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Standing:
-    """The state of a round at one moment; `why` explains how it ended."""
+class RequestState:
+    """The state of a change request at one moment; `why` explains how it ended."""
 
-    phase: Phase
-    tally: Tally
+    phase: RequestPhase
+    tally: ApprovalTally
     why: str = ""
 
 
-def standing(
+def evaluate_change_request(
     request: ChangeRequest,
     snapshot: Snapshot,
     now: datetime,
@@ -127,72 +132,80 @@ def standing(
     environments: Iterable[ProtectedEnvironment] = (),
     who: Agent | Human | Machine | None = None,
     losses: Losses | None = None,
-) -> Standing:
-    """The state of the round.
+) -> RequestState:
+    """The state of the change request at `now`.
 
-    `environments` match now, `who` asks now; `losses` is None when they were not recounted.
+    `environments` are those that apply now, and `actor` sends the admission request now. `losses`
+    is None if they were not recounted.
     """
-    result = tally(request, snapshot, environments=environments, who=who, now=now)
+    result = count_approvals(request, snapshot, environments=environments, who=who, now=now)
     if result.rejection is not None:
-        return Standing(Phase.REJECTED, result, f"{result.rejection.reviewer} rejected it")
+        return RequestState(
+            RequestPhase.REJECTED, result, f"{result.rejection.reviewer} rejected it"
+        )
     if request.withdrawn_by:
-        return Standing(Phase.ENDED, result, f"it was withdrawn by {request.withdrawn_by}")
-    if request.expired_as == OUTDATED:
-        return Standing(Phase.ENDED, result, "its target object was changed")
+        return RequestState(
+            RequestPhase.ENDED, result, f"it was withdrawn by {request.withdrawn_by}"
+        )
+    if request.expiry_reason == REASON_TARGET_CHANGED:
+        return RequestState(RequestPhase.ENDED, result, "its target object was changed")
     if request.undone:
-        return Standing(Phase.ENDED, result, "the change was undone")
+        return RequestState(RequestPhase.ENDED, result, "the change was undone")
     if request.executed and request.operation != Operation.DELETE:
-        return Standing(Phase.ENDED, result, "the change was made")
-    if losses is not None and losses.exceed(request.losses):
-        return Standing(
-            Phase.ENDED, result, "the deletion would now destroy more than was approved"
+        return RequestState(RequestPhase.ENDED, result, "the change was made")
+    if losses is not None and losses.exceed_approved(request.losses):
+        return RequestState(
+            RequestPhase.ENDED, result, "the deletion would now destroy more than was approved"
         )
     if now >= request.expires_at:
-        return Standing(Phase.ENDED, result, f"it expired at {timestamp(request.expires_at)}")
-    if result.usable_until is None:
-        return Standing(Phase.PENDING, result)
-    if now >= result.usable_until:
-        return Standing(
-            Phase.ENDED,
-            result,
-            f"it was approved, but not used before {timestamp(result.usable_until)}",
+        return RequestState(
+            RequestPhase.ENDED, result, f"it expired at {format_timestamp(request.expires_at)}"
         )
-    return Standing(Phase.USABLE, result)
+    if result.usable_until is None:
+        return RequestState(RequestPhase.PENDING, result)
+    if now >= result.usable_until:
+        return RequestState(
+            RequestPhase.ENDED,
+            result,
+            f"it was approved, but not used before {format_timestamp(result.usable_until)}",
+        )
+    return RequestState(RequestPhase.USABLE, result)
 
 
-def tally(
+def count_approvals(
     request: ChangeRequest,
     snapshot: Snapshot,
     *,
     now: datetime,
     environments: Iterable[ProtectedEnvironment] = (),
     who: Agent | Human | Machine | None = None,
-) -> Tally:
-    """Count the signatures on a request: one per person, verified against the keys as they are
-    now.
+) -> ApprovalTally:
+    """Counts the approvals of a change request: one per person, each verified against the current
+    keys.
     """
-    barred_people = _barred(request, snapshot, who)
-    judged = _judged(request, snapshot, environments)
-    approvals = sorted(snapshot.approvals.get(request.meta.name, ()), key=_by_time)
+    barred_people = _find_barred_approvers(request, snapshot, who)
+    judged = _collect_quorum_environments(request, snapshot, environments)
+    approvals = sorted(snapshot.approvals.get(request.meta.name, ()), key=_get_creation_sort_key)
     votes: dict[str, Vote] = {}
-    signed: dict[str, str] = {}  # by folded username, since one person may have two Reviewers
+    # Keyed by normalized username, because one person may have two Reviewers
+    signed: dict[str, str] = {}
     keys: set[bytes] = set()
     refused: dict[str, str] = {}
     rejection = next(
         (approval for approval in approvals if approval.verdict is ReviewerVerdict.REJECT), None
     )
-    for approval in approvals[:MOST_APPROVALS]:
+    for approval in approvals[:MAX_APPROVALS]:
         if approval.verdict is not ReviewerVerdict.APPROVE:
             continue
-        usernames = _known_as(approval.reviewer, snapshot)
+        usernames = _get_reviewer_usernames(approval.reviewer, snapshot)
         if before := next((signed[username] for username in usernames if username in signed), ""):
             refused[approval.meta.name] = (
                 f"{before} has already approved, and each person counts once. Ask another reviewer."
             )
             continue
         try:
-            vote, key = _vote(approval, request, snapshot, barred_people, now)
-            _check_use(vote, judged, snapshot)
+            vote, key = _verify_approval(approval, request, snapshot, barred_people, now)
+            _check_counts_for_any_environment(vote, judged, snapshot)
         except ApprovalRefused as refusal:
             refused[approval.meta.name] = str(refusal)
             continue
@@ -204,35 +217,39 @@ def tally(
         keys.add(key)
         votes[approval.reviewer] = vote
         signed |= dict.fromkeys(usernames, approval.reviewer)
-    more = _further_signatures(request, snapshot, who)
+    more = _count_extra_approvals_required(request, snapshot, who)
     tallies = tuple(
-        _judge(environment, tuple(votes.values()), snapshot, more) for environment in judged
+        _count_environment_votes(environment, tuple(votes.values()), snapshot, more)
+        for environment in judged
     )
     required = max([request.required, *(each.required for each in tallies)])
-    by = confirmer(request, judged, snapshot, now, who)
-    confirmation = confirmed(request, by, judged, snapshot, now)
-    quorum_at = _quorum(tuple(votes.values()), required, tallies)
+    by = find_request_confirmer(request, judged, snapshot, now, who)
+    confirmation = find_valid_confirmation(request, by, judged, snapshot, now)
+    quorum_at = _find_quorum_time(tuple(votes.values()), required, tallies)
     if confirmation and quorum_at and quorum_at > confirmation.at:
-        confirmation = None  # the later of the two may be used for longer
+        # Use the later of confirmation and quorum, because it stays valid longer
+        confirmation = None
     elif confirmation:
         quorum_at = confirmation.at
     window = min((each.use_within for each in tallies), default=timedelta(hours=1))
     window = min(window, timedelta(hours=1)) if request.target.is_access else window
-    if request.target.resource == LOGIN:
+    if request.target.resource == CLOUD_LOGIN_RESOURCE:
         window = min(
             (
                 each.use_within
-                for each in cloud_accounts(request.target.namespace, request.target.name, snapshot)
+                for each in find_protected_cloud_accounts(
+                    request.target.namespace, request.target.name, snapshot
+                )
             ),
             default=window,
         )
-    return Tally(
+    return ApprovalTally(
         votes=tuple(votes.values()),
         required=required,
         environments=tallies,
-        refused=refused,
+        invalid=refused,
         rejection=rejection,
-        eligible=_eligible(request, snapshot, barred_people, judged),
+        eligible=_list_eligible_reviewers(request, snapshot, barred_people, judged),
         quorum_at=quorum_at,
         usable_until=min(request.expires_at, quorum_at + window) if quorum_at else None,
         confirmer=by.meta.name if by else "",
@@ -240,166 +257,178 @@ def tally(
     )
 
 
-def check(
+def validate_new_approval(
     approval: Approval,
     request: ChangeRequest | None,
     creator: UserInfo,
     snapshot: Snapshot,
     now: datetime,
 ) -> Vote:
-    """Whether this Approval may be created by this API user now.
+    """Checks that this API user may create this Approval now.
 
     Raises ApprovalRefused with the exact reason.
 
-    This check gives early feedback. Every decision verifies the signature again (invariant 4).
+    This check only gives early feedback. Every decision verifies the signature again (invariant 4).
     """
-    # 1. The request exists, is unchanged, and is still open.
+    # 1. The change request must exist, and be unchanged and open.
     if request is None:
         raise ApprovalRefused(
-            Fault.NO_REQUEST,
+            ApprovalFault.NO_REQUEST,
             f"There is no change request {approval.change_request!r}. Copy the name from the denial, or list the names with: kubectl get changerequests",
         )
-    statement = check_request(request, snapshot)
-    # 2. The reviewer creates it in person.
-    check_creator(approval, creator, snapshot)
-    # 3. This person may sign for this requester.
+    statement = rebuild_statement(request, snapshot)
+    # 2. The reviewer must create the Approval themselves.
+    check_approval_creator(approval, creator, snapshot)
+    # 3. The reviewer must be allowed to approve for this requester.
     reviewer = snapshot.reviewers.get(approval.reviewer)
     confirms, now_holding = (
         approval.verdict is ReviewerVerdict.CONFIRM,
-        environments_now(request, snapshot),
+        find_current_environments(request, snapshot),
     )
-    judged = _judged(request, snapshot, now_holding)
+    judged = _collect_quorum_environments(request, snapshot, now_holding)
     if confirms:
         reviewer = check_confirmer(
-            approval.reviewer, confirmer(request, judged, snapshot, now), request, now
+            approval.reviewer, find_request_confirmer(request, judged, snapshot, now), request, now
         )
     else:
-        check_bearer(
-            approval.reviewer, reviewer, request, snapshot, _barred(request, snapshot, None)
+        check_reviewer_may_approve(
+            approval.reviewer,
+            reviewer,
+            request,
+            snapshot,
+            _find_barred_approvers(request, snapshot, None),
         )
     assert reviewer is not None
-    # 4. The signature is valid, by a key that is registered now.
+    # 4. The signature must be valid, and made with a currently registered key.
     try:
-        key, public = prove(approval, reviewer, statement, now, snapshot.page)
+        key, public = verify_approval_signature(approval, reviewer, statement, now, snapshot.page)
     except ApprovalRefused as refused:
         if refused.signature != SignatureFault.BAD_SIGNATURE:
             raise
         if approval.statements:
-            why = diagnosis.explain_list(request)
+            why = diagnosis.explain_list_signature_mismatch(request)
         else:
-            why = diagnosis.explain(
+            why = diagnosis.explain_signature_mismatch(
                 parse_signature(approval.signature), request, snapshot.requests.values()
             )
         raise ApprovalRefused(refused.fault, why, signature=refused.signature) from refused
-    if is_page(creator, snapshot) and not public.site:
+    if is_web_ui_account(creator, snapshot) and not public.site:
         raise ApprovalRefused(
-            Fault.SERVICE_ACCOUNT,
+            ApprovalFault.SERVICE_ACCOUNT,
             f"The web UI accepts only passkeys, and the key {key.name} is not one. Use kubectl countersign approve with this key.",
         )
     vote = Vote(approval.meta.name, reviewer.meta.name, key.name, public.hardware, now)
-    # 5. It counts for at least one environment.
+    # 5. The approval must count for at least one environment.
     if not confirms:
-        _check_use(vote, judged, snapshot)
-    elif not accepts(judged, hardware=vote.hardware):
-        raise _no_hardware(vote)
-    # 6. The round is still open.
-    state = standing(request, snapshot, now, environments=now_holding)
-    if state.phase in (Phase.REJECTED, Phase.ENDED):
+        _check_counts_for_any_environment(vote, judged, snapshot)
+    elif not is_key_type_accepted(judged, hardware=vote.hardware):
+        raise _build_hardware_key_error(vote)
+    # 6. The round must still be open.
+    state = evaluate_change_request(request, snapshot, now, environments=now_holding)
+    if state.phase in (RequestPhase.REJECTED, RequestPhase.ENDED):
         raise ApprovalRefused(
-            Fault.ENDED,
+            ApprovalFault.ENDED,
             f"The change request {request.meta.name} has ended: {state.why}. If the change is still needed, its requester must run the command again, which creates a new change request.",
         )
     later = max(
-        snapshot.rounds.get(act_of(request), ()), key=lambda each: each.round, default=request
+        snapshot.rounds.get(compute_act_digest(request), ()),
+        key=lambda each: each.round,
+        default=request,
     )
     if later.round > request.round:
         raise ApprovalRefused(
-            Fault.ENDED,
+            ApprovalFault.ENDED,
             f"The change request {request.meta.name} has ended. Review the one that replaces it: {later.meta.name}.",
         )
-    # 7. It adds something.
+    # 7. The approval must add a new vote.
     if approval.verdict is ReviewerVerdict.APPROVE:
         before = next(
             (
                 vote
                 for vote in state.tally.votes
-                if not reviewer.known_as.isdisjoint(_known_as(vote.reviewer, snapshot))
+                if not reviewer.known_as.isdisjoint(
+                    _get_reviewer_usernames(vote.reviewer, snapshot)
+                )
             ),
             None,
         )
-        _check_adds(before, request, len(snapshot.approvals.get(request.meta.name, ())))
+        _check_adds_new_vote(before, request, len(snapshot.approvals.get(request.meta.name, ())))
     return vote
 
 
-def _check_adds(before: Vote | None, request: ChangeRequest, present: int) -> None:
-    """`before`: this person's vote, if there is one."""
-    if before is not None:
+def _check_adds_new_vote(
+    previous_vote: Vote | None, request: ChangeRequest, approval_count: int
+) -> None:
+    """`previous_vote` is this person's earlier vote, if there is one."""
+    if previous_vote is not None:
         raise ApprovalRefused(
-            Fault.AGAIN,
-            f"{before.reviewer} has already approved {request.meta.name} ({before.approval}), and each person counts once. To revoke the approval, reject the change request.",
+            ApprovalFault.AGAIN,
+            f"{previous_vote.reviewer} has already approved {request.meta.name} ({previous_vote.approval}), and each person counts once. To revoke the approval, reject the change request.",
         )
-    if present >= MOST_APPROVALS:
+    if approval_count >= MAX_APPROVALS:
         raise ApprovalRefused(
-            Fault.CROWDED,
-            f"{request.meta.name} has {present} Approvals, which is the limit. Reject it; the requester can then create a new change request.",
+            ApprovalFault.CROWDED,
+            f"{request.meta.name} has {approval_count} Approvals, which is the limit. Reject it; the requester can then create a new change request.",
         )
 
 
-def _known_as(reviewer: str, snapshot: Snapshot) -> frozenset[str]:
+def _get_reviewer_usernames(reviewer: str, snapshot: Snapshot) -> frozenset[str]:
     person = snapshot.reviewers.get(reviewer)
     return person.known_as if person else frozenset()
 
 
-def _vote(
+def _verify_approval(
     approval: Approval,
     request: ChangeRequest,
     snapshot: Snapshot,
     barred_people: frozenset[str],
     now: datetime,
 ) -> tuple[Vote, bytes]:
-    """The vote, and the key that signed it."""
+    """Returns the approval's vote, and the public key that signed it."""
     created = approval.meta.created
     if created is None or created > request.expires_at:
         raise ApprovalRefused(
-            Fault.LATE,
-            f"The Approval was created after the change request expired ({timestamp(request.expires_at)}). The requester must run the command again to create a new one.",
+            ApprovalFault.LATE,
+            f"The Approval was created after the change request expired ({format_timestamp(request.expires_at)}). The requester must run the command again to create a new one.",
         )
-    statement = check_request(request, snapshot)
+    statement = rebuild_statement(request, snapshot)
     reviewer = snapshot.reviewers.get(approval.reviewer)
-    check_bearer(approval.reviewer, reviewer, request, snapshot, barred_people)
+    check_reviewer_may_approve(approval.reviewer, reviewer, request, snapshot, barred_people)
     assert reviewer is not None
-    key, public = prove(approval, reviewer, statement, now, snapshot.page)
+    key, public = verify_approval_signature(approval, reviewer, statement, now, snapshot.page)
     return Vote(
         approval.meta.name, reviewer.meta.name, key.name, public.hardware, created
     ), public.blob
 
 
-def _check_use(
+def _check_counts_for_any_environment(
     vote: Vote, environments: tuple[ProtectedEnvironment, ...], snapshot: Snapshot
 ) -> None:
     if not environments or any(
-        _counts(vote, environment, snapshot) for environment in environments
+        _is_vote_valid_for_environment(vote, environment, snapshot) for environment in environments
     ):
         return
-    if not any(_in_team(vote.reviewer, environment, snapshot) for environment in environments):
+    if not any(
+        _is_in_approving_team(vote.reviewer, environment, snapshot) for environment in environments
+    ):
         teams = sorted(
             {team for environment in environments for team in environment.approvals.teams}
         )
         raise ApprovalRefused(
-            Fault.WRONG_TEAM,
+            ApprovalFault.WRONG_TEAM,
             f"{vote.reviewer} is in none of the teams that may approve this change: {', '.join(teams)}. Ask a member of one of them.",
         )
-    raise _no_hardware(vote)
+    raise _build_hardware_key_error(vote)
 
 
-def _no_hardware(vote: Vote) -> ApprovalRefused:
+def _build_hardware_key_error(vote: Vote) -> ApprovalRefused:
     return ApprovalRefused(
-        Fault.SOFTWARE_KEY,
+        ApprovalFault.SOFTWARE_KEY,
         f"This environment accepts only SSH hardware keys (sk-…), and the key {vote.key} is not one. Approve in a terminal, with a hardware key.",
     )
 
 
-def _judged(
+def _collect_quorum_environments(
     request: ChangeRequest, snapshot: Snapshot, environments: Iterable[ProtectedEnvironment]
 ) -> tuple[ProtectedEnvironment, ...]:
     """The environments that match now, and those that the request names and that still exist."""
@@ -410,33 +439,44 @@ def _judged(
     return tuple(by_name[name] for name in sorted(by_name))
 
 
-def _judge(
-    environment: ProtectedEnvironment, votes: tuple[Vote, ...], snapshot: Snapshot, more: int
+def _count_environment_votes(
+    environment: ProtectedEnvironment,
+    votes: tuple[Vote, ...],
+    snapshot: Snapshot,
+    extra_required: int,
 ) -> EnvironmentTally:
-    counting = tuple(vote for vote in votes if _counts(vote, environment, snapshot))
-    required = environment.approvals.required + more
+    counting = tuple(
+        vote for vote in votes if _is_vote_valid_for_environment(vote, environment, snapshot)
+    )
+    required = environment.approvals.required + extra_required
     quorum_at = counting[required - 1].at if len(counting) >= required else None
     return EnvironmentTally(
         environment.meta.name, required, counting, quorum_at, environment.approvals.use_within
     )
 
 
-def _counts(vote: Vote, environment: ProtectedEnvironment, snapshot: Snapshot) -> bool:
-    return _in_team(vote.reviewer, environment, snapshot) and (
+def _is_vote_valid_for_environment(
+    vote: Vote, environment: ProtectedEnvironment, snapshot: Snapshot
+) -> bool:
+    return _is_in_approving_team(vote.reviewer, environment, snapshot) and (
         vote.hardware or not environment.approvals.hardware_keys_only
     )
 
 
-def _in_team(reviewer: str, environment: ProtectedEnvironment, snapshot: Snapshot) -> bool:
+def _is_in_approving_team(
+    reviewer: str, environment: ProtectedEnvironment, snapshot: Snapshot
+) -> bool:
     teams = environment.approvals.teams
     person = snapshot.reviewers.get(reviewer)
     return not teams or (person is not None and any(team in teams for team in person.teams))
 
 
-def _quorum(
+def _find_quorum_time(
     votes: tuple[Vote, ...], required: int, tallies: tuple[EnvironmentTally, ...]
 ) -> datetime | None:
-    """When the last quorum was reached: of each environment, and of the largest number required."""
+    """The time when the last quorum was reached, among those of each environment and the overall
+    required number.
+    """
     if len(votes) < required:
         return None
     moments = [votes[required - 1].at]
@@ -447,21 +487,21 @@ def _quorum(
     return max(moments)
 
 
-def _further_signatures(
-    request: ChangeRequest, snapshot: Snapshot, who: Agent | Human | Machine | None
+def _count_extra_approvals_required(
+    request: ChangeRequest, snapshot: Snapshot, actor: Agent | Human | Machine | None
 ) -> int:
-    """1 for a machine or an unregistered human, such as a shared admin account, else 0: the person
-    who uses such an account may sign too (invariant 3).
+    """Returns 1 for a machine or an unregistered human, such as a shared admin account, and
+    otherwise 0. The person behind such an account might be one of the approvers (invariant 3).
     """
-    if isinstance(who, Machine) or (isinstance(who, Human) and not who.reviewer):
+    if isinstance(actor, Machine) or (isinstance(actor, Human) and not actor.reviewer):
         return 1
     if request.requester.agents:
         asking = (
-            Requester(who.username, who.key, sponsors=who.sponsors)
-            if isinstance(who, Agent)
+            Requester(actor.username, actor.key, sponsors=actor.sponsors)
+            if isinstance(actor, Agent)
             else request.requester
         )
-        return int(borrows_unregistered_login(asking, snapshot))
+        return int(uses_unregistered_human_username(asking, snapshot))
     return (
         0
         if any(
@@ -472,20 +512,25 @@ def _further_signatures(
     )
 
 
-def _barred(
-    request: ChangeRequest, snapshot: Snapshot, who: Agent | Human | Machine | None
+def _find_barred_approvers(
+    request: ChangeRequest, snapshot: Snapshot, actor: Agent | Human | Machine | None
 ) -> frozenset[str]:
-    """The folded names of those who may not sign: the sponsors then and now, and who asks now.
+    """The normalized names of those who may not approve: the sponsors at request time and now, and
+    the current requester.
 
-    Also their other names, since one person may have two Reviewers.
+    Their other names are included, because one person may have two Reviewers.
     """
     barred = frozenset(
         map(
-            folded,
-            (*request.requester.sponsors, *sponsors_now(request, snapshot), *_barred_by(who)),
+            casefold_username,
+            (
+                *request.requester.sponsors,
+                *find_current_sponsors(request, snapshot),
+                *_list_requester_and_sponsors(actor),
+            ),
         )
     )
-    people = barred | {folded(request.requester.username)}
+    people = barred | {casefold_username(request.requester.username)}
     theirs = (
         each.known_as
         for each in snapshot.reviewers.values()
@@ -494,13 +539,13 @@ def _barred(
     return barred.union(*theirs)
 
 
-def _barred_by(who: Agent | Human | Machine | None) -> tuple[str, ...]:
-    """The names of the requester who asks now.
+def _list_requester_and_sponsors(actor: Agent | Human | Machine | None) -> tuple[str, ...]:
+    """The names of the current requester and its sponsors.
 
-    They may differ from the first requester's, since agents that match by globs or groups share an
-    act.
+    They may differ from the original requester's, because agents that match by globs or groups
+    share an act.
     """
-    match who:
+    match actor:
         case Agent(username=username, sponsors=sponsors):
             return (username, *sponsors)
         case Human(username=username) | Machine(username=username):
@@ -509,7 +554,7 @@ def _barred_by(who: Agent | Human | Machine | None) -> tuple[str, ...]:
             return ()
 
 
-def _eligible(
+def _list_eligible_reviewers(
     request: ChangeRequest,
     snapshot: Snapshot,
     barred_people: frozenset[str],
@@ -518,17 +563,19 @@ def _eligible(
     names = []
     for name, reviewer in sorted(snapshot.reviewers.items()):
         try:
-            check_bearer(name, reviewer, request, snapshot, barred_people)
+            check_reviewer_may_approve(name, reviewer, request, snapshot, barred_people)
         except ApprovalRefused:
             continue
         if reviewer.keys and (
             not environments
-            or any(_in_team(name, environment, snapshot) for environment in environments)
+            or any(
+                _is_in_approving_team(name, environment, snapshot) for environment in environments
+            )
         ):
             names.append(name)
     return tuple(names)
 
 
-def _by_time(approval: Approval) -> tuple[float, str]:
+def _get_creation_sort_key(approval: Approval) -> tuple[float, str]:
     created = approval.meta.created
     return (created.timestamp() if created else float("inf"), approval.meta.name)

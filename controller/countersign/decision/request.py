@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 
 from countersign.api.types import GroupResource
-from countersign.kube.document import JsonObject, name_of, uid_of
+from countersign.kube.document import JsonObject, get_name, get_uid
 
 
 class Operation(StrEnum):
@@ -37,7 +37,7 @@ class Request:
     subresource: str
     namespace: str
     name: str
-    """May be empty (deletecollection, generateName)."""
+    """May be empty, for deletecollection and generateName."""
     user: UserInfo
     object: JsonObject | None
     """Parsed by `document.parse`, like `old_object`."""
@@ -52,12 +52,12 @@ class Request:
     def target_name(self) -> str:
         """The name of the object.
 
-        The object itself names it if `request.name` is empty, as in a deletecollection (apiserver
-        generic registry, DeleteCollection).
+        If `request.name` is empty, as in a deletecollection, it is taken from the object's metadata
+        (apiserver generic registry, DeleteCollection).
         """
         subject = self.old_object if self.old_object is not None else self.object
-        return self.name or name_of(subject)
+        return self.name or get_name(subject)
 
     @property
     def target_uid(self) -> str:
-        return uid_of(self.old_object)
+        return get_uid(self.old_object)

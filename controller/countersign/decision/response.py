@@ -1,5 +1,5 @@
-"""The answer to one review: for the API server, the requester, the audit log and the decision
-log.
+"""The response to one admission request: for the API server, the requester, the audit log and the
+decision log.
 """
 
 from collections.abc import Mapping
@@ -8,47 +8,51 @@ from enum import StrEnum
 
 
 class Reason(StrEnum):
-    """Why, as a word for machines: a metric label, a cause in the refusal, a field in the log."""
+    """The machine-readable reason for a decision: a metric label, a cause in the denial, and a
+    field in the log.
+    """
 
-    NOT_GUARDED = "NotGuarded"  # allow: no rule covers this request
-    NOT_HELD = "NotHeld"  # allow: guarded, but no environment holds this requester back
-    EXCEPTED = "Excepted"  # allow: the requester stands in `except`
-    OWN_WORK = "OwnWork"  # allow: the requester's own fresh namespace
-    AUDIT = "WouldRefuse"  # allow: all environments that would refuse it are in Audit mode
-    APPROVED = "Approved"  # allow: approved
-    CONFIRMED = "Confirmed"  # allow: the person who asked has confirmed it by a touch
-    COVERED = "CoveredByNamespace"  # allow: an approved deletion of the namespace covers it
-    ACCEPTED = "Accepted"  # allow: an object of ours that is well formed
-    GLASS_BROKEN = "GlassBroken"  # allow: a human has broken the glass
-    PENDING = "Pending"  # refuse: waiting for signatures
-    REJECTED = "Rejected"  # refuse: a reviewer said no
-    # refuse: another request of this agent waits there, or has just been rejected or withdrawn.
+    NOT_GUARDED = "NotGuarded"  # Allowed: no rule covers this request
+    # Allowed: protected, but no environment requires approval from this requester
+    NOT_HELD = "NotHeld"
+    EXCEPTED = "Excepted"  # Allowed: the requester is listed in `except`
+    OWN_WORK = "OwnWork"  # Allowed: the requester recently created the target (own work)
+    AUDIT = "WouldRefuse"  # Allowed: all environments that would deny it are in Audit mode
+    APPROVED = "Approved"  # Allowed: reviewers have approved it
+    CONFIRMED = "Confirmed"  # Allowed: the requester has confirmed it by touching their key
+    COVERED = "CoveredByNamespace"  # Allowed: an approved deletion of the namespace covers it
+    ACCEPTED = "Accepted"  # Allowed: a valid write to one of our custom resources
+    GLASS_BROKEN = "GlassBroken"  # Allowed: a person has activated break-glass
+    PENDING = "Pending"  # Denied: waiting for approval
+    REJECTED = "Rejected"  # Denied: a reviewer rejected it
+    # Denied: another request of this agent is pending in that namespace, or was just rejected or
+    # withdrawn.
     AFTER_REFUSAL = "AfterRefusal"
-    NOT_KEPT = "NotKept"  # refuse: approved, but the operator has not kept its volumes yet
-    LIMITED = "Limited"  # refuse: too many open change requests; this one was not opened
-    # refuse, or allow for settings: a dry run that would need signatures; no change request was
-    # written.
+    NOT_KEPT = "NotKept"  # Denied: approved, but the operator has not retained its volumes yet
+    LIMITED = "Limited"  # Denied: too many open change requests, so none was opened for this one
+    # Denied (allowed for our custom resources): a dry run that would require approval. No change
+    # request was created.
     DRY_RUN = "DryRun"
-    FORBIDDEN = "Forbidden"  # refuse: no signature can allow this
-    LOCKED = "Locked"  # refuse: locked down after tampering, until a human lifts it
-    # refuse: an object of ours that is not well formed, or a signature that does not count.
+    FORBIDDEN = "Forbidden"  # Denied: no approval can allow this
+    LOCKED = "Locked"  # Denied: a lockdown after tampering is active until a person lifts it
+    # Denied: one of our custom resources is invalid, or a signature does not count.
     INVALID = "Invalid"
-    NO_TARGET = "NoTarget"  # refuse: the target does not exist, so nobody can approve it
-    UNKNOWN = "UnknownRequest"  # refuse: a request we do not understand
-    UNABLE = "Unable"  # refuse: we could not decide
+    NO_TARGET = "NoTarget"  # Denied: the target does not exist, so nobody can approve it
+    UNKNOWN = "UnknownRequest"  # Denied: Countersign cannot interpret the request
+    UNABLE = "Unable"  # Denied: Countersign could not decide
 
 
 @dataclass(frozen=True, slots=True)
-class Answer:
+class AdmissionAnswer:
     allowed: bool
     reason: Reason
     message: str = ""
     code: int = 403
-    """The HTTP status of a refusal."""
+    """The HTTP status code of a denial."""
     causes: tuple[tuple[str, str], ...] = ()
-    """For details.causes."""
+    """The entries of the response's status.details.causes."""
     warnings: tuple[str, ...] = ()
     audit: Mapping[str, str] = field(default_factory=dict)
     """Audit annotations."""
     chain: Mapping[str, object] = field(default_factory=dict)
-    """Further fields of the decision record."""
+    """Additional fields for the decision log's record."""

@@ -1,92 +1,105 @@
-"""A stop is an act of its own, and the number of replicas ends no signature (docs/rules.md, Stops).
+"""Scaling to zero is approved as its own act, and a changed replica count does not invalidate an
+approval (docs/rules.md, Stops).
 
-A deletion's digest binds the whole spec, and can never change. So the change request notes the
-number, and it is put back before comparing. The note is not signed. It need not be: with a wrong
-number, the signed digest does not fit.
+A deletion's digest covers the whole spec, and its format can never change. So the change request
+records the replica count, which is substituted back before digests are compared. The recorded count
+is not signed, and need not be: with a wrong count, the signed digest does not match.
 """
 
 from dataclasses import replace
 from datetime import datetime
 from typing import Final
 
-from countersign.api.digests import digest_deleted, sha256
-from countersign.api.protected_kinds import SCALED, SETTINGS
+from countersign.api.digests import compute_deletion_digest, hash_canonical_json
+from countersign.api.protected_kinds import CONFIG_KINDS, SCALABLE_KINDS
 from countersign.api.types import Change, ChangeRequest
-from countersign.decision.classify import Deletion, stops
-from countersign.decision.queues import of_requester
+from countersign.decision.classify import Deletion, is_only_scale_to_zero
+from countersign.decision.queues import build_requester_queue_key
 from countersign.decision.request import Operation, Request
 from countersign.decision.snapshot import Snapshot
-from countersign.decision.votes import ApprovalRefused, Fault
-from countersign.kube.document import JsonObject, mapping, uid_of
+from countersign.decision.votes import ApprovalFault, ApprovalRefused
+from countersign.kube.document import JsonObject, get_mapping, get_uid
 
-_STOPPED: Final = f"sha256:{sha256({'spec': {'replicas': 0}})}"
+_ZERO_REPLICAS_DIGEST: Final = f"sha256:{hash_canonical_json({'spec': {'replicas': 0}})}"
 
 
-def as_asked(
-    deletion: Deletion, request: Request, key: str, snapshot: Snapshot, now: datetime
+def match_earlier_workload_deletion(
+    deletion: Deletion, request: Request, requester_key: str, snapshot: Snapshot, now: datetime
 ) -> Deletion:
-    """The deletion of a workload as this requester asked for it before, at whatever size; with the
-    stop, if the request is one.
+    """The workload's deletion as this requester requested it earlier, regardless of the current
+    replica count. If the request scales to zero, the result includes that change.
     """
     live = request.old_object
-    if live is None or deletion.kind not in SCALED:
+    if live is None or deletion.kind not in SCALABLE_KINDS:
         return deletion
     earlier = (
         replace(each.change, lines=())
-        for each in reversed(snapshot.queues.open(of_requester(key), now))
+        for each in reversed(
+            snapshot.queues.list_unexpired(build_requester_queue_key(requester_key), now)
+        )
         if each.operation == Operation.DELETE
         and each.target.uid == deletion.target.uid
-        and fits(each, live)
+        and matches_live_target(each, live)
     )
-    count = replicas_of(live)
+    count = get_replica_count(live)
     stop = (
-        Change(_digest_at(live, 0), _STOPPED, (f"spec.replicas: {count} -> 0",))
-        if stops(request)
+        Change(
+            _digest_with_replicas(live, 0), _ZERO_REPLICAS_DIGEST, (f"spec.replicas: {count} -> 0",)
+        )
+        if is_only_scale_to_zero(request)
         else None
     )
     return replace(
-        deletion, change=next(earlier, Change(digest_deleted(live), replicas=count)), stop=stop
+        deletion,
+        change=next(earlier, Change(compute_deletion_digest(live), replicas=count)),
+        stop=stop,
     )
 
 
-def fits(request: ChangeRequest, live: JsonObject) -> bool:
-    """Whether the object is still what somebody asked to delete or stop.
+def matches_live_target(request: ChangeRequest, live: JsonObject) -> bool:
+    """Whether the live object is still what the change request asked to delete or scale to zero.
 
-    One that was stopped then, and runs now, is not.
+    A workload that had zero replicas then, and is running now, does not match.
     """
-    if request.is_stop:
-        return request.change.old == _digest_at(live, 0)
-    noted = request.change.replicas if request.target.kind in SCALED else None
-    return request.change.old == digest_deleted(live) or (
-        noted is not None and noted > 0 and request.change.old == _digest_at(live, noted)
+    if request.is_scale_to_zero:
+        return request.change.old == _digest_with_replicas(live, 0)
+    noted = request.change.replicas if request.target.kind in SCALABLE_KINDS else None
+    return request.change.old == compute_deletion_digest(live) or (
+        noted is not None and noted > 0 and request.change.old == _digest_with_replicas(live, noted)
     )
 
 
-def is_outdated(request: ChangeRequest, live: JsonObject | None) -> bool:
-    """Whether the target of a deletion or a stop is still there, but changed."""
+def is_request_outdated(request: ChangeRequest, live: JsonObject | None) -> bool:
+    """Whether the target of a deletion or a scale to zero still exists, but has changed."""
     ends = (
-        request.operation == Operation.DELETE or request.is_stop
-    ) and request.target.kind not in SETTINGS
-    return ends and uid_of(live) == request.target.uid and not fits(request, live or {})
+        request.operation == Operation.DELETE or request.is_scale_to_zero
+    ) and request.target.kind not in CONFIG_KINDS
+    return (
+        ends
+        and get_uid(live) == request.target.uid
+        and not matches_live_target(request, live or {})
+    )
 
 
-def check_target(request: ChangeRequest, live: JsonObject | None) -> None:
-    """Raises ApprovalRefused if a signature would be for nothing: the live target is no longer what
-    somebody asked to delete.
+def check_target_unchanged(request: ChangeRequest, live: JsonObject | None) -> None:
+    """Raises ApprovalRefused if an approval would be useless, because the live target has changed
+    since its deletion was requested.
     """
-    if is_outdated(request, live):
+    if is_request_outdated(request, live):
         raise ApprovalRefused(
-            Fault.ENDED,
+            ApprovalFault.ENDED,
             f"The change request {request.meta.name} has ended: "
-            f"{request.target.name} was changed after the request to {'stop' if request.is_stop else 'delete'} it. "
+            f"{request.target.name} was changed after the request to {'stop' if request.is_scale_to_zero else 'delete'} it. "
             "The requester must run the same command again, which creates a new change request.",
         )
 
 
-def replicas_of(live: JsonObject) -> int:
-    count = mapping(live, "spec").get("replicas")
+def get_replica_count(live: JsonObject) -> int:
+    count = get_mapping(live, "spec").get("replicas")
     return count if isinstance(count, int) else 1
 
 
-def _digest_at(live: JsonObject, replicas: int) -> str:
-    return digest_deleted({**live, "spec": {**mapping(live, "spec"), "replicas": replicas}})
+def _digest_with_replicas(live: JsonObject, replicas: int) -> str:
+    return compute_deletion_digest(
+        {**live, "spec": {**get_mapping(live, "spec"), "replicas": replicas}}
+    )

@@ -16,15 +16,15 @@ from countersign.api.types import (
     ProtectedEnvironment,
     Reviewer,
 )
-from countersign.decision.identify import Directory
-from countersign.decision.passkeys import Page
-from countersign.decision.queues import Queues
+from countersign.decision.identify import ActorDirectory
+from countersign.decision.passkeys import WebUiConfig
+from countersign.decision.queues import RequestQueues
 
 
-class Covering:
-    """Finds the environments that cover a namespace without asking each of thousands.
+class EnvironmentIndex:
+    """Finds the environments that cover a namespace, without testing each of possibly thousands.
 
-    It sorts them by the first label of their selector. Those without one are asked each time.
+    It indexes them by the first label of their selector. Those without one are tested every time.
     """
 
     __slots__ = ("_by_label", "_others")
@@ -37,18 +37,23 @@ class Covering:
             found = self._others if first is None else self._by_label.setdefault(first, [])
             found.append((place, environment))
 
-    def of(self, namespace: str, labels: Mapping[str, str]) -> tuple[ProtectedEnvironment, ...]:
-        """In the order in which they were given."""
+    def find_for_namespace(
+        self, namespace: str, labels: Mapping[str, str]
+    ) -> tuple[ProtectedEnvironment, ...]:
+        """The environments that cover the namespace, in their original order."""
         asked = chain(self._others, *(self._by_label.get(label, ()) for label in labels.items()))
-        found = sorted((place, each) for place, each in asked if each.covers(namespace, labels))
+        found = sorted(
+            (place, each) for place, each in asked if each.covers_namespace(namespace, labels)
+        )
         return tuple(each for _, each in found)
 
 
 @dataclass(frozen=True, slots=True)
 class Snapshot:
-    """Objects by name. Read a snapshot before the next await.
+    """The cluster's objects by name. Read a snapshot before the next await, because the cache may
+    change then.
 
-    A missing object does not exist: snapshots come from synced caches only.
+    An object that is missing here does not exist: snapshots come only from synced caches.
     """
 
     cluster: Cluster
@@ -57,22 +62,22 @@ class Snapshot:
     environments: Mapping[str, ProtectedEnvironment] = field(default_factory=dict)
     requests: Mapping[str, ChangeRequest] = field(default_factory=dict)
     rounds: Mapping[str, Sequence[ChangeRequest]] = field(default_factory=dict)
-    """By the digest of an act."""
+    """The change requests of each act, by the act's digest."""
     approvals: Mapping[str, Sequence[Approval]] = field(default_factory=dict)
-    """By change request."""
-    queues: Queues = field(default_factory=Queues)
-    """By requester."""
+    """The approvals, by the name of their change request."""
+    queues: RequestQueues = field(default_factory=RequestQueues)
+    """The change requests, indexed by requester."""
     namespaces: Mapping[str, Namespace] = field(default_factory=dict)
-    page: Page | None = None
-    directory: Directory = field(init=False, repr=False, compare=False)
-    covering: Covering = field(init=False, repr=False, compare=False)
+    page: WebUiConfig | None = None
+    directory: ActorDirectory = field(init=False, repr=False, compare=False)
+    covering: EnvironmentIndex = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:
         object.__setattr__(
-            self, "directory", Directory(self.identities.values(), self.reviewers.values())
+            self, "directory", ActorDirectory(self.identities.values(), self.reviewers.values())
         )
-        object.__setattr__(self, "covering", Covering(self.environments.values()))
+        object.__setattr__(self, "covering", EnvironmentIndex(self.environments.values()))
 
     @property
-    def default(self) -> ProtectedEnvironment | None:
+    def default_environment(self) -> ProtectedEnvironment | None:
         return self.environments.get(DEFAULT_ENVIRONMENT)

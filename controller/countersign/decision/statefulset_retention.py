@@ -1,44 +1,46 @@
-"""Finds the claims that the controller of a StatefulSet deletes together with replicas or with the
-set (KEP-1847).
+"""Finds the PVCs that the StatefulSet controller deletes when a StatefulSet is scaled down or
+deleted (KEP-1847).
 
-The controller finds claims only by their names. So it also deletes claims that somebody else
-created.
+The controller matches PVCs only by name, so it also deletes PVCs that somebody else created.
 """
 
 from collections.abc import Iterable
 
-from countersign.kube.document import JsonObject, items, name_of, text
+from countersign.kube.document import JsonObject, get_list, get_name, get_string
 
-POLICY = ("spec", "persistentVolumeClaimRetentionPolicy")
+RETENTION_POLICY_PATH = ("spec", "persistentVolumeClaimRetentionPolicy")
 
 
-def dropped(stateful_set: JsonObject, claims: Iterable[str], *, new: bool) -> tuple[str, ...]:
-    """Those of the `claims` in its namespace that a StatefulSet may delete when it is scaled down.
+def find_auto_deleted_pvcs(
+    stateful_set: JsonObject, pvc_names: Iterable[str], *, new: bool
+) -> tuple[str, ...]:
+    """The PVCs, among the given ones in its namespace, that a StatefulSet may delete when it is
+    scaled down.
 
-    For a `new` set, also when it is deleted.
+    For a `new` StatefulSet, also those that it may delete when it is deleted.
     """
     when = ("whenScaled", "whenDeleted") if new else ("whenScaled",)
     return (
-        claims_of(stateful_set, claims)
-        if any(text(stateful_set, *POLICY, each) == "Delete" for each in when)
+        select_stateful_set_pvcs(stateful_set, pvc_names)
+        if any(get_string(stateful_set, *RETENTION_POLICY_PATH, each) == "Delete" for each in when)
         else ()
     )
 
 
-def claims_of(stateful_set: JsonObject, claims: Iterable[str]) -> tuple[str, ...]:
-    """Those of the `claims` that the replicas use.
+def select_stateful_set_pvcs(stateful_set: JsonObject, pvc_names: Iterable[str]) -> tuple[str, ...]:
+    """The PVCs, among the given ones, that the StatefulSet's replicas use.
 
     Their names have the form TEMPLATE-SET-ORDINAL.
     """
-    name = name_of(stateful_set)
+    name = get_name(stateful_set)
     stems = {
-        f"{name_of(template)}-{name}"
-        for template in items(stateful_set, "spec", "volumeClaimTemplates")
+        f"{get_name(template)}-{name}"
+        for template in get_list(stateful_set, "spec", "volumeClaimTemplates")
     }
     return tuple(
         sorted(
             claim
-            for claim in claims
+            for claim in pvc_names
             if (parts := claim.rpartition("-"))[0] in stems and parts[2].isdecimal()
         )
     )

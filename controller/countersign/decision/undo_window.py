@@ -1,14 +1,14 @@
-"""How long Countersign keeps the data of a signed deletion (docs/rules.md, What is kept).
+"""How long Countersign retains the data of an approved deletion (docs/rules.md, What is kept).
 
-The operator keeps it, and the webhook waits for the operator.
+The operator retains the data, and the webhook allows the deletion only after that.
 """
 
 from collections.abc import Iterable
 from datetime import timedelta
 from typing import Final
 
-from countersign.api.data_owners import DEPLOYERS
-from countersign.api.protected_kinds import KINDS, NAMESPACES, RUNNING
+from countersign.api.data_owners import GITOPS_KINDS
+from countersign.api.protected_kinds import KINDS, NAMESPACES, RUNNING_KINDS
 from countersign.api.types import (
     ChangeRequest,
     GroupResource,
@@ -16,11 +16,11 @@ from countersign.api.types import (
     Protect,
     ProtectedEnvironment,
 )
-from countersign.decision.coverage import protects_from
-from countersign.decision.open_requests import asker
+from countersign.decision.coverage import is_actor_restricted
+from countersign.decision.open_requests import identify_requester
 from countersign.decision.snapshot import Snapshot
 
-UNKEPT: Final = DEPLOYERS | frozenset(
+UNRETAINABLE_KINDS: Final = GITOPS_KINDS | frozenset(
     GroupResource(group, resource)
     for group, resources in {
         "ceph.rook.io": ("cephblockpools", "cephclusters", "cephfilesystems", "cephobjectstores"),
@@ -34,35 +34,40 @@ UNKEPT: Final = DEPLOYERS | frozenset(
     }.items()
     for resource in resources
 )
-"""Kinds whose controllers delete data that is in no volume claim that they own.
+"""Kinds whose controllers delete data that is not in a PVC that they own.
 
-Countersign cannot keep this data.
+Countersign cannot retain this data.
 """
 
 
-def kept_for(request: ChangeRequest, snapshot: Snapshot) -> timedelta:
-    """The longest `keepDeleted` of the environments that hold the change; zero if they keep
-    nothing.
+def get_retention_period(request: ChangeRequest, snapshot: Snapshot) -> timedelta:
+    """The longest `keepDeleted` of the environments that require approval for the change; zero if
+    they retain nothing.
     """
     name = request.target.name if request.target.kind == NAMESPACES else request.target.namespace
-    namespace, who = snapshot.namespaces.get(name), asker(request, snapshot)
+    namespace, who = snapshot.namespaces.get(name), identify_requester(request, snapshot)
 
-    def holds(environment: ProtectedEnvironment) -> bool:
+    def requires_approval(environment: ProtectedEnvironment) -> bool:
         if environment.meta.name in request.environments:
             return True
-        covers = namespace is not None and environment.covers(name, namespace.labels)
-        return covers and protects_from(environment.protect_from, who)
+        covers = namespace is not None and environment.covers_namespace(name, namespace.labels)
+        return covers and is_actor_restricted(environment.protect_from, who)
 
     holding = (
-        each for each in snapshot.environments.values() if each.mode is Mode.ENFORCE and holds(each)
+        each
+        for each in snapshot.environments.values()
+        if each.mode is Mode.ENFORCE and requires_approval(each)
     )
     return max((each.keep_deleted for each in holding), default=timedelta())
 
 
-def own_work_times(environments: Iterable[ProtectedEnvironment]) -> tuple[timedelta, timedelta]:
-    """For how long a volume may be own work, and for how long it is kept after that.
+def get_own_work_periods(
+    environments: Iterable[ProtectedEnvironment],
+) -> tuple[timedelta, timedelta]:
+    """How long a volume may count as own work, and how long it is retained after that.
 
-    The second is shorter than `keepDeleted`: previews cost disks.
+    The second period is shorter than `keepDeleted`, because the disks of preview environments cost
+    money.
     """
     times = [
         (each.own_work, min(each.own_work, each.keep_deleted))
@@ -74,9 +79,10 @@ def own_work_times(environments: Iterable[ProtectedEnvironment]) -> tuple[timede
     )
 
 
-def takes_others_along(kind: GroupResource) -> bool:
-    """Whether the history must follow what controllers delete after an object.
+def has_cascading_deletions(kind: GroupResource) -> bool:
+    """Whether the history must also record what controllers delete after an object of this kind.
 
-    What workloads own is made again, except claims, which records have.
+    That is unnecessary for workloads: their dependents are recreated, except PVCs, which the
+    deletion record contains.
     """
-    return kind not in RUNNING and (kind not in KINDS or KINDS[kind].losses is None)
+    return kind not in RUNNING_KINDS and (kind not in KINDS or KINDS[kind].losses is None)

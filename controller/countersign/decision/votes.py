@@ -1,8 +1,8 @@
-"""Who may sign a change request, and whether a signature is theirs (docs/signed-text.md).
+"""Checks who may approve a change request, and whether a signature is theirs (docs/signed-text.md).
 
-`quorum.py` counts them.
+`quorum.py` counts the valid approvals.
 
-Today's keys, reviewers and sponsors apply.
+The current keys, reviewers and sponsors apply.
 """
 
 from collections.abc import Iterable
@@ -14,13 +14,13 @@ from typing import Final
 
 from countersign.api.outcomes import ReviewerVerdict
 from countersign.api.types import Approval, ChangeRequest, Requester, Reviewer, ReviewerKey
-from countersign.api.usernames import folded
-from countersign.decision.identify import Agent, Human, Machine, names_a_machine
-from countersign.decision.passkeys import Page, site_fault
+from countersign.api.usernames import casefold_username
+from countersign.decision.identify import Agent, Human, Machine, is_machine_username
+from countersign.decision.passkeys import WebUiConfig, check_passkey_host
 from countersign.decision.request import UserInfo
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.errors import CountersignError
-from countersign.signatures.ssh_key import KeyRefused, PublicKey, parse_public_key
+from countersign.signatures.ssh_key import InvalidKeyError, PublicKey, parse_public_key
 from countersign.signatures.ssh_signature import (
     APPROVE,
     APPROVE_LIST,
@@ -28,19 +28,19 @@ from countersign.signatures.ssh_signature import (
     CONFIRM_LIST,
     REJECT,
     REJECT_LIST,
+    InvalidSshSignatureError,
     SignatureFault,
-    SignatureRefused,
     parse_signature,
-    verify,
+    verify_signature,
 )
-from countersign.signatures.statement import render, timestamp
-from countersign.signatures.statement_list import line_of, render_list
+from countersign.signatures.statement import format_timestamp, render_statement
+from countersign.signatures.statement_list import format_checksum_line, render_statement_list
 
 
-class Fault(StrEnum):
-    """Why an approval is refused or does not count.
+class ApprovalFault(StrEnum):
+    """Why an approval is denied or does not count.
 
-    The refusal has it as a cause, and the status as a word.
+    The value appears as a cause in the denial, and in the status.
     """
 
     NO_REQUEST = "NoSuchChangeRequest"
@@ -67,11 +67,11 @@ class Fault(StrEnum):
 
 
 class ApprovalRefused(CountersignError):
-    """`signature` says what is wrong with the signature (a `SignatureFault`); "" if the signature
-    is not the reason.
+    """An approval is denied or does not count. `signature` is a `SignatureFault` if the signature
+    is the reason, otherwise "".
     """
 
-    def __init__(self, fault: Fault, sentence: str, *, signature: str = "") -> None:
+    def __init__(self, fault: ApprovalFault, sentence: str, *, signature: str = "") -> None:
         super().__init__(sentence)
         self.fault = fault
         self.signature = signature
@@ -79,7 +79,7 @@ class ApprovalRefused(CountersignError):
 
 @dataclass(frozen=True, slots=True)
 class Vote:
-    """One person's signature that counts.
+    """One person's valid approval.
 
     `at` is the API server's creationTimestamp of the Approval.
     """
@@ -91,37 +91,39 @@ class Vote:
     at: datetime
 
 
-def check_request(request: ChangeRequest, snapshot: Snapshot) -> bytes:
-    """The statement, rebuilt: the bytes to verify signatures over. Raises ApprovalRefused."""
+def rebuild_statement(request: ChangeRequest, snapshot: Snapshot) -> bytes:
+    """Rebuilds the statement from the change request's fields, and returns the bytes that
+    signatures are verified against. Raises ApprovalRefused.
+    """
     if request.cluster.uid != snapshot.cluster.uid:
         raise ApprovalRefused(
-            Fault.OTHER_CLUSTER,
+            ApprovalFault.OTHER_CLUSTER,
             f"The change request {request.meta.name} belongs to another cluster ({request.cluster.uid}). Do not approve it here.",
         )
-    rebuilt = render(request)
+    rebuilt = render_statement(request)
     if request.statement not in (None, rebuilt):
         raise ApprovalRefused(
-            Fault.TAMPERED,
+            ApprovalFault.TAMPERED,
             f"The statement in {request.meta.name} contradicts its other fields. Do not approve it, and tell your platform team.",
         )
     return rebuilt.encode("ascii")
 
 
-def check_creator(approval: Approval, creator: UserInfo, snapshot: Snapshot) -> None:
-    """The reviewer in person, or the page, which can send only what a passkey has signed
-    (`quorum.check`).
+def check_approval_creator(approval: Approval, creator: UserInfo, snapshot: Snapshot) -> None:
+    """An Approval must be created by its reviewer, or by the web UI, which may send only what a
+    passkey has signed (`quorum.validate_new_approval`).
     """
-    match snapshot.directory.identify(creator):
+    match snapshot.directory.identify_user(creator):
         case Agent():
             raise ApprovalRefused(
-                Fault.AGENT,
+                ApprovalFault.AGENT,
                 "Agents cannot create Approvals, even with a valid signature. The reviewer has to create the Approval.",
             )
-        case Machine() if is_page(creator, snapshot):
+        case Machine() if is_web_ui_account(creator, snapshot):
             return
         case Machine():
             raise ApprovalRefused(
-                Fault.SERVICE_ACCOUNT,
+                ApprovalFault.SERVICE_ACCOUNT,
                 f"{creator.username} is not a person. The reviewer has to create the Approval, with their own credentials.",
             )
         case Human(username=username, reviewer=""):
@@ -129,7 +131,7 @@ def check_creator(approval: Approval, creator: UserInfo, snapshot: Snapshot) -> 
                 (
                     name
                     for name, each in snapshot.reviewers.items()
-                    if folded(username) in each.known_as
+                    if casefold_username(username) in each.known_as
                 ),
                 "",
             )
@@ -139,155 +141,168 @@ def check_creator(approval: Approval, creator: UserInfo, snapshot: Snapshot) -> 
                 else "in a Reviewer"
             )
             raise ApprovalRefused(
-                Fault.STRANGER,
+                ApprovalFault.STRANGER,
                 f"{username} is not a username of any Reviewer. Ask your platform team to register it {where}.",
             )
         case Human(reviewer=reviewer) if reviewer != approval.reviewer:
             raise ApprovalRefused(
-                Fault.NOT_THIS_REVIEWER,
+                ApprovalFault.NOT_THIS_REVIEWER,
                 f"You are {reviewer}, but the Approval names {approval.reviewer}. Write `reviewer: {reviewer}`, and sign with your own key.",
             )
         case Human():
             return
 
 
-def is_page(creator: UserInfo, snapshot: Snapshot) -> bool:
+def is_web_ui_account(creator: UserInfo, snapshot: Snapshot) -> bool:
     return snapshot.page is not None and creator.username == snapshot.page.username
 
 
-def check_bearer(
+def check_reviewer_may_approve(
     name: str,
     reviewer: Reviewer | None,
     request: ChangeRequest,
     snapshot: Snapshot,
     barred_people: frozenset[str],
 ) -> None:
-    """Two people, not two usernames (invariant 3).
+    """The approver must be a second person, not just a second username (invariant 3).
 
-    `barred_people`: folded usernames, and names of Reviewers.
+    `barred_people` holds normalized usernames and names of Reviewers.
     """
     if reviewer is None:
         raise ApprovalRefused(
-            Fault.NO_REVIEWER,
+            ApprovalFault.NO_REVIEWER,
             f"There is no Reviewer {name!r}. Find your Reviewer's name with: kubectl get reviewers",
         )
-    if folded(request.requester.username) in reviewer.known_as:
+    if casefold_username(request.requester.username) in reviewer.known_as:
         raise ApprovalRefused(
-            Fault.REQUESTER,
+            ApprovalFault.REQUESTER,
             f"{name} requested this change, and so cannot approve it. Ask another reviewer.",
         )
     if name in barred_people or reviewer.known_as & barred_people:
         raise ApprovalRefused(
-            Fault.SPONSOR,
+            ApprovalFault.SPONSOR,
             f"{name} is a sponsor of the requesting agent ({request.requester.username}), and so cannot approve its changes. Ask another reviewer.",
         )
     for username in reviewer.usernames:
-        if isinstance(snapshot.directory.named(username), Agent):
+        if isinstance(snapshot.directory.identify_username(username), Agent):
             raise ApprovalRefused(
-                Fault.AGENT,
+                ApprovalFault.AGENT,
                 f"{name} has the username {username}, which belongs to an agent. Agents cannot be reviewers: use a person's username.",
             )
-        if names_a_machine(username) or names_a_machine(folded(username)):
+        if is_machine_username(username) or is_machine_username(casefold_username(username)):
             raise ApprovalRefused(
-                Fault.SERVICE_ACCOUNT,
+                ApprovalFault.SERVICE_ACCOUNT,
                 f"{name} has the username {username}, which does not belong to a person. Remove it from that Reviewer.",
             )
 
 
-def prove(
-    approval: Approval, reviewer: Reviewer, statement: bytes, now: datetime, page: Page | None
+def verify_approval_signature(
+    approval: Approval,
+    reviewer: Reviewer,
+    statement: bytes,
+    now: datetime,
+    page: WebUiConfig | None,
 ) -> tuple[ReviewerKey, PublicKey]:
-    """The registered key that signed, verified over the statement as `check_request` rebuilt it.
+    """Verifies the signature against the statement from `rebuild_statement`, and returns the
+    registered key that made it.
 
     Raises ApprovalRefused.
     """
     try:
         signature = parse_signature(approval.signature)
-    except SignatureRefused as refusal:
-        raise ApprovalRefused(Fault.SIGNATURE, str(refusal), signature=refusal.reason) from refusal
+    except InvalidSshSignatureError as refusal:
+        raise ApprovalRefused(
+            ApprovalFault.SIGNATURE, str(refusal), signature=refusal.reason
+        ) from refusal
     confirms = approval.verdict is ReviewerVerdict.CONFIRM
-    key, public = _registered(
+    key, public = _find_registered_key(
         signature.key, reviewer, reviewer.confirming_keys if confirms else reviewer.keys
     )
     if key.not_after is not None and now >= key.not_after:
         raise ApprovalRefused(
-            Fault.EXPIRED_KEY,
-            f"The key {key.name} of {reviewer.meta.name} expired at {timestamp(key.not_after)}; register a new one.",
+            ApprovalFault.EXPIRED_KEY,
+            f"The key {key.name} of {reviewer.meta.name} expired at {format_timestamp(key.not_after)}; register a new one.",
         )
-    if fault := site_fault(public, page):
+    if fault := check_passkey_host(public, page):
         raise ApprovalRefused(
-            Fault.FOREIGN_PASSKEY,
+            ApprovalFault.FOREIGN_PASSKEY,
             f"The key {key.name} of {reviewer.meta.name} does not count: {fault}",
         )
     if signature.namespace in (APPROVE_LIST, REJECT_LIST, CONFIRM_LIST) and not approval.statements:
         raise ApprovalRefused(
-            Fault.SIGNATURE,
+            ApprovalFault.SIGNATURE,
             "The signature covers a list of change requests. Write the lines of that list into spec.statements.",
             signature=SignatureFault.WRONG_NAMESPACE,
         )
     try:
-        verify(signature, *_signed_text(approval, statement))
-    except SignatureRefused as refusal:
-        raise ApprovalRefused(Fault.SIGNATURE, str(refusal), signature=refusal.reason) from refusal
+        verify_signature(signature, *_build_signed_text(approval, statement))
+    except InvalidSshSignatureError as refusal:
+        raise ApprovalRefused(
+            ApprovalFault.SIGNATURE, str(refusal), signature=refusal.reason
+        ) from refusal
     return key, public
 
 
-_NAMESPACES: Final = {
+_SIGNATURE_NAMESPACES: Final = {
     ReviewerVerdict.APPROVE: (APPROVE, APPROVE_LIST),
     ReviewerVerdict.REJECT: (REJECT, REJECT_LIST),
     ReviewerVerdict.CONFIRM: (CONFIRM, CONFIRM_LIST),
 }
-"""Of one change request, and of a list."""
+"""For each verdict, the SSH signature namespaces for a single change request and for a list."""
 
 
-def signature_namespace(verdict: ReviewerVerdict, *, together: bool) -> str:
-    """`together`: one signature covers a list of change requests."""
-    return _NAMESPACES[verdict][together]
+def get_signature_namespace(verdict: ReviewerVerdict, *, is_list: bool) -> str:
+    """`is_list` means that one signature covers a list of change requests."""
+    return _SIGNATURE_NAMESPACES[verdict][is_list]
 
 
-def _signed_text(approval: Approval, statement: bytes) -> tuple[bytes, str]:
+def _build_signed_text(approval: Approval, statement: bytes) -> tuple[bytes, str]:
     """The text that the reviewer had to sign, and the signature namespace.
 
     A list always contains this request's line, even if the Approval leaves it out.
     """
-    namespace = signature_namespace(approval.verdict, together=bool(approval.statements))
+    namespace = get_signature_namespace(approval.verdict, is_list=bool(approval.statements))
     if not approval.statements:
         return statement, namespace
-    together = render_list([line_of(approval.change_request, statement), *approval.statements])
+    together = render_statement_list(
+        [format_checksum_line(approval.change_request, statement), *approval.statements]
+    )
     return together.encode("ascii"), namespace
 
 
-def _registered(
+def _find_registered_key(
     signed_by: PublicKey, reviewer: Reviewer, keys: Iterable[ReviewerKey]
 ) -> tuple[ReviewerKey, PublicKey]:
     for key in keys:
-        public = readable(key.public_key)
+        public = try_parse_public_key(key.public_key)
         if public is not None and public.blob == signed_by.blob:
             return key, public
     raise ApprovalRefused(
-        Fault.UNKNOWN_KEY,
+        ApprovalFault.UNKNOWN_KEY,
         f"The key {signed_by.fingerprint} made this signature, but is not registered for {reviewer.meta.name}. Sign with a registered key.",
     )
 
 
 @lru_cache(maxsize=4096)
-def readable(line: str) -> PublicKey | None:
-    """Cached, since each signature is checked against every key of its reviewer."""
+def try_parse_public_key(line: str) -> PublicKey | None:
+    """Returns None for an invalid key. Cached, because each signature is checked against every key
+    of its reviewer.
+    """
     try:
         return parse_public_key(line)
-    except KeyRefused:
+    except InvalidKeyError:
         return None
 
 
-def sponsors_now(request: ChangeRequest, snapshot: Snapshot) -> frozenset[str]:
-    """The sponsors, as of now, of every identity that the request names or that its username
+def find_current_sponsors(request: ChangeRequest, snapshot: Snapshot) -> frozenset[str]:
+    """The current sponsors of every AgentIdentity that the request names or that its username
     matches.
     """
     sponsors: set[str] = set()
     for name in request.requester.agents:
         if identity := snapshot.identities.get(name):
             sponsors.update(identity.sponsors)
-    match snapshot.directory.named(request.requester.username):
+    match snapshot.directory.identify_username(request.requester.username):
         case Agent(sponsors=more):
             sponsors.update(more)
         case Human() | Machine():
@@ -295,10 +310,11 @@ def sponsors_now(request: ChangeRequest, snapshot: Snapshot) -> frozenset[str]:
     return frozenset(sponsors)
 
 
-def borrows_unregistered_login(requester: Requester, snapshot: Snapshot) -> bool:
-    """Whether an agent asks under its human's username, and no Reviewer has that.
+def uses_unregistered_human_username(requester: Requester, snapshot: Snapshot) -> bool:
+    """Whether an agent makes requests under its sponsor's username, and no Reviewer has that
+    username.
 
-    The account may be a signer's, as if that human asked.
+    The account might then belong to an approver, just as if that human had made the request.
     """
     name = requester.username
     return name in requester.sponsors and not any(

@@ -1,4 +1,6 @@
-"""Finds the parts of a change to our settings that remove protection (invariant 10)."""
+"""Finds the parts of a change to an AgentIdentity, Reviewer or ProtectedEnvironment that remove
+protection (invariant 10).
+"""
 
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
@@ -11,45 +13,53 @@ from countersign.api.types import (
     Protect,
     ProtectedEnvironment,
     Registration,
-    Requirement,
     Reviewer,
     Selector,
+    SelectorRequirement,
     Subject,
     SubjectKind,
 )
-from countersign.api.usernames import folded
-from countersign.decision.identify import glob, means
-from countersign.kube.words import listed
+from countersign.api.usernames import casefold_username
+from countersign.decision.identify import compile_glob, matches_username_pattern
+from countersign.kube.words import format_truncated_list
 
-LIFTS: Final = "a lockdown is lifted"
-_NAMED: Final = 5  # namespaces in one phrase
+LOCKDOWN_LIFTED: Final = "a lockdown is lifted"
+_MAX_NAMES_LISTED: Final = 5  # The maximum number of namespaces in one phrase
 _NO_KEY: Final = object()
 
 
-def of_environment(
-    old: ProtectedEnvironment, new: ProtectedEnvironment, taken_over: Collection[str] = ()
+def list_environment_weakenings(
+    old: ProtectedEnvironment, new: ProtectedEnvironment, covered_elsewhere: Collection[str] = ()
 ) -> tuple[str, ...]:
-    """What the change would weaken, one phrase each.
+    """One phrase for each way in which the change weakens the environment.
 
-    `taken_over`: namespaces that it may exclude.
+    Excluding the namespaces in `covered_elsewhere` does not count as weakening.
     """
-    excluded = [name for name in new.exclude if name not in old.exclude and name not in taken_over]
+    excluded = [
+        name for name in new.exclude if name not in old.exclude and name not in covered_elsewhere
+    ]
     freed = [
         str(was)
-        for was in old.signed_accounts
-        if not any(each.holds_like(was) for each in new.cloud_accounts)
+        for was in old.protected_cloud_accounts
+        if not any(each.is_as_strict_as(was) for each in new.cloud_accounts)
     ]
     rules = (
-        ("fewer namespaces may match its selector", not widens(old.selector, new.selector)),
         (
-            f"it no longer covers {listed(excluded, _NAMED)}, unless another environment does",
+            "fewer namespaces may match its selector",
+            not is_selector_superset(old.selector, new.selector),
+        ),
+        (
+            f"it no longer covers {format_truncated_list(excluded, _MAX_NAMES_LISTED)}, unless another environment does",
             bool(excluded),
         ),
         (
             "it protects from fewer requesters",
             new.protect_from.strictness < old.protect_from.strictness,
         ),
-        ("more identities are exempted", not all_covered(new.exceptions, by=old.exceptions)),
+        (
+            "more identities are exempted",
+            not are_subjects_covered(new.exceptions, by=old.exceptions),
+        ),
         ("only data is protected", new.protect is Protect.DATA and old.protect is not Protect.DATA),
         (
             "own work lasts longer",
@@ -63,7 +73,7 @@ def of_environment(
         ),
         ("it changes to Audit mode", old.mode is Mode.ENFORCE and new.mode is Mode.AUDIT),
         ("fewer approvals are required", new.approvals.required < old.approvals.required),
-        ("more people may approve", _more_teams(old.approvals.teams, new.approvals.teams)),
+        ("more people may approve", _allows_more_teams(old.approvals.teams, new.approvals.teams)),
         (
             "software keys are accepted",
             old.approvals.hardware_keys_only and not new.approvals.hardware_keys_only,
@@ -74,21 +84,21 @@ def of_environment(
             "people confirm their own changes, without a reviewer",
             new.people_confirm and not old.people_confirm,
         ),
-        ("fewer kinds are protected", _adds(new.resources, old.resources)),
+        ("fewer kinds are protected", _has_new_items(new.resources, old.resources)),
         (
-            f"the cloud account {listed(freed, _NAMED)} is removed, or has different settings",
+            f"the cloud account {format_truncated_list(freed, _MAX_NAMES_LISTED)} is removed, or has different settings",
             bool(freed),
         ),
         (
             "registration opens again",
             old.registration is Registration.CLOSED and new.registration is not Registration.CLOSED,
         ),
-        (LIFTS, lifts_lockdown(old, new)),
+        (LOCKDOWN_LIFTED, lifts_lockdown(old, new)),
     )
     return tuple(phrase for phrase, weaker in rules if weaker)
 
 
-def taken_over(
+def find_namespaces_covered_elsewhere(
     old: ProtectedEnvironment,
     new: ProtectedEnvironment,
     environments: Iterable[ProtectedEnvironment],
@@ -97,11 +107,11 @@ def taken_over(
     """The namespaces that `new` excludes, and that another environment protects at least as well as
     `old` did.
 
-    This only says what to tell people. It lets nothing through: two changes at once could each rely
-    on the environment that the other one weakens.
+    This only affects the message to users. It never allows a change, because two concurrent changes
+    could each rely on the environment that the other one weakens.
     """
 
-    def as_strict(other: ProtectedEnvironment) -> bool:
+    def is_at_least_as_strict(other: ProtectedEnvironment) -> bool:
         same = replace(
             other,
             selector=old.selector,
@@ -109,20 +119,22 @@ def taken_over(
             registration=old.registration,
             lockdown_lifted=old.lockdown_lifted,
         )
-        return other.meta.name != old.meta.name and not of_environment(old, same)
+        return other.meta.name != old.meta.name and not list_environment_weakenings(old, same)
 
     excluded = [
         namespaces[name] for name in new.exclude if name not in old.exclude and name in namespaces
     ]
-    others = tuple(filter(as_strict, environments)) if excluded else ()
-    # Every namespace has this label, but our view shows it only some time after the first
-    # environment that selects by it.
+    others = tuple(filter(is_at_least_as_strict, environments)) if excluded else ()
+    # Add the name label: every namespace has it, but our cache stores it only some time after an
+    # environment first selects by it.
     labels = {
         each.meta.name: {**each.labels, "kubernetes.io/metadata.name": each.meta.name}
         for each in excluded
     }
     return frozenset(
-        name for name in labels if any(other.covers(name, labels[name]) for other in others)
+        name
+        for name in labels
+        if any(other.covers_namespace(name, labels[name]) for other in others)
     )
 
 
@@ -131,9 +143,9 @@ def lifts_lockdown(old: ProtectedEnvironment, new: ProtectedEnvironment) -> bool
     return bool(new.lockdown_lifted) and new.lockdown_lifted != old.lockdown_lifted
 
 
-def of_identity(old: AgentIdentity, new: AgentIdentity) -> tuple[str, ...]:
+def list_identity_weakenings(old: AgentIdentity, new: AgentIdentity) -> tuple[str, ...]:
     rules = (
-        ("fewer subjects are recognised", not all_covered(old.subjects, by=new.subjects)),
+        ("fewer subjects are recognised", not are_subjects_covered(old.subjects, by=new.subjects)),
         (
             "its sponsors change",
             set(old.sponsors) != set(new.sponsors)
@@ -144,46 +156,58 @@ def of_identity(old: AgentIdentity, new: AgentIdentity) -> tuple[str, ...]:
     return tuple(phrase for phrase, weaker in rules if weaker)
 
 
-def of_reviewer(old: Reviewer | None, new: Reviewer) -> tuple[str, ...]:
-    """What the change adds for signing, one phrase each: a person, a username, a key, a longer life
-    of a key, a team.
+def list_reviewer_weakenings(old: Reviewer | None, new: Reviewer) -> tuple[str, ...]:
+    """One phrase for each way in which the change widens who can approve: a new reviewer, username,
+    key or team, or a later key expiry.
     """
     if old is None:
         return ("a reviewer is registered",)
-    lives = {material(key.public_key): key.not_after for key in old.keys}
+    lives = {strip_key_comment(key.public_key): key.not_after for key in old.keys}
     outlives = any(
-        (known := material(key.public_key)) in lives
+        (known := strip_key_comment(key.public_key)) in lives
         and (before := lives[known]) is not None
         and (key.not_after is None or key.not_after > before)
         for key in new.keys
     )
     rules = (
-        ("a username is added", _adds(old.usernames, new.usernames)),
-        ("a key is added", _adds(lives, (material(key.public_key) for key in new.keys))),
+        ("a username is added", _has_new_items(old.usernames, new.usernames)),
+        (
+            "a key is added",
+            _has_new_items(lives, (strip_key_comment(key.public_key) for key in new.keys)),
+        ),
         ("a key expires later", outlives),
-        ("a team is added", _adds(old.teams, new.teams)),
+        ("a team is added", _has_new_items(old.teams, new.teams)),
     )
     return tuple(phrase for phrase, more in rules if more)
 
 
 def adds_confirming_keys(old: Reviewer | None, new: Reviewer) -> bool:
-    """Whether a key is to let this person's own changes through.
+    """Whether the change lets a key confirm this person's own changes.
 
-    What a new username asks for, the old keys would confirm.
+    Adding a username counts too, because the existing keys could then confirm that username's
+    requests.
     """
-    before = {material(key.public_key): key.not_after for key in old.confirming_keys} if old else {}
+    before = (
+        {strip_key_comment(key.public_key): key.not_after for key in old.confirming_keys}
+        if old
+        else {}
+    )
     return any(
-        before.get(material(key.public_key), _NO_KEY) != key.not_after
+        before.get(strip_key_comment(key.public_key), _NO_KEY) != key.not_after
         for key in new.confirming_keys
-    ) or (bool(new.confirming_keys) and old is not None and _adds(old.usernames, new.usernames))
+    ) or (
+        bool(new.confirming_keys)
+        and old is not None
+        and _has_new_items(old.usernames, new.usernames)
+    )
 
 
-def frees_a_sponsor(
+def list_dropped_sponsorships(
     old: Reviewer | None, new: Reviewer, identities: Iterable[AgentIdentity]
 ) -> tuple[str, ...]:
-    """Whether a person drops a username that an identity names as sponsor.
+    """One phrase for each AgentIdentity that names as sponsor a username which this Reviewer drops.
 
-    Afterwards they could sign for that agent.
+    Afterwards the person could approve that agent's requests.
     """
     if old is None or not new.keys:
         return ()
@@ -191,37 +215,45 @@ def frees_a_sponsor(
     return tuple(
         f"a sponsor of {identity.meta.name} is no longer known by that name"
         for identity in identities
-        if (gone & (sponsors := set(map(folded, identity.sponsors))) and not kept & sponsors)
+        if (
+            gone & (sponsors := set(map(casefold_username, identity.sponsors)))
+            and not kept & sponsors
+        )
         or (
             identity.sponsor_from_username
             and any(
-                _may_match(subject, username) for subject in identity.subjects for username in gone
+                _subject_may_match_username(subject, username)
+                for subject in identity.subjects
+                for username in gone
             )
         )
     )
 
 
-def _may_match(subject: Subject, username: str) -> bool:
-    """Whether somebody of this username may be one of the agents."""
+def _subject_may_match_username(subject: Subject, username: str) -> bool:
+    """Whether a user with this username may match the agent's subject."""
     return subject.kind is SubjectKind.GROUP or (
-        subject.kind is SubjectKind.USER and means(subject.name, username)
+        subject.kind is SubjectKind.USER and matches_username_pattern(subject.name, username)
     )
 
 
-def all_covered(subjects: Iterable[Subject], *, by: Iterable[Subject]) -> bool:
-    """Whether `by` surely matches everybody that one of the subjects matches."""
+def are_subjects_covered(subjects: Iterable[Subject], *, by: Iterable[Subject]) -> bool:
+    """Whether the subjects in `by` certainly match every user that one of `subjects` matches."""
     wide = tuple(by)
-    return all(any(covers(each, subject) for each in wide) for subject in subjects)
+    return all(any(subject_covers(each, subject) for each in wide) for subject in subjects)
 
 
-def covers(wide: Subject, narrow: Subject) -> bool:
-    """Whether `wide` certainly matches everybody that `narrow` matches. In doubt, no."""
+def subject_covers(wide: Subject, narrow: Subject) -> bool:
+    """Whether `wide` certainly matches every user that `narrow` matches. Returns False in case of
+    doubt.
+    """
     return (
         wide.kind is narrow.kind
         and _name_covers(wide, narrow)
         and set(wide.groups) <= set(narrow.groups)
         and all(
-            _values_covered(globs, narrow.extra.get(key, ())) for key, globs in wide.extra.items()
+            _globs_cover_values(globs, narrow.extra.get(key, ()))
+            for key, globs in wide.extra.items()
         )
     )
 
@@ -236,10 +268,10 @@ def _name_covers(wide: Subject, narrow: Subject) -> bool:
             return _glob_covers(wide.name, narrow.name)
 
 
-def _values_covered(wide: Iterable[str], narrow: Iterable[str]) -> bool:
+def _globs_cover_values(wide: Iterable[str], narrow: Iterable[str]) -> bool:
     """Whether the `wide` globs match every value that a `narrow` glob matches.
 
-    Without narrow globs, any value may come, or none.
+    Without narrow globs, a user may have any value or none, so the result is False.
     """
     globs, values = tuple(wide), tuple(narrow)
     return bool(values) and all(
@@ -252,30 +284,33 @@ def _glob_covers(wide: str, narrow: str) -> bool:
 
     In the text of `narrow`, `*` matches all characters, and `?` every character but a star.
     """
-    return wide == narrow or bool(glob(wide, one="[^*]").fullmatch(narrow))
+    return wide == narrow or bool(compile_glob(wide, one="[^*]").fullmatch(narrow))
 
 
-def material(public_key: str) -> str:
+def strip_key_comment(public_key: str) -> str:
     """Type and key of an OpenSSH public key line, without the comment."""
     return " ".join(public_key.split()[:2])
 
 
-def widens(old: Selector, new: Selector) -> bool:
-    """Whether everything that the old selector matches is surely matched by the new one: each new
-    term follows from an old one.
+def is_selector_superset(old: Selector, new: Selector) -> bool:
+    """Whether the new selector certainly matches everything that the old one does, because each new
+    requirement follows from an old one.
     """
-    before = _terms(old)
-    return all(any(_follows(term, known) for known in before) for term in _terms(new))
+    before = _list_selector_requirements(old)
+    return all(
+        any(_is_requirement_implied(term, known) for known in before)
+        for term in _list_selector_requirements(new)
+    )
 
 
-def _terms(selector: Selector) -> tuple[Requirement, ...]:
+def _list_selector_requirements(selector: Selector) -> tuple[SelectorRequirement, ...]:
     return (
-        *(Requirement(key, "In", (value,)) for key, value in selector.match_labels.items()),
+        *(SelectorRequirement(key, "In", (value,)) for key, value in selector.match_labels.items()),
         *selector.match_expressions,
     )
 
 
-def _follows(term: Requirement, known: Requirement) -> bool:
+def _is_requirement_implied(term: SelectorRequirement, known: SelectorRequirement) -> bool:
     if term.key != known.key:
         return False
     wanted, had = set(term.values), set(known.values)
@@ -294,11 +329,11 @@ def _follows(term: Requirement, known: Requirement) -> bool:
             return False
 
 
-def _adds(old: Iterable[object], new: Iterable[object]) -> bool:
+def _has_new_items(old: Iterable[object], new: Iterable[object]) -> bool:
     before = list(old)
     return any(item not in before for item in new)
 
 
-def _more_teams(old: tuple[str, ...], new: tuple[str, ...]) -> bool:
+def _allows_more_teams(old: tuple[str, ...], new: tuple[str, ...]) -> bool:
     """An empty list of teams means everybody."""
-    return bool(old) and (not new or _adds(old, new))
+    return bool(old) and (not new or _has_new_items(old, new))

@@ -1,8 +1,8 @@
-"""Finds decision records in logs that collectors and other tools have changed.
+"""Extracts decision records from logs that log collectors and other tools have reformatted.
 
 A record may have a prefix (`kubectl logs --prefix`). It may be text or JSON inside another object
 (Docker, Loki, CloudWatch, Google Cloud), or a cell of a CSV file. A collector may also have added
-members to it (Fluent Bit).
+fields to it (Fluent Bit).
 """
 
 import json
@@ -11,17 +11,17 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from datetime import UTC, datetime
 from typing import Any, Final, NamedTuple
 
-from countersign.kube.document import Json, Number, no_constant
+from countersign.kube.document import ExactNumber, Json, reject_json_constant
 from countersign.kube.errors import CountersignError
-from countersign.kube.times import rfc3339
+from countersign.kube.times import render_time_microseconds
 
 
 class NoRecordError(CountersignError):
-    """There is no decision record. `str()` says what the text looks like."""
+    """The input contains no decision record. The message says what the input looks like instead."""
 
 
-class Found(NamedTuple):
-    """A decision record."""
+class ExtractedRecord(NamedTuple):
+    """A decision record extracted from a log."""
 
     members: Json
     """Empty if the record cannot be read."""
@@ -30,30 +30,31 @@ class Found(NamedTuple):
     fault: str = ""
     """What is wrong with the record."""
     added: Collection[str] = ()
-    """Members that a collector has added. They are not in `members`."""
+    """Fields that a log collector has added. They are not in `members`."""
 
 
-_JSON: Final = re.compile(r'[{"]|\[\s*[\[{"]')
+_JSON_START: Final = re.compile(r'[{"]|\[\s*[\[{"]')
 
-_PREFIXED: Final = re.compile(r'(?:[^{"]++|(?<==)"(?:[^"\\]|\\.)*+"|\{(?=\w+="|\}))*+(?=\{")')
-"""Times, names of pods, the labels that logcli prints, or the structured data of syslog (RFC 5424).
+_LINE_PREFIX: Final = re.compile(r'(?:[^{"]++|(?<==)"(?:[^"\\]|\\.)*+"|\{(?=\w+="|\}))*+(?=\{")')
+"""Matches what may precede a record: timestamps, pod names, the labels that logcli prints, or
+syslog's structured data (RFC 5424).
 
 Quoted values may contain anything.
 """
 
-_STDERR: Final = re.compile(r",\d{3} (?:DEBUG|INFO|WARNING|ERROR|CRITICAL) ")
+_STDERR_PREFIX: Final = re.compile(r",\d{3} (?:DEBUG|INFO|WARNING|ERROR|CRITICAL) ")
 """The beginning of lines that Countersign's processes write to stderr.
 
-Such lines may contain text from anybody, so they are no records.
+Such lines may contain untrusted text, so they are never treated as records.
 """
 
-_CELL: Final = re.compile(r'\{""(?:[^"]|"")*')
+_CSV_CELL: Final = re.compile(r'\{""(?:[^"]|"")*')
 """A cell of a CSV file, which doubles quotes."""
 
-_HASH: Final = ',"hash":"'
-_END: Final = len(_HASH) + 64 + len('"}')
+_HASH_FIELD: Final = ',"hash":"'
+_HASH_SUFFIX_LENGTH: Final = len(_HASH_FIELD) + 64 + len('"}')
 
-_ADDED: Final = frozenset(
+_COLLECTOR_FIELDS: Final = frozenset(
     [
         "@timestamp",
         "@version",
@@ -84,12 +85,12 @@ _ADDED: Final = frozenset(
         "timestamp_end",
     ]
 )
-"""Members that collectors add to records. Our records never have members with these names."""
+"""Fields that log collectors add to records. Our records never have fields with these names."""
 
-_DEEPEST: Final = 12
-_ENOUGH: Final = 1000
+_MAX_DEPTH: Final = 12
+_SAMPLE_CHARS: Final = 1000
 
-_KINDS: Final = (
+_FORMAT_HINTS: Final = (
     (r"\s*\Z", "It is empty"),
     (r"PK\x03\x04", "It looks like a zip archive: unpack it first"),
     (
@@ -115,66 +116,72 @@ _KINDS: Final = (
 )
 
 
-def found_in(entries: Iterable[str], skip: Callable[[str], bool] | None = None) -> Iterator[Found]:
-    """The records of a log. `skip` may pass over a record that is written as the webhook writes it.
+def extract_records(
+    entries: Iterable[str], skip: Callable[[str], bool] | None = None
+) -> Iterator[ExtractedRecord]:
+    """Yields the records of a log. `skip` is asked only about lines that are exactly as the webhook
+    wrote them.
 
-    Other text is left out, since `kubectl logs` mixes in what the processes write to stderr. Raises
-    NoRecordError at the end if there was no record.
+    Other text is ignored, because `kubectl logs` mixes in what the processes write to stderr.
+    Raises NoRecordError at the end if there was no record.
     """
     start, any_record = "", False
     for entry in entries:
-        if skip and _is_plain(entry) and skip(entry):
+        if skip and _is_unwrapped_record(entry) and skip(entry):
             any_record = True
             continue
-        for found in unwrapped(entry):
+        for found in unwrap_entry(entry):
             any_record |= bool(found.members)
             yield found
-        if not any_record and len(start) < _ENOUGH:
-            start += entry[:_ENOUGH]
+        if not any_record and len(start) < _SAMPLE_CHARS:
+            start += entry[:_SAMPLE_CHARS]
     if not any_record:
-        raise NoRecordError(f"{_looks(start)}.")
+        raise NoRecordError(f"{_guess_input_format(start)}.")
 
 
-def _is_plain(entry: str) -> bool:
+def _is_unwrapped_record(entry: str) -> bool:
     """Whether a line looks as the webhook wrote it."""
-    return entry.startswith('{"') and entry.rstrip("\r\n")[-_END:].startswith(_HASH)
+    return entry.startswith('{"') and entry.rstrip("\r\n")[-_HASH_SUFFIX_LENGTH:].startswith(
+        _HASH_FIELD
+    )
 
 
-def _looks(start: str) -> str:
-    kinds = (kind for pattern, kind in _KINDS if re.match(pattern, start))
-    return next(kinds, f"It begins with {start.strip()[:60]!r}")
+def _guess_input_format(sample: str) -> str:
+    kinds = (kind for pattern, kind in _FORMAT_HINTS if re.match(pattern, sample))
+    return next(kinds, f"It begins with {sample.strip()[:60]!r}")
 
 
-def unwrapped(entry: str, depth: int = _DEEPEST) -> list[Found]:
+def unwrap_entry(entry: str, depth: int = _MAX_DEPTH) -> list[ExtractedRecord]:
     """The records in a line, or in a part of a JSON document."""
     text = entry.strip()
     if '{""' in text:
         return [
             found
-            for cell in _CELL.findall(text)
-            for found in unwrapped(cell.replace('""', '"'), depth - 1)
+            for cell in _CSV_CELL.findall(text)
+            for found in unwrap_entry(cell.replace('""', '"'), depth - 1)
         ]
-    if not _JSON.match(text):
-        prefix = _PREFIXED.match(text)
-        if _STDERR.search(prefix[0] if prefix else text):
+    if not _JSON_START.match(text):
+        prefix = _LINE_PREFIX.match(text)
+        if _STDERR_PREFIX.search(prefix[0] if prefix else text):
             return []
         if not prefix:
             return (
-                [Found({}, text, "is incomplete: its beginning is missing")]
-                if _HASH in text
+                [ExtractedRecord({}, text, "is incomplete: its beginning is missing")]
+                if _HASH_FIELD in text
                 else []
             )
         text = text[prefix.end() :]
-    text = text.rstrip(", \t]" if text.startswith("{") else ", \t")  # a line from a JSON list
+    # The line may be an item of a JSON list
+    text = text.rstrip(", \t]" if text.startswith("{") else ", \t")
     try:
-        value = _parse(text)
+        value = _parse_json(text)
     except ValueError as error:
-        is_torn = _HASH in text or (depth == _DEEPEST and text.startswith('{"'))
-        return [Found({}, text, f"is incomplete: {error}")] if is_torn else []
-    return _records(value, text, depth)
+        is_torn = _HASH_FIELD in text or (depth == _MAX_DEPTH and text.startswith('{"'))
+        return [ExtractedRecord({}, text, f"is incomplete: {error}")] if is_torn else []
+    return _find_records_in_json(value, text, depth)
 
 
-def _records(value: Any, text: str, depth: int) -> list[Found]:
+def _find_records_in_json(value: Any, text: str, depth: int) -> list[ExtractedRecord]:
     """The records in a JSON value."""
     if not depth:
         return []
@@ -183,35 +190,39 @@ def _records(value: Any, text: str, depth: int) -> list[Found]:
             found
             for line in value.split("\n")
             if '{"' in line
-            for found in unwrapped(line, depth - 1)
+            for found in unwrap_entry(line, depth - 1)
         ]
     if isinstance(value, list):
-        return [found for item in value for found in _records(item, "", depth - 1)]
+        return [found for item in value for found in _find_records_in_json(item, "", depth - 1)]
     if not isinstance(value, dict):
         return []
     if not _is_record(value):
-        return _once(
-            found for member in _timed(value).values() for found in _records(member, "", depth - 1)
+        return _deduplicate_records(
+            found
+            for member in _restore_google_cloud_time(value).values()
+            for found in _find_records_in_json(member, "", depth - 1)
         )
-    if type(value) is _Twice:
+    if type(value) is _DictWithDuplicateKeys:
         return [
-            Found(
+            ExtractedRecord(
                 dict(value), text, "has a duplicate JSON key, so parsers could read it differently"
             )
         ]
-    if _ADDED.isdisjoint(value):
-        return [Found(value, text)]
-    added = {key: value.pop(key) for key in _ADDED & value.keys()}
-    return _once([Found(value, added=added.keys()), *_records(added, "", depth - 1)])
+    if _COLLECTOR_FIELDS.isdisjoint(value):
+        return [ExtractedRecord(value, text)]
+    added = {key: value.pop(key) for key in _COLLECTOR_FIELDS & value.keys()}
+    return _deduplicate_records(
+        [ExtractedRecord(value, added=added.keys()), *_find_records_in_json(added, "", depth - 1)]
+    )
 
 
-def _once(records: Iterable[Found]) -> list[Found]:
-    """The records without repeats.
+def _deduplicate_records(records: Iterable[ExtractedRecord]) -> list[ExtractedRecord]:
+    """Drops consecutive duplicates.
 
-    A collector may store a line together with its parsed members. If the two differ, one was
-    changed, so both stay.
+    A log collector may store a line together with its parsed fields. If the two differ, one was
+    modified, so both are returned.
     """
-    found: list[Found] = []
+    found: list[ExtractedRecord] = []
     for record in records:
         if not found or record.fault or record.members != found[-1].members:
             found.append(record)
@@ -219,26 +230,29 @@ def _once(records: Iterable[Found]) -> list[Found]:
 
 
 def _is_record(value: Json) -> bool:
-    """No single change of a member's name makes a record look like something else."""
+    """Checks several fields, so that renaming a single field cannot hide a record."""
     is_chained = "prev" in value and "hash" in value
     return is_chained or (
         ("seq" in value or "decision" in value) and ("time" in value or "hash" in value)
     )
 
 
-def _timed(value: Json) -> Json:
+def _restore_google_cloud_time(value: Json) -> Json:
     """Puts the time back into a record from Google Cloud, which stores it outside of the record and
     without trailing zeros.
     """
     payload, time = value.get("jsonPayload"), value.get("timestamp")
     if not isinstance(payload, dict) or "time" in payload or not isinstance(time, str):
         return value
-    moment = moment_of(time)
-    return {**value, "jsonPayload": {**payload, "time": rfc3339(moment) if moment else time}}
+    moment = parse_timestamp(time)
+    return {
+        **value,
+        "jsonPayload": {**payload, "time": render_time_microseconds(moment) if moment else time},
+    }
 
 
-def moment_of(time: str) -> datetime | None:
-    """In UTC. None if it is no time, or names no zone."""
+def parse_timestamp(time: str) -> datetime | None:
+    """The time in UTC. None if the text is not a timestamp, or has no time zone."""
     try:
         moment = datetime.fromisoformat(time.upper())
         return moment.astimezone(UTC) if moment.tzinfo else None
@@ -246,41 +260,47 @@ def moment_of(time: str) -> datetime | None:
         return None
 
 
-class _Twice(dict[str, Any]):
-    """A JSON object that names a member twice, or holds one that does."""
+class _DictWithDuplicateKeys(dict[str, Any]):
+    """A JSON object that has a duplicate key, or contains an object that does."""
 
 
-class _TwiceError(ValueError):
+class _DuplicateKeyError(ValueError):
     pass
 
 
-def _strict(pairs: list[tuple[str, Any]]) -> Json:
+def _reject_duplicate_keys(pairs: list[tuple[str, Any]]) -> Json:
     members = dict(pairs)
     if len(members) != len(pairs):
-        raise _TwiceError
+        raise _DuplicateKeyError
     return members
 
 
-def _marked(pairs: list[tuple[str, Any]]) -> Json:
+def _mark_duplicate_keys(pairs: list[tuple[str, Any]]) -> Json:
     members = dict(pairs)
-    twice = len(members) != len(pairs) or any(type(value) is _Twice for value in members.values())
-    return _Twice(members) if twice else members
+    twice = len(members) != len(pairs) or any(
+        type(value) is _DictWithDuplicateKeys for value in members.values()
+    )
+    return _DictWithDuplicateKeys(members) if twice else members
 
 
-_QUICK: Final = json.JSONDecoder(
-    object_pairs_hook=_strict, parse_float=Number, parse_constant=no_constant
+_FAST_DECODER: Final = json.JSONDecoder(
+    object_pairs_hook=_reject_duplicate_keys,
+    parse_float=ExactNumber,
+    parse_constant=reject_json_constant,
 )
-_SLOW: Final = json.JSONDecoder(
-    object_pairs_hook=_marked, parse_float=Number, parse_constant=no_constant
+_DUPLICATE_MARKING_DECODER: Final = json.JSONDecoder(
+    object_pairs_hook=_mark_duplicate_keys,
+    parse_float=ExactNumber,
+    parse_constant=reject_json_constant,
 )
 
 
-def _parse(text: str) -> Any:
+def _parse_json(text: str) -> Any:
     """Raises ValueError."""
     try:
         try:
-            return _QUICK.decode(text)
-        except _TwiceError:
-            return _SLOW.decode(text)
+            return _FAST_DECODER.decode(text)
+        except _DuplicateKeyError:
+            return _DUPLICATE_MARKING_DECODER.decode(text)
     except RecursionError as error:
         raise ValueError("it is nested too deeply") from error

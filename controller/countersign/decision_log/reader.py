@@ -1,38 +1,48 @@
-"""Reads decision logs for people. `verify` in record.py checks whether a log is complete."""
+"""Reads decision logs and formats them for users. `verify_log` in record.py checks whether a log is
+complete.
+"""
 
 from collections.abc import Callable, Iterable, Iterator
 from datetime import UTC, datetime
 from typing import Final
 
-from countersign.decision_log.collector_formats import found_in, moment_of
-from countersign.kube.document import JsonObject, canonical, items, mapping, text
+from countersign.decision_log.collector_formats import extract_records, parse_timestamp
+from countersign.kube.document import (
+    JsonObject,
+    get_list,
+    get_mapping,
+    get_string,
+    render_canonical_json,
+)
 
-EVER: Final = datetime.min.replace(tzinfo=UTC)
-_CHAIN: Final = frozenset({"time", "replica", "process", "seq", "prev", "hash"})
+EARLIEST_TIME: Final = datetime.min.replace(tzinfo=UTC)
+_CHAIN_FIELDS: Final = frozenset({"time", "replica", "process", "seq", "prev", "hash"})
 
 
-def records_in(
+def read_records(
     entries: Iterable[str],
-    since: datetime = EVER,
+    since: datetime = EARLIEST_TIME,
     *,
-    held: bool = False,
-    torn: Callable[[int], None] | None = None,
+    approval_related_only: bool = False,
+    on_unreadable: Callable[[int], None] | None = None,
 ) -> Iterator[JsonObject]:
-    """The records from `since` (UTC) on.
+    """Yields the records from `since` (UTC) on.
 
-    `held`: only what was held, or would have been, and its signatures.
+    `approval_related_only` selects requests that required approval, or would have, and their
+    approvals.
 
-    `torn` hears at the end how many lines could not be read, if any. Raises NoRecordError.
+    If any lines were unreadable, `on_unreadable` is called at the end with their number. Raises
+    NoRecordError.
     """
     earliest = since.isoformat()[:19]
 
-    def skip(line: str) -> bool:
+    def can_skip_line(line: str) -> bool:
         """Whether to skip a line, without parsing it.
 
         This is safe, since quotes in text from agents are escaped.
         """
         if (
-            held
+            approval_related_only
             and '"changeRequest":""' in line
             and '"reason":"WouldRefuse"' not in line
             and '"rule":"' not in line
@@ -46,54 +56,61 @@ def records_in(
         )
 
     unread = 0
-    for found in found_in(entries, skip):
+    for found in extract_records(entries, can_skip_line):
         if not found.members:
             unread += 1
-        elif since == EVER or (moment_of(text(found.members, "time")) or since) >= since:
+        elif (
+            since == EARLIEST_TIME
+            or (parse_timestamp(get_string(found.members, "time")) or since) >= since
+        ):
             yield found.members
-    if unread and torn:
-        torn(unread)
+    if unread and on_unreadable:
+        on_unreadable(unread)
 
 
-def readable(record: JsonObject) -> str:
-    """One line: when (UTC), what was decided and why, who asked, for what, and who signed."""
-    moment = moment_of(text(record, "time"))
-    time = moment.isoformat(" ")[:19] if moment else f"{text(record, 'time')} (?)"
+def format_record(record: JsonObject) -> str:
+    """One line: when (UTC), what was decided and why, who requested what, and who approved."""
+    moment = parse_timestamp(get_string(record, "time"))
+    time = moment.isoformat(" ")[:19] if moment else f"{get_string(record, 'time')} (?)"
     dry = " (dry run)" if record.get("dryRun") else ""
     if record.get("attempted"):
-        return f"{time}  {'Attempted':<19}  {_who(record)}: {_what(record)}{dry}"
-    if not text(record, "decision"):
-        return f"{time}  {canonical({key: value for key, value in record.items() if key not in _CHAIN})}"
-    reason = text(record, "fault") or text(record, "reason")
+        return f"{time}  {'Attempted':<19}  {_format_requester(record)}: {_format_request(record)}{dry}"
+    if not get_string(record, "decision"):
+        return f"{time}  {render_canonical_json({key: value for key, value in record.items() if key not in _CHAIN_FIELDS})}"
+    reason = get_string(record, "fault") or get_string(record, "reason")
     signed = (
-        f", approved by {_listed(record, 'reviewers')}"
-        if text(record, "reason") == "Approved"
+        f", approved by {_join_list_field(record, 'reviewers')}"
+        if get_string(record, "reason") == "Approved"
         else ""
     )
-    return f"{time}  {text(record, 'decision'):<6}  {reason:<11}  {_who(record)}: {_what(record)}{dry}{signed}"
+    return f"{time}  {get_string(record, 'decision'):<6}  {reason:<11}  {_format_requester(record)}: {_format_request(record)}{dry}{signed}"
 
 
-def _who(record: JsonObject) -> str:
-    agents = _listed(record, "agents")
-    return f"{agents} (run by {_listed(record, 'sponsors')})" if agents else text(record, "user")
+def _format_requester(record: JsonObject) -> str:
+    agents = _join_list_field(record, "agents")
+    return (
+        f"{agents} (run by {_join_list_field(record, 'sponsors')})"
+        if agents
+        else get_string(record, "user")
+    )
 
 
-def _what(record: JsonObject) -> str:
-    request = text(record, "changeRequest")
-    if verdict := text(record, "verdict"):
+def _format_request(record: JsonObject) -> str:
+    request = get_string(record, "changeRequest")
+    if verdict := get_string(record, "verdict"):
         return f"{verdict} {request}"
-    # Denials of the authorizer have `access` instead of `target`.
-    target = mapping(record, "target") or mapping(record, "access")
-    resource = text(target, "resource") or text(target, "path")
+    # Records of the authorizer's denials have the field `access` instead of `target`.
+    target = get_mapping(record, "target") or get_mapping(record, "access")
+    resource = get_string(target, "resource") or get_string(target, "path")
     # The API server gives a Namespace its own name as its namespace.
     where = (
-        f"{text(target, 'namespace')}/"
-        if text(target, "namespace") and resource != "namespaces"
+        f"{get_string(target, 'namespace')}/"
+        if get_string(target, "namespace") and resource != "namespaces"
         else ""
     )
-    asked = f"{text(record, 'operation') or text(target, 'verb')} {resource} {where}{text(target, 'name')}".strip()
-    return f"{asked} ({why})" if (why := request or text(record, "rule")) else asked
+    asked = f"{get_string(record, 'operation') or get_string(target, 'verb')} {resource} {where}{get_string(target, 'name')}".strip()
+    return f"{asked} ({why})" if (why := request or get_string(record, "rule")) else asked
 
 
-def _listed(record: JsonObject, key: str) -> str:
-    return ", ".join(map(str, items(record, key)))
+def _join_list_field(record: JsonObject, key: str) -> str:
+    return ", ".join(map(str, get_list(record, key)))

@@ -1,11 +1,11 @@
-"""The decision record, and the chain that links each record of a process to the previous one.
+"""The decision record, and the hash chain that links each record of a process to the previous one.
 
 A line is one JSON object. Its `hash` is the sha256 of the canonical JSON (`document.canonical`) of
-all other members. One of these is `prev`, the hash of the previous record. So a log still verifies
-after a collector has changed white space, the order of members, or the order of lines.
+all other fields. One of these is `prev`, the hash of the previous record. A log therefore still
+verifies after a log collector has changed white space, the order of fields, or the order of lines.
 
-A chain cannot show that its end, or a whole process, is missing. Witnesses outside of the log can
-(witnesses.py).
+A hash chain cannot show that its end, or a whole process, is missing. Witnesses, which are log
+positions stored outside the log, can show that (witnesses.py).
 """
 
 import hashlib
@@ -18,44 +18,45 @@ from typing import Any, Final, Protocol
 
 from countersign.decision.identify import Agent
 from countersign.decision.request import Request, UserInfo
-from countersign.decision.response import Answer
-from countersign.decision_log.collector_formats import Found, found_in
-from countersign.kube.document import Json, Number, canonical
-from countersign.kube.times import rfc3339
+from countersign.decision.response import AdmissionAnswer
+from countersign.decision_log.collector_formats import ExtractedRecord, extract_records
+from countersign.kube.document import ExactNumber, Json, render_canonical_json
+from countersign.kube.times import render_time_microseconds
 
 
 class DecisionLog(Protocol):
     @property
     def position(self) -> str:
-        """Its last record: REPLICA/PROCESS:SEQ:HASH."""
+        """The position of the last record: REPLICA/PROCESS:SEQ:HASH."""
 
     def append(self, record: Mapping[str, object]) -> None:
-        """Write one record, chained to the one before, and hand it to the system before returning.
+        """Writes one record, chained to the previous one, and passes it to the operating system
+        before returning.
 
         Raises OSError.
         """
 
 
-_EXTRA: Final = "authentication.kubernetes.io/"
+_USER_EXTRA_PREFIX: Final = "authentication.kubernetes.io/"
 
-_ACCOUNT: Final = "system:serviceaccount:"
+_SERVICE_ACCOUNT_PREFIX: Final = "system:serviceaccount:"
 
-_LONGEST: Final = 4096
+_MAX_TEXT_LENGTH: Final = 4096
 
-_LINK: Final = re.compile(
+_CHAIN_FIELDS_PATTERN: Final = re.compile(
     r'"prev":"(?P<prev>\w*)","process":"(?P<process>[^"\\]+)".*"replica":"(?P<replica>[^"\\]+)".*"seq":(?P<seq>\d+),'
 )
-_UNSEEN: Final = "0" * 64
-_DURATIONS: Final = ("milliseconds", "seconds")
-_LARGEST: Final = 2**53  # a float holds larger numbers only in part
+_EMPTY_HASH: Final = "0" * 64
+_DURATION_FIELDS: Final = ("milliseconds", "seconds")
+_MAX_EXACT_INTEGER: Final = 2**53  # A float cannot represent all larger integers exactly
 
 
-def decision(
-    request: Request, answer: Answer, *, now: datetime, milliseconds: float
+def build_decision_record(
+    request: Request, answer: AdmissionAnswer, *, now: datetime, milliseconds: float
 ) -> dict[str, object]:
-    """The record of one answer.
+    """The log record of one admission response.
 
-    `answer.chain` adds what the decision knew: agents, sponsors, reviewers, environments,
+    `answer.chain` adds the decision's context: agents, sponsors, reviewers, environments,
     changeRequest, approvals.
 
     Pod, node and credential describe the token (KEP-4193). A user who may impersonate others can
@@ -63,17 +64,20 @@ def decision(
     """
     return {
         **answer.chain,
-        **_described(request, now),
+        **_build_request_fields(request, now),
         "decision": "Allow" if answer.allowed else "Refuse",
         "reason": answer.reason.value,
         "milliseconds": round(milliseconds, 3),
     }
 
 
-def attempt(request: Request, agent: Agent | None, *, now: datetime) -> dict[str, object]:
-    """The record of a write on which nothing was decided. It has no `decision`, and no contents.
+def build_attempt_record(
+    request: Request, agent: Agent | None, *, now: datetime
+) -> dict[str, object]:
+    """The log record of a write request on which the webhook made no decision. It has no
+    `build_decision_record`, and none of the object's contents.
 
-    `agent`: None if the webhook knows no AgentIdentity for the requester.
+    `agent` is None if the webhook knows no AgentIdentity for the requester.
     """
     who = (
         {"kind": "Agent", "agents": list(agent.identities), "sponsors": list(agent.sponsors)}
@@ -81,12 +85,12 @@ def attempt(request: Request, agent: Agent | None, *, now: datetime) -> dict[str
         else {}
     )
     # Readers skip a record with an empty `changeRequest` without parsing it (reading.py).
-    return {**who, **_described(request, now), "attempted": True, "changeRequest": ""}
+    return {**who, **_build_request_fields(request, now), "attempted": True, "changeRequest": ""}
 
 
-def _described(request: Request, now: datetime) -> dict[str, object]:
+def _build_request_fields(request: Request, now: datetime) -> dict[str, object]:
     return {
-        "time": rfc3339(now),
+        "time": render_time_microseconds(now),
         "uid": request.uid,
         "user": request.user.username,
         "operation": request.operation.value,
@@ -97,37 +101,39 @@ def _described(request: Request, now: datetime) -> dict[str, object]:
             if request.subresource
             else request.resource,
             "namespace": request.namespace,
-            "name": shortened(request.target_name),
-            "uid": shortened(request.target_uid),
+            "name": truncate_text(request.target_name),
+            "uid": truncate_text(request.target_uid),
         },
         "dryRun": request.dry_run,
-        **credential_of(request.user),
+        **extract_credential_fields(request.user),
     }
 
 
-def credential_of(user: UserInfo) -> dict[str, object]:
+def extract_credential_fields(user: UserInfo) -> dict[str, object]:
     record: dict[str, object] = {}
-    if user.username.startswith(_ACCOUNT):
-        record["serviceAccount"] = user.username.removeprefix(_ACCOUNT).replace(":", "/", 1)
+    if user.username.startswith(_SERVICE_ACCOUNT_PREFIX):
+        record["serviceAccount"] = user.username.removeprefix(_SERVICE_ACCOUNT_PREFIX).replace(
+            ":", "/", 1
+        )
     for name, key in (("pod", "pod-name"), ("node", "node-name"), ("credential", "credential-id")):
-        if values := user.extra.get(_EXTRA + key):
-            record[name] = shortened(values[0])
+        if values := user.extra.get(_USER_EXTRA_PREFIX + key):
+            record[name] = truncate_text(values[0])
     return record
 
 
-def shortened(text: str) -> str:
-    """Shortens text from forged reviews, which may hold megabytes."""
-    return text if len(text) <= _LONGEST else text[:_LONGEST]
+def truncate_text(text: str) -> str:
+    """Truncates text from an AdmissionReview, because a forged one may contain megabytes."""
+    return text if len(text) <= _MAX_TEXT_LENGTH else text[:_MAX_TEXT_LENGTH]
 
 
-def start(*, now: datetime, version: str) -> dict[str, object]:
+def build_start_record(*, now: datetime, version: str) -> dict[str, object]:
     """The first record of a process."""
-    return {"time": rfc3339(now), "start": {"version": version}}
+    return {"time": render_time_microseconds(now), "start": {"version": version}}
 
 
 @dataclass(frozen=True, slots=True)
-class Link:
-    """The end of the chain of one process. `process`: unique for one run of one replica."""
+class ChainHead:
+    """The current end of one process's hash chain. `process` is unique for one run of one replica."""
 
     replica: str
     process: str
@@ -136,11 +142,13 @@ class Link:
 
     @property
     def position(self) -> str:
-        """The last record, as witnesses outside of the log name it: REPLICA/PROCESS:SEQ:HASH."""
+        """The position of the last record, in the form that witnesses outside the log store:
+        REPLICA/PROCESS:SEQ:HASH.
+        """
         return f"{self.replica}/{self.process}:{self.seq - 1}:{self.head}"
 
-    def append(self, record: Mapping[str, object]) -> tuple[str, "Link"]:
-        """The line of the next record, without its end of line, and the link after it."""
+    def append(self, record: Mapping[str, object]) -> tuple[str, "ChainHead"]:
+        """Returns the next record's line, without a newline, and the new head of the chain."""
         members = {
             **record,
             "replica": self.replica,
@@ -148,97 +156,99 @@ class Link:
             "seq": self.seq,
             "prev": self.head,
         }
-        # `json.dumps` is faster than `canonical`, and writes the same text for records.
+        # `json.dumps` is faster than `render_canonical_json`, and writes the same text for records.
         body = json.dumps(members, sort_keys=True, separators=(",", ":"), allow_nan=False)
         digest = hashlib.sha256(body.encode("ascii")).hexdigest()
-        return f'{body[:-1]},"hash":"{digest}"}}', Link(
+        return f'{body[:-1]},"hash":"{digest}"}}', ChainHead(
             self.replica, self.process, self.seq + 1, digest
         )
 
 
 @dataclass(slots=True)
-class Chain:
+class HashChain:
     """The records of one process that were read so far, in any order."""
 
     awaited: dict[int, tuple[str, int]] = field(default_factory=dict)
-    """By the number of an unread record: the `prev` and the place of the record after it."""
+    """Maps the sequence number of a record that was not read yet to the `prev` and the log position
+    of its successor.
+    """
     ends: set[int] = field(default_factory=set)
-    """The numbers of records whose next record was not read yet."""
-    # 16 hashes each: a dict of single ones takes five times the memory.
+    """The sequence numbers of records whose successor was not read yet."""
+    # Each page holds 16 hashes, because a dict of single hashes takes five times the memory.
     _pages: dict[int, bytearray] = field(default_factory=dict)
 
     @property
-    def first(self) -> int:
-        """The number of the oldest record.
+    def first_seq(self) -> int:
+        """The sequence number of the oldest record.
 
-        If it is not 0, older ones are missing, as after a rotation.
+        If it is not 0, older records are missing, for example after log rotation.
         """
         return min(self.awaited) + 1
 
     @property
-    def last(self) -> int:
+    def last_seq(self) -> int:
         return max(self.ends)
 
-    def hash(self, seq: int) -> str:
+    def get_hash(self, seq: int) -> str:
         """The hash of a record; "" if it was not read yet."""
         page, start = self._pages.get(seq >> 4, b""), (seq & 15) * 32
-        return page[start : start + 32].hex().replace(_UNSEEN, "")
+        return page[start : start + 32].hex().replace(_EMPTY_HASH, "")
 
-    def add(self, seq: int, prev: str, digest: str, place: int) -> bool:
-        """Add a record. Returns whether it fits to the records before and after it."""
+    def add_record(self, seq: int, prev: str, digest: str, log_position: int) -> bool:
+        """Adds a record. Returns whether its hashes match those of its predecessor and successor."""
         start = (seq & 15) * 32
         self._pages.setdefault(seq >> 4, bytearray(16 * 32))[start : start + 32] = bytes.fromhex(
             digest
         )
-        before = self.hash(seq - 1)
+        before = self.get_hash(seq - 1)
         if before:
             self.ends.remove(seq - 1)
         else:
-            self.awaited[seq - 1] = prev, place
-        if not self.hash(seq + 1):
+            self.awaited[seq - 1] = prev, log_position
+        if not self.get_hash(seq + 1):
             self.ends.add(seq)
         follows = prev == before or (not before and seq > 0)
         return self.awaited.pop(seq, (digest, 0))[0] == digest and follows
 
 
 @dataclass(slots=True)
-class Verification:
+class LogVerification:
     faults: dict[int, str] = field(default_factory=dict)
-    """Sentences, by the place of the record in the log (1, 2, …)."""
+    """Error messages, by the position of the record in the log (1, 2, …)."""
     records: int = 0
     repeated: int = 0
-    """How many records the log has twice. Collectors send some again after a failure."""
+    """The number of duplicate records. Log collectors resend some after a failure."""
     added: set[str] = field(default_factory=set)
-    """Members that collectors have added to records. No hash covers them."""
-    chains: dict[str, Chain] = field(default_factory=dict)
-    """By REPLICA/PROCESS."""
+    """Fields that log collectors have added to records. No hash covers them."""
+    chains: dict[str, HashChain] = field(default_factory=dict)
+    """The hash chains, keyed by REPLICA/PROCESS."""
 
 
-def verify(entries: Iterable[str]) -> Verification:
-    """Check the records of any number of processes, in any order.
+def verify_log(entries: Iterable[str]) -> LogVerification:
+    """Verifies the records of any number of processes, in any order.
 
-    A chain may begin in its middle (a rotated log), and has no gap.
+    A chain may lack its first records (a rotated log), but must have no gaps.
 
     Raises NoRecordError.
     """
-    result, changed = Verification(), set[str]()
+    result, changed = LogVerification(), set[str]()
 
-    def note(fault: str) -> None:
-        if fault:
-            result.faults[result.records] = fault
+    def add_error(message: str) -> None:
+        if message:
+            result.faults[result.records] = message
 
-    def has_its_hash(line: str) -> bool:
+    def verify_unmodified_line(line: str) -> bool:
         """Whether an unchanged line has the right hash.
 
         Such a line needs no parsing, since quotes in text from agents are escaped.
         """
         body, _, stated = line.rstrip("\r\n").rpartition(',"hash":"')
-        link = _LINK.search(body)
-        if not link or _hash(body + "}") != stated[:-2]:
+        link = _CHAIN_FIELDS_PATTERN.search(body)
+        if not link or _compute_sha256(body + "}") != stated[:-2]:
             return False
         result.records += 1
-        note(
-            _linked(
+        add_error(
+            _check_chain_link(
                 result,
                 f"{link['replica']}/{link['process']}",
                 int(link["seq"]),
@@ -248,22 +258,24 @@ def verify(entries: Iterable[str]) -> Verification:
         )
         return True
 
-    for found in found_in(entries, has_its_hash):
+    for found in extract_records(entries, verify_unmodified_line):
         result.records += 1
         result.added.update(found.added)
-        note(_fault(found, result, changed))
+        add_error(_check_record(found, result, changed))
     for name, chain in result.chains.items():
-        result.faults |= _gaps(name, chain, changed)
+        result.faults |= _find_chain_gaps(name, chain, changed)
     return result
 
 
-def _fault(found: Found, result: Verification, changed: set[str]) -> str:
-    """What is wrong with a record, or ""."""
+def _check_record(record: ExtractedRecord, result: LogVerification, changed: set[str]) -> str:
+    """Returns what is wrong with a record, or "" if it is valid."""
     members = (
-        _renumbered(found.members) if type(found.members.get("seq")) is Number else found.members
+        _normalize_numbers(record.members)
+        if type(record.members.get("seq")) is ExactNumber
+        else record.members
     )
-    if found.fault:
-        return f"A record {found.fault}. It begins with {found.text[:60]}"
+    if record.fault:
+        return f"A record {record.fault}. It begins with {record.text[:60]}"
     for key, kind in (
         ("replica", str),
         ("process", str),
@@ -272,33 +284,35 @@ def _fault(found: Found, result: Verification, changed: set[str]) -> str:
         ("hash", str),
     ):
         if type(members.get(key)) is not kind:
-            return f"A record lacks {key!r}. It begins with {canonical(members)[:60]}"
+            return f"A record lacks {key!r}. It begins with {render_canonical_json(members)[:60]}"
     process, stated = f"{members['replica']}/{members['process']}", members["hash"]
-    if _is_intact(members):
-        return _linked(result, process, members["seq"], members["prev"], stated)
+    if _has_valid_hash(members):
+        return _check_chain_link(result, process, members["seq"], members["prev"], stated)
     changed.add(stated)
     return f"Record {members['seq']} of {process} was changed: its content does not have the hash that it states."
 
 
-def _linked(result: Verification, process: str, seq: int, prev: str, stated: str) -> str:
-    """What is wrong with the place of a record in its chain, or ""."""
-    chain = result.chains.setdefault(process, Chain())
-    if known := chain.hash(seq):
+def _check_chain_link(
+    result: LogVerification, process: str, seq: int, prev: str, stated: str
+) -> str:
+    """Adds a record to its hash chain. Returns why it does not fit there, or "" if it does."""
+    chain = result.chains.setdefault(process, HashChain())
+    if known := chain.get_hash(seq):
         result.repeated += known == stated
         return (
             ""
             if known == stated
             else f"Record {seq} of {process} is in the log twice, with different content: one of the two was forged."
         )
-    if not chain.add(seq, prev, stated, result.records):
+    if not chain.add_record(seq, prev, stated, result.records):
         return f"Record {seq} of {process} breaks the hash chain with the record before or after it: one of them was changed or replaced."
     return ""
 
 
-def _gaps(name: str, chain: Chain, changed: set[str]) -> Iterator[tuple[int, str]]:
-    """A sentence for each gap, with the place of the record after it.
+def _find_chain_gaps(name: str, chain: HashChain, changed: set[str]) -> Iterator[tuple[int, str]]:
+    """Yields an error message for each gap, with the log position of the record after it.
 
-    A record that was changed leaves no gap.
+    A modified record is not reported as a gap as well.
     """
     for end, last in zip(sorted(chain.ends), sorted(chain.awaited)[1:], strict=False):
         first, (prev, place) = end + 1, chain.awaited[last]
@@ -311,27 +325,30 @@ def _gaps(name: str, chain: Chain, changed: set[str]) -> Iterator[tuple[int, str
             )
 
 
-def _is_intact(members: Json) -> bool:
-    """Whether a record has the hash that it states.
+def _has_valid_hash(members: Json) -> bool:
+    """Whether a record's content matches its `hash` field.
 
-    A collector may have written 12.0 as 12, or 12 as 12.0.
+    A log collector may have written 12.0 as 12, or 12 as 12.0.
     """
     body = {key: value for key, value in members.items() if key != "hash"}
-    return members["hash"] in (_hash(canonical(body)), _hash(canonical(_renumbered(body))))
+    return members["hash"] in (
+        _compute_sha256(render_canonical_json(body)),
+        _compute_sha256(render_canonical_json(_normalize_numbers(body))),
+    )
 
 
-def _hash(text: str) -> str:
+def _compute_sha256(text: str) -> str:
     return hashlib.sha256(text.encode("utf-8", "replace")).hexdigest()
 
 
-def _renumbered(value: Any, key: str = "") -> Any:
+def _normalize_numbers(value: Any, key: str = "") -> Any:
     """The value with its numbers in the webhook's form: durations always have a fraction, and other
     numbers never.
     """
     if isinstance(value, dict):
-        return {name: _renumbered(item, name) for name, item in value.items()}
-    if type(value) not in (int, Number) or abs(value) > _LARGEST:
+        return {name: _normalize_numbers(item, name) for name, item in value.items()}
+    if type(value) not in (int, ExactNumber) or abs(value) > _MAX_EXACT_INTEGER:
         return value
-    if key in _DURATIONS:
+    if key in _DURATION_FIELDS:
         return float(value)
     return int(value) if value == int(value) else value

@@ -1,9 +1,10 @@
-"""Compares a decision log with witnesses, to find a missing end or a rewritten chain.
+"""Compares a decision log with witnesses (log positions stored outside the log), to detect a
+truncated or rewritten hash chain.
 
-The webhook writes the position of its last record on each ChangeRequest, and with each answer into
-the API server's audit log. The chain ties all earlier records to the named one. If the API server
-asks twice about one request, its audit log keeps the first position, and it logs `Failed to set
-annotations`.
+The webhook writes the position of its last record to each ChangeRequest, and with each response to
+the API server's audit log. The hash chain ties all earlier records to that one. If the API server
+calls the webhook twice for one request, its audit log keeps the first position, and it logs `Failed
+to set annotations`.
 """
 
 import re
@@ -11,7 +12,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Final, NamedTuple
 
 from countersign.api.names import ANNOTATION_LOG
-from countersign.decision_log.record import Chain
+from countersign.decision_log.record import HashChain
 
 # The pattern contains JSON's quotes. Text from agents has them escaped, so an agent cannot cause a
 # false alarm.
@@ -29,24 +30,26 @@ class Witness(NamedTuple):
     hash: str
 
 
-def witnesses_in(lines: Iterable[str]) -> Iterator[Witness]:
-    """Finds the witnesses in ChangeRequests or in an API server's audit log, as JSON."""
+def parse_witnesses(lines: Iterable[str]) -> Iterator[Witness]:
+    """Extracts the log positions from ChangeRequests or from an API server's audit log, both given
+    as JSON.
+    """
     for number, line in enumerate(lines, 1):
         for chain, seq, digest in _POSITION.findall(line):
             yield Witness(number, chain, int(seq), digest)
 
 
-def lost(
-    witnesses: Iterable[Witness], chains: Mapping[str, Chain], *, whole: bool = True
+def find_witness_mismatches(
+    witnesses: Iterable[Witness], chains: Mapping[str, HashChain], *, is_complete: bool = True
 ) -> Iterator[str]:
-    """A sentence for each witness that a log without faults contradicts.
+    """Yields an error message for each witness that contradicts an otherwise valid log.
 
-    `whole` False: older records may be missing (a rotated log).
+    If `is_complete` is False, older records may be missing (a rotated log).
     """
     for witness in witnesses:
         chain = chains.get(witness.chain)
-        if (chain and chain.hash(witness.seq) == witness.hash) or (
-            not whole and (not chain or witness.seq < chain.first)
+        if (chain and chain.get_hash(witness.seq) == witness.hash) or (
+            not is_complete and (not chain or witness.seq < chain.first_seq)
         ):
             continue
         named = (
@@ -54,9 +57,9 @@ def lost(
         )
         if not chain:
             yield f"{named}, but the log has no record of that process. If the log was rotated, add --rotated."
-        elif witness.seq > chain.last:
-            yield f"{named}, but the last record of that process is {chain.last}: the end of the log is missing."
-        elif witness.seq < chain.first:
-            yield f"{named}, but the first record of that process is {chain.first}. If the log was rotated, add --rotated."
+        elif witness.seq > chain.last_seq:
+            yield f"{named}, but the last record of that process is {chain.last_seq}: the end of the log is missing."
+        elif witness.seq < chain.first_seq:
+            yield f"{named}, but the first record of that process is {chain.first_seq}. If the log was rotated, add --rotated."
         else:
             yield f"{named}, but the log has another record {witness.seq}: the hash chain was rewritten."

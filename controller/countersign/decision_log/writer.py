@@ -1,5 +1,5 @@
-"""Writes the decision log to stdout before the webhook answers: one JSON object per line, chained
-(decision_log/record.py).
+"""Writes the decision log to stdout before the webhook responds: one JSON object per line, linked
+in a hash chain (decision_log/record.py).
 """
 
 import errno
@@ -9,25 +9,25 @@ import select
 from collections.abc import Mapping
 from typing import Final
 
-from countersign.decision_log.record import Link, start
+from countersign.decision_log.record import ChainHead, build_start_record
 from countersign.kube.api import Clock
 
 STDOUT: Final = 1
-PATIENCE: Final = 1.0
-"""How many seconds to wait while decision log output is blocked.
+WRITE_TIMEOUT_SECONDS: Final = 1.0
+"""How many seconds to wait while the decision log's output is blocked.
 
-All decisions wait during this time. Then they are refused.
+All decisions wait during this time. After it, the requests are denied.
 """
 
-_PIECE: Final = select.PIPE_BUF  # a writable pipe takes this many bytes without blocking
+_CHUNK_BYTES: Final = select.PIPE_BUF  # A writable pipe accepts this many bytes without blocking
 
 
 class StreamDecisionLog:
-    """The `DecisionLog` port on a file descriptor, usually a pipe.
+    """Implements `DecisionLog` on a file descriptor, usually a pipe.
 
     The constructor writes the first record of the process.
 
-    Raises OSError if a record cannot be written. Then the record is not part of the chain.
+    Raises OSError if a record cannot be written. That record is then not part of the hash chain.
     """
 
     def __init__(
@@ -37,13 +37,13 @@ class StreamDecisionLog:
         version: str,
         clock: Clock,
         descriptor: int = STDOUT,
-        patience: float = PATIENCE,
+        patience: float = WRITE_TIMEOUT_SECONDS,
     ) -> None:
         self._descriptor = descriptor
         self._patience = patience
-        self._link = Link(replica=replica, process=secrets.token_hex(8))
+        self._link = ChainHead(replica=replica, process=secrets.token_hex(8))
         self._torn = False
-        self.append(start(now=clock.now(), version=version))
+        self.append(build_start_record(now=clock.now(), version=version))
 
     @property
     def position(self) -> str:
@@ -51,10 +51,10 @@ class StreamDecisionLog:
 
     def append(self, record: Mapping[str, object]) -> None:
         line, link = self._link.append(record)
-        self._write((b"\n" if self._torn else b"") + line.encode("ascii") + b"\n")
+        self._write_with_timeout((b"\n" if self._torn else b"") + line.encode("ascii") + b"\n")
         self._link = link
 
-    def _write(self, data: bytes) -> None:
+    def _write_with_timeout(self, data: bytes) -> None:
         """Write to the descriptor.
 
         It must stay blocking, since other processes may share it. `select.select` only accepts
@@ -66,6 +66,6 @@ class StreamDecisionLog:
         while rest:
             if not poll.poll(self._patience * 1000):
                 raise OSError(errno.ETIMEDOUT, "decision log output is blocked")
-            written = os.write(self._descriptor, rest[:_PIECE])
+            written = os.write(self._descriptor, rest[:_CHUNK_BYTES])
             rest = rest[written:]
             self._torn = bool(rest)

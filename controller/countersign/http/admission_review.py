@@ -1,7 +1,7 @@
-"""AdmissionReview v1 ⇄ domain: the bytes that the API server sends, and those that it gets back
+"""Decodes the AdmissionReviews that the API server sends, and encodes the responses
 (admission.k8s.io/v1).
 
-Identity fields have no defaults: a review without a username is refused, never read as an empty
+Identity fields have no defaults: a review without a username is rejected, never read as an empty
 user.
 """
 
@@ -13,8 +13,8 @@ from typing import Annotated, Any, Final
 import msgspec
 
 from countersign.decision.request import Operation, Request, UserInfo
-from countersign.decision.response import Answer
-from countersign.kube.document import JsonObject, Number
+from countersign.decision.response import AdmissionAnswer
+from countersign.kube.document import ExactNumber, JsonObject
 from countersign.kube.errors import CountersignError
 
 MAX_REVIEW_BYTES: Final = 7 * 1024 * 1024
@@ -31,7 +31,7 @@ API_VERSION: Final = "admission.k8s.io/v1"
 KIND: Final = "AdmissionReview"
 
 
-class ReviewRefused(CountersignError):
+class InvalidReviewError(CountersignError):
     """The body is not a valid review; `status` is the HTTP status (4xx)."""
 
     def __init__(self, message: str, status: HTTPStatus = HTTPStatus.BAD_REQUEST) -> None:
@@ -39,8 +39,8 @@ class ReviewRefused(CountersignError):
         self.status = status
 
 
-# People can sign for names of at most 512 characters. The limit is higher, but still keeps forged
-# reviews from filling the decision log.
+# Reviewers can only approve names of up to 512 characters. This limit is higher, but still keeps
+# forged reviews from filling the decision log.
 _NonEmpty = Annotated[str, msgspec.Meta(min_length=1, max_length=4096)]
 _Text = Annotated[str, msgspec.Meta(max_length=4096)]
 _Uid = Annotated[str, msgspec.Meta(min_length=1, max_length=256)]
@@ -60,7 +60,9 @@ class _Resource(msgspec.Struct, frozen=True, gc=False):
 
 
 class _Request(msgspec.Struct, frozen=True, gc=False, rename="camel"):
-    """`resource` is the one in our rules. We ignore `requestResource` (matchPolicy Equivalent)."""
+    """`resource` is the version that our webhook rules match. We ignore `requestResource`
+    (matchPolicy Equivalent).
+    """
 
     uid: _Uid
     resource: _Resource
@@ -90,23 +92,23 @@ class _Envelope(msgspec.Struct, frozen=True, rename="camel"):
     kind: str = ""
 
 
-# Numbers remember how they were written, as in `document.parse`.
-_REVIEW: Final = msgspec.json.Decoder(_Review, float_hook=Number)
+# Numbers keep their original text, so that they decode as in our other JSON documents.
+_REVIEW: Final = msgspec.json.Decoder(_Review, float_hook=ExactNumber)
 _ENVELOPE: Final = msgspec.json.Decoder(_Envelope)
 
 
-def decode(body: bytes) -> Request:
-    """Read one AdmissionReview.
+def decode_admission_review(body: bytes) -> Request:
+    """Parse one AdmissionReview.
 
-    Raises ReviewRefused with a sentence that names the field and the remedy.
+    Raises InvalidReviewError with a message that names the field and the remedy.
     """
     try:
-        check_text(body)
+        check_utf8(body)
         review = _REVIEW.decode(body)
     except (ValueError, RecursionError) as error:
-        raise _unreadable(body, error) from error
+        raise _build_parse_error(body, error) from error
     if review.api_version != API_VERSION or review.kind != KIND:
-        raise _other_version(review.api_version, review.kind)
+        raise _build_version_error(review.api_version, review.kind)
     request, user = review.request, review.request.user_info
     return Request(
         uid=request.uid,
@@ -129,42 +131,42 @@ def decode(body: bytes) -> Request:
     )
 
 
-def check_text(body: bytes) -> None:
-    """Raises ValueError if the body is not UTF-8. The decoder does not look at members that nobody
-    reads.
+def check_utf8(body: bytes) -> None:
+    """Raise ValueError if the body is not UTF-8. The decoder does not validate the fields that it
+    skips.
     """
     if not body.isascii():
         body.decode()
 
 
-def _unreadable(body: bytes, error: Exception) -> ReviewRefused:
+def _build_parse_error(body: bytes, error: Exception) -> InvalidReviewError:
     try:
         envelope = _ENVELOPE.decode(body)
     except (ValueError, RecursionError):
-        return ReviewRefused(
+        return InvalidReviewError(
             "The body is not a JSON object: this address only answers AdmissionReviews of a Kubernetes API server."
         )
     if envelope.api_version != API_VERSION or envelope.kind != KIND:
-        return _other_version(envelope.api_version, envelope.kind)
+        return _build_version_error(envelope.api_version, envelope.kind)
     what = "it is nested too deeply" if isinstance(error, RecursionError) else str(error)
-    return ReviewRefused(
+    return InvalidReviewError(
         f"This AdmissionReview cannot be answered: {what}. So the request is not allowed."
     )
 
 
-def _other_version(api_version: str, kind: str) -> ReviewRefused:
+def _build_version_error(api_version: str, kind: str) -> InvalidReviewError:
     got = (
         f"{api_version[:64]!a} {kind[:64]!a}"
         if api_version or kind
         else "an object without apiVersion and kind"
     )
-    return ReviewRefused(
+    return InvalidReviewError(
         f"This address only answers {API_VERSION} {KIND}, and this is {got}: "
         f'set admissionReviewVersions to ["v1"] in the webhook configuration that names this address.'
     )
 
 
-# --- the way back
+# --- encoding the response
 
 
 class _Cause(msgspec.Struct, frozen=True, gc=False):
@@ -194,7 +196,7 @@ class _Response(msgspec.Struct, frozen=True, gc=False, rename="camel", omit_defa
     patch: bytes | None = None  # written as base64
 
 
-class _Answered(msgspec.Struct, frozen=True, gc=False, rename="camel"):
+class _ResponseReview(msgspec.Struct, frozen=True, gc=False, rename="camel"):
     response: _Response
     api_version: str = API_VERSION
     kind: str = KIND
@@ -204,14 +206,14 @@ _ENCODER: Final = msgspec.json.Encoder()
 _AUDIT_KEY: Final = re.compile(r"[A-Za-z0-9]([A-Za-z0-9._-]{0,61}[A-Za-z0-9])?")
 _CONTROL: Final = re.compile(r"[\x00-\x1f\x7f-\x9f]+")
 
-# Some tools take these words in an error for "deleted" or "created". Names that people choose may
-# contain them, and so may an error of the API server about another object.
-_MISTAKABLE: Final = {
+# Some tools take these phrases in an error to mean "already deleted" or "already created". Names
+# that people choose may contain them, and so may an error of the API server about another object.
+_MISLEADING_PHRASES: Final = {
     "found": (re.compile(r"not\s+found", re.IGNORECASE), "missing"),
     "exists": (re.compile(r"already\s+exists", re.IGNORECASE), "is there"),
 }
 
-# metav1.StatusReason by code: what clients (kubectl, client libraries) switch on.
+# The metav1.StatusReason for each HTTP status. kubectl and client libraries decide by this reason.
 _REASONS: Final = {
     400: "BadRequest",
     403: "Forbidden",
@@ -225,10 +227,10 @@ _REASONS: Final = {
 }
 
 
-def encode(uid: str, answer: Answer) -> bytes:
-    """The AdmissionReview that carries an answer to the review `uid`.
+def encode_admission_response(uid: str, answer: AdmissionAnswer) -> bytes:
+    """Encode the AdmissionReview that answers the review `uid`.
 
-    Raises ValueError for an audit key that the API server would drop without a word (apiserver
+    Raises ValueError for an audit annotation key that the API server would silently drop (apiserver
     pkg/admission/attributes.go).
     """
     for key in answer.audit:
@@ -237,19 +239,19 @@ def encode(uid: str, answer: Answer) -> bytes:
                 f"{key!a} cannot be the key of an audit annotation: 63 letters, digits, '.', '_' or '-' at most"
             )
     return _ENCODER.encode(
-        _Answered(
+        _ResponseReview(
             _Response(
                 uid=uid,
                 allowed=answer.allowed,
-                status=None if answer.allowed else _status(answer),
-                warnings=_warnings(answer.warnings) or None,
+                status=None if answer.allowed else _build_failure_status(answer),
+                warnings=_sanitize_warnings(answer.warnings) or None,
                 audit_annotations=dict(answer.audit) or None,
             )
         )
     )
 
 
-def encode_patch(uid: str, patch: Sequence[JsonObject]) -> bytes:
+def encode_patch_response(uid: str, patch: Sequence[JsonObject]) -> bytes:
     """The AdmissionReview that allows the review `uid` with a JSON patch, which may be empty."""
     response = _Response(
         uid=uid,
@@ -257,10 +259,10 @@ def encode_patch(uid: str, patch: Sequence[JsonObject]) -> bytes:
         patch_type="JSONPatch" if patch else None,
         patch=_ENCODER.encode(patch) if patch else None,
     )
-    return _ENCODER.encode(_Answered(response))
+    return _ENCODER.encode(_ResponseReview(response))
 
 
-def _status(answer: Answer) -> _Status:
+def _build_failure_status(answer: AdmissionAnswer) -> _Status:
     # For the reason Invalid, kubectl shows the message only if there are no causes
     # (cmd/util/helpers.go).
     invalid = answer.code == HTTPStatus.UNPROCESSABLE_ENTITY
@@ -268,30 +270,30 @@ def _status(answer: Answer) -> _Status:
     return _Status(
         code=answer.code,
         reason=_REASONS.get(answer.code, "Forbidden"),
-        message=_unmistakable(answer.message),
+        message=_replace_misleading_phrases(answer.message),
         status="Failure",
         details=_Details(causes) if causes else None,
     )
 
 
-def _unmistakable(text: str) -> str:
-    # A search for one word is a hundred times faster than these expressions.
+def _replace_misleading_phrases(text: str) -> str:
+    # Search for the last word first, which is a hundred times faster than the regular expressions.
     folded = text.casefold()
-    for last, (words, others) in _MISTAKABLE.items():
+    for last, (words, others) in _MISLEADING_PHRASES.items():
         if last in folded:
             text = words.sub(others, text)
     return text
 
 
-def _warnings(warnings: Iterable[str]) -> list[str]:
-    """One line each, without duplicates, within the API server's limits."""
+def _sanitize_warnings(warnings: Iterable[str]) -> list[str]:
+    """Make each warning a single line, drop duplicates, and stay within the API server's limits."""
     kept: list[str] = []
-    room = MAX_WARNINGS
-    lines = (_unmistakable(_CONTROL.sub(" ", text).strip()) for text in warnings)
+    remaining = MAX_WARNINGS
+    lines = (_replace_misleading_phrases(_CONTROL.sub(" ", text).strip()) for text in warnings)
     for line in dict.fromkeys(
         line if len(line) <= MAX_WARNING else line[: MAX_WARNING - 1] + "…" for line in lines
     ):
-        if line and len(line) <= room:
-            room -= len(line)
+        if line and len(line) <= remaining:
+            remaining -= len(line)
             kept.append(line)
     return kept

@@ -16,7 +16,7 @@ from fastapi.routing import APIRoute
 from starlette.convertors import PathConvertor, register_url_convertor
 
 from countersign.api.names import MANUAL
-from countersign.http.admission_review import MAX_REVIEW_BYTES, ReviewRefused
+from countersign.http.admission_review import MAX_REVIEW_BYTES, InvalidReviewError
 from countersign.http.body_size import estimate_parsed_bytes, measure_text
 from countersign.http.server import Connection
 
@@ -31,7 +31,7 @@ _SMALL_BODY_BYTES: Final = 128 * 1024
 _Handler = Callable[[Request], Coroutine[Any, Any, Response]]
 
 
-class Reply(Response):
+class HttpReply(Response):
     """`decided=False` closes the connection, so that the API server tries another replica next."""
 
     def __init__(
@@ -40,11 +40,11 @@ class Reply(Response):
         super().__init__(body, status, None if decided else {"connection": "close"}, media_type)
 
 
-class Counters(Protocol):
-    def received(self) -> None:
+class EndpointCounters(Protocol):
+    def count_request(self) -> None:
         """Count a request to the route."""
 
-    def unreadable(self, status: int) -> None:
+    def count_malformed_request(self, status: int) -> None:
         """Count a request that was answered with an HTTP error."""
 
 
@@ -60,7 +60,7 @@ class ReviewLimits:
     """The memory that the bodies in progress take."""
 
 
-def create_review_router(counters: Counters | None = None) -> APIRouter:
+def create_review_router(counters: EndpointCounters | None = None) -> APIRouter:
     """A router whose routes are ReviewRoutes, and count their requests in `counters`."""
     return APIRouter(route_class=type("ReviewRoute", (ReviewRoute,), {"counters": counters}))
 
@@ -81,7 +81,7 @@ class ReviewRoute(APIRoute):
     An endpoint raises ReviewRefused for a body that it cannot answer.
     """
 
-    counters: ClassVar[Counters | None] = None
+    counters: ClassVar[EndpointCounters | None] = None
 
     def __init__(self, path: str, endpoint: Callable[..., Any], **options: Any) -> None:
         options |= {"methods": set(), "operation_id": path}
@@ -92,14 +92,14 @@ class ReviewRoute(APIRoute):
 
         async def handle_review(request: Request) -> Response:
             if counters is not None:
-                counters.received()
+                counters.count_request()
             try:
                 response = await _call_within_limits(call_endpoint, request)
-            except ReviewRefused as error:
+            except InvalidReviewError as error:
                 if counters is not None:
-                    counters.unreadable(error.status)
+                    counters.count_malformed_request(error.status)
                 message = str(error).encode("utf-8", "backslashreplace")
-                response = Reply(error.status, message, "text/plain", decided=False)
+                response = HttpReply(error.status, message, "text/plain", decided=False)
             if _get_connection(request).web.leaving:
                 response.headers["connection"] = "close"
             return response
@@ -117,7 +117,7 @@ async def _call_within_limits(call_endpoint: _Handler, request: Request) -> Resp
             memory.reserve(estimate_parsed_bytes(body))
             return await call_endpoint(_ReceivedRequest(request, body))
     except TimeoutError as error:
-        raise ReviewRefused(
+        raise InvalidReviewError(
             f"The review did not arrive, or was not decided, within {limits.seconds:g} seconds.",
             HTTPStatus.REQUEST_TIMEOUT,
         ) from error
@@ -135,7 +135,7 @@ def _check_client_certificate(connection: Connection, callers: frozenset[str]) -
     if not callers or name in callers:
         return
     presented = f"the certificate of {name[:64]!a}" if name else "no client certificate"
-    raise ReviewRefused(
+    raise InvalidReviewError(
         f"Countersign only accepts reviews from the API server, and this connection shows {presented} ({MANUAL}webhook-hardening.md).",
         HTTPStatus.FORBIDDEN,  # not 401, whose text the API server does not pass on
     )
@@ -153,12 +153,12 @@ class _MemoryReservation:
         self._bytes += size
         self._limits.reserved_bytes += size
         if self._bytes > MAX_BODIES_BYTES:
-            raise ReviewRefused(
+            raise InvalidReviewError(
                 "The objects in this review have too many parts.",
                 HTTPStatus.REQUEST_ENTITY_TOO_LARGE,
             )
         if self._bytes > _SMALL_BODY_BYTES and self._limits.reserved_bytes > MAX_BODIES_BYTES:
-            raise ReviewRefused(
+            raise InvalidReviewError(
                 "Too many large reviews at once: send this one again.",
                 HTTPStatus.TOO_MANY_REQUESTS,
             )
@@ -177,7 +177,7 @@ async def _receive_body(request: Request, memory: _MemoryReservation) -> bytes:
         memory.reserve(2 * len(chunks[-1]))  # once for the chunks, once for the joined body
         size += measure_text(chunks[-1])
         if size > MAX_REVIEW_BYTES:
-            raise ReviewRefused(
+            raise InvalidReviewError(
                 f"No API server sends more than {MAX_REVIEW_BYTES} bytes.",
                 HTTPStatus.REQUEST_ENTITY_TOO_LARGE,
             )

@@ -1,8 +1,8 @@
-"""The HTTP server of the webhook and of the page: uvicorn, plus the limits that it has no settings
+"""The HTTP server of the webhook and the web UI: uvicorn, plus the limits that it has no settings
 for.
 
-uvicorn waits forever for an incomplete request, takes headers of any size and any number of
-connections, does not tell whose certificate a client has, and closes its port at the first SIGTERM.
+uvicorn waits forever for an incomplete request, accepts headers of any size and any number of
+connections, does not expose the client's certificate, and closes its port at the first SIGTERM.
 `Connection` only overrides methods of asyncio.Protocol.
 """
 
@@ -21,28 +21,30 @@ import uvicorn
 from starlette.types import ASGIApp
 from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
 
-IDLE: Final = 120
-"""Seconds. The API server keeps an idle connection for 90 s, and never repeats a POST that found it
-closed.
+IDLE_TIMEOUT: Final = 120
+"""In seconds. It must exceed the 90 s for which the API server keeps an idle connection, since that
+never retries a POST on a closed one.
 """
 
-CONNECTIONS: Final = 500
-BACKLOG: Final = 128  # with CONNECTIONS below 1024, the usual limit of open files
+MAX_CONNECTIONS: Final = 500
+# together with MAX_CONNECTIONS, this stays below 1024, the usual limit of open files
+BACKLOG: Final = 128
 
-FINISH: Final = 9
-"""Seconds for the last answers after the drain: as long as one may take."""
+SHUTDOWN_TIMEOUT: Final = 9
+"""Seconds to wait for in-flight requests after the drain period: as long as one request may take.
+"""
 
-UNREAD: Final = 128 * 1024
-"""The most bytes that the application has not read yet. uvicorn stops reading a body at half of
-this, so more bytes are very long headers, or follow an answer.
+MAX_UNREAD_BYTES: Final = 128 * 1024
+"""The most received bytes that the application may leave unread. uvicorn stops reading a body at
+half of this, so any more bytes are oversized headers, or were sent after the response.
 """
 
 
-class Server(uvicorn.Server):
-    """After SIGTERM, the server still answers for `drain` seconds.
+class HttpServer(uvicorn.Server):
+    """A uvicorn server that keeps answering for `drain` seconds after SIGTERM.
 
-    It closes connections without a request for `idle` seconds. With more than `most` connections,
-    it closes the one that has been idle for longest.
+    It closes connections that have had no request for `idle` seconds. With more than `most`
+    connections, it closes the one that has been idle longest.
     """
 
     def __init__(
@@ -51,23 +53,23 @@ class Server(uvicorn.Server):
         context: ssl.SSLContext | None,
         *,
         drain: float = 0,
-        idle: float = IDLE,
-        most: int = CONNECTIONS,
+        idle: float = IDLE_TIMEOUT,
+        most: int = MAX_CONNECTIONS,
     ) -> None:
         self.context, self.drain, self.idle, self.most = context, drain, idle, most
         self.leaving = False
         self.open: set[Connection] = set()
         config = uvicorn.Config(
             app,
-            http=partial(Arrival, self),  # type: ignore[arg-type]  # uvicorn only calls it
+            http=partial(AcceptProtocol, self),  # type: ignore[arg-type]  # uvicorn only calls it, so a factory works too
             ws="none",
             lifespan="off",
             log_config=None,
             access_log=False,
             proxy_headers=False,
             backlog=BACKLOG,
-            timeout_keep_alive=IDLE,
-            timeout_graceful_shutdown=FINISH,
+            timeout_keep_alive=IDLE_TIMEOUT,
+            timeout_graceful_shutdown=SHUTDOWN_TIMEOUT,
         )
         super().__init__(config)
 
@@ -84,30 +86,30 @@ class Server(uvicorn.Server):
         )
 
 
-class Arrival(asyncio.Protocol):
-    """A connection before its TLS handshake.
+class AcceptProtocol(asyncio.Protocol):
+    """Accepts a TCP connection and hands it to a `Connection` before the TLS handshake.
 
-    We do the handshake here, so that stalled clients count towards the limit.
+    We do the handshake ourselves, so that stalled clients count towards the connection limit.
     """
 
-    def __init__(self, web: Server, **kwargs: Any) -> None:
+    def __init__(self, web: HttpServer, **kwargs: Any) -> None:
         self._connection = Connection(web, **kwargs)
 
-    def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]  # what a listener gives
-        self._connection.begin(transport.get_extra_info("socket").dup())
+    def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]  # a listening socket always gives a full Transport
+        self._connection.start_handshake(transport.get_extra_info("socket").dup())
         transport.abort()
 
 
 class Connection(HttpToolsProtocol):
-    """The application finds this object in the state of a request's scope.
+    """One client connection. The application finds it in the `state` of a request's ASGI scope.
 
-    It must call `heard` each time it has read something.
+    The application must call `record_activity` each time it has read something.
     """
 
-    def __init__(self, web: Server, *, app_state: dict[str, Any], **kwargs: Any) -> None:
+    def __init__(self, web: HttpServer, *, app_state: dict[str, Any], **kwargs: Any) -> None:
         super().__init__(app_state={**app_state, "connection": self}, **kwargs)
         self.web = web
-        self.client_name = ""  # in the certificate that the client shows
+        self.client_name = ""  # the common name in the client's certificate
         self._tls: asyncio.Transport | None = None
         self._unread = 0
         self._idle_since = time.monotonic()
@@ -116,15 +118,15 @@ class Connection(HttpToolsProtocol):
         self._unread = 0
         self._idle_since = time.monotonic()
 
-    def begin(self, connected: socket.socket) -> None:
+    def start_handshake(self, connected: socket.socket) -> None:
         self._socket = connected
         self.web.open.add(self)
         if len(self.web.open) > self.web.most:
-            min(self.web.open, key=lambda each: each._idle_since)._end()  # noqa: SLF001  (others of our own)
-        self._end_when_idle()
-        self._greeting = asyncio.create_task(self._greet())
+            min(self.web.open, key=lambda each: each._idle_since)._close_connection()  # noqa: SLF001  (others of our own)
+        self._close_when_idle()
+        self._greeting = asyncio.create_task(self._run_tls_handshake())
 
-    async def _greet(self) -> None:
+    async def _run_tls_handshake(self) -> None:
         try:
             await asyncio.get_running_loop().connect_accepted_socket(
                 lambda: self,
@@ -132,46 +134,46 @@ class Connection(HttpToolsProtocol):
                 ssl=self.web.context,
                 ssl_shutdown_timeout=1.0 if self.web.context else None,
             )
-        except OSError:  # ssl.SSLError is one
-            self._end()
+        except OSError:  # this includes ssl.SSLError
+            self._close_connection()
 
-    def _end_when_idle(self) -> None:
+    def _close_when_idle(self) -> None:
         left = self._idle_since + self.web.idle - time.monotonic()
         if left > 0:
-            self._timer = asyncio.get_running_loop().call_later(left, self._end_when_idle)
+            self._timer = asyncio.get_running_loop().call_later(left, self._close_when_idle)
         else:
-            self._end()
+            self._close_connection()
 
-    def _end(self) -> None:
-        self._forget()
+    def _close_connection(self) -> None:
+        self._unregister()
         if self._tls is not None:
             self._tls.abort()
         else:
-            with suppress(OSError):  # it has gone by itself
+            with suppress(OSError):  # the socket is already closed
                 self._socket.shutdown(socket.SHUT_RDWR)
 
-    def _forget(self) -> None:
+    def _unregister(self) -> None:
         self._timer.cancel()
         self.web.open.discard(self)
 
-    def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]  # uvicorn narrows it as well
+    def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]  # uvicorn narrows the parameter's type in the same way
         self._tls = transport
-        self.client_name = common_name(transport.get_extra_info("peercert"))
+        self.client_name = get_common_name(transport.get_extra_info("peercert"))
         super().connection_made(transport)
 
     def data_received(self, data: bytes) -> None:
-        if self._unread > UNREAD:
-            self._end()
+        if self._unread > MAX_UNREAD_BYTES:
+            self._close_connection()
             return
         self._unread += len(data)
         super().data_received(data)
 
     def connection_lost(self, exc: Exception | None) -> None:
-        self._forget()
+        self._unregister()
         super().connection_lost(exc)
 
 
-def common_name(certificate: Mapping[str, Any] | None) -> str:
+def get_common_name(certificate: Mapping[str, Any] | None) -> str:
     """The common name in a verified certificate, as `getpeercert` returns it; "" without a
     certificate, or if it has several common names.
     """

@@ -1,17 +1,18 @@
-"""The Kubernetes API and the clock as Protocols, the API's errors, and its lists.
+"""Protocols for the Kubernetes API and the clock, the API's errors, and helpers that parse list
+responses.
 
-Real and fake implementations pass one contract suite.
+The real and the fake implementations pass the same contract tests.
 """
 
 from collections.abc import AsyncGenerator, Mapping, Sequence
 from datetime import datetime
 from typing import Any, Final, NamedTuple, Protocol
 
-from countersign.kube.document import JsonObject, mapping, text
-from countersign.kube.errors import CountersignError, WireError
+from countersign.kube.document import JsonObject, get_mapping, get_string
+from countersign.kube.errors import CountersignError, MalformedObjectError
 
 METADATA_ONLY: Final = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1"
-"""`accept` for a list of which we only need the metadata."""
+"""The Accept header for a list of which we only need the metadata."""
 
 
 class ApiError(CountersignError):
@@ -23,36 +24,37 @@ class ApiError(CountersignError):
 
 
 class NotFoundError(ApiError):
-    """404"""
+    """HTTP 404: the object does not exist."""
 
 
 class ConflictError(ApiError):
-    """409: it exists already, or it has changed since it was read."""
+    """HTTP 409: the object already exists, or has changed since it was read."""
 
 
 class GoneError(ApiError):
-    """410: the watch must start over with a list."""
+    """HTTP 410: the resourceVersion is too old, so the watch must start over with a new list."""
 
 
 class Clock(Protocol):
     def now(self) -> datetime:
-        """UTC, aware."""
+        """The current time in UTC, timezone-aware."""
 
     def monotonic(self) -> float:
-        """Seconds."""
+        """Monotonic time in seconds."""
 
 
-class Part(NamedTuple):
-    """A part of a list. All parts of one list have the same version."""
+class ListPage(NamedTuple):
+    """One page of a list. All pages of one list have the same resourceVersion."""
 
     objects: Sequence[JsonObject]
     version: str
 
 
 class Api(Protocol):
-    """The Kubernetes API in its own JSON. `path` begins with /api or /apis; `timeout` is seconds.
+    """The Kubernetes API, with objects as plain JSON. `path` begins with /api or /apis, and
+    `timeout` is in seconds.
 
-    Raises ApiError and its kin.
+    Methods raise ApiError or its subclasses.
     """
 
     async def get(
@@ -64,21 +66,21 @@ class Api(Protocol):
         timeout: float = 10,
     ) -> JsonObject: ...
 
-    def parts(
+    def list_pages(
         self,
         path: str,
         *,
         accept: str = "application/json",
         timeout: float = 10,
         cached: bool = False,
-    ) -> AsyncGenerator[Part, None]:
-        """A whole collection in parts.
+    ) -> AsyncGenerator[ListPage, None]:
+        """List a whole collection page by page.
 
-        Each part fits into the memory of a small pod, however large the objects are.
+        Each page fits into the memory of a small pod, however large the objects are.
 
-        `timeout` is for each part. `cached`: read from the API server's cache, which answers at
-        once and is as fresh as a watch. Raises ApiError, and another CountersignError if the answer
-        is no list.
+        `timeout` applies to each page. With `cached`, read from the API server's watch cache, which
+        answers at once and is as fresh as a watch. Raises ApiError, or another CountersignError if
+        the response is not a list.
         """
 
     async def create(self, path: str, body: JsonObject, *, timeout: float = 10) -> JsonObject: ...
@@ -99,38 +101,44 @@ class Api(Protocol):
     def watch(
         self, path: str, *, resource_version: str, seconds: int, accept: str = "application/json"
     ) -> AsyncGenerator[JsonObject, None]:
-        """Events ({"type", "object"}) with bookmarks, ended by the server after `seconds`.
+        """Yield watch events ({"type", "object"}), including bookmarks, until the server ends the
+        watch after `seconds`.
 
-        Raises GoneError when it must start over.
+        Raises GoneError when the watch must start over.
         """
 
 
-def whole_list(page: JsonObject) -> Sequence[JsonObject]:
-    """The items of a whole list.
+def parse_complete_list(page: JsonObject) -> Sequence[JsonObject]:
+    """The items of a complete list response.
 
-    Raises WireError for any other answer, since an empty list would allow requests.
+    Raises MalformedObjectError for any other response, since mistaking it for an empty list could
+    allow requests.
     """
-    items, rest = part_of_list(page)
-    if rest:
-        raise WireError("the API server answered with a part of a list")
+    items, continue_token = parse_list_page(page)
+    if continue_token:
+        raise MalformedObjectError("the API server answered with a part of a list")
     return items
 
 
-def part_of_list(page: JsonObject) -> tuple[Sequence[JsonObject], str]:
-    """The items of one part of a list, and the token for the next part; "" after the last.
+def parse_list_page(page: JsonObject) -> tuple[Sequence[JsonObject], str]:
+    """The items of one page of a list, and the continue token, which is "" on the last page.
 
-    Raises WireError.
+    Raises MalformedObjectError.
     """
-    if not text(page, "kind").endswith("List") or not text(page, "metadata", "resourceVersion"):
-        raise WireError(
-            f"the API server answered with no list ({text(page, 'kind') or 'no kind'}); is there a proxy in between?"
+    if not get_string(page, "kind").endswith("List") or not get_string(
+        page, "metadata", "resourceVersion"
+    ):
+        raise MalformedObjectError(
+            f"the API server answered with no list ({get_string(page, 'kind') or 'no kind'}); is there a proxy in between?"
         )
-    rest = mapping(page, "metadata").get("continue") or ""
-    if not isinstance(rest, str):
-        raise WireError("the API server answered with a part of a list that nothing can follow")
+    continue_token = get_mapping(page, "metadata").get("continue") or ""
+    if not isinstance(continue_token, str):
+        raise MalformedObjectError(
+            "the API server answered with a part of a list that nothing can follow"
+        )
     items = page.get("items")
     if items is None:  # Go writes an empty list as null
-        return (), rest
+        return (), continue_token
     if not isinstance(items, list) or not all(isinstance(item, Mapping) for item in items):
-        raise WireError("the API server answered with a list without items")
-    return items, rest
+        raise MalformedObjectError("the API server answered with a list without items")
+    return items, continue_token

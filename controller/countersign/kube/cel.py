@@ -1,6 +1,6 @@
 """Builds CEL, the expression language of Kubernetes admission.
 
-Text from people only ever ends up in string literals.
+User input only ever ends up in string literals.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -10,57 +10,63 @@ FALSE: Final = "false"
 
 TRUE: Final = "true"
 
-_PLAIN: Final = frozenset(
+_UNESCAPED_CHARACTERS: Final = frozenset(
     " !#$%&'()*+,-./0123456789:;<=>?@ABCDEFGHIJKLMNOPQRSTUVWXYZ[]^_`abcdefghijklmnopqrstuvwxyz{|}~"
 )
 
 
-_SHORT: Final = {"\n": "\\n", "\t": "\\t"}
+_SHORT_ESCAPES: Final = {"\n": "\\n", "\t": "\\t"}
 
 
-def literal(value: str) -> str:
-    """A CEL string literal of any text.
+def quote_string(value: str) -> str:
+    """Quote any text as a CEL string literal.
 
-    Raises ValueError for a lone surrogate, which is no text.
+    Raises ValueError for a lone surrogate, which is not valid Unicode.
     """
-    if _PLAIN.issuperset(value):
+    if _UNESCAPED_CHARACTERS.issuperset(value):
         return f'"{value}"'
-    return '"' + "".join(char if char in _PLAIN else _escaped(char) for char in value) + '"'
+    return (
+        '"'
+        + "".join(
+            char if char in _UNESCAPED_CHARACTERS else _escape_character(char) for char in value
+        )
+        + '"'
+    )
 
 
-def _escaped(char: str) -> str:
-    if char in _SHORT:
-        return _SHORT[char]
+def _escape_character(char: str) -> str:
+    if char in _SHORT_ESCAPES:
+        return _SHORT_ESCAPES[char]
     code = ord(char)
     if 0xD800 <= code <= 0xDFFF:  # noqa: PLR2004  # the surrogates of Unicode
         raise ValueError(f"a text holds the lone surrogate U+{code:04X}")
     return f"\\u{code:04x}" if code <= 0xFFFF else f"\\U{code:08x}"  # noqa: PLR2004  # the basic plane of Unicode
 
 
-def literals(values: Iterable[str]) -> str:
+def quote_string_list(values: Iterable[str]) -> str:
     """A CEL list of string literals."""
-    return "[" + ", ".join(literal(value) for value in values) + "]"
+    return "[" + ", ".join(quote_string(value) for value in values) + "]"
 
 
-def table(rows: Mapping[str, Iterable[str]]) -> str:
-    """CEL for `looked_up`: a text with a line for each key and its values.
+def build_lookup_table(rows: Mapping[str, Iterable[str]]) -> str:
+    """Build a CEL string for `build_table_lookup`, with one line for each key and its values.
 
-    None of them has tabs or line breaks.
+    Keys and values must not contain tabs or line breaks.
 
     The API server compiles one long literal ten times faster than a thousand short ones.
     """
-    return literal("".join("\t".join((f"\n{key}", *values)) for key, values in rows.items()))
+    return quote_string("".join("\t".join((f"\n{key}", *values)) for key, values in rows.items()))
 
 
-def looked_up(table: str, key: str, otherwise: str = "[]") -> str:
-    """CEL: the list of a key's values in a `table`."""
+def build_table_lookup(table: str, key: str, default: str = "[]") -> str:
+    """A CEL expression for the list of a key's values in a table from `build_lookup_table`."""
     begins = f'"\\n" + {key} + "\\t"'
-    return f'({table}.contains({begins}) ? {table}.split({begins}, 2)[1].split("\\n", 2)[0].split("\\t") : {otherwise})'
+    return f'({table}.contains({begins}) ? {table}.split({begins}, 2)[1].split("\\n", 2)[0].split("\\t") : {default})'
 
 
-def constant(value: Any) -> str:
-    """A JSON value as CEL. The values of a map are `dyn`: the API server's CEL takes no map of
-    values of several types.
+def render_constant(value: Any) -> str:
+    """Render a JSON value as CEL. Map values are wrapped in `dyn`, since the API server's CEL
+    rejects maps with values of mixed types.
     """
     match value:
         case bool():
@@ -68,33 +74,33 @@ def constant(value: Any) -> str:
         case int():
             return str(value)
         case str():
-            return literal(value)
+            return quote_string(value)
         case Mapping():
-            return mapped({key: f"dyn({constant(each)})" for key, each in value.items()})
+            return render_map({key: f"dyn({render_constant(each)})" for key, each in value.items()})
         case Sequence():
-            return "[" + ", ".join(constant(each) for each in value) + "]"
+            return "[" + ", ".join(render_constant(each) for each in value) + "]"
         case _:
             raise TypeError(f"{type(value).__name__} is no constant of these expressions")
 
 
-def mapped(values: Mapping[str, str]) -> str:
+def render_map(values: Mapping[str, str]) -> str:
     """A CEL map from string literals to CEL expressions."""
-    return "{" + ", ".join(f"{literal(key)}: {value}" for key, value in values.items()) + "}"
+    return "{" + ", ".join(f"{quote_string(key)}: {value}" for key, value in values.items()) + "}"
 
 
-def every(*conditions: str) -> str:
-    """All of the conditions; true for an empty list."""
-    return " && ".join(_grouped(condition) for condition in conditions) or TRUE
+def join_with_and(*conditions: str) -> str:
+    """A CEL expression that is true if all of the conditions are, or if there are none."""
+    return " && ".join(_parenthesize(condition) for condition in conditions) or TRUE
 
 
-def some(*conditions: str) -> str:
-    """Any of the conditions; false for an empty list."""
-    return " || ".join(_grouped(condition) for condition in conditions) or FALSE
+def join_with_or(*conditions: str) -> str:
+    """A CEL expression that is true if any of the conditions is. It is false if there are none."""
+    return " || ".join(_parenthesize(condition) for condition in conditions) or FALSE
 
 
-def negated(condition: str) -> str:
+def negate(condition: str) -> str:
     return f"!({condition})"
 
 
-def _grouped(condition: str) -> str:
+def _parenthesize(condition: str) -> str:
     return condition if condition in {TRUE, FALSE} else f"({condition})"

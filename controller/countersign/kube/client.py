@@ -1,7 +1,8 @@
-"""The Kubernetes API in its own JSON, over the asyncio client of the `kubernetes` package.
+"""A Kubernetes API client that works with plain JSON, built on the asyncio client of the
+`kubernetes` package.
 
-We use its transport only. Its models reject unknown fields, which a newer API server may send
-(https://github.com/kubernetes-client/python/pull/2631). And digests need numbers exactly as
+We use only that package's transport. Its models reject unknown fields, which a newer API server may
+send (https://github.com/kubernetes-client/python/pull/2631). Also, digests need numbers exactly as
 received.
 """
 
@@ -23,36 +24,35 @@ from countersign.kube.api import (
     Clock,
     ConflictError,
     GoneError,
+    ListPage,
     NotFoundError,
-    Part,
-    part_of_list,
+    parse_list_page,
 )
-from countersign.kube.document import JsonObject, parse, text
-from countersign.kube.trust import with_older_authorities
+from countersign.kube.document import JsonObject, get_string, parse_json
+from countersign.kube.trust import allow_legacy_ca_certificates
 
-MOST_OBJECTS: Final = 250
-"""The most objects in one part of a list."""
+MAX_PAGE_OBJECTS: Final = 250
+"""The most objects in one page of a list."""
 
-# Bytes in one part, if it holds more than one object. Parsed JSON takes twelve times as much
-# memory.
-_MOST_BYTES: Final = 2_000_000
-_CACHED: Final = {"resourceVersion": "1", "resourceVersionMatch": "NotOlderThan"}
+# The size limit of a page with more than one object. Parsed JSON takes twelve times as much memory.
+_MAX_PAGE_BYTES: Final = 2_000_000
+_WATCH_CACHE_QUERY: Final = {"resourceVersion": "1", "resourceVersionMatch": "NotOlderThan"}
 """Without these parameters, the API server waits until its cache has all earlier writes. It asks
 etcd for that at most every 100 ms (apiserver pkg/storage/cacher/progress).
 """
 
-_TOKEN_AGE: Final = 10.0  # seconds; the kubelet renews a token long before it expires
+_TOKEN_RELOAD_INTERVAL: Final = 10.0  # seconds; the kubelet renews a token long before it expires
 _NOT_FOUND, _CONFLICT, _GONE = 404, 409, 410
-_BUSY: Final = frozenset({429, 503})
-_BROKEN: Final = (aiohttp.ClientError, HttpProcessingError, OSError)
-"""All errors that aiohttp raises for a connection or an answer.
+_BUSY_STATUSES: Final = frozenset({429, 503})
+_TRANSPORT_ERRORS: Final = (aiohttp.ClientError, HttpProcessingError, OSError)
+"""All errors that aiohttp raises for a connection or a response.
 
 TimeoutError and SSLError are OSErrors.
 """
 
-# Every read has our own timeout. aiohttp loses its timeouts after an answer that it cannot parse,
-# and the read would never end.
-_CONNECT: Final = aiohttp.ClientTimeout(total=None, sock_connect=10)
+# We wrap every read in our own timeout. aiohttp loses its timeouts after a response that it cannot
+# parse, and the read would never end.
+_CONNECT_TIMEOUT: Final = aiohttp.ClientTimeout(total=None, sock_connect=10)
 _ERRORS: Final[Mapping[int, type[ApiError]]] = {
     _NOT_FOUND: NotFoundError,
     _CONFLICT: ConflictError,
@@ -61,11 +61,11 @@ _ERRORS: Final[Mapping[int, type[ApiError]]] = {
 
 
 class _TooLargeError(Exception):
-    """The answer was too large to read."""
+    """The response exceeded the size limit."""
 
 
 class _BusyError(ApiError):
-    """The API server has done nothing, and wants to be asked again after `pause` seconds."""
+    """The API server did not process the request, and asks for a retry after `pause` seconds."""
 
     def __init__(self, status: int, message: str, pause: int) -> None:
         super().__init__(status, message)
@@ -73,7 +73,7 @@ class _BusyError(ApiError):
 
 
 class KubernetesApi:
-    """The `Api` port. One instance per process; `close` it at the end."""
+    """The real implementation of `Api`. Use one instance per process, and `close` it at the end."""
 
     def __init__(
         self,
@@ -90,7 +90,7 @@ class KubernetesApi:
         # is between us and the API server.
         configuration.client_session_kwargs = {"trust_env": False}
         self._rest = RESTClientObject(configuration)
-        with_older_authorities(self._rest.ssl_context)
+        allow_legacy_ca_certificates(self._rest.ssl_context)
         self._server = server
         self._token_file = token_file
         self._token = ""
@@ -98,8 +98,8 @@ class KubernetesApi:
         self._user_agent = user_agent
         self._clock = clock
         self.clock_ahead = timedelta()
-        """The difference between our clock and the API server's, from the Date header of its last
-        answer (whole seconds).
+        """How far our clock is ahead of the API server's, from the Date header of its last response
+        (whole seconds).
         """
 
     async def close(self) -> None:
@@ -113,46 +113,47 @@ class KubernetesApi:
         accept: str = "application/json",
         timeout: float = 10,
     ) -> JsonObject:
-        return await self._json("GET", path, query=query, accept=accept, timeout=timeout)
+        return await self._request_json("GET", path, query=query, accept=accept, timeout=timeout)
 
-    async def parts(
+    async def list_pages(
         self,
         path: str,
         *,
         accept: str = "application/json",
         timeout: float = 10,
         cached: bool = False,
-    ) -> AsyncGenerator[Part, None]:
-        """API concepts, "Retrieving large results sets in chunks". A part that is too large is
-        requested again in smaller ones.
+    ) -> AsyncGenerator[ListPage, None]:
+        """List in pages, as in the Kubernetes API concepts, "Retrieving large results sets in
+        chunks". A page that is too large is requested again with a lower limit.
         """
-        limit, rest = MOST_OBJECTS, _CACHED if cached else {}
+        limit, rest = MAX_PAGE_OBJECTS, _WATCH_CACHE_QUERY if cached else {}
         while True:
             try:
-                page = await self._json(
+                page = await self._request_json(
                     "GET",
                     path,
                     query={"limit": str(limit), **rest},
                     accept=accept,
                     timeout=timeout,
-                    most=_MOST_BYTES if limit > 1 else 0,
+                    most=_MAX_PAGE_BYTES if limit > 1 else 0,
                 )
             except _TooLargeError:
                 limit = max(limit // 4, 1)
                 continue
-            objects, following = part_of_list(page)
-            yield Part(objects, text(page, "metadata", "resourceVersion"))
+            objects, following = parse_list_page(page)
+            yield ListPage(objects, get_string(page, "metadata", "resourceVersion"))
             if not following:
                 return
             rest = {"continue": following}
-            del page, objects  # one object may take a third of our memory
-            limit = min(limit * 2, MOST_OBJECTS)
+            # free them before the next page: one object may take a third of our memory
+            del page, objects
+            limit = min(limit * 2, MAX_PAGE_OBJECTS)
 
     async def create(self, path: str, body: JsonObject, *, timeout: float = 10) -> JsonObject:
-        return await self._json("POST", path, body=body, timeout=timeout)
+        return await self._request_json("POST", path, body=body, timeout=timeout)
 
     async def replace(self, path: str, body: JsonObject, *, timeout: float = 10) -> JsonObject:
-        return await self._json("PUT", path, body=body, timeout=timeout)
+        return await self._request_json("PUT", path, body=body, timeout=timeout)
 
     async def patch(
         self,
@@ -162,14 +163,14 @@ class KubernetesApi:
         content_type: str = "application/merge-patch+json",
         timeout: float = 10,
     ) -> JsonObject:
-        return await self._json(
+        return await self._request_json(
             "PATCH", path, body=body, content_type=content_type, timeout=timeout
         )
 
-    async def dry_patch(self, path: str, *, timeout: float = 10) -> tuple[str, ...]:
-        """The warnings on a dry run that changes nothing. Raises ApiError."""
+    async def collect_dry_run_warnings(self, path: str, *, timeout: float = 10) -> tuple[str, ...]:
+        """Send an empty patch as a dry run, and return the response's warnings. Raises ApiError."""
         kind = "application/merge-patch+json"
-        response = await self._send(
+        response = await self._send_with_retry(
             "PATCH", path, query={"dryRun": "All"}, body={}, content_type=kind, timeout=timeout
         )
         response.release()
@@ -181,7 +182,7 @@ class KubernetesApi:
             "apiVersion": "v1",
             **({"preconditions": {"uid": uid}} if uid else {}),
         }
-        await self._json("DELETE", path, body=body, timeout=timeout)
+        await self._request_json("DELETE", path, body=body, timeout=timeout)
 
     async def watch(
         self, path: str, *, resource_version: str, seconds: int, accept: str = "application/json"
@@ -192,48 +193,50 @@ class KubernetesApi:
             "resourceVersion": resource_version,
             "timeoutSeconds": str(seconds),
         }
-        most = seconds + 5.0  # the server ends the watch before
-        response = await self._send("GET", path, query=query, accept=accept, timeout=most)
+        most = seconds + 5.0  # the server ends the watch before this timeout
+        response = await self._send_with_retry(
+            "GET", path, query=query, accept=accept, timeout=most
+        )
         try:
-            async for line in _lines(response, most):
-                yield _event(line)
-        except _BROKEN as error:
+            async for line in _read_lines(response, most):
+                yield _parse_watch_event(line)
+        except _TRANSPORT_ERRORS as error:
             raise ApiError(0, f"The watch of {path} broke: {error!r}.") from error
         finally:
             response.close()
 
-    async def _json(
+    async def _request_json(
         self, method: str, path: str, *, timeout: float, most: int = 0, **parts: Any
     ) -> JsonObject:
         try:
             async with asyncio.timeout(timeout):
-                response = await self._send(method, path, timeout=timeout, **parts)
+                response = await self._send_with_retry(method, path, timeout=timeout, **parts)
                 try:
-                    return _parse(await _read(response, most))
+                    return _parse_response(await _read_body(response, most))
                 finally:
                     response.release()
-        except _BROKEN as error:
+        except _TRANSPORT_ERRORS as error:
             raise ApiError(
                 0, f"{method} {path}: no answer from the API server ({error!r})."
             ) from error
 
-    async def _send(
+    async def _send_with_retry(
         self, method: str, path: str, *, timeout: float, **parts: Any
     ) -> aiohttp.ClientResponse:
-        """If the API server is busy and says when to come back, ask once more, unless `timeout`
-        ends before.
+        """Send a request. If the API server is busy and sends Retry-After, retry once, unless
+        `timeout` would expire first.
         """
         now = asyncio.get_running_loop().time
         ends = now() + timeout
         try:
-            return await self._ask(method, path, timeout=timeout, **parts)
+            return await self._send_request(method, path, timeout=timeout, **parts)
         except _BusyError as busy:
             if now() + busy.pause >= ends:
                 raise
             await asyncio.sleep(busy.pause)
-        return await self._ask(method, path, timeout=ends - now(), **parts)
+        return await self._send_request(method, path, timeout=ends - now(), **parts)
 
-    async def _ask(
+    async def _send_request(
         self,
         method: str,
         path: str,
@@ -246,9 +249,9 @@ class KubernetesApi:
     ) -> aiohttp.ClientResponse:
         headers = {
             "Accept": accept,
-            # A small compressed answer could unpack to more than fits into memory.
+            # A small compressed response could decompress to more than fits into memory.
             "Accept-Encoding": "identity",
-            "Authorization": f"Bearer {await self._fresh_token()}",
+            "Authorization": f"Bearer {await self._load_token()}",
             "Content-Type": content_type,
             "User-Agent": self._user_agent,
         }
@@ -257,10 +260,10 @@ class KubernetesApi:
         try:
             async with asyncio.timeout(timeout):
                 answer = await self._rest.request(  # type: ignore[no-untyped-call]  # generated code without annotations
-                    method, url, headers=headers, body=body, _request_timeout=_CONNECT
+                    method, url, headers=headers, body=body, _request_timeout=_CONNECT_TIMEOUT
                 )
                 response: aiohttp.ClientResponse = answer.response
-                self._compare_clocks(response.headers.get("Date", ""))
+                self._update_clock_skew(response.headers.get("Date", ""))
                 if response.ok:
                     return response
                 status, fault = (
@@ -268,17 +271,17 @@ class KubernetesApi:
                     f"HTTP status {response.status}, and its body broke off",
                 )
                 async with response:
-                    refusal = _refused(status, await response.read())
-        except _BROKEN as error:
+                    failure = _build_http_error(status, await response.read())
+        except _TRANSPORT_ERRORS as error:
             raise ApiError(status, f"{method} {path}: {fault} ({error!r}).") from error
         pause = response.headers.get("Retry-After", "")
         raise (
-            _BusyError(status, str(refusal), int(pause))
-            if status in _BUSY and pause.isdecimal()
-            else refusal
+            _BusyError(status, str(failure), int(pause))
+            if status in _BUSY_STATUSES and pause.isdecimal()
+            else failure
         )
 
-    def _compare_clocks(self, date: str) -> None:
+    def _update_clock_skew(self, date: str) -> None:
         if self._clock is None or not date:
             return
         try:
@@ -286,9 +289,9 @@ class KubernetesApi:
         except (ValueError, TypeError):  # TypeError: a date without a zone
             return
 
-    async def _fresh_token(self) -> str:
+    async def _load_token(self) -> str:
         now = asyncio.get_running_loop().time()
-        if now - self._token_read > _TOKEN_AGE:
+        if now - self._token_read > _TOKEN_RELOAD_INTERVAL:
             try:
                 self._token = (await asyncio.to_thread(self._token_file.read_text)).strip()
             except OSError as error:
@@ -299,11 +302,12 @@ class KubernetesApi:
         return self._token
 
 
-async def _lines(
+async def _read_lines(
     response: aiohttp.ClientResponse, timeout: float
 ) -> AsyncGenerator[bytearray, None]:
-    """The lines of an answer, with any length. aiohttp only reads lines up to 4 MiB, and the event
-    of a large Role is longer. `timeout`: for each read.
+    """Yield the lines of a response, whatever their length. `timeout` applies to each read.
+
+    aiohttp only reads lines up to 4 MiB, and the watch event of a large Role is longer.
     """
     line = bytearray()
     while True:
@@ -320,49 +324,50 @@ async def _lines(
         yield line
 
 
-async def _read(response: aiohttp.ClientResponse, most: int) -> bytes:
-    """`most`: bytes, 0 for any number. Raises _TooLargeError."""
+async def _read_body(response: aiohttp.ClientResponse, max_bytes: int) -> bytes:
+    """Read the response's body. Raises _TooLargeError above `max_bytes`, where 0 means no limit."""
     raw = bytearray()
     async for piece in response.content.iter_any():
         raw += piece
-        if most and len(raw) > most:
+        if max_bytes and len(raw) > max_bytes:
             raise _TooLargeError
     return bytes(raw)
 
 
-def _event(line: bytes | bytearray) -> JsonObject:
-    event = _parse(line)
+def _parse_watch_event(line: bytes | bytearray) -> JsonObject:
+    event = _parse_response(line)
     if event.get("type") == "ERROR":
-        raise _error(event.get("object"))
+        raise _build_status_error(event.get("object"))
     return event
 
 
-def _parse(raw: bytes | bytearray) -> JsonObject:
+def _parse_response(raw: bytes | bytearray) -> JsonObject:
     try:
-        tree = parse(raw)
+        tree = parse_json(raw)
     except ValueError as error:
         raise ApiError(0, f"The API server's answer is not JSON: {error}.") from error
     return tree if isinstance(tree, dict) else {}
 
 
-def _refused(status: int, body: bytes) -> ApiError:
-    """The error for an HTTP status and its body.
+def _build_http_error(status: int, body: bytes) -> ApiError:
+    """The ApiError for an HTTP status and its body.
 
-    A 404 from a proxy does not mean that an object is absent.
+    Only the API server's own Status body gives a specific error, since a 404 from a proxy does not
+    mean that the object is absent.
     """
     try:
-        answer = _parse(body)
+        answer = _parse_response(body)
     except ApiError:
         answer = {}
     if answer.get("code") == status:
-        return _error(answer)
+        return _build_status_error(answer)
     return ApiError(
         status, f"HTTP status {status}, and not in the API server's words: {body[:100]!r}."
     )
 
 
-def _error(status: Any) -> ApiError:
+def _build_status_error(status: Any) -> ApiError:
     code = status.get("code", 0) if isinstance(status, Mapping) else 0
     return _ERRORS.get(code, ApiError)(
-        code, text(status, "message") or f"The API server answered {code}."
+        code, get_string(status, "message") or f"The API server answered {code}."
     )

@@ -1,4 +1,4 @@
-"""The only place where time is read."""
+"""The clocks. No other module reads the system time."""
 
 import time
 from collections.abc import Callable
@@ -9,20 +9,20 @@ from countersign.kube.api import Clock
 
 class SystemClock:
     def now(self) -> datetime:
-        return datetime.now(UTC)  # noqa: TID251  # here and nowhere else
+        return datetime.now(UTC)  # noqa: TID251  # the only call that may read the system time
 
     def monotonic(self) -> float:
         return time.monotonic()
 
 
 class ServerClock:
-    """The API server's time, derived from its last answer.
+    """The API server's time, derived from its last response.
 
-    It dates what people sign, and decides whether a certificate is valid.
+    It dates what reviewers sign, and decides whether a certificate is valid.
     """
 
     def __init__(self, clock: Clock, ahead: Callable[[], timedelta]) -> None:
-        """`ahead`: how far `clock` is ahead of it."""
+        """`ahead` returns how far `clock` is ahead of the API server."""
         self._clock = clock
         self._ahead = ahead
 

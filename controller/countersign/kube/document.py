@@ -15,8 +15,8 @@ JsonObject: TypeAlias = Mapping[str, Any]
 _EMPTY: Final[JsonObject] = {}
 
 
-class Number(float):
-    """A JSON number with a fraction or exponent, which remembers how it was written."""
+class ExactNumber(float):
+    """A JSON number with a fraction or exponent, which keeps its original text."""
 
     text: str
 
@@ -26,19 +26,18 @@ class Number(float):
         return number
 
 
-def parse(raw: bytes | bytearray | str) -> Any:
-    """Read JSON so that `canonical` can write every number back as it was received.
+def parse_json(raw: bytes | bytearray | str) -> Any:
+    """Parse JSON so that `render_canonical_json` can write every number back as it was received.
 
-    Raises ValueError for anything that is not JSON (RecursionError for absurd nesting is turned
-    into one).
+    Raises ValueError for invalid JSON, and also for JSON that is nested too deeply.
     """
     try:
-        return json.loads(raw, parse_float=Number, parse_constant=no_constant)
+        return json.loads(raw, parse_float=ExactNumber, parse_constant=reject_json_constant)
     except RecursionError as error:
         raise ValueError("JSON is nested too deeply") from error
 
 
-def canonical(value: Any) -> str:
+def render_canonical_json(value: Any) -> str:
     """Canonical JSON of a value made of dict, list, str, int, float, bool and None.
 
     The most common types come first, for speed: a decision about a large object spends most of its
@@ -51,55 +50,58 @@ def canonical(value: Any) -> str:
         return (
             "{"
             + ",".join(
-                [f"{encode_basestring_ascii(key)}:{canonical(value[key])}" for key in sorted(value)]
+                [
+                    f"{encode_basestring_ascii(key)}:{render_canonical_json(value[key])}"
+                    for key in sorted(value)
+                ]
             )
             + "}"
         )
     if kind is list or (isinstance(value, Sequence) and not isinstance(value, str)):
-        return "[" + ",".join([canonical(item) for item in value]) + "]"
-    return value.text if isinstance(value, Number) else json.dumps(value)
+        return "[" + ",".join([render_canonical_json(item) for item in value]) + "]"
+    return value.text if isinstance(value, ExactNumber) else json.dumps(value)
 
 
-def mapping(tree: Any, *path: str) -> JsonObject:
-    """The object at a path, or an empty one if it is absent or something else."""
+def get_mapping(tree: Any, *path: str) -> JsonObject:
+    """The JSON object at a path, or an empty one if the value is absent or has another type."""
     for step in path:
         tree = tree.get(step) if isinstance(tree, Mapping) else None
     return tree if isinstance(tree, Mapping) else _EMPTY
 
 
-def text(tree: Any, *path: str) -> str:
-    """The string at a path, or "" if it is absent or something else."""
-    value = mapping(tree, *path[:-1]).get(path[-1])
+def get_string(tree: Any, *path: str) -> str:
+    """The string at a path, or "" if the value is absent or has another type."""
+    value = get_mapping(tree, *path[:-1]).get(path[-1])
     return value if isinstance(value, str) else ""
 
 
-def strings(tree: Any, *path: str) -> dict[str, str]:
-    """The string-to-string members of the object at a path (labels, annotations)."""
-    return {key: value for key, value in mapping(tree, *path).items() if isinstance(value, str)}
+def get_string_map(tree: Any, *path: str) -> dict[str, str]:
+    """The string-valued entries of the JSON object at a path, such as labels or annotations."""
+    return {key: value for key, value in get_mapping(tree, *path).items() if isinstance(value, str)}
 
 
-def items(tree: Any, *path: str) -> Sequence[Any]:
-    """The list at a path, or an empty one if it is absent or something else."""
-    value = mapping(tree, *path[:-1]).get(path[-1])
+def get_list(tree: Any, *path: str) -> Sequence[Any]:
+    """The list at a path, or an empty one if the value is absent or has another type."""
+    value = get_mapping(tree, *path[:-1]).get(path[-1])
     return value if isinstance(value, list | tuple) else ()
 
 
-def name_of(document: JsonObject | None) -> str:
-    return text(document, "metadata", "name")
+def get_name(document: JsonObject | None) -> str:
+    return get_string(document, "metadata", "name")
 
 
-def namespace_of(document: JsonObject | None) -> str:
-    return text(document, "metadata", "namespace")
+def get_namespace(document: JsonObject | None) -> str:
+    return get_string(document, "metadata", "namespace")
 
 
-def uid_of(document: JsonObject | None) -> str:
-    return text(document, "metadata", "uid")
+def get_uid(document: JsonObject | None) -> str:
+    return get_string(document, "metadata", "uid")
 
 
-def full_name_of(document: JsonObject | None) -> str:
+def get_namespaced_name(document: JsonObject | None) -> str:
     """NAMESPACE/NAME; /NAME for an object without a namespace."""
-    return f"{namespace_of(document)}/{name_of(document)}"
+    return f"{get_namespace(document)}/{get_name(document)}"
 
 
-def no_constant(name: str) -> Any:
+def reject_json_constant(name: str) -> Any:
     raise ValueError(f"{name} is not JSON")

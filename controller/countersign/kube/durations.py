@@ -9,7 +9,7 @@ from datetime import timedelta
 from typing import Final
 
 PATTERN: Final = r"^([0-9]{1,5}[dhms]){1,4}$"
-"""Works in Python and in the API server (RE2)."""
+"""The syntax of a duration. The pattern works in Python and in the API server (RE2)."""
 
 _WHOLE: Final = re.compile(PATTERN.removesuffix("$") + r"\Z", re.ASCII)
 _PART: Final = re.compile(r"([0-9]+)([dhms])", re.ASCII)
@@ -17,14 +17,16 @@ _UNITS: Final = {"d": 86_400, "h": 3_600, "m": 60, "s": 1}
 
 
 def parse_duration(text: str) -> timedelta:
-    """Raises ValueError with a sentence for anything that is not such a duration."""
+    """Parse a duration such as `1h30m`. Raises ValueError with a message for the user if the text
+    is not one.
+    """
     if not _WHOLE.match(text):
         raise ValueError(f"{text!r} is not a duration; write it like 90s, 1h30m, 24h or 7d")
     return timedelta(seconds=sum(int(count) * _UNITS[unit] for count, unit in _PART.findall(text)))
 
 
 def render_duration(duration: timedelta) -> str:
-    """The shortest notation; a fraction of a second is dropped.
+    """Write a duration in its shortest notation, dropping fractions of a second.
 
     Raises ValueError for a negative duration.
     """

@@ -2,14 +2,16 @@
 
 
 class CountersignError(Exception):
-    """Base of all our errors; `str()` is a sentence for the person who must act."""
+    """The base of all our errors. Its message is a sentence for the person who must act."""
 
 
-class UnableError(CountersignError):
-    """Countersign could not decide. This is always a refusal, with its own name and metric."""
+class CannotDecideError(CountersignError):
+    """Countersign could not decide. The request is then always denied, with a distinct reason and
+    metric.
+    """
 
 
-class WireError(CountersignError):
-    """An object is not of its kind's shape: `str()` names the object, the field and what to write
-    instead.
+class MalformedObjectError(CountersignError):
+    """An object does not match the schema of its kind. The message names the object, the field, and
+    what to write instead.
     """

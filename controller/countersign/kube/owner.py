@@ -1,18 +1,19 @@
 """The chart's ClusterRole owns everything that the operator creates.
 
-Uninstalling deletes it, and the garbage collector the rest.
+Uninstalling deletes that ClusterRole, and the garbage collector then deletes the rest.
 """
 
 from typing import Final
 
 from countersign.kube.api import Api, NotFoundError
-from countersign.kube.document import Json, JsonObject, uid_of
+from countersign.kube.document import Json, JsonObject, get_uid
 
-# The chart's ClusterRole whose deletion takes every guard with it.
-OWNER: Final = "countersign-operator"
+# The chart's ClusterRole. Deleting it garbage-collects all our admission policies and webhook
+# configurations.
+OWNER_CLUSTER_ROLE: Final = "countersign-operator"
 
 
-def owner_reference(uid: str) -> Json:
+def build_owner_reference(uid: str) -> Json:
     """The reference to the chart's ClusterRole.
 
     When the chart is uninstalled, the garbage collector deletes all objects with this reference.
@@ -20,19 +21,19 @@ def owner_reference(uid: str) -> Json:
     return {
         "apiVersion": "rbac.authorization.k8s.io/v1",
         "kind": "ClusterRole",
-        "name": OWNER,
+        "name": OWNER_CLUSTER_ROLE,
         "uid": uid,
     }
 
 
-_PATH = f"/apis/rbac.authorization.k8s.io/v1/clusterroles/{OWNER}"
+_PATH = f"/apis/rbac.authorization.k8s.io/v1/clusterroles/{OWNER_CLUSTER_ROLE}"
 
 
 class ChartRole:
     def __init__(self, api: Api) -> None:
         self._api = api
 
-    async def references(self) -> list[JsonObject]:
+    async def fetch_owner_references(self) -> list[JsonObject]:
         """The ownerReferences for our objects; empty when the ClusterRole is gone.
 
         Raises ApiError.
@@ -41,4 +42,4 @@ class ChartRole:
             role = await self._api.get(_PATH)
         except NotFoundError:
             return []
-        return [owner_reference(uid_of(role))]
+        return [build_owner_reference(get_uid(role))]

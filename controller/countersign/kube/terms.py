@@ -6,134 +6,155 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
-from countersign.kube.cel import FALSE, TRUE, constant, literal, literals
+from countersign.kube.cel import FALSE, TRUE, quote_string, quote_string_list, render_constant
 
 
 @dataclass(frozen=True, slots=True)
-class Term:
-    """A value or a condition."""
+class CelTerm:
+    """A value or a condition, both as a CEL expression and as an equivalent Python function."""
 
     cel: str
-    of: Callable[[Mapping[str, Any]], Any]
-    """Computes it from CEL's variables: `object`, `oldObject` and `request`."""
+    evaluate: Callable[[Mapping[str, Any]], Any]
+    """Evaluates the term in Python, given CEL's variables `object`, `oldObject` and `request`."""
 
-    def at(self, path: str, default: object = "") -> "Term":
-        """The field at a path with dots, or `default` if it is absent."""
+    def get_field(self, path: str, default: object = "") -> "CelTerm":
+        """The field at a dotted path, or `default` if it is absent."""
 
-        def read(scope: Mapping[str, Any]) -> Any:
-            tree = self.of(scope)
+        def read_field(scope: Mapping[str, Any]) -> Any:
+            tree = self.evaluate(scope)
             for step in path.split("."):
                 if not isinstance(tree, Mapping) or step not in tree:
                     return default
                 tree = tree[step]
             return tree
 
-        return Term(f"{self.cel}.?{path}.orValue({fixed(default).cel})", read)
+        return CelTerm(f"{self.cel}.?{path}.orValue({make_constant_term(default).cel})", read_field)
 
-    def has(self, path: str) -> "Term":
-        return Term(f"{self.cel}.?{path}.hasValue()", (~self.at(path, None).equals(None)).of)
+    def has_field(self, path: str) -> "CelTerm":
+        return CelTerm(
+            f"{self.cel}.?{path}.hasValue()", (~self.get_field(path, None).equals(None)).evaluate
+        )
 
-    def item(self, key: "Term | str") -> "Term":
-        """A text in a map; "" if it is absent."""
-        name = fixed(key)
-        return Term(
+    def get_map_value(self, key: "CelTerm | str") -> "CelTerm":
+        """The string under a key of this map, or "" if the key is absent."""
+        name = make_constant_term(key)
+        return CelTerm(
             f'{self.cel}[?{name.cel}].orValue("")',
-            lambda scope: self.of(scope).get(name.of(scope), ""),
+            lambda scope: self.evaluate(scope).get(name.evaluate(scope), ""),
         )
 
-    def equals(self, other: object) -> "Term":
-        right = fixed(other)
-        return Term(f"{self.cel} == {right.cel}", lambda scope: self.of(scope) == right.of(scope))
-
-    def below(self, other: "Term") -> "Term":
-        return Term(f"{self.cel} < {other.cel}", lambda scope: self.of(scope) < other.of(scope))
-
-    def among(self, values: "Term | Iterable[str]") -> "Term":
-        """Whether it is in a list, or a key of a map."""
-        right = values if isinstance(values, Term) else fixed(sorted(values))
-        return Term(f"{self.cel} in {right.cel}", lambda scope: self.of(scope) in right.of(scope))
-
-    def starts(self, *prefixes: str) -> "Term":
-        return Term(
-            f"{literals(prefixes)}.exists(p, {self.cel}.startsWith(p))",
-            lambda scope: self.of(scope).startswith(prefixes),
+    def equals(self, other: object) -> "CelTerm":
+        right = make_constant_term(other)
+        return CelTerm(
+            f"{self.cel} == {right.cel}",
+            lambda scope: self.evaluate(scope) == right.evaluate(scope),
         )
 
-    def before(self, separator: str) -> "Term":
-        return Term(
-            f"{self.cel}.split({literal(separator)})[0]",
-            lambda scope: self.of(scope).partition(separator)[0],
+    def is_less_than(self, other: "CelTerm") -> "CelTerm":
+        return CelTerm(
+            f"{self.cel} < {other.cel}", lambda scope: self.evaluate(scope) < other.evaluate(scope)
         )
 
-    def exists(self, name: str, test: Callable[["Term"], "Term"]) -> "Term":
-        """Whether an item of a list, or a key of a map, passes the test.
+    def is_in(self, values: "CelTerm | Iterable[str]") -> "CelTerm":
+        """Whether this value is an item of a list, or a key of a map."""
+        right = values if isinstance(values, CelTerm) else make_constant_term(sorted(values))
+        return CelTerm(
+            f"{self.cel} in {right.cel}",
+            lambda scope: self.evaluate(scope) in right.evaluate(scope),
+        )
 
-        `name` must differ from the names around it.
+    def starts_with(self, *prefixes: str) -> "CelTerm":
+        return CelTerm(
+            f"{quote_string_list(prefixes)}.exists(p, {self.cel}.startsWith(p))",
+            lambda scope: self.evaluate(scope).startswith(prefixes),
+        )
+
+    def take_before(self, separator: str) -> "CelTerm":
+        return CelTerm(
+            f"{self.cel}.split({quote_string(separator)})[0]",
+            lambda scope: self.evaluate(scope).partition(separator)[0],
+        )
+
+    def exists(self, name: str, test: Callable[["CelTerm"], "CelTerm"]) -> "CelTerm":
+        """Whether any item of this list, or any key of this map, passes the test.
+
+        The variable `name` must differ from the variables of enclosing expressions.
         """
-        inner = test(named(name))
-        return Term(
+        inner = test(make_variable_term(name))
+        return CelTerm(
             f"{self.cel}.exists({name}, {inner.cel})",
-            lambda scope: any(inner.of({**scope, name: each}) for each in self.of(scope)),
+            lambda scope: any(
+                inner.evaluate({**scope, name: each}) for each in self.evaluate(scope)
+            ),
         )
 
-    def called(self, name: str, test: Callable[["Term"], "Term"]) -> "Term":
-        """A test that uses this value several times, without repeating its text."""
-        return Term(f"[{self.cel}]", lambda scope: [self.of(scope)]).exists(name, test)
+    def bind_as(self, name: str, test: Callable[["CelTerm"], "CelTerm"]) -> "CelTerm":
+        """Bind this value to a variable, so that the test can use it several times without
+        repeating its CEL text.
+        """
+        return CelTerm(f"[{self.cel}]", lambda scope: [self.evaluate(scope)]).exists(name, test)
 
-    def then(self, yes: object, no: object) -> "Term":
-        one, other = fixed(yes), fixed(no)
-        return Term(
+    def if_else(self, if_true: object, if_false: object) -> "CelTerm":
+        one, other = make_constant_term(if_true), make_constant_term(if_false)
+        return CelTerm(
             f"({self.cel} ? {one.cel} : {other.cel})",
-            lambda scope: (one if self.of(scope) else other).of(scope),
+            lambda scope: (one if self.evaluate(scope) else other).evaluate(scope),
         )
 
-    def __add__(self, other: object) -> "Term":
-        right = fixed(other)
-        return Term(f"({self.cel} + {right.cel})", lambda scope: self.of(scope) + right.of(scope))
+    def __add__(self, other: object) -> "CelTerm":
+        right = make_constant_term(other)
+        return CelTerm(
+            f"({self.cel} + {right.cel})",
+            lambda scope: self.evaluate(scope) + right.evaluate(scope),
+        )
 
-    def __and__(self, other: "Term") -> "Term":
-        return Term(f"{self.cel} && {other.cel}", lambda scope: self.of(scope) and other.of(scope))
+    def __and__(self, other: "CelTerm") -> "CelTerm":
+        return CelTerm(
+            f"{self.cel} && {other.cel}",
+            lambda scope: self.evaluate(scope) and other.evaluate(scope),
+        )
 
-    def __or__(self, other: "Term") -> "Term":
-        return either(self, other)
+    def __or__(self, other: "CelTerm") -> "CelTerm":
+        return join_terms_with_or(self, other)
 
-    def __invert__(self) -> "Term":
-        return Term(f"!({self.cel})", lambda scope: not self.of(scope))
+    def __invert__(self) -> "CelTerm":
+        return CelTerm(f"!({self.cel})", lambda scope: not self.evaluate(scope))
 
 
-def either(*terms: Term) -> Term:
-    return Term(
+def join_terms_with_or(*terms: CelTerm) -> CelTerm:
+    return CelTerm(
         f"({' || '.join(each.cel for each in terms) or FALSE})",
-        lambda scope: any(each.of(scope) for each in terms),
+        lambda scope: any(each.evaluate(scope) for each in terms),
     )
 
 
-def named(variable: str) -> Term:
-    return Term(variable, lambda scope: scope[variable])
+def make_variable_term(variable: str) -> CelTerm:
+    return CelTerm(variable, lambda scope: scope[variable])
 
 
-def fixed(value: object) -> Term:
+def make_constant_term(value: object) -> CelTerm:
     return (
         value
-        if isinstance(value, Term)
-        else Term("null" if value is None else constant(value), lambda _: value)
+        if isinstance(value, CelTerm)
+        else CelTerm("null" if value is None else render_constant(value), lambda _: value)
     )
 
 
-ALWAYS: Final = Term(TRUE, lambda _: True)
-NEW: Final = named("object")
-OLD: Final = named("oldObject")
+ALWAYS: Final = CelTerm(TRUE, lambda _: True)
+NEW: Final = make_variable_term("object")
+OLD: Final = make_variable_term("oldObject")
 IS_NEW: Final = OLD.equals(None)
-"""Test this before you read `OLD`."""
-NAME: Final = named("request").at("name")
-NAMESPACE: Final = named("request").at("namespace")
-RESOURCE: Final = Term(
+"""True if there is no `oldObject`. Test this before you read `OLD`."""
+NAME: Final = make_variable_term("request").get_field("name")
+NAMESPACE: Final = make_variable_term("request").get_field("namespace")
+RESOURCE: Final = CelTerm(
     "request.resource.resource", lambda scope: scope["request"]["resource"]["resource"]
 )
 
 
-def changed(path: str) -> Term:
+def has_field_changed(path: str) -> CelTerm:
     """Whether an update changes the field."""
-    return Term(
-        f"object.?{path} != oldObject.?{path}", (~NEW.at(path, None).equals(OLD.at(path, None))).of
+    return CelTerm(
+        f"object.?{path} != oldObject.?{path}",
+        (~NEW.get_field(path, None).equals(OLD.get_field(path, None))).evaluate,
     )

@@ -10,18 +10,18 @@ PATTERN: Final = r"^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}Z$"
 
 EXAMPLE: Final = "such as 2027-11-01T00:00:00Z"
 
-MOST: Final = 64
-"""The most characters.
+MAX_TIME_LENGTH: Final = 64
+"""The maximum length of a time field.
 
-It leaves room for wrong notations, so that people read a better error than "too long".
+It is long enough for wrong notations, so that people get a better error than "too long".
 """
 
 _WHOLE: Final = re.compile(PATTERN.removesuffix("$") + r"\Z", re.ASCII)
 
 
 def parse_time(text: str) -> datetime:
-    """Raises ValueError with a sentence for every other text, also for a date that does not
-    exist.
+    """Parse a time such as `2026-11-22T21:00:00Z`. Raises ValueError with a message for the user
+    for any other format, or a date that does not exist.
     """
     if not _WHOLE.match(text):
         raise ValueError(f"{text!r} is not a time in UTC; write it like 2026-11-22T21:00:00Z")
@@ -32,12 +32,14 @@ def parse_time(text: str) -> datetime:
 
 
 def render_time(time: datetime) -> str:
-    """Whole seconds: a fraction is dropped. Raises ValueError for a time without a zone."""
+    """Write a time in RFC 3339, dropping fractions of a second. Raises ValueError for a time
+    without a time zone.
+    """
     if time.tzinfo is None:
         raise ValueError("the time has no time zone; use UTC")
     return time.astimezone(UTC).replace(microsecond=0, tzinfo=None).isoformat() + "Z"
 
 
-def rfc3339(moment: datetime) -> str:
-    """UTC, to the microsecond."""
+def render_time_microseconds(moment: datetime) -> str:
+    """Write a time in RFC 3339, in UTC and to the microsecond."""
     return moment.astimezone(UTC).isoformat(timespec="microseconds").replace("+00:00", "Z")

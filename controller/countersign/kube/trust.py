@@ -1,12 +1,12 @@
-"""Which certificates of an API server we accept: one rule for every connection to it."""
+"""The TLS verification settings for every connection to an API server."""
 
 import ssl
 
 
-def with_older_authorities(context: ssl.SSLContext) -> ssl.SSLContext:
-    """The same context, which now also accepts authorities without key identifiers.
+def allow_legacy_ca_certificates(context: ssl.SSLContext) -> ssl.SSLContext:
+    """Make the context also accept CA certificates without key identifiers, and return it.
 
-    Python 3.13 and newer require these, but older clusters lack them.
+    Python 3.13 and newer require these identifiers, but the CAs of older clusters lack them.
 
     https://github.com/kubernetes-client/python/issues/2394
     """

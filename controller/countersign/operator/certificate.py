@@ -1,13 +1,15 @@
-"""Makes the API servers trust a new certificate before the webhook serves it.
+"""Rotates the CA bundle so that the API servers trust a new certificate before the webhook serves
+it.
 
-The operator, cert-manager or the team fills one Secret. Then:
+The operator, cert-manager or the platform team writes the certificate to one Secret. Then:
 
-1. The operator adds the authority of the new certificate to the CA bundle of the webhook
-   configuration.
+1. The operator adds the new certificate's CA to the CA bundle of the webhook configuration.
+
 2. Each replica sees it there and serves the new certificate half a minute later
-   (certificates/serving.py).
-3. The operator removes the former authority after ten minutes. A replica that still serves the old
-   certificate has not reached the API server since then, so it is not ready.
+(certificates/serving.py).
+
+3. The operator removes the previous CA after ten minutes. A replica that still serves the old
+certificate has not reached the API server since then, so it is not ready.
 
 An invalid certificate in the Secret changes nothing.
 """
@@ -19,26 +21,33 @@ from typing import Final
 from cryptography import x509
 
 from countersign.api.types import ProtectedEnvironment
-from countersign.certificates.authority import OwnAuthority
-from countersign.certificates.serving import trusted
-from countersign.certificates.validity import SECRET, Pair, UnusableError, bundle, verified
+from countersign.certificates.authority import SelfSignedAuthority
+from countersign.certificates.serving import read_ca_bundle
+from countersign.certificates.validity import (
+    TLS_SECRET,
+    TlsKeyPair,
+    UnusableCertificateError,
+    encode_pem_bundle,
+    verify_certificate_chain,
+)
 from countersign.kube.api import Api, ApiError, Clock
 from countersign.kube.owner import ChartRole
 from countersign.operator.metrics import OperatorMetrics
 from countersign.operator.reports import Condition
 
-FORMER: Final = timedelta(minutes=10)
+PREVIOUS_CA_OVERLAP: Final = timedelta(minutes=10)
 
-# Limits the size of the configuration when somebody keeps changing the authority.
-_MOST_FORMER: Final = 8
+# Limits the size of the webhook configuration if somebody keeps changing the CA.
+_MAX_PREVIOUS_CAS: Final = 8
 
 _log = logging.getLogger(__name__)
 
 
-class Rollover:
-    """The `Certificates` port.
+class CertificateRotator:
+    """Maintains the webhook's certificate and the CA bundle that API servers verify it with.
 
-    `name` is the webhook's name for the API server. `maker` is None if others fill the Secret.
+    `name` is the host name with which the API server calls the webhook. The built-in CA is None if
+    an external issuer writes the Secret.
     """
 
     def __init__(
@@ -46,8 +55,8 @@ class Rollover:
         api: Api,
         clock: Clock,
         owner: ChartRole,
-        maker: OwnAuthority | None,
-        meter: OperatorMetrics,
+        issuer: SelfSignedAuthority | None,
+        metrics: OperatorMetrics,
         *,
         namespace: str,
         name: str,
@@ -55,10 +64,10 @@ class Rollover:
         self._api = api
         self._clock = clock
         self._owner = owner
-        self._maker = maker
-        self._meter = meter
-        self._where = f"{namespace}/{SECRET}"
-        self._path = f"/api/v1/namespaces/{namespace}/secrets/{SECRET}"
+        self._issuer = issuer
+        self._metrics = metrics
+        self._secret_name = f"{namespace}/{TLS_SECRET}"
+        self._path = f"/api/v1/namespaces/{namespace}/secrets/{TLS_SECRET}"
         self._name = name
         self._authority: x509.Certificate | None = None
         self._since = 0.0
@@ -69,54 +78,57 @@ class Rollover:
             message="The operator has not checked the certificate yet.",
         )
 
-    async def ensure(self) -> bytes | None:
-        """The CA bundle (PEM) for the API servers; None while Countersign is being uninstalled.
+    async def ensure_ca_bundle(self) -> bytes | None:
+        """Returns the CA bundle (PEM) for the API servers, or None while Countersign is being
+        uninstalled.
 
         Raises ApiError.
         """
-        references = await self._owner.references()
+        references = await self._owner.fetch_owner_references()
         if not references:
             return None
         now, moment = self._clock.now(), self._clock.monotonic()
         try:
-            pair = Pair.of(
+            pair = TlsKeyPair.from_secret(
                 await (
-                    self._maker.renewed(now, references)
-                    if self._maker
+                    self._issuer.ensure_certificate(now, references)
+                    if self._issuer
                     else self._api.get(self._path)
                 )
             )
-            chain = verified(pair, pair.authorities, self._name, now)
-        except (ApiError, UnusableError) as error:
+            chain = verify_certificate_chain(pair, pair.authorities, self._name, now)
+        except (ApiError, UnusableCertificateError) as error:
             if isinstance(error, ApiError) and not error.status:
-                raise  # without an answer of the API server, we know nothing about the certificate
-            self._tell(
+                raise  # The API server did not respond, so the certificate's state is unknown
+            self._set_condition(
                 0,
-                f"The certificate in the Secret {self._where} cannot be served to clients of {self._name}: {error}",
+                f"The certificate in the Secret {self._secret_name} cannot be served to clients of {self._name}: {error}",
             )
             self._authority = None
-            return bundle(await trusted(self._api))
+            return encode_pem_bundle(await read_ca_bundle(self._api))
         ends, authority = chain[0].not_valid_after_utc, chain[-1]
-        self._tell(ends.timestamp(), f"The webhook's certificate is valid until {ends:%Y-%m-%d}.")
-        live = await trusted(self._api)
+        self._set_condition(
+            ends.timestamp(), f"The webhook's certificate is valid until {ends:%Y-%m-%d}."
+        )
+        live = await read_ca_bundle(self._api)
         if authority != self._authority or authority not in live:
             self._authority, self._since = authority, moment
-        if moment - self._since >= FORMER.total_seconds():
-            return bundle([authority])
+        if moment - self._since >= PREVIOUS_CA_OVERLAP.total_seconds():
+            return encode_pem_bundle([authority])
         former = [each for each in live if each != authority and each.not_valid_after_utc > now]
-        return bundle([authority, *former[:_MOST_FORMER]])
+        return encode_pem_bundle([authority, *former[:_MAX_PREVIOUS_CAS]])
 
-    def _tell(self, ends: float, message: str) -> None:
-        if not ends and message != self._condition.message:
+    def _set_condition(self, expires_at: float, message: str) -> None:
+        if not expires_at and message != self._condition.message:
             _log.error("%s", message)
-        self._meter.certificate(ends)
+        self._metrics.set_certificate_expiry(expires_at)
         self._condition = Condition(
             "CertificateGood",
-            holds=ends > 0,
-            reason="Good" if ends else "NotUsable",
+            holds=expires_at > 0,
+            reason="Good" if expires_at else "NotUsable",
             message=message[:4000],
         )
 
-    def condition(self, _default: ProtectedEnvironment) -> Condition:
-        """The condition of the certificate, for the environment `default`."""
+    def get_condition(self, _default: ProtectedEnvironment) -> Condition:
+        """The CertificateGood condition, for the status of the environment `default`."""
         return self._condition

@@ -3,21 +3,21 @@
 import asyncio
 from functools import partial
 
-from countersign.cache.informer import Informer, path_of
-from countersign.cache.live_read import ApiLiveLook
-from countersign.cache.store import ClusterStore
-from countersign.cache.views import State
+from countersign.cache.informer import Informer, get_collection_path
+from countersign.cache.live_read import ApiLiveReader
+from countersign.cache.store import ClusterCache
+from countersign.cache.views import CachedState
 from countersign.config.client import VERSION
 from countersign.config.settings import Settings
 from countersign.decision_log.record import DecisionLog
 from countersign.kube.api import Clock
 from countersign.kube.client import KubernetesApi
 from countersign.kube.owner import ChartRole
-from countersign.operator.events import ApiNotices
+from countersign.operator.events import ApiEventRecorder
 from countersign.operator.metrics import OperatorMetrics
-from countersign.operator.status import StatusBoard
+from countersign.operator.status import StatusWriter
 from countersign.policies.objects import RECORDS
-from countersign.rbac.cache import RightsBook
+from countersign.rbac.cache import RbacCache
 
 
 class OperatorContext:
@@ -33,7 +33,7 @@ class OperatorContext:
         api: KubernetesApi,
         clock: Clock,
         watches: Informer,
-        state: State,
+        state: CachedState,
         log: DecisionLog,
     ) -> None:
         self.settings = settings
@@ -44,15 +44,21 @@ class OperatorContext:
         self.records = log
         self.metrics = OperatorMetrics(version=VERSION)
         self.owner = ChartRole(self.api)
-        self.statuses = StatusBoard(self.api, self.clock)
-        self.notices = ApiNotices(self.api, self.clock)
-        ours = [path_of(plural) for plural in ClusterStore.plurals() if plural != "namespaces"]
-        self.live = ApiLiveLook(self.api, self.state.snapshot)
-        self.rbac = RightsBook(self.watches)
+        self.statuses = StatusWriter(self.api, self.clock)
+        self.notices = ApiEventRecorder(self.api, self.clock)
+        ours = [
+            get_collection_path(plural)
+            for plural in ClusterCache.list_cached_resources()
+            if plural != "namespaces"
+        ]
+        self.live = ApiLiveReader(self.api, self.state.snapshot)
+        self.rbac = RbacCache(self.watches)
         self.urgent, self.woken = asyncio.Event(), asyncio.Event()
         for path in ours:
-            self.watches.follow(path, partial(self.statuses.observe, path.rpartition("/")[2]))
-        for plural in ClusterStore.plurals():
-            self.watches.follow(path_of(plural), lambda *_: self.woken.set())
+            self.watches.add_listener(
+                path, partial(self.statuses.handle_watch_event, path.rpartition("/")[2])
+            )
+        for plural in ClusterCache.list_cached_resources():
+            self.watches.add_listener(get_collection_path(plural), lambda *_: self.woken.set())
             if plural not in RECORDS:
-                self.watches.follow(path_of(plural), lambda *_: self.urgent.set())
+                self.watches.add_listener(get_collection_path(plural), lambda *_: self.urgent.set())

@@ -1,9 +1,10 @@
 """Updates our CRDs to the version in this image, since Helm never upgrades CRDs.
 
-Only the leading operator does it.
+Only the operator's leader does it.
 
-Helm 4 applies the CRDs at each installation, and fails if it changes a field that somebody else
-owns. CRDs stay after an uninstallation, so the operator gives up its ownership of all fields.
+Helm 4 applies the CRDs at each installation, and fails if it changes a field that another field
+manager owns. CRDs stay after an uninstallation, so the operator gives up its ownership of all
+fields.
 
 After a rollback, the operator replaces newer CRDs by older ones. A second API version will need the
 first one's schema, or old clients lose fields.
@@ -12,37 +13,37 @@ first one's schema, or old clients lose fields.
 import logging
 from typing import Any, Final
 
-from countersign.api.crds import manifests
+from countersign.api.crds import build_crds
 from countersign.kube.api import Api, Clock, ConflictError, NotFoundError
-from countersign.kube.document import JsonObject, items, mapping, name_of, text
+from countersign.kube.document import JsonObject, get_list, get_mapping, get_name, get_string
 
 _COLLECTION: Final = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
-_GOOD_FOR: Final = 10.0  # seconds
-_KEPT: Final = ("labels", "annotations")
+_RECHECK_INTERVAL: Final = 10.0  # seconds
+_MERGED_METADATA: Final = ("labels", "annotations")
 
 _log = logging.getLogger(__name__)
 
 
-class PackagedDefinitions:
-    """The `Definitions` port. It checks again every ten seconds."""
+class CrdReconciler:
+    """Makes the cluster's CRDs match those in this image. It checks them again every ten seconds."""
 
     def __init__(self, api: Api, clock: Clock) -> None:
         self._api = api
         self._clock = clock
-        self._wanted = manifests()  # pydantic takes a while to make them
-        self._agreed_until = 0.0
+        self._wanted = build_crds()  # built once, since pydantic is slow to generate the schemas
+        self._in_sync_until = 0.0
 
-    async def ensure(self) -> None:
-        """Raises ApiError."""
+    async def ensure_ca_bundle(self) -> None:
+        """Create or update each CRD that differs. Raises ApiError."""
         now = self._clock.monotonic()
-        if now >= self._agreed_until and all(
-            [await self._bring(manifest) for manifest in self._wanted]
+        if now >= self._in_sync_until and all(
+            [await self._sync_crd(manifest) for manifest in self._wanted]
         ):
-            self._agreed_until = now + _GOOD_FOR
+            self._in_sync_until = now + _RECHECK_INTERVAL
 
-    async def _bring(self, wanted: dict[str, Any]) -> bool:
-        """Update one CRD. False if the caller must check it again, since somebody else wrote it at
-        the same time.
+    async def _sync_crd(self, wanted: dict[str, Any]) -> bool:
+        """Create or update one CRD. Return False if the caller must check it again, because it was
+        just updated or somebody else wrote it at the same time.
         """
         name = str(wanted["metadata"]["name"])
         try:
@@ -51,9 +52,11 @@ class PackagedDefinitions:
             await self._api.create(_COLLECTION, wanted)
             return True
         if live.get("spec") == wanted["spec"]:
-            return await self._disown(live)
+            return await self._release_managed_fields(live)
         own = wanted["metadata"]
-        metadata = {key: {**mapping(live, "metadata", key), **own[key]} for key in _KEPT}
+        metadata = {
+            key: {**get_mapping(live, "metadata", key), **own[key]} for key in _MERGED_METADATA
+        }
         try:
             await self._api.replace(
                 f"{_COLLECTION}/{name}",
@@ -62,7 +65,7 @@ class PackagedDefinitions:
                     "metadata": {
                         **metadata,
                         "name": name,
-                        "resourceVersion": text(live, "metadata", "resourceVersion"),
+                        "resourceVersion": get_string(live, "metadata", "resourceVersion"),
                     },
                 },
             )
@@ -71,22 +74,23 @@ class PackagedDefinitions:
         _log.warning("updated the CustomResourceDefinition %s to this version", name)
         return False
 
-    async def _disown(self, live: JsonObject) -> bool:
-        """Remove owners of fields that came from updates, since Helm would fail for them.
+    async def _release_managed_fields(self, live: JsonObject) -> bool:
+        """Remove the managedFields entries that came from updates, since they would make Helm's
+        apply conflict.
 
-        False if the caller must check the CRD again.
+        Return False if the caller must check the CRD again.
         """
-        owners = items(live, "metadata", "managedFields")
+        owners = get_list(live, "metadata", "managedFields")
         kept = [
             owner
             for owner in owners
-            if text(owner, "operation") == "Apply" or text(owner, "subresource")
+            if get_string(owner, "operation") == "Apply" or get_string(owner, "subresource")
         ]
         if len(kept) == len(owners):
             return True
-        if kept:  # an empty list changes nothing
+        if kept:  # the API server ignores an empty managedFields list
             try:
-                name = name_of(live)
+                name = get_name(live)
                 await self._api.replace(
                     f"{_COLLECTION}/{name}",
                     {**live, "metadata": {**live["metadata"], "managedFields": kept}},

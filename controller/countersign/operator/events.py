@@ -1,4 +1,4 @@
-"""Writes Events (core/v1). People see them at the end of `kubectl describe`."""
+"""Records Kubernetes Events (core/v1), which users see at the end of `kubectl describe`."""
 
 import logging
 from typing import Final
@@ -7,43 +7,43 @@ from uuid import uuid4
 from countersign.api.types import Target
 from countersign.kube.api import Api, ApiError, Clock
 from countersign.kube.times import render_time
-from countersign.operator.reports import Notice
+from countersign.operator.reports import KubernetesEvent
 
 _log = logging.getLogger(__name__)
 
 _CLUSTER_NAMESPACE: Final = "default"  # for Events on cluster-scoped objects
-_LONGEST: Final = 1024  # of a message (Kubernetes: validation of core/v1 Event)
+_MAX_MESSAGE_LENGTH: Final = 1024  # The limit in Kubernetes' validation of core/v1 Events
 
 
-class ApiNotices:
+class ApiEventRecorder:
     """Best effort: a failure to write an Event is only logged."""
 
     def __init__(self, api: Api, clock: Clock) -> None:
         self._api = api
         self._clock = clock
 
-    async def tell(self, notice: Notice) -> None:
+    async def record_event(self, new_event: KubernetesEvent) -> None:
         _log.log(
-            logging.WARNING if notice.warning else logging.INFO,
+            logging.WARNING if new_event.warning else logging.INFO,
             "%s %s: %s: %s",
-            notice.kind,
-            notice.about.name,
-            notice.reason,
-            notice.message,
+            new_event.kind,
+            new_event.about.name,
+            new_event.reason,
+            new_event.message,
         )
         now = render_time(self._clock.now())
-        namespace = notice.about.namespace or _CLUSTER_NAMESPACE
+        namespace = new_event.about.namespace or _CLUSTER_NAMESPACE
         event = {
             "apiVersion": "v1",
             "kind": "Event",
             "metadata": {
-                "name": f"{notice.about.name[:200]}.{uuid4().hex[:16]}",
+                "name": f"{new_event.about.name[:200]}.{uuid4().hex[:16]}",
                 "namespace": namespace,
             },
-            "involvedObject": _reference(notice.kind, notice.about),
-            "type": "Warning" if notice.warning else "Normal",
-            "reason": notice.reason,
-            "message": notice.message[:_LONGEST],
+            "involvedObject": _build_object_reference(new_event.kind, new_event.about),
+            "type": "Warning" if new_event.warning else "Normal",
+            "reason": new_event.reason,
+            "message": new_event.message[:_MAX_MESSAGE_LENGTH],
             "source": {"component": "countersign-operator"},
             "firstTimestamp": now,
             "lastTimestamp": now,
@@ -53,20 +53,20 @@ class ApiNotices:
         except ApiError as error:
             _log.warning(
                 "writing the event %s on %s %s failed: %s",
-                notice.reason,
-                notice.kind,
-                notice.about.name,
+                new_event.reason,
+                new_event.kind,
+                new_event.about.name,
                 error,
             )
 
 
-def _reference(kind: str, about: Target) -> dict[str, str]:
-    version = f"{about.group}/{about.version}" if about.group else about.version
+def _build_object_reference(kind: str, target: Target) -> dict[str, str]:
+    version = f"{target.group}/{target.version}" if target.group else target.version
     reference = {
         "apiVersion": version,
         "kind": kind,
-        "name": about.name,
-        "namespace": about.namespace,
-        "uid": about.uid,
+        "name": target.name,
+        "namespace": target.namespace,
+        "uid": target.uid,
     }
     return {key: value for key, value in reference.items() if value}

@@ -11,7 +11,7 @@ from countersign.operator.change_request.labels import LabelHistory
 from countersign.operator.change_request.retainer import DataRetainer
 from countersign.operator.manager import Reconciler
 from countersign.operator.protection.reconciler import AuthorizerFiles
-from countersign.operator.reports import News
+from countersign.operator.reports import Notification
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,7 +26,7 @@ class OperatorExtension:
     retainer: DataRetainer | None = None
     label_history: LabelHistory | None = None
     authorizer_files: AuthorizerFiles | None = None
-    notify: Callable[[str, News], object] | None = None
+    notify: Callable[[str, Notification], object] | None = None
     """Sends a notification about a topic to all recipients."""
     close: Callable[[], None] | None = None
     """Called at shutdown."""

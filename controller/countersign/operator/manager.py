@@ -1,8 +1,9 @@
 """The operator's reconcile loops.
 
-Each runs after each event that concerns it, and every few seconds without one.
+Each runs after every event that concerns it, and every few seconds without one.
 
-The guards have their own loop, so that they never wait for messages to people.
+The admission objects have their own loop, so that restoring them never waits for notifications to
+be sent.
 """
 
 import asyncio
@@ -12,52 +13,52 @@ from datetime import datetime, timedelta
 from functools import partial
 from typing import Final, Protocol
 
-from countersign.cache.views import State
+from countersign.cache.views import CachedState
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import Clock
 from countersign.kube.errors import CountersignError
 from countersign.operator.metrics import OperatorMetrics
 
 
-class Definitions(Protocol):
-    async def ensure(self) -> None:
-        """Bring our CRDs to the version of this package. Raises ApiError."""
+class CrdUpdater(Protocol):
+    async def ensure_ca_bundle(self) -> None:
+        """Update our CRDs to the version in this package. Raises ApiError."""
 
 
 PERIOD: Final = 5.0
 
-SETTLE: Final = 0.05  # seconds to wait for further events before a round
+DEBOUNCE: Final = 0.05  # seconds to wait for further events before a reconcile pass
 
 _SHORTEST_PAUSE: Final = 0.1
 
 _log = logging.getLogger(__name__)
 
-Step = Callable[[], Awaitable[datetime | None]]
+ReconcileStep = Callable[[], Awaitable[datetime | None]]
 
 
 class Reconciler(Protocol):
     async def reconcile(self, snapshot: Snapshot) -> datetime | None:
-        """Returns when it must run again, or None. Raises CountersignError."""
+        """Reconcile once. Return when to run again, or None. Raises CountersignError."""
 
 
-class Upkeep:
-    """Runs the `reconcilers` in order.
+class ReconcileLoop:
+    """Runs the `reconcilers` in order, again and again.
 
-    A failure does not stop the next one. Setting `woken` starts a round.
+    A failure of one does not stop the next. Setting `woken` starts a pass.
     """
 
     def __init__(
         self,
         name: str,
-        state: State,
+        state: CachedState,
         reconcilers: Sequence[Reconciler],
         clock: Clock,
         meter: OperatorMetrics,
         woken: asyncio.Event,
         *,
-        definitions: Definitions | None = None,
+        definitions: CrdUpdater | None = None,
     ) -> None:
-        """`definitions`: the CRDs, which each round checks first, since nothing else works without
+        """`definitions` updates the CRDs. Each pass runs it first, since nothing else works without
         them.
         """
         self._name = name
@@ -74,40 +75,43 @@ class Upkeep:
         """Run forever."""
         while True:
             self._woken.clear()
-            pause = await self.round()
+            pause = await self.run_once()
             try:
                 await asyncio.wait_for(self._woken.wait(), pause)
-                await asyncio.sleep(SETTLE)
+                await asyncio.sleep(DEBOUNCE)
             except TimeoutError:
                 continue
 
-    async def round(self) -> float:
-        """Run once. Returns the seconds until the next round."""
+    async def run_once(self) -> float:
+        """Run every reconciler once. Return the seconds until the next pass."""
         due = self._clock.now() + timedelta(seconds=PERIOD)
         errors: dict[str, None] = {}  # a dict, so that each message is logged once
-        steps: list[Step] = [partial(self._reconcile, each) for each in self._reconcilers]
+        steps: list[ReconcileStep] = [
+            partial(self._run_reconciler, each) for each in self._reconcilers
+        ]
         if self._definitions is not None:
-            steps.insert(0, self._definitions.ensure)
+            steps.insert(0, self._definitions.ensure_ca_bundle)
         for step in steps:
             try:
                 due = min(due, await step() or due)
             except CountersignError as error:
                 errors[str(error)] = None
-            except Exception as error:  # noqa: BLE001  # the operator must outlive one bad object
+            except Exception as error:  # noqa: BLE001  # one malformed object must not crash the operator
                 _log.exception("a reconciler failed")
                 errors[repr(error)] = None
         for message in errors:
             _log.warning("reconciling failed: %s", message)
         now = self._clock.now()
-        self._meter.reconciled(self._name, done=not errors, timestamp=now.timestamp())
+        self._meter.count_reconcile(self._name, succeeded=not errors, timestamp=now.timestamp())
         if errors:
-            # Never longer than after a success: what a failed round left undone may be a guard.
+            # Back off, but never longer than after a success: the failed pass may have left an
+            # admission policy unrestored.
             self._failures += 1
             return float(min(PERIOD, _SHORTEST_PAUSE * 2 ** min(self._failures, 10)))
         self._failures = 0
         self.done_once = True
-        # The clock may have been corrected in this round.
+        # Cap the pause, since the clock may have been adjusted during this pass.
         return min(PERIOD, max(_SHORTEST_PAUSE, (due - now).total_seconds()))
 
-    async def _reconcile(self, reconciler: Reconciler) -> datetime | None:
+    async def _run_reconciler(self, reconciler: Reconciler) -> datetime | None:
         return await reconciler.reconcile(self._state.snapshot())

@@ -16,7 +16,7 @@ from prometheus_client.process_collector import ProcessCollector
 
 class OperatorMetrics:
     def __init__(self, *, version: str) -> None:
-        disable_created_metrics()  # type: ignore[no-untyped-call]  # the library has no annotation for it
+        disable_created_metrics()  # type: ignore[no-untyped-call]  # prometheus_client has no type annotation for this function
         self._registry = CollectorRegistry()
         ProcessCollector(registry=self._registry)
         gauge = partial(Gauge, registry=self._registry)
@@ -100,63 +100,63 @@ class OperatorMetrics:
             "Notification addresses that are invalid, or whose last delivery failed.",
         )
 
-    def leading(self, leads: bool) -> None:
-        self._leading.set(1 if leads else 0)
+    def set_leader(self, is_leader: bool) -> None:
+        self._leading.set(1 if is_leader else 0)
 
-    def repaired(self, guard: str, what: str) -> None:
-        self._repairs.labels(guard, what).inc()
+    def count_repair(self, guard: str, change: str) -> None:
+        self._repairs.labels(guard, change).inc()
 
-    def locked(self, is_locked: bool) -> None:
+    def set_lockdown(self, is_locked: bool) -> None:
         self._locked.set(1 if is_locked else 0)
 
-    def glass(self, is_broken: bool) -> None:
-        self._glass.set(1 if is_broken else 0)
+    def set_break_glass(self, is_active: bool) -> None:
+        self._glass.set(1 if is_active else 0)
 
-    def unreachable(self, is_out: bool) -> None:
-        self._unreachable.set(1 if is_out else 0)
+    def set_webhook_unreachable(self, is_unreachable: bool) -> None:
+        self._unreachable.set(1 if is_unreachable else 0)
 
-    def history_unwritable(self, fails: bool) -> None:
-        self._history_unwritable.set(1 if fails else 0)
+    def set_history_unwritable(self, is_unwritable: bool) -> None:
+        self._history_unwritable.set(1 if is_unwritable else 0)
 
-    def left(self, environment: str) -> None:
+    def count_namespace_unprotected(self, environment: str) -> None:
         self._left.labels(environment).inc()
 
-    def weakened(self, kind: str) -> None:
+    def count_protection_weakened(self, kind: str) -> None:
         self._weakened.labels(kind).inc()
 
-    def postures(self, held: Mapping[str, bool]) -> None:
+    def set_agent_postures(self, has_no_bypass: Mapping[str, bool]) -> None:
         self._held.clear()
-        for agent, holds in held.items():
+        for agent, holds in has_no_bypass.items():
             self._held.labels(agent).set(1 if holds else 0)
 
-    def suspended(self, in_force: Mapping[str, bool]) -> None:
+    def set_suspended_agents(self, in_force: Mapping[str, bool]) -> None:
         self._suspended.clear()
         for agent, holds in in_force.items():
             self._suspended.labels(agent).set(1 if holds else 0)
 
-    def satisfiable(self, environments: Mapping[str, bool]) -> None:
+    def set_quorum_satisfiable(self, environments: Mapping[str, bool]) -> None:
         self._satisfiable.clear()
         for environment, holds in environments.items():
             self._satisfiable.labels(environment).set(1 if holds else 0)
 
-    def certificate(self, ends: float) -> None:
-        self._expiry.set(ends)
-        self._good.set(1 if ends else 0)
+    def set_certificate_expiry(self, expires_at: float) -> None:
+        self._expiry.set(expires_at)
+        self._good.set(1 if expires_at else 0)
 
-    def notified(self, *, sent: bool) -> None:
+    def count_notification(self, *, sent: bool) -> None:
         self._notifications.labels("sent" if sent else "failed").inc()
 
-    def addresses_failing(self, number: int) -> None:
-        self._failing.set(number)
+    def set_failing_addresses(self, count: int) -> None:
+        self._failing.set(count)
 
-    def reconciled(self, loop: str, *, done: bool, timestamp: float) -> None:
-        """Count a round. The metric of the last success shows the loop whose last success is the
-        oldest.
+    def count_reconcile(self, loop: str, *, succeeded: bool, timestamp: float) -> None:
+        """Counts one run of a reconcile loop. The last-success metric reports the loop whose last
+        success is the oldest.
         """
-        self._rounds.labels("done" if done else "failed").inc()
-        self._succeeded[loop] = timestamp if done else self._succeeded.get(loop, 0.0)
+        self._rounds.labels("done" if succeeded else "failed").inc()
+        self._succeeded[loop] = timestamp if succeeded else self._succeeded.get(loop, 0.0)
         self._last.set(min(self._succeeded.values()))
 
-    def exposition(self) -> tuple[bytes, str]:
-        """Body and content type."""
+    def render_metrics(self) -> tuple[bytes, str]:
+        """The body and content type of the response to /metrics."""
         return generate_latest(self._registry), CONTENT_TYPE_LATEST

@@ -1,5 +1,5 @@
-"""The messages of the operator to people: conditions, status reports, Events and records; and the
-Protocol that sends news.
+"""The types that the operator reports with: conditions, status updates, Events, log records and
+notifications, and the Protocol that sends notifications.
 """
 
 import logging
@@ -11,7 +11,7 @@ from countersign.api.names import GROUP, VERSION
 from countersign.api.types import Meta, Target
 from countersign.decision_log.record import DecisionLog
 from countersign.kube.api import Clock
-from countersign.kube.times import rfc3339
+from countersign.kube.times import render_time_microseconds
 
 _log = logging.getLogger(__name__)
 
@@ -22,16 +22,16 @@ class Condition:
 
     type: str
     holds: bool | None
-    """None is Unknown."""
+    """None stands for the condition status Unknown."""
     reason: str
     """One CamelCase word."""
     message: str
 
 
 @dataclass(frozen=True, slots=True)
-class Report:
-    """The status that one object of ours should have; `fields` are those besides conditions and
-    observedGeneration.
+class StatusReport:
+    """The desired status of one of our custom resources. `fields` are the status fields other than
+    conditions and observedGeneration.
     """
 
     plural: str
@@ -43,8 +43,8 @@ class Report:
 
 
 @dataclass(frozen=True, slots=True)
-class Notice:
-    """One Event."""
+class KubernetesEvent:
+    """A Kubernetes Event that the operator wants to record."""
 
     kind: str
     about: Target
@@ -54,35 +54,35 @@ class Notice:
     warning: bool = False
 
 
-def environment_notice(
+def build_environment_event(
     name: str, uid: str, reason: str, message: str, *, warning: bool = True
-) -> Notice:
+) -> KubernetesEvent:
     about = Target(GROUP, VERSION, "protectedenvironments", name, uid=uid)
-    return Notice("ProtectedEnvironment", about, reason, message, warning)
+    return KubernetesEvent("ProtectedEnvironment", about, reason, message, warning)
 
 
 @dataclass(frozen=True, slots=True)
-class News:
-    """One message for people, in plain text. `waits`: somebody has to act."""
+class Notification:
+    """One plain-text notification. `needs_action` is true if somebody has to act on it."""
 
     title: str
     text: str
-    waits: bool = False
+    needs_action: bool = False
 
 
-class Post(Protocol):
-    """Both methods block, for some seconds if a server is slow."""
+class NotificationSender(Protocol):
+    """Sends notifications. Both methods block, for several seconds if a server is slow."""
 
-    def fault(self, url: str) -> str:
-        """Why this address cannot be used; "" if it can."""
+    def check_url(self, url: str) -> str:
+        """Returns why this URL cannot be used, or "" if it is valid."""
 
-    def send(self, url: str, news: News) -> str:
-        """Why it was not sent; "" if it was."""
+    def send(self, url: str, notification: Notification) -> str:
+        """Returns why sending failed, or "" on success."""
 
 
-def record(log: DecisionLog, clock: Clock, **parts: object) -> None:
-    """Write to the operator's own chained log. A failure is only logged."""
+def append_log_record(log: DecisionLog, clock: Clock, **parts: object) -> None:
+    """Appends a record to the operator's own hash-chained log. A failure is logged, not raised."""
     try:
-        log.append({"time": rfc3339(clock.now()), **parts})
+        log.append({"time": render_time_microseconds(clock.now()), **parts})
     except OSError:
         _log.exception("writing this record failed: %s", parts)

@@ -1,4 +1,4 @@
-"""Writes the status of our objects, and remembers what watches last showed."""
+"""Writes the status of our custom resources, and caches the status last seen in watch events."""
 
 from collections import defaultdict
 from collections.abc import Mapping
@@ -8,81 +8,85 @@ from countersign.api.names import API_ROOT
 from countersign.kube.api import Api, ApiError, Clock, ConflictError, NotFoundError
 from countersign.kube.document import (
     JsonObject,
-    canonical,
-    items,
-    mapping,
-    name_of,
-    parse,
-    text,
-    uid_of,
+    get_list,
+    get_mapping,
+    get_name,
+    get_string,
+    get_uid,
+    parse_json,
+    render_canonical_json,
 )
 from countersign.kube.times import render_time
-from countersign.operator.reports import Condition, Report
-from countersign.operator.truncate import fitted
+from countersign.operator.reports import Condition, StatusReport
+from countersign.operator.truncate import truncate_status
 
 
-class StatusBoard:
-    """Skips a report that changes nothing."""
+class StatusWriter:
+    """Writes status reports, and skips those that change nothing."""
 
     def __init__(self, api: Api, clock: Clock) -> None:
         self._api = api
         self._clock = clock
-        # As JSON: a quarter of the memory.
+        # Statuses are cached as serialized JSON, which needs a quarter of the memory.
         self._seen: defaultdict[str, dict[str, tuple[str, bytes]]] = defaultdict(dict)
 
-    def observe(self, plural: str, event: str, document: JsonObject) -> None:
-        """Take an event on one of our objects."""
-        name = name_of(document)
+    def handle_watch_event(self, plural: str, event: str, document: JsonObject) -> None:
+        """Updates the cache from a watch event on one of our custom resources."""
+        name = get_name(document)
         if event == "DELETED":
             self._seen[plural].pop(name, None)
         else:
-            self._note(plural, name, uid_of(document), mapping(document, "status"))
+            self._cache_status(plural, name, get_uid(document), get_mapping(document, "status"))
 
-    def current(self, plural: str, name: str, uid: str) -> JsonObject:
+    def get_cached_status(self, plural: str, name: str, uid: str) -> JsonObject:
         """The status of an object as last seen or written; empty if it has none."""
         seen_uid, status = self._seen[plural].get(name, ("", b"{}"))
-        return parse(status) if seen_uid == uid else {}
+        return parse_json(status) if seen_uid == uid else {}
 
-    def _note(self, plural: str, name: str, uid: str, status: JsonObject) -> None:
-        self._seen[plural][name] = (uid, canonical(status).encode())
+    def _cache_status(self, plural: str, name: str, uid: str, status: JsonObject) -> None:
+        self._seen[plural][name] = (uid, render_canonical_json(status).encode())
 
-    async def report(self, report: Report) -> bool:
-        """Write it if it changed. False if it did not, or if the object is gone. Raises ApiError.
+    async def write_status(self, report: StatusReport) -> bool:
+        """Writes the status if it changed. Returns False if it did not, or if the object no longer
+        exists. Raises ApiError.
 
-        Conditions that the report does not mention stay: several services report on one object.
+        Conditions that the report does not mention are preserved, because several reconcilers
+        report on one object.
         """
         meta = report.meta
-        old = self.current(report.plural, meta.name, meta.uid)
-        new = fitted(
+        old = self.get_cached_status(report.plural, meta.name, meta.uid)
+        new = truncate_status(
             report.plural,
             {
                 **report.fields,
-                "conditions": self._conditions(old, report),
+                "conditions": self._merge_conditions(old, report),
                 "observedGeneration": meta.generation,
             },
         )
         if all(old.get(key) == value for key, value in new.items()):
             return False
         body = {"metadata": {"uid": meta.uid}, "status": new}
-        # Remember it before writing: another service may report at the same time, and must not
-        # remove these conditions.
-        self._note(report.plural, meta.name, meta.uid, {**old, **new})
+        # Cache the status before writing it: another reconciler may report at the same time, and
+        # must not remove these conditions.
+        self._cache_status(report.plural, meta.name, meta.uid, {**old, **new})
         try:
             answer = await self._api.patch(f"{API_ROOT}/{report.plural}/{meta.name}/status", body)
-        # gone, or another of the same name, or changed at the same moment.
+        # The object was deleted, recreated under the same name, or changed concurrently.
         except (NotFoundError, ConflictError):
-            self._note(report.plural, meta.name, meta.uid, old)
+            self._cache_status(report.plural, meta.name, meta.uid, old)
             return False
         except ApiError:
-            self._note(report.plural, meta.name, meta.uid, old)
+            self._cache_status(report.plural, meta.name, meta.uid, old)
             raise
-        self.observe(report.plural, "MODIFIED", answer)
+        self.handle_watch_event(report.plural, "MODIFIED", answer)
         return True
 
-    def _conditions(self, old: JsonObject, report: Report) -> list[JsonObject]:
-        before = {text(condition, "type"): condition for condition in items(old, "conditions")}
+    def _merge_conditions(self, old: JsonObject, report: StatusReport) -> list[JsonObject]:
+        before = {
+            get_string(condition, "type"): condition for condition in get_list(old, "conditions")
+        }
         now = {
-            condition.type: self._condition(
+            condition.type: self._render_condition(
                 before.get(condition.type, {}), condition, report.meta.generation
             )
             for condition in report.conditions
@@ -90,14 +94,20 @@ class StatusBoard:
         stay = [now.pop(kind, kept) for kind, kept in before.items() if kind not in report.removed]
         return stay + list(now.values())
 
-    def _condition(self, before: Mapping[str, Any], now: Condition, generation: int) -> JsonObject:
-        status = {True: "True", False: "False", None: "Unknown"}[now.holds]
-        since = text(before, "lastTransitionTime") if text(before, "status") == status else ""
+    def _render_condition(
+        self, previous: Mapping[str, Any], condition: Condition, generation: int
+    ) -> JsonObject:
+        status = {True: "True", False: "False", None: "Unknown"}[condition.holds]
+        since = (
+            get_string(previous, "lastTransitionTime")
+            if get_string(previous, "status") == status
+            else ""
+        )
         return {
-            "type": now.type,
+            "type": condition.type,
             "status": status,
-            "reason": now.reason,
-            "message": now.message,
+            "reason": condition.reason,
+            "message": condition.message,
             "lastTransitionTime": since or render_time(self._clock.now()),
             "observedGeneration": generation,
         }

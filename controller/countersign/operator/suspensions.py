@@ -1,7 +1,8 @@
-"""Proves that suspensions are in force, reports them, and removes those that have ended.
+"""Verifies that agents' suspensions are in force, reports them, and removes those that have ended.
 
-`Protection` writes the policy (policies/suspension.py). A dry run shows whether the API server has
-loaded it. The condition `Suspended` records what was reported, so a restart repeats nothing.
+`ProtectionReconciler` writes the admission policy (policies/suspension.py). A dry run shows whether
+the API server has loaded it. The condition `Suspended` records what was reported, so a restart
+repeats nothing.
 """
 
 from collections.abc import Callable, Collection, Mapping, Sequence
@@ -17,43 +18,53 @@ from countersign.api.suspension import (
     CONDITION,
     POLICY,
     REQUEST_CONDITION,
-    describe,
+    describe_suspension,
 )
 from countersign.api.types import AgentIdentity, Meta, Suspension, Target
 from countersign.decision.snapshot import Snapshot
 from countersign.decision_log.record import DecisionLog
 from countersign.kube.api import ApiError, Clock, NotFoundError
 from countersign.kube.times import render_time
-from countersign.kube.words import listed
-from countersign.operator.events import ApiNotices
+from countersign.kube.words import format_truncated_list
+from countersign.operator.events import ApiEventRecorder
 from countersign.operator.metrics import OperatorMetrics
-from countersign.operator.reports import Condition, News, Notice, Report, record
-from countersign.operator.status import StatusBoard
-from countersign.operator.webhook_probe import Rehearsing
-from countersign.presentation.markup import harmless
+from countersign.operator.reports import (
+    Condition,
+    KubernetesEvent,
+    Notification,
+    StatusReport,
+    append_log_record,
+)
+from countersign.operator.status import StatusWriter
+from countersign.operator.webhook_probe import DryRunApi
+from countersign.presentation.markup import escape_markup
 
 POLL: Final = timedelta(seconds=0.2)
-PATIENCE: Final = 10.0
-"""Seconds for which the API server may need to load the policy. After them, it is a fault."""
+POLICY_LOAD_TIMEOUT: Final = 10.0
+"""Seconds that the API server may take to load the policy. After that, the suspension is reported
+as not in force.
+"""
 
 _IDENTITIES: Final = "agentidentities"
-_OPEN: Final = (None, Outcome.PENDING, Outcome.APPROVED)
-_NAMED: Final = 10
+_OPEN_OUTCOMES: Final = (None, Outcome.PENDING, Outcome.APPROVED)
+_MAX_LISTED_NAMES: Final = 10
 
 
-class Suspensions:
-    """`notify` sends news about a topic to all addresses."""
+class SuspensionReconciler:
+    """Reconciles the suspensions of AgentIdentities. `notify` sends a notification about a topic to
+    all addresses.
+    """
 
     def __init__(
         self,
-        api: Rehearsing,
+        api: DryRunApi,
         clock: Clock,
         *,
-        statuses: StatusBoard,
+        statuses: StatusWriter,
         log: DecisionLog,
-        notices: ApiNotices,
+        notices: ApiEventRecorder,
         meter: OperatorMetrics,
-        notify: Callable[[str, News], object],
+        notify: Callable[[str, Notification], object],
     ) -> None:
         self._api = api
         self._clock = clock
@@ -69,61 +80,77 @@ class Suspensions:
         self._latest: dict[str, tuple[str, str]] = {}
         """Each agent's latest announcement, since a concurrent write can drop its condition."""
         self._seen: set[str] | None = None
-        """The agents that this process has seen suspended."""
+        """The agents that this process has seen with a suspension."""
 
     async def reconcile(self, snapshot: Snapshot) -> datetime | None:
-        """Raises ApiError."""
-        concerned = self._concerned(snapshot)
-        # First, since nothing would remember these requests once a suspension is removed.
-        await self._mark_requests(snapshot, {each.meta.name: each for each in concerned})
+        """Check and report each suspension. Return when to check again while one is still loading.
+        Raises ApiError.
+        """
+        concerned = self._find_affected_identities(snapshot)
+        # Update the change requests first, since nothing would lead back to them once a suspension
+        # is removed.
+        await self._update_request_conditions(
+            snapshot, {each.meta.name: each for each in concerned}
+        )
         in_force: dict[str, bool] = {}
         waited, self._waiting = self._waiting, {}
         for identity in concerned:
             suspension = identity.suspension or identity.ended_suspension
-            is_loaded = suspension is not None and await self._is_loaded(identity, suspension)
+            is_loaded = suspension is not None and await self._is_suspension_enforced(
+                identity, suspension
+            )
             if identity.suspension:
                 in_force[identity.meta.name] = is_loaded
             if suspension is None or is_loaded == bool(identity.suspension):
-                await self._settle(identity, snapshot.cluster.name)
+                await self._report_settled_state(identity, snapshot.cluster.name)
                 continue
             key = (identity.meta.uid, suspension.id)
             self._waiting[key] = waited.get(key, self._clock.monotonic())
-            if identity.suspension and self._is_late(self._waiting[key]):
-                await self._report(identity, _not_in_force(suspension), snapshot.cluster.name)
-        self._meter.suspended(in_force)
+            if identity.suspension and self._has_load_timed_out(self._waiting[key]):
+                await self._report_condition(
+                    identity, _build_unenforced_condition(suspension), snapshot.cluster.name
+                )
+        self._meter.set_suspended_agents(in_force)
         if not concerned:
             self._announced.clear()
             self._latest.clear()
-        is_soon = not all(map(self._is_late, self._waiting.values()))
+        is_soon = not all(map(self._has_load_timed_out, self._waiting.values()))
         return self._clock.now() + POLL if is_soon else None
 
-    def _concerned(self, snapshot: Snapshot) -> list[AgentIdentity]:
-        """The identities with a suspension, or with its condition.
+    def _find_affected_identities(self, snapshot: Snapshot) -> list[AgentIdentity]:
+        """The AgentIdentities that have a suspension, or the condition `Suspended`.
 
-        Reading a condition is slow, so only the first round reads those of all identities.
+        Reading a condition is slow, so only the first pass reads those of all identities.
         """
         found = [
             each
             for name, each in snapshot.identities.items()
             if each.suspension
             or each.ended_suspension
-            or ((self._seen is None or name in self._seen) and self._condition(each.meta).status)
+            or (
+                (self._seen is None or name in self._seen)
+                and self._get_suspended_condition(each.meta).status
+            )
         ]
         self._seen = {*(self._seen or ()), *(each.meta.name for each in found)}
         self._seen &= snapshot.identities.keys()
         return sorted(found, key=lambda each: each.meta.name)
 
-    def _is_late(self, since: float) -> bool:
-        return self._clock.monotonic() - since >= PATIENCE
+    def _has_load_timed_out(self, since: float) -> bool:
+        return self._clock.monotonic() - since >= POLICY_LOAD_TIMEOUT
 
-    def _condition(self, meta: Meta) -> StatusCondition:
-        return read_condition(self._statuses.current(_IDENTITIES, meta.name, meta.uid), CONDITION)
+    def _get_suspended_condition(self, meta: Meta) -> StatusCondition:
+        return read_condition(
+            self._statuses.get_cached_status(_IDENTITIES, meta.name, meta.uid), CONDITION
+        )
 
-    async def _is_loaded(self, identity: AgentIdentity, suspension: Suspension) -> bool:
+    async def _is_suspension_enforced(
+        self, identity: AgentIdentity, suspension: Suspension
+    ) -> bool:
         """Whether the API server enforces this suspension. Raises ApiError."""
         name = identity.meta.name
         try:
-            await self._api.dry_patch(f"{API_ROOT}/{_IDENTITIES}/{name}/status")
+            await self._api.collect_dry_run_warnings(f"{API_ROOT}/{_IDENTITIES}/{name}/status")
         except NotFoundError:
             return False
         except ApiError as error:
@@ -132,55 +159,71 @@ class Suspensions:
             return proofs.get(name) == suspension.id
         return False
 
-    async def _settle(self, identity: AgentIdentity, cluster: str) -> None:
-        """Report an identity for which the API server does what it should."""
+    async def _report_settled_state(self, identity: AgentIdentity, cluster: str) -> None:
+        """Report an AgentIdentity once the API server enforces its suspension, or has stopped
+        enforcing one that ended.
+        """
         if identity.suspension is not None:
-            await self._report(identity, _in_force(identity.suspension), cluster)
+            await self._report_condition(
+                identity, _build_suspended_condition(identity.suspension), cluster
+            )
             return
-        ended, was_reported = identity.ended_suspension, bool(self._condition(identity.meta).status)
-        # Without a suspension, the condition is left from before a rollback.
+        ended, was_reported = (
+            identity.ended_suspension,
+            bool(self._get_suspended_condition(identity.meta).status),
+        )
+        # If there is no ended suspension either, the condition is left over from before a rollback.
         fields = {"enforcedSuspension": None, **({"suspension": None} if ended else {})}
-        report = Report(_IDENTITIES, identity.meta, (), fields, removed=(CONDITION,))
-        if await self._statuses.report(report) and ended:
+        report = StatusReport(_IDENTITIES, identity.meta, (), fields, removed=(CONDITION,))
+        if await self._statuses.write_status(report) and ended:
             if not was_reported:
-                self._record(identity, ended, "NotInForce")
-            sentence = f"The agent was resumed, and can write again. It had been suspended {describe(ended)}."
-            await self._announce(identity, ended, "Resumed", sentence, cluster)
+                self._log_suspension(identity, ended, "NotInForce")
+            sentence = f"The agent was resumed, and can write again. It had been suspended {describe_suspension(ended)}."
+            await self._announce_suspension_state(identity, ended, "Resumed", sentence, cluster)
 
-    async def _report(self, identity: AgentIdentity, condition: Condition, cluster: str) -> None:
+    async def _report_condition(
+        self, identity: AgentIdentity, condition: Condition, cluster: str
+    ) -> None:
         assert identity.suspension is not None
-        is_new = self._condition(identity.meta).message != condition.message
+        is_new = self._get_suspended_condition(identity.meta).message != condition.message
         enforced = identity.suspension.id if condition.holds else None
-        report = Report(_IDENTITIES, identity.meta, (condition,), {"enforcedSuspension": enforced})
-        if await self._statuses.report(report) and is_new:
-            await self._announce(
+        report = StatusReport(
+            _IDENTITIES, identity.meta, (condition,), {"enforcedSuspension": enforced}
+        )
+        if await self._statuses.write_status(report) and is_new:
+            await self._announce_suspension_state(
                 identity, identity.suspension, condition.reason, condition.message, cluster
             )
 
-    async def _announce(
+    async def _announce_suspension_state(
         self,
         identity: AgentIdentity,
         suspension: Suspension,
         state: str,
-        sentence: str,
+        message: str,
         cluster: str,
     ) -> None:
-        """Write a record and an Event. Agents that one command named share a notification."""
+        """Write a decision log record, an Event and a notification. Agents that were suspended by
+        one command share a notification.
+        """
         meta = identity.meta
         if self._latest.get(meta.name) == (suspension.id, state):
             return
         self._latest[meta.name] = (suspension.id, state)
-        self._record(identity, suspension, state)
+        self._log_suspension(identity, suspension, state)
         names = self._announced.setdefault((suspension.id, state), [])
         if meta.name not in names:
             names.append(meta.name)
-        self._notify(f"suspension {suspension.id} {state}", _news(state, names, sentence, cluster))
+        self._notify(
+            f"suspension {suspension.id} {state}",
+            _build_suspension_notification(state, names, message, cluster),
+        )
         about = Target(GROUP, VERSION, _IDENTITIES, meta.name, uid=meta.uid)
-        await self._notices.tell(
-            Notice("AgentIdentity", about, state, sentence, warning=state != "Resumed")
+        await self._notices.record_event(
+            KubernetesEvent("AgentIdentity", about, state, message, warning=state != "Resumed")
         )
 
-    def _record(self, identity: AgentIdentity, suspension: Suspension, state: str) -> None:
+    def _log_suspension(self, identity: AgentIdentity, suspension: Suspension, state: str) -> None:
         written = {
             "state": state,
             "agent": identity.meta.name,
@@ -189,54 +232,66 @@ class Suspensions:
             "since": render_time(suspension.since),
             "reason": suspension.reason,
         }
-        record(self._records, self._clock, suspension=written)
+        append_log_record(self._records, self._clock, suspension=written)
 
-    async def _mark_requests(
-        self, snapshot: Snapshot, concerned: Mapping[str, AgentIdentity]
+    async def _update_request_conditions(
+        self, snapshot: Snapshot, identities: Mapping[str, AgentIdentity]
     ) -> None:
-        """Keep the condition for reviewers on the open change requests of suspended agents."""
-        for request in tuple(snapshot.requests.values()) if concerned else ():
-            agents = [concerned[name] for name in request.requester.agents if name in concerned]
+        """Set a condition on the open change requests of suspended agents, so that reviewers see
+        the suspension, and remove it afterwards.
+        """
+        for request in tuple(snapshot.requests.values()) if identities else ():
+            agents = [identities[name] for name in request.requester.agents if name in identities]
             if not agents:
                 continue
             meta = request.meta
-            status = self._statuses.current("changerequests", meta.name, meta.uid)
+            status = self._statuses.get_cached_status("changerequests", meta.name, meta.uid)
             is_marked = REQUEST_CONDITION in read_conditions(status)
-            wanted = _for_reviewers(agents) if read_progress(status).outcome in _OPEN else ()
+            wanted = (
+                _build_request_conditions(agents)
+                if read_progress(status).outcome in _OPEN_OUTCOMES
+                else ()
+            )
             if wanted or is_marked:
                 removed = () if wanted else (REQUEST_CONDITION,)
-                await self._statuses.report(Report("changerequests", meta, wanted, removed=removed))
+                await self._statuses.write_status(
+                    StatusReport("changerequests", meta, wanted, removed=removed)
+                )
 
 
-def _in_force(suspension: Suspension) -> Condition:
-    message = sentences.render_enforced_suspension(describe(suspension))
+def _build_suspended_condition(suspension: Suspension) -> Condition:
+    message = sentences.render_enforced_suspension(describe_suspension(suspension))
     return Condition(CONDITION, holds=True, reason="Suspended", message=message)
 
 
-def _not_in_force(suspension: Suspension) -> Condition:
+def _build_unenforced_condition(suspension: Suspension) -> Condition:
     message = (
-        f"Suspended {describe(suspension)}, but it can still write: the API server does not enforce the policy {POLICY}. "
+        f"Suspended {describe_suspension(suspension)}, but it can still write: the API server does not enforce the policy {POLICY}. "
         "Read the operator's log, and delete the agent's role bindings."
     )
     return Condition(CONDITION, holds=False, reason="NotInForce", message=message)
 
 
-def _for_reviewers(agents: Collection[AgentIdentity]) -> tuple[Condition, ...]:
+def _build_request_conditions(agents: Collection[AgentIdentity]) -> tuple[Condition, ...]:
     for agent in agents:
         if agent.suspension is not None:
             message = (
-                f"The agent {agent.meta.name} was suspended {describe(agent.suspension)}. "
+                f"The agent {agent.meta.name} was suspended {describe_suspension(agent.suspension)}. "
                 "It cannot use an approval until it is resumed."
             )
             return (Condition(REQUEST_CONDITION, holds=True, reason="Suspended", message=message),)
     return ()
 
 
-def _news(state: str, names: Sequence[str], sentence: str, cluster: str) -> News:
+def _build_suspension_notification(
+    state: str, names: Sequence[str], message: str, cluster: str
+) -> Notification:
     what = {"Suspended": "suspended", "Resumed": "resumed", "NotInForce": "NOT YET STOPPED"}[state]
-    agents = f"Agent{'s' if len(names) > 1 else ''} {listed(names, _NAMED)}"
-    return News(
-        f"{harmless(agents)} {what} on {harmless(cluster)}",
-        harmless(sentence),
-        waits=state == "NotInForce",
+    agents = (
+        f"Agent{'s' if len(names) > 1 else ''} {format_truncated_list(names, _MAX_LISTED_NAMES)}"
+    )
+    return Notification(
+        f"{escape_markup(agents)} {what} on {escape_markup(cluster)}",
+        escape_markup(message),
+        needs_action=state == "NotInForce",
     )

@@ -1,18 +1,18 @@
-"""Corrects the conditions `InForce` when Countersign is uninstalled, since its CRDs and all their
-objects stay.
+"""Sets the `InForce` conditions to Unknown when Countersign is uninstalled, since its CRDs and all
+their objects stay.
 
 The operator must do this quickly. Helm deletes the operator's RoleBinding first, and milliseconds
-later the operator has no rights.
+later the operator has no permissions.
 """
 
 import asyncio
 from typing import Final
 
-from countersign.cache.views import State
-from countersign.kube.document import JsonObject, name_of, namespace_of
-from countersign.kube.owner import OWNER
-from countersign.operator.reports import Condition, Report
-from countersign.operator.status import StatusBoard
+from countersign.cache.views import CachedState
+from countersign.kube.document import JsonObject, get_name, get_namespace
+from countersign.kube.owner import OWNER_CLUSTER_ROLE
+from countersign.operator.reports import Condition, StatusReport
+from countersign.operator.status import StatusWriter
 
 _UNKNOWN: Final = Condition(
     "InForce",
@@ -22,37 +22,39 @@ _UNKNOWN: Final = Condition(
 )
 
 
-class Farewell:
-    """`run` ends after all conditions are written.
+class UninstallHandler:
+    """Waits for the uninstallation, and then updates the conditions.
 
-    Then the operator stops, since it has no rights any more.
+    When `run` returns, the operator stops, since it no longer has any permissions.
     """
 
-    def __init__(self, statuses: StatusBoard, state: State, *, namespace: str) -> None:
+    def __init__(self, statuses: StatusWriter, state: CachedState, *, namespace: str) -> None:
         self._statuses = statuses
         self._state = state
-        self._binding = (namespace, OWNER)
+        self._binding = (namespace, OWNER_CLUSTER_ROLE)
         self._gone = asyncio.Event()
 
-    def hear(self, event: str, document: JsonObject) -> None:
-        """Take an event on a RoleBinding."""
-        if event == "DELETED" and (namespace_of(document), name_of(document)) == self._binding:
+    def handle_role_binding_event(self, event: str, document: JsonObject) -> None:
+        """Detect the deletion of the operator's RoleBinding from a watch event."""
+        if event == "DELETED" and (get_namespace(document), get_name(document)) == self._binding:
             self._gone.set()
 
     async def run(self) -> None:
-        """Write all conditions at the same time. Those that come too late are lost."""
+        """Wait until the RoleBinding is deleted, then write all conditions concurrently. Writes
+        that arrive after the permissions are gone are lost.
+        """
         await self._gone.wait()
         snapshot = self._state.snapshot()
         reports = [
             *(
-                Report("protectedenvironments", each.meta, (_UNKNOWN,))
+                StatusReport("protectedenvironments", each.meta, (_UNKNOWN,))
                 for each in snapshot.environments.values()
             ),
             *(
-                Report("agentidentities", each.meta, (_UNKNOWN,))
+                StatusReport("agentidentities", each.meta, (_UNKNOWN,))
                 for each in snapshot.identities.values()
             ),
         ]
         await asyncio.gather(
-            *(self._statuses.report(each) for each in reports), return_exceptions=True
+            *(self._statuses.write_status(each) for each in reports), return_exceptions=True
         )

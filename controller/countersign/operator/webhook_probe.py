@@ -13,53 +13,54 @@ from countersign.api.names import (
     API_ROOT,
     DEFAULT_ENVIRONMENT,
     GROUP,
-    HEARD,
     HEARTBEAT,
+    HEARTBEAT_RESPONSE,
 )
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import ApiError, Clock, NotFoundError
-from countersign.operator.events import ApiNotices
+from countersign.operator.events import ApiEventRecorder
 from countersign.operator.metrics import OperatorMetrics
-from countersign.operator.reports import Condition, environment_notice
+from countersign.operator.reports import Condition, build_environment_event
 
-EVERY: Final = 5.0
-AGAIN: Final = 1.0
-"""Seconds until the next look, after one that failed."""
-FAILURES: Final = 2
-"""The number of failures in a row that count as an outage.
+PROBE_INTERVAL: Final = 5.0
+RETRY_INTERVAL: Final = 1.0
+"""Seconds until the next probe after one that failed."""
+FAILURE_THRESHOLD: Final = 2
+"""The number of consecutive failed probes that count as an outage.
 
 A single one may be a replica that just stopped.
 """
 
 _PATH: Final = f"{API_ROOT}/protectedenvironments/{DEFAULT_ENVIRONMENT}/status"
 _TIMEOUT: Final = 5.0  # longer than the API server waits for the webhook
-_UNANSWERED: Final = f'failed calling webhook "{HEARTBEAT}.{GROUP}"'
-_NOT_ASKED: Final = (
+_WEBHOOK_FAILURE_MARKER: Final = f'failed calling webhook "{HEARTBEAT}.{GROUP}"'
+_WEBHOOK_NOT_CALLED_MESSAGE: Final = (
     "the API server does not call the webhook. Check that its admission plugin ValidatingAdmissionWebhook is enabled, and that nothing keeps changing "
     "the webhook configuration countersign."
 )
 
 
-class Rehearsing(Protocol):
-    async def dry_patch(self, path: str, *, timeout: float = 10) -> Collection[str]:
-        """The warnings on a dry run that changes nothing. Raises ApiError."""
+class DryRunApi(Protocol):
+    async def collect_dry_run_warnings(self, path: str, *, timeout: float = 10) -> Collection[str]:
+        """Send an empty patch as a dry run, and return the response's warnings. Raises ApiError."""
 
 
-def _not_in_force(reason: str, message: str) -> Condition:
+def _build_not_in_force_condition(reason: str, message: str) -> Condition:
     return Condition("InForce", holds=False, reason=reason, message=message)
 
 
-class Outage:
-    """`run` checks forever, and `reconcile` reports changes.
+class WebhookHealthReconciler:
+    """Monitors whether the webhook is reachable. `run` probes forever, and `reconcile` reports
+    changes.
 
-    `namespace`: Countersign's own. `wake` starts a round.
+    `namespace` is Countersign's own. `wake` starts a reconcile pass.
     """
 
     def __init__(
         self,
-        api: Rehearsing,
+        api: DryRunApi,
         clock: Clock,
-        notices: ApiNotices,
+        notices: ApiEventRecorder,
         meter: OperatorMetrics,
         *,
         namespace: str,
@@ -73,61 +74,75 @@ class Outage:
         self._wake = wake
         self._failures = 0
         self._since = ""
-        self._was: bool | None = None
-        self.condition = _not_in_force("NotAnsweredYet", "The webhook has not answered yet.")
-        """`InForce` of each environment whose guards are written."""
+        self._was_in_force: bool | None = None
+        self.condition = _build_not_in_force_condition(
+            "NotAnsweredYet", "The webhook has not answered yet."
+        )
+        """The `InForce` condition for each environment whose admission objects have been written.
+        """
 
     async def run(self) -> None:
         while True:
-            await asyncio.sleep(AGAIN if self._failures or not self.condition.holds else EVERY)
-            await self.look()
+            await asyncio.sleep(
+                RETRY_INTERVAL if self._failures or not self.condition.holds else PROBE_INTERVAL
+            )
+            await self.probe_webhook()
 
-    async def look(self) -> None:
-        """Ask once. A failure of the API server itself says nothing about the webhook."""
+    async def probe_webhook(self) -> None:
+        """Probe once. A failure of the API server itself is ignored, since it says nothing about
+        the webhook.
+        """
         try:
-            warnings = await self._api.dry_patch(_PATH, timeout=_TIMEOUT)
-            fault = "" if any(HEARD in warning for warning in warnings) else _NOT_ASKED
+            warnings = await self._api.collect_dry_run_warnings(_PATH, timeout=_TIMEOUT)
+            fault = (
+                ""
+                if any(HEARTBEAT_RESPONSE in warning for warning in warnings)
+                else _WEBHOOK_NOT_CALLED_MESSAGE
+            )
         except NotFoundError:
             fault = ""  # without the environment `default`, there is no object for the dry run
         except ApiError as error:
             fault = str(error)
-            if _UNANSWERED not in fault:
+            if _WEBHOOK_FAILURE_MARKER not in fault:
                 return
         self._failures = self._failures + 1 if fault else 0
         if self._failures == 1:
             self._since = f"{self._clock.now():%Y-%m-%dT%H:%M:%SZ}"
-        if not fault or self._failures >= FAILURES:
-            found = self._condition(fault)
-            # The API server's error text contains a port that changes each time.
+        if not fault or self._failures >= FAILURE_THRESHOLD:
+            found = self._build_in_force_condition(fault)
+            # Compare only the reason, since the API server's error text contains a port that
+            # changes each time.
             if found.reason != self.condition.reason:
                 self.condition = found
                 self._wake()
 
-    def _condition(self, fault: str) -> Condition:
-        if not fault:
+    def _build_in_force_condition(self, error: str) -> Condition:
+        if not error:
             message = "The API server sends this environment's protected changes to the webhook, and the webhook answers."
             return Condition("InForce", holds=True, reason="WebhookAnswers", message=message)
-        if fault == _NOT_ASKED:
-            return _not_in_force(
-                "WebhookNotAsked", f"AGENTS ARE NOT RESTRICTED since {self._since}: {fault}"
+        if error == _WEBHOOK_NOT_CALLED_MESSAGE:
+            return _build_not_in_force_condition(
+                "WebhookNotAsked", f"AGENTS ARE NOT RESTRICTED since {self._since}: {error}"
             )
-        return _not_in_force(
+        return _build_not_in_force_condition(
             "WebhookUnreachable",
             f"Since {self._since} the webhook does not answer the API server, so all protected changes are denied, even approved ones. "
-            f"No data is lost, and all other requests work. Check the pods: {self._pods}. The API server says: {fault}"[
+            f"No data is lost, and all other requests work. Check the pods: {self._pods}. The API server says: {error}"[
                 :4000
             ],
         )
 
     async def reconcile(self, snapshot: Snapshot) -> None:
-        """Report changes. The first result of a new process is not a change."""
-        now, default = self.condition, snapshot.default
-        self._meter.unreachable(not now.holds)
-        before, self._was = self._was, now.holds
+        """Report when the webhook becomes unreachable or reachable. The first result after a
+        restart does not count as a change.
+        """
+        now, default = self.condition, snapshot.default_environment
+        self._meter.set_webhook_unreachable(not now.holds)
+        before, self._was_in_force = self._was_in_force, now.holds
         if default is not None and before is not None and now.holds != before:
             reason = "WebhookReachable" if now.holds else now.reason
-            await self._notices.tell(
-                environment_notice(
+            await self._notices.record_event(
+                build_environment_event(
                     DEFAULT_ENVIRONMENT,
                     default.meta.uid,
                     reason,

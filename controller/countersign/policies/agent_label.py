@@ -1,16 +1,18 @@
-"""One mutating and one validating policy for all marks (policies/metadata.py).
+"""Builds one mutating and one validating admission policy for all our labels and annotations
+(policies/metadata.py).
 
-The first labels what agents write, of the kinds that run something, hold data or grant rights, and
-corrects the other marks. The second refuses marks that are still wrong. It also writes the agent's
-name into the audit log, since deletions and `kubectl exec` cannot carry a label. Writes to all
-other kinds match neither, since each matching policy slows a request down by a few percent.
+The mutating policy labels what agents write, for the kinds that run something, hold data or grant
+permissions, and corrects our other labels and annotations. The validating policy denies those that
+are still wrong. It also writes the agent's name into the audit log, since deletions and `kubectl
+exec` cannot carry a label. Writes to all other kinds match neither policy, since each matching
+policy slows a request down by a few percent.
 
-Other guards select agents' writes by the label (`marked`). So the API server refuses a write that
-cannot be labelled. Where the mutating policy cannot be stored, a webhook takes its place
-(policies/label_webhook.py), and decision/labels.py holds the same rules in Python.
+Our other admission objects select agents' writes by the label. So the API server denies a write
+that cannot be labelled. Where the mutating policy cannot be stored, a webhook takes its place
+(policies/label_webhook.py), and decision/labels.py has the same rules in Python.
 
 An update that changes nothing gets no label, so that `kubectl diff` and Terraform's plans do not
-show one as a change.
+show the label as a change.
 """
 
 from collections.abc import Iterable, Sequence
@@ -18,49 +20,60 @@ from itertools import accumulate
 from typing import Final
 
 from countersign.api.names import ANNOTATION_CREATED_BY, GROUP, LABEL_AGENT, LABEL_PERSON
-from countersign.api.pod_kinds import RUNS
+from countersign.api.pod_kinds import POD_CREATING_KINDS
 from countersign.api.protected_kinds import (
     AUTOSCALERS,
-    BUILT_IN,
-    NOTED,
-    RUNNING,
-    SHARED,
+    CREATOR_TRACKED_KINDS,
+    DATA_KINDS,
+    RUNNING_KINDS,
+    SHARED_INFRASTRUCTURE_KINDS,
 )
 from countersign.api.types import AgentIdentity, GroupResource, ProtectedEnvironment
-from countersign.decision.labels import KEPT, noting_people
-from countersign.kube.cel import FALSE, TRUE, every, literal, literals, looked_up, table
+from countersign.decision.labels import (
+    FINALIZER_PROTECTED_KINDS,
+    select_environments_labelling_humans,
+)
+from countersign.kube.cel import (
+    FALSE,
+    TRUE,
+    build_lookup_table,
+    build_table_lookup,
+    join_with_and,
+    quote_string,
+    quote_string_list,
+)
 from countersign.kube.document import Json
 from countersign.policies import metadata
-from countersign.policies.label_webhook import label_webhook
+from countersign.policies.label_webhook import build_label_webhook_configuration
 from countersign.policies.matching import USERNAME
 from countersign.policies.objects import (
     NAMESPACES,
     OWN_KINDS,
     RECORDS,
-    Guard,
-    Rule,
-    Site,
-    condition,
-    constraints,
-    marked,
-    mutation,
-    operation,
-    policy,
-    resource_in,
-    rules_for,
-    variable,
+    AdmissionObject,
+    ClusterConfig,
+    ResourceRule,
+    build_label_object_selector,
+    build_match_condition_entry,
+    build_match_constraints,
+    build_mutating_policy,
+    build_operation_in_cel,
+    build_resource_in_cel,
+    build_rules_for_kinds,
+    build_validating_policy,
+    build_variable,
 )
-from countersign.policies.shards import MAX_SHARDS, SHARD_LETTERS, Shard
+from countersign.policies.shards import MAX_SHARD_LENGTH, MAX_SHARDS, AgentShard
 
 NAME: Final = "countersign-label"
 
 _WRITES: Final = ("CREATE", "UPDATE")
-_GRANTS_RIGHTS: Final = [
+_RBAC_KINDS: Final = [
     GroupResource("rbac.authorization.k8s.io", kind)
     for kind in ("clusterrolebindings", "clusterroles", "rolebindings", "roles")
 ]
-_HOLDS_DATA: Final = [
-    *sorted(BUILT_IN | RUNNING | SHARED, key=str),
+_DATA_KINDS: Final = [
+    *sorted(DATA_KINDS | RUNNING_KINDS | SHARED_INFRASTRUCTURE_KINDS, key=str),
     *(
         GroupResource("snapshot.storage.k8s.io", kind)
         for kind in ("volumesnapshotcontents", "volumesnapshots")
@@ -68,112 +81,135 @@ _HOLDS_DATA: Final = [
     GroupResource("groupsnapshot.storage.k8s.io", "volumegroupsnapshotcontents"),
 ]
 _CANNOT_CARRY_LABEL: Final = (
-    Rule("", ("pods/attach", "pods/exec", "pods/portforward"), ["CONNECT"]),
-    Rule("", ("pods/eviction",), ["CREATE"]),
-    Rule("apps", ("deployments/scale", "replicasets/scale", "statefulsets/scale"), ["UPDATE"]),
+    ResourceRule("", ("pods/attach", "pods/exec", "pods/portforward"), ["CONNECT"]),
+    ResourceRule("", ("pods/eviction",), ["CREATE"]),
+    ResourceRule(
+        "apps", ("deployments/scale", "replicasets/scale", "statefulsets/scale"), ["UPDATE"]
+    ),
 )
 
 
-def marked_kinds(site: Site, environments: Iterable[ProtectedEnvironment]) -> list[GroupResource]:
-    """Kinds that are labelled with the agent that writes them."""
+def list_labelled_kinds(
+    site: ClusterConfig, environments: Iterable[ProtectedEnvironment]
+) -> list[GroupResource]:
+    """The kinds whose objects get the label of the agent that writes them."""
     listed = [kind for environment in environments for kind in environment.resources]
     owning = [*site.observed.kinds, *(kind for kind, _ in site.observed.objects)]
-    noted = metadata.noted_kinds(site) - NOTED
-    return [*RUNS, *_GRANTS_RIGHTS, *_HOLDS_DATA, *AUTOSCALERS, *owning, *listed, *noted]
+    noted = metadata.list_creator_annotated_kinds(site) - CREATOR_TRACKED_KINDS
+    return [*POD_CREATING_KINDS, *_RBAC_KINDS, *_DATA_KINDS, *AUTOSCALERS, *owning, *listed, *noted]
 
 
-def label_policies(
-    site: Site,
-    shards: Sequence[Shard],
+def build_label_policies(
+    site: ClusterConfig,
+    shards: Sequence[AgentShard],
     identities: Iterable[AgentIdentity],
     environments: Sequence[ProtectedEnvironment],
-) -> list[Guard]:
+) -> list[AdmissionObject]:
     known = sorted(identities, key=lambda identity: identity.meta.name)
-    kinds = marked_kinds(site, environments) if shards or noting_people(environments) else []
-    # Match conditions cannot use variables, and one expression has room for one shard.
-    agent = shards[0].matches if len(shards) == 1 else TRUE if shards else FALSE
+    kinds = (
+        list_labelled_kinds(site, environments)
+        if shards or select_environments_labelling_humans(environments)
+        else []
+    )
+    # Match conditions cannot use variables, and only one shard fits into an expression.
+    agent = shards[0].match_cel if len(shards) == 1 else TRUE if shards else FALSE
     variables = [
-        *identities_of("agents", shards),
-        variable("agent", "variables.agents.size() > 0"),
-        *metadata.variables(site),
+        *build_identity_variables("agents", shards),
+        build_variable("agent", "variables.agents.size() > 0"),
+        *metadata.build_shared_variables(site),
     ]
-    made = _validating(site, agent, variables, known, kinds, environments)
-    frame = constraints(
-        *rules_for([*kinds, *(GroupResource("", each) for each in NAMESPACES)], _WRITES)
+    made = _build_validating_policy(site, agent, variables, known, kinds, environments)
+    frame = build_match_constraints(
+        *build_rules_for_kinds([*kinds, *(GroupResource("", each) for each in NAMESPACES)], _WRITES)
     )
     if site.mutating:
-        return [*made, *_mutating(site, agent, variables, frame, environments)]
-    return [*made, label_webhook(site, NAME, shards, frame["resourceRules"], environments)]
+        return [*made, *_build_mutating_policy(site, agent, variables, frame, environments)]
+    return [
+        *made,
+        build_label_webhook_configuration(site, NAME, shards, frame["resourceRules"], environments),
+    ]
 
 
-def identities_of(whom: str, shards: Sequence[Shard]) -> list[Json]:
-    """Variables that end in `whom`: the names of the identities that match the asker of these
-    shards.
+def build_identity_variables(variable_name: str, shards: Sequence[AgentShard]) -> list[Json]:
+    """Build CEL variables, of which the last is `variable_name`: the names of the AgentIdentities
+    in these shards that match the requester.
     """
     parts, found = [], []
     for index, shard in enumerate(shards):
         if shard.named:
-            parts.append(variable(f"{whom}Named{index}", shard.table))
-        found.append(by_name := shard.identities(f"variables.{whom}Named{index}"))
+            parts.append(build_variable(f"{variable_name}Named{index}", shard.username_table_cel))
+        found.append(
+            by_name := shard.build_identities_cel(f"variables.{variable_name}Named{index}")
+        )
         if shard.others:
             others = ", ".join(
-                f'({matches}) ? {literal(name)} : ""'
+                f'({matches}) ? {quote_string(name)} : ""'
                 for name, matches in sorted(shard.others.items())
             )
             parts.append(
-                variable(
-                    f"{whom}Others{index}",
+                build_variable(
+                    f"{variable_name}Others{index}",
                     f'[{others}].filter(name, name != "" && !(name in {by_name}))',
                 )
             )
-            found.append(f"variables.{whom}Others{index}")
+            found.append(f"variables.{variable_name}Others{index}")
     return [
         *parts,
-        variable(
-            whom, " + ".join(each for each in found if each != "[]") or '[""].filter(name, false)'
+        build_variable(
+            variable_name,
+            " + ".join(each for each in found if each != "[]") or '[""].filter(name, false)',
         ),
     ]
 
 
-def _validating(
-    site: Site,
-    agent: str,
+def _build_validating_policy(
+    site: ClusterConfig,
+    is_agent_cel: str,
     variables: Sequence[Json],
     identities: Sequence[AgentIdentity],
     kinds: Sequence[GroupResource],
     environments: Sequence[ProtectedEnvironment],
-) -> list[Guard]:
-    always = [Rule("", NAMESPACES, _WRITES), Rule(GROUP, sorted([*OWN_KINDS, *RECORDS]), _WRITES)]
-    # An update of the status can change annotations too. Agents may not update these statuses
-    # (agent_rules/table.py).
+) -> list[AdmissionObject]:
+    always = [
+        ResourceRule("", NAMESPACES, _WRITES),
+        ResourceRule(GROUP, sorted([*OWN_KINDS, *RECORDS]), _WRITES),
+    ]
+    # An update of the status subresource can change annotations too. Agents may not update these
+    # statuses (agent_rules/table.py).
     statuses = [
         GroupResource(kind.group, f"{kind.resource}/status")
-        for kind in NOTED
-        if noting_people(environments)
+        for kind in CREATOR_TRACKED_KINDS
+        if select_environments_labelling_humans(environments)
     ]
     rules = [
         *always,
-        *rules_for(kinds, [*_WRITES, "DELETE"]),
-        *rules_for(statuses, ["UPDATE"]),
+        *build_rules_for_kinds(kinds, [*_WRITES, "DELETE"]),
+        *build_rules_for_kinds(statuses, ["UPDATE"]),
         *(_CANNOT_CARRY_LABEL if kinds else ()),
     ]
-    noted = f"has(object.metadata) && {metadata.CREATOR.now} != ''"
-    concerned = f"{agent} || object != null && ({metadata.IS_NAMESPACE} || request.resource.group == '{GROUP}' || {noted})"
+    noted = f"has(object.metadata) && {metadata.CREATOR.new_value} != ''"
+    concerned = f"{is_agent_cel} || object != null && ({metadata.IS_NAMESPACE} || request.resource.group == '{GROUP}' || {noted})"
     tables = [
-        variable(f"sponsors{index}", each) for index, each in enumerate(_sponsor_tables(identities))
+        build_variable(f"sponsors{index}", each)
+        for index, each in enumerate(_build_sponsor_tables(identities))
     ]
-    sponsors = " + ".join(looked_up(f"variables.{each['name']}", "name") for each in tables)
-    borrowed = literals(
+    sponsors = " + ".join(
+        build_table_lookup(f"variables.{each['name']}", "name") for each in tables
+    )
+    borrowed = quote_string_list(
         identity.meta.name for identity in identities if identity.sponsor_from_username
     )
     sponsor = f"({sponsors}).join(', ') + (name in {borrowed} ? {USERNAME} : '')"
     spec = {
         "failurePolicy": "Fail",
-        "matchConstraints": constraints(*rules),
-        "matchConditions": [condition("an-agent-or-a-mark", concerned)],
-        "variables": [*variables, *tables, metadata.new_owners(site)],
-        "validations": metadata.refusals(
-            site, owners_held=metadata.holds_owners(environments, agents=agent != FALSE)
+        "matchConstraints": build_match_constraints(*rules),
+        "matchConditions": [build_match_condition_entry("an-agent-or-a-mark", concerned)],
+        "variables": [*variables, *tables, metadata.build_new_owners_variable(site)],
+        "validations": metadata.build_metadata_validations(
+            site,
+            owners_restricted=metadata.are_namespace_owners_restricted(
+                environments, agents=is_agent_cel != FALSE
+            ),
         ),
         "auditAnnotations": [
             {"key": "agent", "valueExpression": 'variables.agents.join(", ")'},
@@ -184,111 +220,130 @@ def _validating(
         ],
     }
     if not site.mutating:
-        return policy(site, NAME, spec)
-    unlabelled = constraints(*always, Rule("*", ["*"], ["DELETE"]), *_CANNOT_CARRY_LABEL)
+        return build_validating_policy(site, NAME, spec)
+    unlabelled = build_match_constraints(
+        *always, ResourceRule("*", ["*"], ["DELETE"]), *_CANNOT_CARRY_LABEL
+    )
     written = {
-        **constraints(Rule("*", ["*/*"], _WRITES)),
+        **build_match_constraints(ResourceRule("*", ["*/*"], _WRITES)),
         "excludeResourceRules": unlabelled["resourceRules"][: len(always)],
     }
     labelled = [
-        {**written, "objectSelector": marked(site, label)} for label in (LABEL_AGENT, LABEL_PERSON)
+        {**written, "objectSelector": build_label_object_selector(site, label)}
+        for label in (LABEL_AGENT, LABEL_PERSON)
     ]
-    return policy(site, NAME, spec, frames=[unlabelled, *labelled])
+    return build_validating_policy(site, NAME, spec, binding_constraints=[unlabelled, *labelled])
 
 
-def _sponsor_tables(identities: Iterable[AgentIdentity]) -> list[str]:
-    """As many sponsors as fit into the policy. The audit log does not name the others."""
+def _build_sponsor_tables(identities: Iterable[AgentIdentity]) -> list[str]:
+    """Build CEL lookup tables with as many agents' sponsors as fit into the policy. The audit log
+    does not name the others.
+    """
     rows = [(identity.meta.name, identity.sponsors) for identity in identities if identity.sponsors]
     tables: dict[int, dict[str, Sequence[str]]] = {0: {}}
     for (name, sponsors), so_far in zip(
-        rows, accumulate(len(table(dict([row]))) for row in rows), strict=True
+        rows, accumulate(len(build_lookup_table(dict([row]))) for row in rows), strict=True
     ):
-        tables.setdefault(so_far // (SHARD_LETTERS // 2), {})[name] = sponsors
-    return [written for each in tables.values() if len(written := table(each)) < SHARD_LETTERS][
-        : 2 * MAX_SHARDS
-    ] or [table({})]
+        tables.setdefault(so_far // (MAX_SHARD_LENGTH // 2), {})[name] = sponsors
+    return [
+        written
+        for each in tables.values()
+        if len(written := build_lookup_table(each)) < MAX_SHARD_LENGTH
+    ][: 2 * MAX_SHARDS] or [build_lookup_table({})]
 
 
-def _mutating(
-    site: Site,
-    agent: str,
+def _build_mutating_policy(
+    site: ClusterConfig,
+    is_agent_cel: str,
     variables: Sequence[Json],
-    frame: Json,
+    match_constraints: Json,
     environments: Sequence[ProtectedEnvironment],
-) -> list[Guard]:
-    # A label has at most 63 characters, and a letter or digit at its end.
+) -> list[AdmissionObject]:
+    # A label value has at most 63 characters, and ends with a letter or digit.
     label = 'variables.agents[0].find("^.{0,62}[A-Za-z0-9]")'
-    # This is no match condition: the API server would then not run the policy again after a later
-    # policy has changed the object.
-    writer = (
-        f'variables.agent && !has(request.subResource) && !({_changes_nothing()}) ? {label} : ""'
-    )
-    patch = f"({_patch('labels')}) + ({_patch('annotations')}) + ({_keep_finalizers()})"
+    # This must not be a match condition: the API server would then not reinvoke the policy after a
+    # later policy has changed the object.
+    writer = f'variables.agent && !has(request.subResource) && !({_build_no_op_update_cel()}) ? {label} : ""'
+    patch = f"({_build_metadata_patch_cel('labels')}) + ({_build_metadata_patch_cel('annotations')}) + ({_build_keep_finalizers_patch()})"
     spec = {
         "failurePolicy": "Fail",
-        "reinvocationPolicy": "IfNeeded",  # runs again if a later policy removes a mark
-        "matchConstraints": frame,
+        # runs again if a later policy removes one of our labels or annotations
+        "reinvocationPolicy": "IfNeeded",
+        "matchConstraints": match_constraints,
         "matchConditions": [
-            condition("an-agent-or-a-mark", f"{agent} || {metadata.may_be_wrong(environments)}")
+            build_match_condition_entry(
+                "an-agent-or-a-mark",
+                f"{is_agent_cel} || {metadata.build_may_need_correction_cel(environments)}",
+            )
         ],
-        "variables": [*variables, variable("writer", writer), *metadata.wanted(site, environments)],
+        "variables": [
+            *variables,
+            build_variable("writer", writer),
+            *metadata.build_desired_metadata_variables(site, environments),
+        ],
         "mutations": [{"patchType": "JSONPatch", "jsonPatch": {"expression": patch}}],
     }
-    return mutation(site, NAME, spec)
+    return build_mutating_policy(site, NAME, spec)
 
 
-def _patch(member: str) -> str:
-    """CEL: the JSON patch to the labels or annotations in the variable of that name.
+def _build_metadata_patch_cel(metadata_field: str) -> str:
+    """CEL: the JSON patch that sets the `labels` or `annotations` to those in the variable of the
+    same name.
 
-    It is empty if they are right already.
+    It is empty if they are already correct.
     """
-    wanted, there = f"variables.{member}", f"object.metadata.?{member}.orValue({{}})"
-    path = f'"/metadata/{member}/" + jsonpatch.escapeKey(key)'
+    wanted, there = (
+        f"variables.{metadata_field}",
+        f"object.metadata.?{metadata_field}.orValue({{}})",
+    )
+    path = f'"/metadata/{metadata_field}/" + jsonpatch.escapeKey(key)'
     return (
-        f'(has(object.metadata.{member}) || {wanted}.all(key, {wanted}[key] == "") ? [] : '
-        f"[JSONPatch{{op: 'add', path: '/metadata/{member}', value: {{}}}}]) + "
+        f'(has(object.metadata.{metadata_field}) || {wanted}.all(key, {wanted}[key] == "") ? [] : '
+        f"[JSONPatch{{op: 'add', path: '/metadata/{metadata_field}', value: {{}}}}]) + "
         f'{wanted}.map(key, {there}[?key].orValue("") != {wanted}[key], '
         f"{wanted}[key] == \"\" ? JSONPatch{{op: 'remove', path: {path}}} : JSONPatch{{op: 'add', path: {path}, value: {wanted}[key]}})"
     )
 
 
-def _changes_nothing() -> str:
+def _build_no_op_update_cel() -> str:
     """CEL: whether an update changes nothing that a client can write.
 
-    It may remove our label and our note, as Terraform's plans do.
+    It may remove our agent label and creator annotation, as Terraform's plans do.
     """
-    return every(
-        operation("UPDATE"),
+    return join_with_and(
+        build_operation_in_cel("UPDATE"),
         'object.all(key, key == "metadata" || (key in oldObject && object[key] == oldObject[key]))',
         "oldObject.all(key, key in object)",
         *(
             f"object.metadata.?{each} == oldObject.metadata.?{each}"
             for each in ("finalizers", "ownerReferences")
         ),
-        *_same_but_for("labels", LABEL_AGENT),
-        *_same_but_for("annotations", ANNOTATION_CREATED_BY),
+        *_build_unchanged_except_cel("labels", LABEL_AGENT),
+        *_build_unchanged_except_cel("annotations", ANNOTATION_CREATED_BY),
     )
 
 
-def _same_but_for(member: str, ours: str) -> tuple[str, str]:
-    old, new = (f"{tree}.metadata.?{member}.orValue({{}})" for tree in ("oldObject", "object"))
+def _build_unchanged_except_cel(metadata_field: str, our_key: str) -> tuple[str, str]:
+    old, new = (
+        f"{tree}.metadata.?{metadata_field}.orValue({{}})" for tree in ("oldObject", "object")
+    )
     return (
         f"{new}.all(key, key in {old} && {old}[key] == {new}[key])",
-        f"{old}.all(key, key == {literal(ours)} || key in {new})",
+        f"{old}.all(key, key == {quote_string(our_key)} || key in {new})",
     )
 
 
-def _keep_finalizers() -> str:
+def _build_keep_finalizers_patch() -> str:
     """CEL: a JSON patch that keeps an object's finalizers when a client replaces the object from a
     file without finalizers.
 
     There is no patch while the object is being deleted: then the client removes finalizers
-    deliberately, and agent_rules/table.py refuses that.
+    deliberately, and agent_rules/table.py denies that.
     """
-    lacks = every(
+    lacks = join_with_and(
         'variables.writer != ""',
-        operation("UPDATE"),
-        resource_in([kind.resource for kind in KEPT]),
+        build_operation_in_cel("UPDATE"),
+        build_resource_in_cel([kind.resource for kind in FINALIZER_PROTECTED_KINDS]),
         "!has(object.metadata.finalizers)",
         "has(oldObject.metadata.finalizers)",
         "!has(oldObject.metadata.deletionTimestamp)",

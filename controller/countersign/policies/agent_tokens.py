@@ -1,98 +1,112 @@
-"""Keeps reviewers from getting tokens of agents that somebody else runs.
+"""Admission policies that prevent reviewers from getting tokens of agents that they do not sponsor.
 
-With such a token, a reviewer could send a request as the agent, and then sign for it alone
+With such a token, a reviewer could send a request as the agent, and then approve it alone
 (invariant 3).
 
-The policy for reviewers only matches requests by registered reviewers, in namespaces with accounts
-of agents. Kubelets and controllers, which ask for tokens all the time, never match. If there are
-too many names for an expression, the policy matches more requests, never fewer.
+The policy matches only requests by registered reviewers, in namespaces with agents'
+ServiceAccounts. Kubelets and controllers, which request tokens all the time, never match. If there
+are too many names for one CEL expression, the policy matches more requests, never fewer.
 """
 
 from collections.abc import Iterator, Sequence
 from typing import Final
 
 from countersign.api.types import AgentIdentity, Mode, ProtectedEnvironment, Reviewer
-from countersign.api.usernames import folded
-from countersign.decision.identify import SERVICE_ACCOUNT
-from countersign.kube.cel import TRUE, every, literal, literals, looked_up, some, table
-from countersign.kube.document import Json
-from countersign.policies.agent_label import identities_of
-from countersign.policies.matching import USERNAME, Asker, is_human, lower
-from countersign.policies.objects import (
-    Guard,
-    Rule,
-    Site,
-    condition,
-    constraints,
-    in_namespaces,
-    in_trial,
-    policy,
-    refusal,
-    resource_in,
-    variable,
+from countersign.api.usernames import casefold_username
+from countersign.decision.identify import SERVICE_ACCOUNT_PREFIX
+from countersign.kube.cel import (
+    TRUE,
+    build_lookup_table,
+    build_table_lookup,
+    join_with_and,
+    join_with_or,
+    quote_string,
+    quote_string_list,
 )
-from countersign.policies.shards import MAX_SHARDS, SHARD_LETTERS, deal
-from countersign.rbac.privileged_accounts import agent_accounts
+from countersign.kube.document import Json
+from countersign.policies.agent_label import build_identity_variables
+from countersign.policies.matching import USERNAME, RequesterFields, build_is_human_cel, lower_ascii
+from countersign.policies.objects import (
+    AdmissionObject,
+    ClusterConfig,
+    ResourceRule,
+    build_match_condition_entry,
+    build_match_constraints,
+    build_namespace_name_selector,
+    build_resource_in_cel,
+    build_validating_policy,
+    build_validation,
+    build_variable,
+    switch_to_warn_and_audit,
+)
+from countersign.policies.shards import MAX_SHARD_LENGTH, MAX_SHARDS, assign_to_shards
+from countersign.rbac.privileged_accounts import list_agent_service_accounts
 
 NAME: Final = "countersign-agent-tokens"
-_ACCOUNT: Final = Asker(
+_ACCOUNT: Final = RequesterFields(
     "variables.account.username", "variables.account.groups", "variables.account.extra"
 )
-# A reviewer is the same person in upper and lower case (api/usernames.py).
-_WHO: Final = f"{USERNAME}.lowerAscii()"
-_AROUND: Final = 10  # characters around one entry of a table
-_CREDENTIALS: Final = (
-    Rule("", ["serviceaccounts/token"], ["CREATE"]),
-    Rule("", ["secrets"], ["CREATE", "UPDATE"]),
+# Reviewers' usernames are compared case-insensitively (api/usernames.py).
+_LOWERCASE_USERNAME: Final = f"{USERNAME}.lowerAscii()"
+_ENTRY_OVERHEAD_CHARS: Final = 10  # The punctuation around one entry of a CEL map
+_TOKEN_RULES: Final = (
+    ResourceRule("", ["serviceaccounts/token"], ["CREATE"]),
+    ResourceRule("", ["secrets"], ["CREATE", "UPDATE"]),
 )
 
-# Kubernetes puts a token into each Secret of this type. The annotation names the token's account.
+# Kubernetes puts a token into each Secret of this type. The annotation names the token's
+# ServiceAccount.
 _SECRETS_ACCOUNT_NAME: Final = (
     'object.?type.orValue("") == "kubernetes.io/service-account-token" ? '
     'object.metadata.?annotations[?"kubernetes.io/service-account.name"].orValue("") : ""'
 )
 
 
-def agent_token_policies(
-    site: Site,
+def build_agent_token_policies(
+    site: ClusterConfig,
     identities: Sequence[AgentIdentity],
     environments: Sequence[ProtectedEnvironment],
     reviewers: Sequence[Reviewer],
-) -> list[Guard]:
-    with_accounts = [identity for identity in identities if agent_accounts([identity])]
+) -> list[AdmissionObject]:
+    with_accounts = [identity for identity in identities if list_agent_service_accounts([identity])]
     if not with_accounts or not reviewers:
         return []
-    usernames = literals(
-        sorted({lower(username) for reviewer in reviewers for username in reviewer.usernames})
+    usernames = quote_string_list(
+        sorted({lower_ascii(username) for reviewer in reviewers for username in reviewer.usernames})
     )
     spec = {
         "failurePolicy": "Fail",
         "matchConstraints": {
-            **constraints(*_CREDENTIALS),
-            "namespaceSelector": in_namespaces(
-                {namespace for namespace, _ in agent_accounts(identities)}
+            **build_match_constraints(*_TOKEN_RULES),
+            "namespaceSelector": build_namespace_name_selector(
+                {namespace for namespace, _ in list_agent_service_accounts(identities)}
             ),
         },
         "matchConditions": [
-            condition(
+            build_match_condition_entry(
                 "a-reviewer",
-                every(
-                    is_human(), f"{_WHO} in {usernames}" if len(usernames) < SHARD_LETTERS else TRUE
+                join_with_and(
+                    build_is_human_cel(),
+                    f"{_LOWERCASE_USERNAME} in {usernames}"
+                    if len(usernames) < MAX_SHARD_LENGTH
+                    else TRUE,
                 ),
             )
         ],
         "variables": [
-            variable(
+            build_variable(
                 "name",
-                f'{resource_in(["secrets"])} ? ({_SECRETS_ACCOUNT_NAME}) : request.?name.orValue("")',
+                f'{build_resource_in_cel(["secrets"])} ? ({_SECRETS_ACCOUNT_NAME}) : request.?name.orValue("")',
             ),
-            variable("account", _account("request.namespace", "variables.name")),
-            *identities_of("agents", deal(with_accounts, _ACCOUNT).shards),
-            *_sponsored(with_accounts, reviewers),
+            build_variable(
+                "account", _build_account_user_cel("request.namespace", "variables.name")
+            ),
+            *build_identity_variables("agents", assign_to_shards(with_accounts, _ACCOUNT).shards),
+            *_build_sponsored_variables(with_accounts, reviewers),
         ],
         "validations": [
-            refusal(
-                some(
+            build_validation(
+                join_with_or(
                     'variables.name == ""',
                     "variables.agents.size() == 0",
                     "variables.agents.exists(name, name in variables.sponsored)",
@@ -102,57 +116,67 @@ def agent_token_policies(
             )
         ],
     }
-    made = policy(site, NAME, spec)
+    made = build_validating_policy(site, NAME, spec)
     return (
         made
         if any(environment.mode is Mode.ENFORCE for environment in environments)
-        else in_trial(made)
+        else switch_to_warn_and_audit(made)
     )
 
 
-def _account(namespace: str, name: str) -> str:
-    """CEL: the username of a ServiceAccount, and the groups in its tokens."""
+def _build_account_user_cel(namespace: str, name: str) -> str:
+    """A CEL expression for the username of a ServiceAccount, and the groups in its tokens."""
     groups = f'["system:serviceaccounts", "system:serviceaccounts:" + {namespace}, "system:authenticated"]'
-    return f'{{"username": dyn({literal(SERVICE_ACCOUNT)} + {namespace} + ":" + {name}), "groups": dyn({groups})}}'
+    return f'{{"username": dyn({quote_string(SERVICE_ACCOUNT_PREFIX)} + {namespace} + ":" + {name}), "groups": dyn({groups})}}'
 
 
-def _sponsored(identities: Sequence[AgentIdentity], reviewers: Sequence[Reviewer]) -> list[Json]:
-    """Variables that end in `sponsored`: the identities that the requester sponsors, under any of
-    their usernames. Identities that do not fit are left out.
+def _build_sponsored_variables(
+    identities: Sequence[AgentIdentity], reviewers: Sequence[Reviewer]
+) -> list[Json]:
+    """The policy variables that compute `sponsored`: the AgentIdentities that the requester
+    sponsors, under any of their usernames. Identities beyond the size limit are omitted.
     """
     tables: list[dict[str, list[str]]] = [{}]
     letters = 0
-    for username, identity in _sponsorships(identities, reviewers):
+    for username, identity in _list_sponsorships(identities, reviewers):
         more = (
-            len(literal(identity))
-            + _AROUND
-            + (0 if username in tables[-1] else len(literal(username)))
+            len(quote_string(identity))
+            + _ENTRY_OVERHEAD_CHARS
+            + (0 if username in tables[-1] else len(quote_string(username)))
         )
-        if letters + more > SHARD_LETTERS:
+        if letters + more > MAX_SHARD_LENGTH:
             if len(tables) == MAX_SHARDS:
                 break
             tables.append({})
             letters = 0
         tables[-1].setdefault(username, []).append(identity)
         letters += more
-    parts = [variable(f"sponsored{index}", table(by)) for index, by in enumerate(tables) if by]
+    parts = [
+        build_variable(f"sponsored{index}", build_lookup_table(by))
+        for index, by in enumerate(tables)
+        if by
+    ]
     return [
         *parts,
-        variable(
+        build_variable(
             "sponsored",
-            " + ".join(looked_up(f"variables.{part['name']}", _WHO) for part in parts) or "[]",
+            " + ".join(
+                build_table_lookup(f"variables.{part['name']}", _LOWERCASE_USERNAME)
+                for part in parts
+            )
+            or "[]",
         ),
     ]
 
 
-def _sponsorships(
+def _list_sponsorships(
     identities: Sequence[AgentIdentity], reviewers: Sequence[Reviewer]
 ) -> Iterator[tuple[str, str]]:
     """Pairs of a reviewer's username and an identity that this person sponsors."""
     sponsored: dict[str, list[str]] = {}
     for identity in identities:
         for sponsor in identity.sponsors:
-            sponsored.setdefault(folded(sponsor), []).append(identity.meta.name)
+            sponsored.setdefault(casefold_username(sponsor), []).append(identity.meta.name)
     for reviewer in sorted(reviewers, key=lambda reviewer: reviewer.meta.name):
         mine = sorted(
             {
@@ -161,5 +185,5 @@ def _sponsorships(
                 for name in sponsored.get(known_as, ())
             }
         )
-        for username in sorted({lower(username) for username in reviewer.usernames}):
+        for username in sorted({lower_ascii(username) for username in reviewer.usernames}):
             yield from ((username, name) for name in mine)

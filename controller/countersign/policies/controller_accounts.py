@@ -1,33 +1,44 @@
-"""Keeps everybody from running pods under the account of a built-in controller, since no guard
-applies to these accounts (invariant 9).
+"""Builds the admission policy that denies pods which run as a built-in controller's ServiceAccount,
+since these accounts are exempt from all our checks (invariant 9).
 
-A controller may create a pod from an object that an agent wrote, such as a StatefulSet's
-ControllerRevision. Then the controller is the requester.
+The policy applies to every requester: a controller may create a pod from an object that an agent
+wrote, such as a StatefulSet's ControllerRevision, and then the controller is the requester.
 """
 
 from collections.abc import Sequence
 from typing import Final
 
-from countersign.kube.cel import literals, negated
-from countersign.policies.objects import Guard, Rule, Site, constraints, policy, refusal
-from countersign.policies.shards import Shard
-from countersign.rbac.privileged_accounts import BUILT_IN, KUBE_SYSTEM
+from countersign.kube.cel import negate, quote_string_list
+from countersign.policies.objects import (
+    AdmissionObject,
+    ClusterConfig,
+    ResourceRule,
+    build_match_constraints,
+    build_validating_policy,
+    build_validation,
+)
+from countersign.policies.shards import AgentShard
+from countersign.rbac.privileged_accounts import BUILT_IN_ACCOUNTS, KUBE_SYSTEM
 
 NAME: Final = "countersign-controllers"
 
 
-def controller_policies(site: Site, shards: Sequence[Shard]) -> list[Guard]:
+def build_controller_account_policies(
+    site: ClusterConfig, shards: Sequence[AgentShard]
+) -> list[AdmissionObject]:
     if not shards:
         return []
-    accounts = literals(sorted(name for _, name in BUILT_IN))
+    accounts = quote_string_list(sorted(name for _, name in BUILT_IN_ACCOUNTS))
     spec = {
         "failurePolicy": "Fail",
-        "matchConstraints": constraints(Rule("", ["pods"], ["CREATE"]), namespace=KUBE_SYSTEM),
+        "matchConstraints": build_match_constraints(
+            ResourceRule("", ["pods"], ["CREATE"]), namespace=KUBE_SYSTEM
+        ),
         "validations": [
-            refusal(
-                negated(f'object.?spec.serviceAccountName.orValue("") in {accounts}'),
+            build_validation(
+                negate(f'object.?spec.serviceAccountName.orValue("") in {accounts}'),
                 "Pods may not use the ServiceAccount of a built-in controller, since Countersign does not check its requests. Use another ServiceAccount.",
             ),
         ],
     }
-    return policy(site, NAME, spec)
+    return build_validating_policy(site, NAME, spec)

@@ -7,56 +7,64 @@ Agents may not make them (agent_rules/table.py). People who are held back need s
 
 from typing import Final
 
-from countersign.kube.terms import IS_NEW, NEW, OLD, Term, changed, either
+from countersign.kube.terms import IS_NEW, NEW, OLD, CelTerm, has_field_changed, join_terms_with_or
 
 RETENTION: Final = "persistentVolumeClaimRetentionPolicy"
 _RECLAIM: Final = "spec.persistentVolumeReclaimPolicy"
 _OWNERS: Final = "metadata.ownerReferences"
 
 
-def deletes(tree: Term, policy: str) -> Term:
-    return ~tree.at(policy, "Retain").equals("Retain")
+def has_deleting_policy(tree: CelTerm, policy_path: str) -> CelTerm:
+    return ~tree.get_field(policy_path, "Retain").equals("Retain")
 
 
-def set_to_delete(policy: str) -> Term:
-    """New objects count too, since they may name an existing disk or snapshot."""
-    return deletes(NEW, policy) & (IS_NEW | changed(policy))
+def sets_deleting_policy(policy_path: str) -> CelTerm:
+    """Whether the request sets the policy to anything but Retain. New objects count too, since they
+    may name an existing disk or snapshot.
+    """
+    return has_deleting_policy(NEW, policy_path) & (IS_NEW | has_field_changed(policy_path))
 
 
-def is_new_owner(owner: Term) -> Term:
-    """The garbage collector changes `blockOwnerDeletion` and `controller`.
+def is_new_owner(owner: CelTerm) -> CelTerm:
+    """Whether an ownerReference is new in this request.
 
-    Neither makes another owner, nor does the version.
+    `blockOwnerDeletion` and `controller` are ignored, since the garbage collector changes them. So
+    is the API version.
     """
 
-    def same(old: Term) -> Term:
-        others = (~old.at(member).equals(owner.at(member)) for member in ("kind", "name", "uid"))
-        return old.at("apiVersion").before("/").equals(
-            owner.at("apiVersion").before("/")
-        ) & ~either(*others)
+    def is_same_owner(old: CelTerm) -> CelTerm:
+        others = (
+            ~old.get_field(member).equals(owner.get_field(member))
+            for member in ("kind", "name", "uid")
+        )
+        return old.get_field("apiVersion").take_before("/").equals(
+            owner.get_field("apiVersion").take_before("/")
+        ) & ~join_terms_with_or(*others)
 
-    return IS_NEW | ~OLD.at(_OWNERS, []).exists("old", same)
-
-
-def _first(tree: Term) -> Term:
-    return tree.at("spec.ordinals.start", 0)
-
-
-def _end(tree: Term) -> Term:
-    return _first(tree) + tree.at("spec.replicas", 1)
+    return IS_NEW | ~OLD.get_field(_OWNERS, []).exists("old", is_same_owner)
 
 
-OWNERS: Final = NEW.at(_OWNERS, [])
+def _get_first_ordinal(tree: CelTerm) -> CelTerm:
+    return tree.get_field("spec.ordinals.start", 0)
+
+
+def _get_end_ordinal(tree: CelTerm) -> CelTerm:
+    return _get_first_ordinal(tree) + tree.get_field("spec.replicas", 1)
+
+
+OWNERS: Final = NEW.get_field(_OWNERS, [])
 GAINS_OWNER: Final = OWNERS.exists("new", is_new_owner)
-LOSES_DISK: Final = set_to_delete(_RECLAIM)
-LOSES_CLAIM: Final = either(
-    *(changed(f"spec.claimRef.{member}") for member in ("namespace", "name", "uid"))
-) & (OLD.has("spec.claimRef") | deletes(NEW, _RECLAIM))
-"""Kubernetes releases a volume whose claimRef names no claim, and applies its reclaim policy
+LOSES_DISK: Final = sets_deleting_policy(_RECLAIM)
+LOSES_CLAIM: Final = join_terms_with_or(
+    *(has_field_changed(f"spec.claimRef.{member}") for member in ("namespace", "name", "uid"))
+) & (OLD.has_field("spec.claimRef") | has_deleting_policy(NEW, _RECLAIM))
+"""Kubernetes releases a volume whose claimRef names no existing PVC, and applies its reclaim policy
 (pv_controller.go, syncVolume).
 """
-LOSES_REPLICAS: Final = _first(OLD).below(_first(NEW)) | _end(NEW).below(_end(OLD))
-"""A StatefulSet loses replicas at its beginning or at its end.
+LOSES_REPLICAS: Final = _get_first_ordinal(OLD).is_less_than(
+    _get_first_ordinal(NEW)
+) | _get_end_ordinal(NEW).is_less_than(_get_end_ordinal(OLD))
+"""A StatefulSet loses replicas at either end of its range of ordinals.
 
-Their claims may go with them (KEP-1847).
+Their PVCs may be deleted with them (KEP-1847).
 """

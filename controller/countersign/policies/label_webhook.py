@@ -1,11 +1,13 @@
-"""The mutating webhook configuration that sets our labels where the mutating policy cannot be
-stored: below Kubernetes 1.36, or where a provider rejects it.
+"""Builds the mutating webhook configuration that sets our labels where the MutatingAdmissionPolicy
+cannot be stored: before Kubernetes 1.36, or where a provider rejects it.
 
-It fails open. An object without a label is nobody's own work, so an outage costs an approval and
-never an environment. The validating policy (policies/agent_label.py) still denies a forged creator.
+It fails open. An object without a label is nobody's own work, so an outage can only make a deletion
+need approval, never allow one. The validating policy (policies/agent_label.py) still denies a
+forged creator.
 
-It is called for agents, for people whose objects get a creator, and for writes that bring a wrong
-creator along, such as a restore from a backup, which the validating policy would deny otherwise.
+The webhook is called for agents, for people whose objects get a creator annotation, and for writes
+that carry a wrong creator, such as a restore from a backup, which the validating policy would
+otherwise deny.
 """
 
 from collections.abc import Sequence
@@ -14,88 +16,114 @@ from typing import Final
 from countersign.api import protection_levels
 from countersign.api.names import GROUP, LABEL_PROTECTED
 from countersign.api.types import ProtectedEnvironment, ProtectFrom
-from countersign.decision.labels import holds_people, noting_people
-from countersign.kube.cel import FALSE, every, negated, some
+from countersign.decision.labels import restricts_humans, select_environments_labelling_humans
+from countersign.kube.cel import FALSE, join_with_and, join_with_or, negate
 from countersign.kube.document import Json
 from countersign.policies import metadata
-from countersign.policies.matching import is_builtin, is_human
+from countersign.policies.matching import build_is_builtin_controller_cel, build_is_human_cel
 from countersign.policies.objects import (
-    Guard,
-    Site,
-    client,
-    condition,
-    mutating_configuration,
-    operation,
-    rules_for,
+    AdmissionObject,
+    ClusterConfig,
+    build_client_config,
+    build_match_condition_entry,
+    build_mutating_configuration,
+    build_operation_in_cel,
+    build_rules_for_kinds,
 )
-from countersign.policies.shards import Shard
+from countersign.policies.shards import AgentShard
 
 PATH: Final = "/label"
-_MOST_ENVIRONMENTS: Final = 8  # the API server evaluates each entry's selector for each creation
+_MAX_SELECTOR_ENTRIES: Final = 8  # the API server evaluates each entry's selector for each creation
 
 
-def label_webhook(
-    site: Site,
+def build_label_webhook_configuration(
+    site: ClusterConfig,
     name: str,
-    shards: Sequence[Shard],
+    shards: Sequence[AgentShard],
     rules: Sequence[Json],
     environments: Sequence[ProtectedEnvironment],
-) -> Guard:
-    """`rules`: those of the mutating policy whose place it takes."""
-    new_namespace = every(operation("CREATE"), metadata.IS_NAMESPACE, is_human())
-    others = some(
-        new_namespace if any(map(holds_people, environments)) else FALSE,
-        every(metadata.changes_ours(site), negated(is_builtin())),
+) -> AdmissionObject:
+    """Build the labelling webhook's configuration. `rules` are those of the mutating policy that it
+    replaces.
+    """
+    new_namespace = join_with_and(
+        build_operation_in_cel("CREATE"), metadata.IS_NAMESPACE, build_is_human_cel()
     )
-    # Other people's writes pay for each entry, so the first shard shares one with them.
-    first, *rest = [shard.only for shard in shards] or [FALSE]
+    others = join_with_or(
+        new_namespace if any(map(restricts_humans, environments)) else FALSE,
+        join_with_and(
+            metadata.build_changes_our_metadata_cel(site), negate(build_is_builtin_controller_cel())
+        ),
+    )
+    # Each entry slows down everybody's writes, so the first shard of agents shares its entry with
+    # the other requesters.
+    first, *rest = [shard.match_except_controllers_cel for shard in shards] or [FALSE]
     entries = [
-        _entry(site, f"agents-{index}", rules, asks)
-        for index, asks in enumerate([some(first, others), *rest])
+        _build_webhook_entry(site, f"agents-{index}", rules, asks)
+        for index, asks in enumerate([join_with_or(first, others), *rest])
     ]
     created = [
-        rule.body()
-        for rule in rules_for(sorted(metadata.noted_kinds(site), key=str), ["CREATE"], "Namespaced")
+        rule.render()
+        for rule in build_rules_for_kinds(
+            sorted(metadata.list_creator_annotated_kinds(site), key=str), ["CREATE"], "Namespaced"
+        )
     ]
     entries += [
-        {**_entry(site, f"people-{index}", created, is_human()), "namespaceSelector": selector}
-        for index, selector in enumerate(_namespace_selectors(noting_people(environments)))
+        {
+            **_build_webhook_entry(site, f"people-{index}", created, build_is_human_cel()),
+            "namespaceSelector": selector,
+        }
+        for index, selector in enumerate(
+            _build_namespace_selectors(select_environments_labelling_humans(environments))
+        )
     ]
-    return mutating_configuration(site, name, entries)
+    return build_mutating_configuration(site, name, entries)
 
 
-def _namespace_selectors(environments: Sequence[ProtectedEnvironment]) -> list[Json]:
-    """The environments' own selectors, since a new namespace gets our label only a moment later."""
-    if len(environments) > _MOST_ENVIRONMENTS:
+def _build_namespace_selectors(environments: Sequence[ProtectedEnvironment]) -> list[Json]:
+    """Build a namespaceSelector from each environment's own selector, since a new namespace gets
+    our `protected` label only a moment after its creation.
+    """
+    if len(environments) > _MAX_SELECTOR_ENTRIES:
         held = (ProtectFrom.PEOPLE, ProtectFrom.EVERYONE)
-        values = [*protection_levels.enforced(held), *protection_levels.on_trial(held)]
-        return [{"matchExpressions": [_requirement(LABEL_PROTECTED, "In", values)]}]
-    return [_namespace_selector(each) for each in environments]
+        values = [
+            *protection_levels.list_enforced_label_values(held),
+            *protection_levels.list_audit_label_values(held),
+        ]
+        return [{"matchExpressions": [_build_selector_requirement(LABEL_PROTECTED, "In", values)]}]
+    return [_build_namespace_selector(each) for each in environments]
 
 
-def _namespace_selector(environment: ProtectedEnvironment) -> Json:
+def _build_namespace_selector(environment: ProtectedEnvironment) -> Json:
     selector = environment.selector
     requirements = [
-        *(_requirement(key, "In", [value]) for key, value in sorted(selector.match_labels.items())),
         *(
-            _requirement(each.key, each.operator, each.values)
+            _build_selector_requirement(key, "In", [value])
+            for key, value in sorted(selector.match_labels.items())
+        ),
+        *(
+            _build_selector_requirement(each.key, each.operator, each.values)
             for each in selector.match_expressions
         ),
     ]
     if environment.exclude:
         excluded = sorted(environment.exclude)
-        requirements.append(_requirement("kubernetes.io/metadata.name", "NotIn", excluded))
+        requirements.append(
+            _build_selector_requirement("kubernetes.io/metadata.name", "NotIn", excluded)
+        )
     return {"matchExpressions": requirements} if requirements else {}
 
 
-def _requirement(key: str, operator: str, values: Sequence[str]) -> Json:
+def _build_selector_requirement(key: str, operator: str, values: Sequence[str]) -> Json:
     return {"key": key, "operator": operator, **({"values": list(values)} if values else {})}
 
 
-def _entry(site: Site, name: str, rules: Sequence[Json], expression: str) -> Json:
+def _build_webhook_entry(
+    site: ClusterConfig, name: str, rules: Sequence[Json], expression: str
+) -> Json:
     return {
         "name": f"{name}.label.{GROUP}",
-        "clientConfig": client(site, PATH),
+        "clientConfig": build_client_config(site, PATH),
         "rules": list(rules),
         "failurePolicy": "Ignore",
         "matchPolicy": "Equivalent",
@@ -105,5 +133,5 @@ def _entry(site: Site, name: str, rules: Sequence[Json], expression: str) -> Jso
         "sideEffects": "NoneOnDryRun",
         "timeoutSeconds": 3,
         "admissionReviewVersions": ["v1"],
-        "matchConditions": [condition("needs-our-labels", expression)],
+        "matchConditions": [build_match_condition_entry("needs-our-labels", expression)],
     }

@@ -1,8 +1,8 @@
-"""Warns people who delete a Reviewer, or remove all keys of one, if too few people are left to sign
-for a new Reviewer.
+"""Warns people who delete a Reviewer, or remove all keys of one, if too few reviewers are left to
+approve a new Reviewer.
 
-The policy (policies/unprotect_warning.py) refuses nothing, since people must be able to remove a leaked key
-at once. It also works while the webhook is down.
+The policy (policies/unprotect_warning.py) denies nothing, since people must be able to remove a
+leaked key at once. It also works while the webhook is down.
 """
 
 from collections.abc import Mapping, Sequence
@@ -11,50 +11,58 @@ from typing import Final
 
 from countersign.api.names import DEFAULT_ENVIRONMENT, MANUAL
 from countersign.api.types import Cluster, ProtectedEnvironment, Registration, Reviewer
-from countersign.decision.config_validation import able_to_sign
+from countersign.decision.config_validation import list_available_approvers
 from countersign.decision.snapshot import Snapshot
-from countersign.kube.cel import every, literal, some
+from countersign.kube.cel import join_with_and, join_with_or, quote_string
 from countersign.kube.document import Json
-from countersign.policies.objects import operation, resource_in, text_map, variable
+from countersign.policies.objects import (
+    build_operation_in_cel,
+    build_resource_in_cel,
+    build_variable,
+    render_string_map,
+)
 
-_BEFORE_ALL: Final = datetime.min.replace(tzinfo=UTC)
+_EARLIEST_TIME: Final = datetime.min.replace(tzinfo=UTC)
 _NAME: Final = "oldObject.metadata.name"
 
 
-def is_stuck(required: int, able: int, registered: int) -> bool:
-    """Whether nobody can register a new Reviewer once registration is closed.
+def is_registration_deadlocked(required: int, eligible: int, registered: int) -> bool:
+    """Whether nobody could get a new Reviewer approved once registration is closed.
 
-    `able`: how many of the `registered` people can sign.
+    `eligible` is how many of the `registered` people can approve.
 
-    The person who asks for a registration cannot sign for it, so there must be one person more than
+    The person who requests a registration cannot approve it, so there must be one person more than
     the environment requires.
     """
-    return able < required or able == required == registered
+    return eligible < required or eligible == required == registered
 
 
-def last_reviewer_warning(
+def build_last_reviewer_warning(
     environments: Sequence[ProtectedEnvironment], reviewers: Sequence[Reviewer]
 ) -> tuple[Json, Json]:
-    """A variable, and the validation that needs it.
+    """Build a CEL variable with the warnings, and the validation that uses it.
 
-    `reviewers` have only keys that have not expired.
+    `reviewers` must have only keys that have not expired.
     """
-    no_key = every(
-        resource_in(["reviewers"]),
-        some(operation("DELETE"), "object.?spec.keys.orValue([]).size() == 0"),
+    no_key = join_with_and(
+        build_resource_in_cel(["reviewers"]),
+        join_with_or(build_operation_in_cel("DELETE"), "object.?spec.keys.orValue([]).size() == 0"),
     )
-    # The map is never empty, so that CEL can tell its type.
-    return variable("warnings", text_map({"": "", **_warnings(environments, reviewers)})), {
+    # The map always has an entry, so that CEL can infer its type.
+    return build_variable(
+        "warnings",
+        render_string_map({"": "", **_build_warnings_by_reviewer(environments, reviewers)}),
+    ), {
         "expression": f"!({no_key} && {_NAME} in variables.warnings)",
         "message": "Too few reviewers are left to approve a new Reviewer. Register another one before you remove this one.",
-        "messageExpression": f"{literal('countersign: without ')} + {_NAME} + {literal(',')} + variables.warnings[{_NAME}]",
+        "messageExpression": f"{quote_string('countersign: without ')} + {_NAME} + {quote_string(',')} + variables.warnings[{_NAME}]",
     }
 
 
-def _warnings(
+def _build_warnings_by_reviewer(
     environments: Sequence[ProtectedEnvironment], reviewers: Sequence[Reviewer]
 ) -> Mapping[str, str]:
-    """The warning for each Reviewer, by name.
+    """The warning for the removal of each Reviewer, by name.
 
     Each warning continues a sentence that begins with "without bob,".
     """
@@ -65,17 +73,17 @@ def _warnings(
     last, last_but_one = dict[str, str](), dict[str, str]()
     for environment in environments:
         name, required = environment.meta.name, environment.approvals.required
-        able = frozenset(able_to_sign(environment, people, _BEFORE_ALL))
+        able = frozenset(list_available_approvers(environment, people, _EARLIEST_TIME))
         if len(able) > required + 2:
             continue
         for reviewer in people.reviewers if len(reviewers) <= required + 2 else able:
             left, registered = len(able - {reviewer}), len(reviewers) - 1
-            if is_stuck(required, left, registered):
+            if is_registration_deadlocked(required, left, registered):
                 last[reviewer] = (
                     f" too few reviewers are left in the environment {name} to approve a new Reviewer. "
                     f"From now on, an administrator must use break-glass to register one ({MANUAL}breaking-glass.md)."
                 )
-            elif is_stuck(required, left - 1, registered - 1):
+            elif is_registration_deadlocked(required, left - 1, registered - 1):
                 last_but_one[reviewer] = (
                     f" {left} of the reviewers can approve in the environment {name}. If you remove one more, too few are left to approve a new Reviewer, so register a new one first."
                 )

@@ -1,10 +1,11 @@
 """Translates identities, selectors and names into CEL, the expression language of Kubernetes
 admission.
 
-Two rules apply everywhere. A missing field must never cause an error: under `failurePolicy: Fail` a
-matchCondition that errors refuses everybody (apiserver webhook/matchconditions/matcher.go), so
-every optional field is behind `has()` or `?.`. And text from people only appears in string
-literals: `literal` writes ASCII only, and evaluates to the same text.
+Two rules apply everywhere. First, a missing field must never cause an error: under `failurePolicy:
+Fail`, a matchCondition that errors denies everybody's requests (apiserver
+webhook/matchconditions/matcher.go). So every optional field is behind `has()` or `?.`. Second, user
+input only appears in string literals: `quote_string` writes ASCII only, and its result evaluates to
+the same text.
 """
 
 import string
@@ -12,24 +13,36 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Final
 
-from countersign.api.names import PERSON
+from countersign.api.names import PERSON_PREFIX
 from countersign.api.types import (
     ProtectedEnvironment,
-    Requirement,
     Selector,
+    SelectorRequirement,
     Subject,
     SubjectKind,
 )
-from countersign.decision.identify import BUILTIN_CONTROLLERS, MACHINES, SERVICE_ACCOUNT, is_glob
-from countersign.kube.cel import FALSE, every, literal, literals, negated, some
+from countersign.decision.identify import (
+    BUILTIN_CONTROLLERS,
+    MACHINE_USERNAME_PATTERN,
+    SERVICE_ACCOUNT_PREFIX,
+    is_glob,
+)
+from countersign.kube.cel import (
+    FALSE,
+    join_with_and,
+    join_with_or,
+    negate,
+    quote_string,
+    quote_string_list,
+)
 
 USERNAME: Final = 'request.userInfo.?username.orValue("")'
-_A_MACHINE: Final = f"{USERNAME}.matches({literal(MACHINES)})"
+_IS_MACHINE_USERNAME: Final = f"{USERNAME}.matches({quote_string(MACHINE_USERNAME_PATTERN)})"
 _LOWER: Final = str.maketrans(string.ascii_uppercase, string.ascii_lowercase)
 
 
 @dataclass(frozen=True, slots=True)
-class Asker:
+class RequesterFields:
     """CEL for the username, the groups and the extra fields of the requester.
 
     The username is never absent.
@@ -40,168 +53,193 @@ class Asker:
     extra: str
 
     @property
-    def lower(self) -> str:
-        """The username as names are compared: upper and lower case are the same."""
+    def lowercase_username(self) -> str:
+        """CEL for the username in lower case, since usernames are compared case-insensitively."""
         return f"{self.username}.lowerAscii()"
 
 
-ADMISSION: Final = Asker(USERNAME, "request.userInfo.groups", "request.userInfo.extra")
+ADMISSION_REQUESTER: Final = RequesterFields(
+    USERNAME, "request.userInfo.groups", "request.userInfo.extra"
+)
 
-ACCESS: Final = Asker("request.user", "request.groups", "request.extra")
-"""The requester in the spec of a SubjectAccessReview, which always has all texts (apiserver
-pkg/authorization/cel/compile.go).
+ACCESS_REVIEW_REQUESTER: Final = RequesterFields("request.user", "request.groups", "request.extra")
+"""The requester in the spec of a SubjectAccessReview, whose string fields are always present
+(apiserver pkg/authorization/cel/compile.go).
 """
 
-_REGEX_WORDS: Final = frozenset(
+_REGEX_SAFE_CHARACTERS: Final = frozenset(
     " !\"#%&',-/0123456789:;<=>@ABCDEFGHIJKLMNOPQRSTUVWXYZ_`abcdefghijklmnopqrstuvwxyz~"
 )
 
 
-def username_in(names: Iterable[str], asker: Asker = ADMISSION) -> str:
-    """One `in` over all exact names: the API server makes a set of the constant list."""
+def build_username_in_cel(
+    names: Iterable[str], requester: RequesterFields = ADMISSION_REQUESTER
+) -> str:
+    """CEL: whether the username is one of these names. It uses a single `in`, since the API server
+    turns a constant list into a set.
+    """
     listed = tuple(names)
-    return f"{asker.username} in {literals(listed)}" if listed else FALSE
+    return f"{requester.username} in {quote_string_list(listed)}" if listed else FALSE
 
 
-def lower(username: str) -> str:
-    """Lower case as CEL's `lowerAscii` makes it.
+def lower_ascii(username: str) -> str:
+    """Convert to lower case as CEL's `lowerAscii` does.
 
-    CEL leaves other letters alone, but `decision.identify.matches` also ignores their case.
+    CEL leaves non-ASCII letters alone, whereas the Python matching in decision/identify.py ignores
+    their case too.
     """
     return username.translate(_LOWER)
 
 
-def glob_regex(pattern: str) -> str:
-    """An RE2 pattern that matches a whole text as `decision.identify.glob` does: `*` matches any
-    characters, `?` one character.
+def convert_glob_to_regex(pattern: str) -> str:
+    """An RE2 pattern that matches a whole text like the globs in decision/identify.py: `*` matches
+    any characters, `?` one character.
     """
     parts = {"*": ".*", "?": "."}
-    return "^(?s:" + "".join(parts.get(char) or _regex_escaped(char) for char in pattern) + ")$"
+    return (
+        "^(?s:"
+        + "".join(parts.get(char) or _escape_regex_character(char) for char in pattern)
+        + ")$"
+    )
 
 
-def _regex_escaped(char: str) -> str:
-    return char if char in _REGEX_WORDS else f"\\x{{{ord(char):x}}}"
+def _escape_regex_character(char: str) -> str:
+    return char if char in _REGEX_SAFE_CHARACTERS else f"\\x{{{ord(char):x}}}"
 
 
-def glob_matches(text: str, patterns: Iterable[str]) -> str:
-    """Whether the CEL string expression `text` is one of the names or matches one of the globs."""
+def build_glob_match_cel(expression: str, patterns: Iterable[str]) -> str:
+    """CEL: whether the string `expression` equals one of the names or matches one of the globs."""
     listed = tuple(patterns)
     exact = [name for name in listed if not is_glob(name)]
-    conditions = [f"{text} in {literals(exact)}"] if exact else []
+    conditions = [f"{expression} in {quote_string_list(exact)}"] if exact else []
     conditions += [
-        f"{text}.matches({literal(glob_regex(pattern))})" for pattern in listed if is_glob(pattern)
+        f"{expression}.matches({quote_string(convert_glob_to_regex(pattern))})"
+        for pattern in listed
+        if is_glob(pattern)
     ]
-    return some(*conditions)
+    return join_with_or(*conditions)
 
 
-def subject_matches(subject: Subject, asker: Asker = ADMISSION) -> str:
-    """The same result as `decision.identify.matches`, for the requester."""
+def build_subject_match_cel(
+    subject: Subject, requester: RequesterFields = ADMISSION_REQUESTER
+) -> str:
+    """CEL: whether the requester matches a subject of an AgentIdentity, with the same result as
+    decision/identify.py.
+    """
     conditions = [
-        _name_matches(subject, asker),
-        *(_in_group(group, asker) for group in subject.groups),
+        _build_name_match_cel(subject, requester),
+        *(_build_group_match_cel(group, requester) for group in subject.groups),
     ]
     conditions += [
-        _extra_matches(key, patterns, asker) for key, patterns in sorted(subject.extra.items())
+        _build_extra_match_cel(key, patterns, requester)
+        for key, patterns in sorted(subject.extra.items())
     ]
-    return every(*conditions) if len(conditions) > 1 else conditions[0]
+    return join_with_and(*conditions) if len(conditions) > 1 else conditions[0]
 
 
-def _name_matches(subject: Subject, asker: Asker) -> str:
+def _build_name_match_cel(subject: Subject, requester: RequesterFields) -> str:
     match subject.kind:
         case SubjectKind.SERVICE_ACCOUNT:
-            prefix = f"{SERVICE_ACCOUNT}{subject.namespace}:"
+            prefix = f"{SERVICE_ACCOUNT_PREFIX}{subject.namespace}:"
             if subject.name == "*":
-                return f"{asker.username}.startsWith({literal(prefix)})"
-            return f"{asker.username} == {literal(prefix + subject.name)}"
+                return f"{requester.username}.startsWith({quote_string(prefix)})"
+            return f"{requester.username} == {quote_string(prefix + subject.name)}"
         case SubjectKind.USER:
-            return glob_matches(asker.lower, (lower(subject.name),))
+            return build_glob_match_cel(requester.lowercase_username, (lower_ascii(subject.name),))
         case SubjectKind.GROUP:
-            return _in_group(subject.name, asker)
+            return _build_group_match_cel(subject.name, requester)
 
 
-def _in_group(group: str, asker: Asker) -> str:
-    return f"has({asker.groups}) && {literal(group)} in {asker.groups}"
+def _build_group_match_cel(group: str, requester: RequesterFields) -> str:
+    return f"has({requester.groups}) && {quote_string(group)} in {requester.groups}"
 
 
-def _extra_matches(key: str, patterns: Iterable[str], asker: Asker) -> str:
-    return every(
-        f"has({asker.extra})",
-        f"{literal(key)} in {asker.extra}",
-        f"{asker.extra}[{literal(key)}].exists(value, {glob_matches('value', patterns)})",
+def _build_extra_match_cel(key: str, patterns: Iterable[str], requester: RequesterFields) -> str:
+    return join_with_and(
+        f"has({requester.extra})",
+        f"{quote_string(key)} in {requester.extra}",
+        f"{requester.extra}[{quote_string(key)}].exists(value, {build_glob_match_cel('value', patterns)})",
     )
 
 
-def is_builtin() -> str:
-    """The cluster's own controllers (invariant 9)."""
-    home = f"{SERVICE_ACCOUNT}kube-system:"
-    accounts = literals(
-        sorted(name.removeprefix(home) for name in BUILTIN_CONTROLLERS if name.startswith(home))
+def build_is_builtin_controller_cel() -> str:
+    """CEL: whether the requester is one of Kubernetes' built-in controllers (invariant 9)."""
+    prefix = f"{SERVICE_ACCOUNT_PREFIX}kube-system:"
+    accounts = quote_string_list(
+        sorted(name.removeprefix(prefix) for name in BUILTIN_CONTROLLERS if name.startswith(prefix))
     )
-    others = username_in(sorted(name for name in BUILTIN_CONTROLLERS if not name.startswith(home)))
-    return f"({others} || {USERNAME}.startsWith({literal(home)}) && {USERNAME}.substring({len(home)}) in {accounts})"
+    others = build_username_in_cel(
+        sorted(name for name in BUILTIN_CONTROLLERS if not name.startswith(prefix))
+    )
+    return f"({others} || {USERNAME}.startsWith({quote_string(prefix)}) && {USERNAME}.substring({len(prefix)}) in {accounts})"
 
 
-def is_human() -> str:
-    return negated(_A_MACHINE)
+def build_is_human_cel() -> str:
+    return negate(_IS_MACHINE_USERNAME)
 
 
-def is_machine() -> str:
-    """A machine that is no built-in controller."""
-    return every(_A_MACHINE, negated(is_builtin()))
-
-
-def creator() -> str:
-    """CEL: the requester's name in the annotation `created-by`.
-
-    The policy needs `agent_variables`.
+def build_is_machine_cel() -> str:
+    """CEL: whether the requester is a machine, such as a ServiceAccount, but not a built-in
+    controller.
     """
-    return f'(variables.agent ? "" : {literal(PERSON)}) + {USERNAME}'
+    return join_with_and(_IS_MACHINE_USERNAME, negate(build_is_builtin_controller_cel()))
 
 
-def selector_matches(selector: Selector, tree: str) -> str:
-    """Whether the labels of the CEL object `tree` match; `tree` must not be null."""
+def build_creator_value_cel() -> str:
+    """CEL: the value that names the requester in the annotation `created-by`.
+
+    The policy needs the variables from `build_agent_variables`.
+    """
+    return f'(variables.agent ? "" : {quote_string(PERSON_PREFIX)}) + {USERNAME}'
+
+
+def build_selector_match_cel(selector: Selector, tree: str) -> str:
+    """CEL: whether the labels of the object `tree` match the selector. `tree` must not be null."""
     conditions = [
-        _label_in(tree, key, (value,)) for key, value in sorted(selector.match_labels.items())
+        _build_label_in_cel(tree, key, (value,))
+        for key, value in sorted(selector.match_labels.items())
     ]
-    return every(
+    return join_with_and(
         *conditions,
-        *(_requirement_holds(requirement, tree) for requirement in selector.match_expressions),
+        *(_build_requirement_cel(requirement, tree) for requirement in selector.match_expressions),
     )
 
 
-def _requirement_holds(requirement: Requirement, tree: str) -> str:
+def _build_requirement_cel(requirement: SelectorRequirement, tree: str) -> str:
     match requirement.operator:
         case "In":
-            return _label_in(tree, requirement.key, requirement.values)
+            return _build_label_in_cel(tree, requirement.key, requirement.values)
         case "NotIn":
-            return negated(_label_in(tree, requirement.key, requirement.values))
+            return negate(_build_label_in_cel(tree, requirement.key, requirement.values))
         case "Exists":
-            return _has_label(tree, requirement.key)
+            return _build_has_label_cel(tree, requirement.key)
         case "DoesNotExist":
-            return negated(_has_label(tree, requirement.key))
+            return negate(_build_has_label_cel(tree, requirement.key))
         case operator:
             raise ValueError(f"unknown selector operator {operator!r}")
 
 
-def _has_label(tree: str, key: str) -> str:
-    return f"has({tree}.metadata.labels) && {literal(key)} in {tree}.metadata.labels"
+def _build_has_label_cel(tree: str, key: str) -> str:
+    return f"has({tree}.metadata.labels) && {quote_string(key)} in {tree}.metadata.labels"
 
 
-def _label_in(tree: str, key: str, values: Iterable[str]) -> str:
-    return (
-        f"{_has_label(tree, key)} && {tree}.metadata.labels[{literal(key)}] in {literals(values)}"
+def _build_label_in_cel(tree: str, key: str, values: Iterable[str]) -> str:
+    return f"{_build_has_label_cel(tree, key)} && {tree}.metadata.labels[{quote_string(key)}] in {quote_string_list(values)}"
+
+
+def build_environment_covers_cel(environment: ProtectedEnvironment, tree: str) -> str:
+    """CEL: whether the environment covers the Namespace object `tree`, with the same result as
+    `ProtectedEnvironment.covers_namespace`.
+    """
+    selected = build_selector_match_cel(environment.selector, tree)
+    if not environment.exclude:
+        return selected
+    return join_with_and(
+        negate(f"{tree}.metadata.name in {quote_string_list(environment.exclude)}"), selected
     )
 
 
-def covers(environment: ProtectedEnvironment, tree: str) -> str:
-    """The same result as `ProtectedEnvironment.covers`, for the Namespace object `tree`."""
-    selected = selector_matches(environment.selector, tree)
-    if not environment.exclude:
-        return selected
-    return every(negated(f"{tree}.metadata.name in {literals(environment.exclude)}"), selected)
-
-
-def optional_name() -> str:
+def build_object_name_cel() -> str:
     """CEL: the name of the object in the request; "" if the API server has not generated the name
     yet.
     """

@@ -1,15 +1,13 @@
-"""Our marks on other people's objects, in CEL: what each should be, and what is refused if it is
-not. policies/agent_label.py makes the policies.
+"""CEL for the labels and annotations that we put on users' objects: what each should be, and what
+is denied if it is not. policies/agent_label.py builds the policies from it.
 
-- The label `protected` on namespaces: our namespaceSelectors read it.
-- The annotation `created-by`: people and agents may delete their own recent work
-  (decision/own_work.py).
-- The labels of agents and people. Without one, `created-by` was never checked, and counts for
-  nothing.
+- The label `protected` on namespaces: our namespaceSelectors read it. - The annotation
+`created-by`: people and agents may delete their own recent work (decision/own_work.py). - The agent
+and person labels. Without one of them, `created-by` was never checked, and is ignored.
 
-Backups, files and controllers bring old marks along, or lack them. Nobody intends that, so the API
-server corrects the marks. It refuses a request only if they are still wrong: after somebody's
-mutating policy or webhook, or while our own labelling webhook does not answer.
+Backups, manifests and controllers carry outdated values, or lack them. Nobody intends that, so the
+API server corrects them. It denies a request only if they are still wrong: after somebody's
+mutating policy or webhook, or while our own labelling webhook is down.
 """
 
 from collections.abc import Sequence
@@ -29,202 +27,251 @@ from countersign.api.types import (
     Mode,
     ProtectedEnvironment,
 )
-from countersign.decision.labels import holds_people, kinds_with_creator, noting_people
-from countersign.kube.cel import FALSE, TRUE, every, literal, literals, negated, some
+from countersign.decision.labels import (
+    list_kinds_with_creator,
+    restricts_humans,
+    select_environments_labelling_humans,
+)
+from countersign.kube.cel import (
+    FALSE,
+    TRUE,
+    join_with_and,
+    join_with_or,
+    negate,
+    quote_string,
+    quote_string_list,
+)
 from countersign.kube.document import Json
-from countersign.kube.terms import named
+from countersign.kube.terms import make_variable_term
 from countersign.policies.data_deletion import OWNERS, is_new_owner
-from countersign.policies.matching import USERNAME, covers, creator, is_human
-from countersign.policies.objects import Site, refusal, resource_in, variable
+from countersign.policies.matching import (
+    USERNAME,
+    build_creator_value_cel,
+    build_environment_covers_cel,
+    build_is_human_cel,
+)
+from countersign.policies.objects import (
+    ClusterConfig,
+    build_resource_in_cel,
+    build_validation,
+    build_variable,
+)
 
 
 @dataclass(frozen=True, slots=True)
-class Mark:
-    """A label or an annotation: `member` says which.
+class MetadataKey:
+    """One label or annotation; `member` says which of the two.
 
-    `now` and `before` are CEL for its text, "" where it is absent.
+    `new_value` and `old_value` are CEL for its value, which is "" if it is absent.
     """
 
     member: str
     key: str
 
     @property
-    def now(self) -> str:
-        return self._in("object")
+    def new_value(self) -> str:
+        return self._build_value_cel("object")
 
     @property
-    def before(self) -> str:
-        return self._in("oldObject")
+    def old_value(self) -> str:
+        return self._build_value_cel("oldObject")
 
-    def _in(self, tree: str) -> str:
-        return f'({tree} == null ? "" : {tree}.metadata.?{self.member}[{literal(self.key)}].orValue(""))'
+    def _build_value_cel(self, tree: str) -> str:
+        return f'({tree} == null ? "" : {tree}.metadata.?{self.member}[{quote_string(self.key)}].orValue(""))'
 
 
-LEVEL: Final = Mark("labels", LABEL_PROTECTED)
-AGENT: Final = Mark("labels", LABEL_AGENT)
-PERSON: Final = Mark("labels", LABEL_PERSON)
-CREATOR: Final = Mark("annotations", ANNOTATION_CREATED_BY)
-_ACCOUNTS: Final = Mark("labels", LABEL_ACCOUNTS)
+LEVEL: Final = MetadataKey("labels", LABEL_PROTECTED)
+AGENT: Final = MetadataKey("labels", LABEL_AGENT)
+PERSON: Final = MetadataKey("labels", LABEL_PERSON)
+CREATOR: Final = MetadataKey("annotations", ANNOTATION_CREATED_BY)
+_ACCOUNTS: Final = MetadataKey("labels", LABEL_ACCOUNTS)
 
 IS_NAMESPACE: Final = 'request.resource.resource == "namespaces" && request.resource.group == ""'
 _CREATES: Final = 'request.operation == "CREATE"'
-# The most characters that environments may add; with more, people's objects get a note in every
-# namespace.
-_ROOM: Final = 16_000
-_OWNED: Final = (
+# The most characters that environments may add to an expression. Above this limit, people's objects
+# get the creator annotation in every namespace.
+_MAX_EXPRESSION_LENGTH: Final = 16_000
+_OWNER_DENIED_MESSAGE: Final = (
     "Namespaces and Countersign's own objects may not get ownerReferences: deleting the owner would delete them without approval. "
     "Remove metadata.ownerReferences."
 )
 
 
-def _labelled(tree: str) -> str:
-    return f"{tree} != null && {literals((LABEL_AGENT, LABEL_PERSON))}.exists(key, key in {tree}.metadata.?labels.orValue({{}}))"
+def _build_is_labelled_cel(tree: str) -> str:
+    return f"{tree} != null && {quote_string_list((LABEL_AGENT, LABEL_PERSON))}.exists(key, key in {tree}.metadata.?labels.orValue({{}}))"
 
 
-def noted_kinds(site: Site) -> frozenset[GroupResource]:
-    """Who made a Secret matters only if nobody can bring it back (agent_rules/secrets.py)."""
-    return kinds_with_creator(secrets=site.unkept_secrets)
+def list_creator_annotated_kinds(site: ClusterConfig) -> frozenset[GroupResource]:
+    """The kinds that get the creator annotation. A Secret's creator only matters if the history
+    cannot restore it (agent_rules/secrets.py).
+    """
+    return list_kinds_with_creator(secrets=site.history_omits_secrets)
 
 
-def variables(site: Site) -> list[Json]:
-    """For both policies. They need `agent`."""
-    before = f'variables.isNamespace || variables.wasLabelled ? {CREATOR.before} : ""'
+def build_shared_variables(site: ClusterConfig) -> list[Json]:
+    """The CEL variables that the mutating and the validating policy share. They depend on the
+    variable `agent`.
+    """
+    before = f'variables.isNamespace || variables.wasLabelled ? {CREATOR.old_value} : ""'
     return [
-        variable("isNamespace", IS_NAMESPACE),
-        variable("isNoted", resource_in(sorted({kind.resource for kind in noted_kinds(site)}))),
-        variable("wasLabelled", _labelled("oldObject")),
-        variable("isLabelled", f"variables.wasLabelled || {_labelled('object')}"),
-        variable("asker", creator()),
-        variable("sent", CREATOR.now),
-        variable("noted", before),
+        build_variable("isNamespace", IS_NAMESPACE),
+        build_variable(
+            "isNoted",
+            build_resource_in_cel(
+                sorted({kind.resource for kind in list_creator_annotated_kinds(site)})
+            ),
+        ),
+        build_variable("wasLabelled", _build_is_labelled_cel("oldObject")),
+        build_variable(
+            "isLabelled", f"variables.wasLabelled || {_build_is_labelled_cel('object')}"
+        ),
+        build_variable("asker", build_creator_value_cel()),
+        build_variable("sent", CREATOR.new_value),
+        build_variable("noted", before),
     ]
 
 
-def may_be_wrong(environments: Sequence[ProtectedEnvironment]) -> str:
-    """CEL: whether the marks may need a change, although no agent asks."""
-    differs = " != ".join(
-        f"{tree}.metadata.?annotations[{literal(CREATOR.key)}]" for tree in ("object", "oldObject")
-    )
-    is_noted = f"object.metadata.?annotations[{literal(CREATOR.key)}].hasValue()"
-    return f"{IS_NAMESPACE} || ({_CREATES} ? {some(is_noted, is_human()) if noting_people(environments) else is_noted} : {differs})"
-
-
-def changes_ours(site: Site) -> str:
-    """CEL: whether a write changes a label or annotation that `refusals` checks."""
-    creator_changes = f"{CREATOR.now} != {CREATOR.before}"
-    level_changes = f"{LEVEL.now} != {LEVEL.before} && {USERNAME} != {literal(site.operator)}"
-    labelled = some(_labelled("object"), _labelled("oldObject"))
-    return f"({IS_NAMESPACE} ? {some(creator_changes, level_changes)} : {every(creator_changes, labelled)})"
-
-
-def wanted(site: Site, environments: Sequence[ProtectedEnvironment]) -> list[Json]:
-    """Variables that end in `labels` and `annotations`: each mark as it should be, "" for none.
-
-    They need `writer`: the label of the agent that changes the object, or "".
+def build_may_need_correction_cel(environments: Sequence[ProtectedEnvironment]) -> str:
+    """CEL: whether our labels and annotations may need correcting, even if the requester is not an
+    agent.
     """
-    held = some(*(covers(each, "namespaceObject") for each in noting_people(environments)))
-    in_held = (
-        f"variables.isNoted && namespaceObject != null && ({held if len(held) <= _ROOM else TRUE})"
+    differs = " != ".join(
+        f"{tree}.metadata.?annotations[{quote_string(CREATOR.key)}]"
+        for tree in ("object", "oldObject")
     )
-    anywhere = TRUE if any(map(holds_people, environments)) else FALSE
-    by_operator = f"{USERNAME} == {literal(site.operator)}"
-    # A client that sends a file sends no UID. Terraform changes the stored object instead: it may
-    # remove the note, so that its plan is empty.
+    is_noted = f"object.metadata.?annotations[{quote_string(CREATOR.key)}].hasValue()"
+    return f"{IS_NAMESPACE} || ({_CREATES} ? {join_with_or(is_noted, build_is_human_cel()) if select_environments_labelling_humans(environments) else is_noted} : {differs})"
+
+
+def build_changes_our_metadata_cel(site: ClusterConfig) -> str:
+    """CEL: whether a write changes a label or annotation that `build_metadata_validations` checks."""
+    creator_changes = f"{CREATOR.new_value} != {CREATOR.old_value}"
+    level_changes = f"{LEVEL.new_value} != {LEVEL.old_value} && {USERNAME} != {quote_string(site.operator_username)}"
+    labelled = join_with_or(_build_is_labelled_cel("object"), _build_is_labelled_cel("oldObject"))
+    return f"({IS_NAMESPACE} ? {join_with_or(creator_changes, level_changes)} : {join_with_and(creator_changes, labelled)})"
+
+
+def build_desired_metadata_variables(
+    site: ClusterConfig, environments: Sequence[ProtectedEnvironment]
+) -> list[Json]:
+    """Build CEL variables, of which the last are `labels` and `annotations`: the value that each of
+    our keys should have, or "" if it should be absent.
+
+    They depend on the variable `writer`: the label value for the agent that changes the object, or
+    "".
+    """
+    held = join_with_or(
+        *(
+            build_environment_covers_cel(each, "namespaceObject")
+            for each in select_environments_labelling_humans(environments)
+        )
+    )
+    in_held = f"variables.isNoted && namespaceObject != null && ({held if len(held) <= _MAX_EXPRESSION_LENGTH else TRUE})"
+    anywhere = TRUE if any(map(restricts_humans, environments)) else FALSE
+    by_operator = f"{USERNAME} == {quote_string(site.operator_username)}"
+    # A client that sends a manifest sends no UID. Terraform edits the stored object instead, and
+    # may remove the creator annotation, so that its plan is empty.
     stays = 'variables.isNamespace || variables.sent != "" || !has(object.metadata.uid) && variables.noted == variables.asker'
     new = 'variables.agent || variables.person || !variables.isNamespace && variables.sent == variables.asker ? variables.asker : ""'
     checked = 'variables.isNamespace || variables.isNoted && (variables.writer != "" || variables.person || variables.isLabelled)'
     labels = {
-        LEVEL: f"variables.isNamespace && !({by_operator}) ? {LEVEL.before} : {LEVEL.now}",
-        AGENT: f'variables.writer != "" ? variables.writer : {_restored(AGENT)}',
-        PERSON: f'variables.person && !variables.isNamespace ? "person" : {_restored(PERSON)}',
+        LEVEL: f"variables.isNamespace && !({by_operator}) ? {LEVEL.old_value} : {LEVEL.new_value}",
+        AGENT: f'variables.writer != "" ? variables.writer : {_build_restored_label_cel(AGENT)}',
+        PERSON: f'variables.person && !variables.isNamespace ? "person" : {_build_restored_label_cel(PERSON)}',
     }
     return [
-        variable(
+        build_variable(
             "person",
-            f"{_CREATES} && !variables.agent && {is_human()} && (variables.isNamespace ? {anywhere} : {in_held})",
+            f"{_CREATES} && !variables.agent && {build_is_human_cel()} && (variables.isNamespace ? {anywhere} : {in_held})",
         ),
-        variable(
+        build_variable(
             "note",
             f'!({checked}) ? variables.sent : {_CREATES} ? ({new}) : {stays} ? variables.noted : ""',
         ),
-        variable(
+        build_variable(
             "restores",
             '!variables.isNamespace && variables.note != "" && variables.note != variables.sent',
         ),
-        variable(
+        build_variable(
             "labels",
             "{"
-            + ", ".join(f"{literal(mark.key)}: string({value})" for mark, value in labels.items())
+            + ", ".join(
+                f"{quote_string(mark.key)}: string({value})" for mark, value in labels.items()
+            )
             + "}",
         ),
-        variable("annotations", f"{{{literal(CREATOR.key)}: string(variables.note)}}"),
+        build_variable("annotations", f"{{{quote_string(CREATOR.key)}: string(variables.note)}}"),
     ]
 
 
-def _restored(label: Mark) -> str:
-    return f'variables.restores && {label.now} == "" ? {label.before} : {label.now}'
+def _build_restored_label_cel(label: MetadataKey) -> str:
+    return f'variables.restores && {label.new_value} == "" ? {label.old_value} : {label.new_value}'
 
 
-def holds_owners(environments: Sequence[ProtectedEnvironment], *, agents: bool) -> bool:
-    """Whether people and machines may not give namespaces owners.
+def are_namespace_owners_restricted(
+    environments: Sequence[ProtectedEnvironment], *, agents: bool
+) -> bool:
+    """Whether people and machines are denied adding ownerReferences to namespaces.
 
-    That begins once an environment holds anybody back.
+    That begins once an enforcing environment requires approval from anybody.
     """
     return any(
-        each.mode is Mode.ENFORCE and (agents or holds_people(each)) for each in environments
+        each.mode is Mode.ENFORCE and (agents or restricts_humans(each)) for each in environments
     )
 
 
-def new_owners(site: Site) -> Json:
-    """The variable `owners`: those that the request adds, and that the team has not listed.
-
-    It needs `agent`.
+def build_new_owners_variable(site: ClusterConfig) -> Json:
+    """Build the CEL variable `owners`: the ownerReferences that the request adds, and whose kinds
+    are not allowed. It depends on the variable `agent`.
 
     Agents may add none. Known kinds may own only new namespaces, since a mutating policy might add
-    them to others.
+    them to existing ones.
     """
     kind = 'new.apiVersion + "/" + new.kind'
-    listed = some(
-        every(_CREATES, f"{kind} in {literals(site.founders)}"),
-        f"{kind} in {literals(site.owners)}",
+    listed = join_with_or(
+        join_with_and(_CREATES, f"{kind} in {quote_string_list(site.new_namespace_owners)}"),
+        f"{kind} in {quote_string_list(site.owners)}",
     )
-    allowed = every(IS_NAMESPACE, "!variables.agent", listed)
-    return variable(
+    allowed = join_with_and(IS_NAMESPACE, "!variables.agent", listed)
+    return build_variable(
         "owners",
-        f"{OWNERS.cel}.filter(new, {is_new_owner(named('new')).cel} && {negated(allowed)})",
+        f"{OWNERS.cel}.filter(new, {is_new_owner(make_variable_term('new')).cel} && {negate(allowed)})",
     )
 
 
-def no_owners(unless: str, opening: str = "") -> Json:
-    """A validation. If a controller may have sent the request, its message names the kinds in the
-    form of the chart's value.
+def build_no_new_owners_validation(unless: str, message_prefix: str = "") -> Json:
+    """Build the validation that denies new ownerReferences. If a controller may have sent the
+    request, the message names the owners' kinds as the chart's value `namespaceOwners` needs them.
     """
     kinds = 'variables.owners.map(new, new.apiVersion.split("/")[0] + "/" + new.kind).join(", ")'
-    by_agent = literal(
+    by_agent = quote_string(
         " If a controller adds them, ask the person you work for to create the namespace."
     )
-    remedy = literal(
+    remedy = quote_string(
         " Or, if one of your controllers should own namespaces, add to the chart's value namespaceOwners: "
     )
     more = f'!({IS_NAMESPACE}) ? "" : variables.agent ? {by_agent} : variables.owners.all(new, new.apiVersion.contains("/")) ? {remedy} + {kinds} : ""'
     return {
-        **refusal(f"{unless} || variables.owners.size() == 0", _OWNED),
-        "messageExpression": f"{literal(opening + _OWNED)} + ({more})",
+        **build_validation(f"{unless} || variables.owners.size() == 0", _OWNER_DENIED_MESSAGE),
+        "messageExpression": f"{quote_string(message_prefix + _OWNER_DENIED_MESSAGE)} + ({more})",
     }
 
 
-def refusals(site: Site, *, owners_held: bool) -> list[Json]:
-    """The validations, for everybody: agents can have other requesters write for them.
+def build_metadata_validations(site: ClusterConfig, *, owners_restricted: bool) -> list[Json]:
+    """Build the validations for our labels and annotations. They apply to everybody, since agents
+    can make other requesters write for them.
 
-    They need `variables` and `new_owners`.
+    They depend on the variables from `build_shared_variables` and `build_new_owners_variable`.
     """
     other = "object == null || !variables.isNamespace"
     same = "variables.sent == variables.noted"
     is_asker = "variables.sent == variables.asker"
     if not site.mutating:
-        # The webhook knows a new agent a second before this policy does. No person has a machine's
-        # username.
-        is_asker = some(is_asker, every(f"variables.sent == {USERNAME}", negated(is_human())))
+        # The labelling webhook learns of a new agent a second before this policy does, so accept a
+        # machine's plain username as creator. No person has such a username.
+        is_asker = join_with_or(
+            is_asker, join_with_and(f"variables.sent == {USERNAME}", negate(build_is_human_cel()))
+        )
     own = f"{_CREATES} && ({is_asker})"
     remedy = (
         "Another mutating policy or webhook wrote it: remove that policy or webhook."
@@ -232,22 +279,22 @@ def refusals(site: Site, *, owners_held: bool) -> list[Json]:
         else "Remove it from the manifests of new namespaces, and change existing namespaces with kubectl apply, which keeps it. Countersign's webhook normally corrects it, but may be down."
     )
     return [
-        no_owners(
-            f'request.resource.group != "{GROUP}" && ({other}{"" if owners_held else " || !variables.agent"})'
+        build_no_new_owners_validation(
+            f'request.resource.group != "{GROUP}" && ({other}{"" if owners_restricted else " || !variables.agent"})'
         ),
-        refusal(
-            f"{other} || {LEVEL.now} == {LEVEL.before} || {USERNAME} == {literal(site.operator)}",
+        build_validation(
+            f"{other} || {LEVEL.new_value} == {LEVEL.old_value} || {USERNAME} == {quote_string(site.operator_username)}",
             f"Only Countersign writes the label {LEVEL.key}, which it derives from the ProtectedEnvironments. {remedy}",
         ),
-        refusal(
+        build_validation(
             f"{other} || {same} || {own}",
             f"Only Countersign writes the annotation {CREATOR.key}, which says who created a namespace. {remedy}",
         ),
-        refusal(
-            f"{other} || {_ACCOUNTS.now} == {_ACCOUNTS.before} || !variables.agent",
+        build_validation(
+            f"{other} || {_ACCOUNTS.new_value} == {_ACCOUNTS.old_value} || !variables.agent",
             f"Agents may not set the label {_ACCOUNTS.key}, which marks all ServiceAccounts of a namespace as agents: ask the person you work for to do it.",
         ),
-        refusal(
+        build_validation(
             f'!variables.isNoted || variables.sent == "" || !variables.isLabelled || {same} || {own}',
             f"Only Countersign writes the annotation {CREATOR.key}, which says who created an object. Retry without setting or changing it. "
             + (

@@ -1,4 +1,4 @@
-"""Common parts of all guards: names, owner, and constructors for objects of
+"""What all our admission objects share: names, their owner, and constructors for objects of
 admissionregistration.k8s.io/v1.
 """
 
@@ -9,14 +9,14 @@ from datetime import datetime
 from typing import Any, Final
 from urllib.parse import urljoin
 
-from countersign.api.data_owners import Observed
-from countersign.api.names import GROUP, LABEL_AGENT, UNANSWERED
-from countersign.api.protected_kinds import SETTINGS
+from countersign.api.data_owners import ObservedOwners
+from countersign.api.names import GROUP, LABEL_AGENT, OUTAGE_HINT_PATH
+from countersign.api.protected_kinds import CONFIG_KINDS
 from countersign.api.types import GroupResource, Profile
-from countersign.kube.cel import TRUE, literal, mapped, some
+from countersign.kube.cel import TRUE, join_with_or, quote_string, render_map
 from countersign.kube.document import Json, JsonObject
-from countersign.kube.owner import OWNER, owner_reference
-from countersign.policies.shards import Shard
+from countersign.kube.owner import OWNER_CLUSTER_ROLE, build_owner_reference
+from countersign.policies.shards import AgentShard
 
 API: Final = "admissionregistration.k8s.io/v1"
 
@@ -36,34 +36,34 @@ FLOW_CONTROL: Final = "flowcontrol.apiserver.k8s.io/v1"
 WEBHOOK_SERVICE: Final = "countersign-webhook"
 
 CONFIGURATION: Final = "countersign"
-AN_AGENT: Final = "an-agent"
-"""The matchCondition that only agents' requests meet."""
-MATTERS: Final = "a-change-that-matters"
-HELD_NAMESPACE: Final = "a-namespace-held-back"
+AGENT_CONDITION_NAME: Final = "an-agent"
+"""The name of the matchCondition that only agents' requests meet."""
+RELEVANT_CHANGE_CONDITION_NAME: Final = "a-change-that-matters"
+PROTECTED_NAMESPACE_CONDITION_NAME: Final = "a-namespace-held-back"
 
-_LEFT_ALONE: Final = {
+_PROVIDER_OPT_OUT_LABELS: Final = {
     "admissions.enforcer/disabled": "true",
     "remediation.webhook.shoot.gardener.cloud/exclude": "true",
 }
 """Labels that keep cloud providers from changing our webhook configuration.
 
-Without the first label, AKS adds selectors to the configuration again and again
+Without the first label, AKS keeps adding selectors to the configuration
 (https://learn.microsoft.com/azure/aks/faq). The webhook would then miss namespaces that an agent
-labels like AKS' own. Without the second label, Gardener tries to let requests pass while the
-webhook is down (https://gardener.cloud/docs/gardener/shoot/shoot_status).
+labels like AKS' own. Without the second label, Gardener tries to make the webhook fail open
+(https://gardener.cloud/docs/gardener/shoot/shoot_status).
 """
 
-OWN_KINDS: Final = sorted(kind.resource for kind in SETTINGS)
+OWN_KINDS: Final = sorted(kind.resource for kind in CONFIG_KINDS)
 
 RECORDS: Final = ("changerequests", "approvals")
 
-# Each of the three can change a namespace's metadata.
+# A write to a namespace or to either of these subresources can change its metadata.
 NAMESPACES: Final = ("namespaces", "namespaces/status", "namespaces/finalize")
 
-REVIEWS: Final = f"/validate{UNANSWERED}"
+VALIDATE_PATH: Final = f"/validate{OUTAGE_HINT_PATH}"
 
-# The API server validates each name of a selector whenever it parses it.
-_MOST_SELECTED: Final = 200
+# A long selector is slow, since the API server validates each name in it whenever it parses it.
+_MAX_SELECTOR_NAMES: Final = 200
 _RULES: Final = ("resourceRules", "excludeResourceRules")
 
 GARBAGE_COLLECTORS: Final = (
@@ -73,61 +73,67 @@ GARBAGE_COLLECTORS: Final = (
 
 
 @dataclass(frozen=True, slots=True)
-class Site:
-    """What the guards need to know about this cluster and this installation."""
+class ClusterConfig:
+    """The facts about this cluster and this installation from which the admission objects are
+    built.
+    """
 
     owner_uid: str
-    """The UID of the ClusterRole OWNER."""
+    """The UID of the chart's ClusterRole, which owns all our admission objects."""
     namespace: str
     webhook_url: str
-    """Empty if the API server calls the Service."""
+    """The webhook's URL, or "" if the API server calls the Service."""
     ca_bundle: bytes
-    """PEM."""
+    """The CA certificates that verify the webhook, as PEM."""
     mutating: bool
     """Whether the API server has stored our MutatingAdmissionPolicy (Kubernetes 1.36).
 
-    Only then does every write of an agent carry its label. Otherwise a webhook that fails open sets
-    the labels (policies/label_webhook.py), and nothing may select by them.
+    Only then does every write by an agent carry the agent label. Otherwise a webhook that fails
+    open sets the labels (policies/label_webhook.py), and nothing may select by them.
     """
     owners: tuple[str, ...] = ()
     """The kinds that may own namespaces, as `group/version/Kind`."""
-    founders: tuple[str, ...] = ()
+    new_namespace_owners: tuple[str, ...] = ()
     """The kinds that may only own new namespaces, such as Capsule's Tenant."""
     profile: Profile = Profile.STANDARD
     now: datetime | None = None
-    """The current time, rounded down. None if the guards must not depend on time."""
+    """The current time, rounded down. None if the admission objects must not depend on time."""
     jail: bool = False
-    """Whether policies/hardened/policy_jail.py holds agents' writes to admission policies."""
-    observed: Observed = field(default_factory=Observed)
+    """Whether the `policy_jail` FlowSchema throttles agents' writes to admission policies
+    (policies/hardened/policy_jail.py).
+    """
+    observed: ObservedOwners = field(default_factory=ObservedOwners)
     """Kinds and objects that own data."""
     agents_only: tuple[str, ...] = ()
-    """Namespaces whose accounts are all agents (policies/shards.py)."""
+    """Namespaces whose ServiceAccounts are all agents (policies/shards.py)."""
     older_webhooks: bool = False
-    """Whether a webhook pod may answer that does not have the table of rules."""
+    """Whether a webhook pod of an older version, without the agent rules, may still answer."""
     sleeps: bool = False
-    """Whether Gardener runs the cluster, and may let it hibernate."""
+    """Whether Gardener runs the cluster, and may hibernate it."""
     split_webhooks: bool = False
-    """Whether our own namespace has webhook entries of its own (policies/webhook_split.py)."""
-    unkept_secrets: bool = False
+    """Whether our own namespace gets separate webhook entries (policies/webhook_split.py)."""
+    history_omits_secrets: bool = False
     """Whether the history leaves the contents of Secrets out."""
 
     @property
-    def operator(self) -> str:
+    def operator_username(self) -> str:
         return f"system:serviceaccount:{self.namespace}:countersign-operator"
 
     @property
-    def webhook(self) -> str:
+    def webhook_username(self) -> str:
         return f"system:serviceaccount:{self.namespace}:countersign-webhook"
 
 
-def quarter(now: datetime) -> datetime:
-    """The time, rounded down to 15 minutes, so that policies with a time change rarely."""
+def round_down_to_quarter_hour(now: datetime) -> datetime:
+    """Round the time down to 15 minutes, so that policies that contain a time change rarely."""
     return now.replace(minute=now.minute - now.minute % 15, second=0, microsecond=0)
 
 
 @dataclass(frozen=True, slots=True)
-class Guard:
-    """One object that the operator maintains exactly like this."""
+class AdmissionObject:
+    """One admission policy, binding, webhook configuration or flow control object, in the exact
+    form that the operator maintains.
+    """
 
     body: JsonObject
 
@@ -145,17 +151,17 @@ class Guard:
 
     @property
     def path(self) -> str:
-        return f"{root_of(self.kind)}/{self.name}"
+        return f"{get_collection_path(self.kind)}/{self.name}"
 
 
-def root_of(kind: str) -> str:
-    """The API path of the collection that holds the guards of a kind."""
+def get_collection_path(kind: str) -> str:
+    """The API path of the collection for one kind of admission object."""
     return f"/apis/{FLOW_CONTROL if kind in ('PriorityLevelConfiguration', 'FlowSchema') else API}/{COLLECTIONS[kind]}"
 
 
 @dataclass(frozen=True, slots=True)
-class Rule:
-    """One rule of a policy or webhook."""
+class ResourceRule:
+    """One resource rule of an admission policy or webhook."""
 
     group: str
     resources: Sequence[str]
@@ -163,9 +169,9 @@ class Rule:
     scope: str = "*"
     """Cluster, Namespaced or *."""
     names: Sequence[str] = ()
-    """The rule matches only these objects. Empty: all."""
+    """The rule matches only objects with these names, or all objects if this is empty."""
 
-    def body(self) -> Json:
+    def render(self) -> Json:
         return {
             "apiGroups": [self.group],
             "apiVersions": ["*"],
@@ -176,13 +182,13 @@ class Rule:
         }
 
 
-def rules_for(
+def build_rules_for_kinds(
     kinds: Sequence[GroupResource], operations: Sequence[str], scope: str = "*"
-) -> list[Rule]:
+) -> list[ResourceRule]:
     """One rule for each API group, in a stable order and without repeats."""
     groups = sorted({kind.group for kind in kinds})
     return [
-        Rule(
+        ResourceRule(
             group,
             sorted({kind.resource for kind in kinds if kind.group == group}),
             operations,
@@ -192,145 +198,170 @@ def rules_for(
     ]
 
 
-def condition(name: str, expression: str) -> Json:
+def build_match_condition_entry(name: str, expression: str) -> Json:
     return {"name": name, "expression": expression}
 
 
-def variable(name: str, expression: str) -> Json:
+def build_variable(name: str, expression: str) -> Json:
     return {"name": name, "expression": expression}
 
 
-def refusal(expression: str, message: str) -> Json:
-    """A validation: the API server refuses the request with `message` if `expression` is false."""
+def build_validation(expression: str, message: str) -> Json:
+    """A validation with which the API server denies the request with `message` if `expression` is
+    false.
+    """
     return {"expression": expression, "message": message, "reason": "Forbidden"}
 
 
-def agent_variables(shards: Sequence[Shard]) -> list[Json]:
-    """Variables `agent0` … and `agent`: whether the requester is an agent.
+def build_agent_variables(shards: Sequence[AgentShard]) -> list[Json]:
+    """Build the CEL variables `agent0` … and `agent`, which say whether the requester is an agent.
 
-    Each shard has its own expression, since their length is limited.
+    Each shard has its own expression, since the length of an expression is limited.
     """
-    parts = [variable(f"agent{index}", shard.matches) for index, shard in enumerate(shards)]
-    return [*parts, variable("agent", some(*(f"variables.{part['name']}" for part in parts)))]
+    parts = [build_variable(f"agent{index}", shard.match_cel) for index, shard in enumerate(shards)]
+    return [
+        *parts,
+        build_variable("agent", join_with_or(*(f"variables.{part['name']}" for part in parts))),
+    ]
 
 
-def only_agents(shards: Sequence[Shard]) -> list[Json]:
-    """A matchCondition that only agents' requests meet.
+def build_agents_only_conditions(shards: Sequence[AgentShard]) -> list[Json]:
+    """Build a matchCondition that only agents' requests meet.
 
-    Empty if the agents need several expressions, since match conditions cannot use variables.
+    The list is empty if the agents need several expressions, since match conditions cannot use
+    variables.
     """
-    return [condition(AN_AGENT, shards[0].only)] if len(shards) == 1 else []
+    return (
+        [build_match_condition_entry(AGENT_CONDITION_NAME, shards[0].match_except_controllers_cel)]
+        if len(shards) == 1
+        else []
+    )
 
 
-def matched_agents(shards: Sequence[Shard]) -> list[Json]:
-    """The variables for a policy that has `only_agents`.
+def build_prefiltered_agent_variables(shards: Sequence[AgentShard]) -> list[Json]:
+    """Build the variable `agent` for a policy that uses `build_agents_only_conditions`.
 
-    Only agents' requests come as far, so the API server need not compile their names again.
+    If only agents' requests pass that condition, the variable is simply true, so the API server
+    need not compile their names again.
     """
-    return [variable("agent", TRUE)] if len(shards) == 1 else agent_variables(shards)
+    return [build_variable("agent", TRUE)] if len(shards) == 1 else build_agent_variables(shards)
 
 
-def agents_spec(
-    shards: Sequence[Shard],
-    frame: Json,
+def build_agent_policy_spec(
+    shards: Sequence[AgentShard],
+    match_constraints: Json,
     validations: Sequence[Json],
     *,
     conditions: Sequence[Json] = (),
     variables: Sequence[Json] = (),
 ) -> Json:
-    """The spec of a policy about agents' requests.
+    """Build the spec of a policy about agents' requests.
 
-    `frame`: its matchConstraints. Validations read in `variables.agent` whether the requester is an
-    agent.
+    Its validations can read in `variables.agent` whether the requester is an agent.
     """
     return {
         "failurePolicy": "Fail",
-        "matchConstraints": frame,
-        "matchConditions": [*conditions, *only_agents(shards)],
-        "variables": [*matched_agents(shards), *variables],
+        "matchConstraints": match_constraints,
+        "matchConditions": [*conditions, *build_agents_only_conditions(shards)],
+        "variables": [*build_prefiltered_agent_variables(shards), *variables],
         "validations": list(validations),
     }
 
 
-def policy(
-    site: Site,
+def build_validating_policy(
+    site: ClusterConfig,
     name: str,
     spec: Json,
     *,
     actions: Sequence[str] = ("Deny",),
-    frames: Sequence[Json] = (),
-) -> list[Guard]:
-    """A ValidatingAdmissionPolicy and its bindings.
+    binding_constraints: Sequence[Json] = (),
+) -> list[AdmissionObject]:
+    """Build a ValidatingAdmissionPolicy and its bindings.
 
     Our policies have no parameters. The API server handles an error about a parameter before it
-    evaluates matchConditions: until it has read the parameter, it refuses everybody's matching
+    evaluates matchConditions: until it has read the parameter, it denies everybody's matching
     requests (k8s.io/apiserver pkg/admission/plugin/policy/validating/dispatcher.go).
 
-    The selectors stand in the binding. The API server parses the selectors of a policy for each
+    The selectors go into the binding. The API server parses the selectors of a policy for each
     request, even if no rule matches, which would slow everybody down. It reads the binding only if
     a rule matches (k8s.io/apiserver pkg/admission/plugin/policy/matching/matching.go).
-    `frames`: the matchConstraints of one binding each, if kinds need different selectors. The
-    bindings are called NAME, NAME-1, …
+
+    If kinds need different selectors, `binding_constraints` has the matchResources for each
+    binding. The bindings are called NAME, NAME-1, …
     """
     kind = "ValidatingAdmissionPolicy"
     frame = spec["matchConstraints"]
     selectors = {key: value for key, value in frame.items() if key not in _RULES}
     ruled = {**spec, "matchConstraints": {**frame, "namespaceSelector": {}, "objectSelector": {}}}
-    made = [Guard(_frame(site, kind, name, spec=ruled))]
-    for index, where in enumerate(frames or [selectors]):
+    made = [AdmissionObject(_build_manifest(site, kind, name, spec=ruled))]
+    for index, where in enumerate(binding_constraints or [selectors]):
         narrowed = (
             {"matchResources": where}
-            if frames or where["namespaceSelector"] or where["objectSelector"]
+            if binding_constraints or where["namespaceSelector"] or where["objectSelector"]
             else {}
         )
         bound = {"policyName": name, "validationActions": list(actions), **narrowed}
         made.append(
-            Guard(_frame(site, f"{kind}Binding", f"{name}-{index}" if index else name, spec=bound))
+            AdmissionObject(
+                _build_manifest(
+                    site, f"{kind}Binding", f"{name}-{index}" if index else name, spec=bound
+                )
+            )
         )
     return made
 
 
-def mutation(site: Site, name: str, spec: Json) -> list[Guard]:
+def build_mutating_policy(site: ClusterConfig, name: str, spec: Json) -> list[AdmissionObject]:
     """A MutatingAdmissionPolicy and its binding."""
     kind = "MutatingAdmissionPolicy"
     return [
-        Guard(_frame(site, kind, name, spec=spec)),
-        Guard(_frame(site, f"{kind}Binding", name, spec={"policyName": name})),
+        AdmissionObject(_build_manifest(site, kind, name, spec=spec)),
+        AdmissionObject(_build_manifest(site, f"{kind}Binding", name, spec={"policyName": name})),
     ]
 
 
-def in_trial(made: Sequence[Guard]) -> list[Guard]:
-    """The same policies, but with a warning and an audit annotation instead of a refusal."""
+def switch_to_warn_and_audit(admission_objects: Sequence[AdmissionObject]) -> list[AdmissionObject]:
+    """The same policies, but with a warning and an audit annotation instead of a denial."""
     warning = {"validationActions": ["Warn", "Audit"]}
     return [
-        Guard({**guard.body, "spec": {**guard.body["spec"], **warning}})
+        AdmissionObject({**guard.body, "spec": {**guard.body["spec"], **warning}})
         if guard.kind == "ValidatingAdmissionPolicyBinding"
         else guard
-        for guard in made
+        for guard in admission_objects
     ]
 
 
-def configuration(site: Site, webhooks: Sequence[Json]) -> Guard:
+def build_validating_configuration(
+    site: ClusterConfig, webhooks: Sequence[Json]
+) -> AdmissionObject:
     """The ValidatingWebhookConfiguration."""
-    made = _frame(site, "ValidatingWebhookConfiguration", CONFIGURATION, webhooks=list(webhooks))
-    made["metadata"]["labels"] |= _LEFT_ALONE
-    return Guard(made)
+    made = _build_manifest(
+        site, "ValidatingWebhookConfiguration", CONFIGURATION, webhooks=list(webhooks)
+    )
+    made["metadata"]["labels"] |= _PROVIDER_OPT_OUT_LABELS
+    return AdmissionObject(made)
 
 
-def mutating_configuration(site: Site, name: str, webhooks: Sequence[Json]) -> Guard:
+def build_mutating_configuration(
+    site: ClusterConfig, name: str, webhooks: Sequence[Json]
+) -> AdmissionObject:
     """A MutatingWebhookConfiguration."""
-    made = _frame(site, "MutatingWebhookConfiguration", name, webhooks=list(webhooks))
-    made["metadata"]["labels"] |= _LEFT_ALONE
-    return Guard(made)
+    made = _build_manifest(site, "MutatingWebhookConfiguration", name, webhooks=list(webhooks))
+    made["metadata"]["labels"] |= _PROVIDER_OPT_OUT_LABELS
+    return AdmissionObject(made)
 
 
-def flow_control(site: Site, kind: str, name: str, spec: Json) -> Guard:
+def build_flow_control_object(
+    site: ClusterConfig, kind: str, name: str, spec: Json
+) -> AdmissionObject:
     """A PriorityLevelConfiguration or a FlowSchema."""
-    return Guard({**_frame(site, kind, name, spec=spec), "apiVersion": FLOW_CONTROL})
+    return AdmissionObject(
+        {**_build_manifest(site, kind, name, spec=spec), "apiVersion": FLOW_CONTROL}
+    )
 
 
-def client(site: Site, path: str = REVIEWS) -> Json:
-    """How the API server reaches the webhook."""
+def build_client_config(site: ClusterConfig, path: str = VALIDATE_PATH) -> Json:
+    """Build the `clientConfig` with which the API server reaches the webhook."""
     bundle = base64.b64encode(site.ca_bundle).decode("ascii")
     if site.webhook_url:
         return {"url": urljoin(site.webhook_url, path), "caBundle": bundle}
@@ -338,30 +369,31 @@ def client(site: Site, path: str = REVIEWS) -> Json:
     return {"service": service, "caBundle": bundle}
 
 
-def constraints(*rules: Rule, namespace: str = "") -> Json:
-    """matchConstraints, for one `namespace` if it is given.
+def build_match_constraints(*rules: ResourceRule, namespace: str = "") -> Json:
+    """Build matchConstraints, limited to one `namespace` if it is given.
 
-    The API server itself keeps the label with the name of a namespace correct.
+    Selecting by the label `kubernetes.io/metadata.name` is safe, since the API server itself
+    maintains it.
     """
     selector = {"matchLabels": {"kubernetes.io/metadata.name": namespace}} if namespace else {}
     return {
         "matchPolicy": "Equivalent",
         "namespaceSelector": selector,
         "objectSelector": {},
-        "resourceRules": _shared(rules),
+        "resourceRules": _merge_custom_resource_rules(rules),
     }
 
 
-def _shared(rules: Sequence[Rule]) -> list[Json]:
-    """The rules, with one shared rule for all custom kinds, since the API server compares
-    everybody's requests with each rule.
+def _merge_custom_resource_rules(rules: Sequence[ResourceRule]) -> list[Json]:
+    """Merge the rules for custom resources into one, since the API server compares everybody's
+    requests with each rule.
 
-    The shared rule also matches a few kinds that nobody listed: the API group of one listed kind
-    with the name of another.
+    The merged rule also matches a few kinds that nobody listed: the API group of one listed kind
+    with the resource name of another.
     """
     shared: dict[tuple[object, ...], Json] = {}
     for number, rule in enumerate(rules):
-        body = rule.body()
+        body = rule.render()
         is_custom = "." in rule.group and not rule.group.endswith((".k8s.io", GROUP))
         first = shared.setdefault(
             (*rule.operations, rule.scope, *rule.names) if is_custom else (number,), body
@@ -372,21 +404,21 @@ def _shared(rules: Sequence[Rule]) -> list[Json]:
     return list(shared.values())
 
 
-def marked(site: Site, label: str = LABEL_AGENT) -> Json:
+def build_label_object_selector(site: ClusterConfig, label: str = LABEL_AGENT) -> Json:
     """The objectSelector for objects that agents have written, or that have another label of ours.
 
-    For each guard that matches a request, the API server converts the whole object before it
-    evaluates who asks. A selector costs nothing.
+    For each policy or webhook that matches a request, the API server converts the whole object
+    before it evaluates who the requester is. A selector avoids that cost.
     """
     return {"matchExpressions": [{"key": label, "operator": "Exists"}]} if site.mutating else {}
 
 
-def in_namespaces(names: Collection[str], operator: str = "In") -> Json:
-    """A namespaceSelector.
+def build_namespace_name_selector(names: Collection[str], operator: str = "In") -> Json:
+    """Build a namespaceSelector for these names.
 
-    It selects every namespace if there are too many, or if `*` is one of them.
+    It selects every namespace if there are too many names, or if `*` is one of them.
     """
-    if "*" in names or len(names) > _MOST_SELECTED:
+    if "*" in names or len(names) > _MAX_SELECTOR_NAMES:
         return {}
     return {
         "matchExpressions": [
@@ -395,36 +427,34 @@ def in_namespaces(names: Collection[str], operator: str = "In") -> Json:
     }
 
 
-def resource_in(resources: Sequence[str]) -> str:
-    return (
-        f"request.resource.resource in [{', '.join(literal(resource) for resource in resources)}]"
-    )
+def build_resource_in_cel(resources: Sequence[str]) -> str:
+    return f"request.resource.resource in [{', '.join(quote_string(resource) for resource in resources)}]"
 
 
-def operation(*names: str) -> str:
-    return f"request.operation in [{', '.join(literal(name) for name in names)}]"
+def build_operation_in_cel(*names: str) -> str:
+    return f"request.operation in [{', '.join(quote_string(name) for name in names)}]"
 
 
-def has_subresource(name: str = "") -> str:
+def build_subresource_is_cel(name: str = "") -> str:
     """CEL: whether the request is for this subresource.
 
     Without a name: whether it is for the object itself.
     """
-    return f'request.?subResource.orValue("") == {literal(name)}'
+    return f'request.?subResource.orValue("") == {quote_string(name)}'
 
 
-def text_map(values: Mapping[str, str]) -> str:
-    return mapped({key: literal(value) for key, value in values.items()})
+def render_string_map(values: Mapping[str, str]) -> str:
+    return render_map({key: quote_string(value) for key, value in values.items()})
 
 
-def _frame(site: Site, kind: str, name: str, **parts: Any) -> Json:
+def _build_manifest(site: ClusterConfig, kind: str, name: str, **parts: Any) -> Json:
     metadata = {
         "name": name,
         "labels": {
             "app.kubernetes.io/name": "countersign",
-            "app.kubernetes.io/managed-by": OWNER,
+            "app.kubernetes.io/managed-by": OWNER_CLUSTER_ROLE,
             "app.kubernetes.io/part-of": GROUP,
         },
-        "ownerReferences": [owner_reference(site.owner_uid)],
+        "ownerReferences": [build_owner_reference(site.owner_uid)],
     }
     return {"apiVersion": API, "kind": kind, "metadata": metadata, **parts}

@@ -1,37 +1,37 @@
-"""Guards the volumes that Countersign keeps after an approved deletion (docs/rules.md, What is
-kept).
+"""Builds the admission policy that protects the volumes that Countersign retains after an approved
+deletion (docs/rules.md, What is kept).
 
-Deleting such a volume would leave its disk in the cloud for good, since the storage driver deletes
-a disk only when its volume's policy says so. The operator may change only those fields of people's
-volumes that it needs to keep them.
+Deleting such a volume would orphan its disk in the cloud, since the storage driver deletes a disk
+only when the volume's reclaim policy says so. The operator may change only those fields of users'
+volumes that it needs to retain them.
 """
 
 from collections.abc import Sequence
 from typing import Final
 
 from countersign.api.names import ANNOTATION_KEPT, LABEL_KEPT
-from countersign.kube.cel import every, literal, negated, some
-from countersign.policies.matching import USERNAME, is_builtin
-from countersign.policies.metadata import Mark
+from countersign.kube.cel import join_with_and, join_with_or, negate, quote_string
+from countersign.policies.matching import USERNAME, build_is_builtin_controller_cel
+from countersign.policies.metadata import MetadataKey
 from countersign.policies.objects import (
-    Guard,
-    Rule,
-    Site,
-    agent_variables,
-    condition,
-    constraints,
-    operation,
-    policy,
-    refusal,
-    variable,
+    AdmissionObject,
+    ClusterConfig,
+    ResourceRule,
+    build_agent_variables,
+    build_match_condition_entry,
+    build_match_constraints,
+    build_operation_in_cel,
+    build_validating_policy,
+    build_validation,
+    build_variable,
 )
-from countersign.policies.resource_writers import same_members
-from countersign.policies.shards import Shard
+from countersign.policies.resource_writers import build_maps_equal_except_cel
+from countersign.policies.shards import AgentShard
 
 NAME: Final = "countersign-kept"
-_LABEL: Final = Mark("labels", LABEL_KEPT)
-_NOTE: Final = Mark("annotations", ANNOTATION_KEPT)
-_SPEC: Final = (
+_LABEL: Final = MetadataKey("labels", LABEL_KEPT)
+_ANNOTATION: Final = MetadataKey("annotations", ANNOTATION_KEPT)
+_FIXED_SPEC_FIELDS: Final = (
     "accessModes",
     "capacity",
     "mountOptions",
@@ -40,32 +40,47 @@ _SPEC: Final = (
     "volumeAttributesClassName",
     "volumeMode",
 )
-"""The fields that the operator may not change.
+"""The fields of a volume's spec that the operator may not change.
 
-It may change the policy and the claim. The API server lets nobody change the disk.
+It may change the reclaim policy and the claimRef's UID. The API server lets nobody change the disk.
 """
 
-_CLAIM: Final = ("apiVersion", "fieldPath", "kind", "name", "namespace")
-_KEPT: Final = "Countersign retains this PersistentVolume so that its deleted PVC can be restored. Deleting only the PersistentVolume would orphan its disk."
+_FIXED_CLAIM_REF_FIELDS: Final = ("apiVersion", "fieldPath", "kind", "name", "namespace")
+_RETAINED_MESSAGE: Final = "Countersign retains this PersistentVolume so that its deleted PVC can be restored. Deleting only the PersistentVolume would orphan its disk."
 
 
-def kept_policies(site: Site, shards: Sequence[Shard]) -> list[Guard]:
-    by_operator = f"{USERNAME} == {literal(site.operator)}"
-    unchanged = every(f"{_LABEL.now} == {_LABEL.before}", f"{_NOTE.now} == {_NOTE.before}")
-    concerned = some(
-        *(f'{mark} != ""' for mark in (_LABEL.before, _LABEL.now, _NOTE.before, _NOTE.now)),
+def build_retained_volume_policies(
+    site: ClusterConfig, shards: Sequence[AgentShard]
+) -> list[AdmissionObject]:
+    by_operator = f"{USERNAME} == {quote_string(site.operator_username)}"
+    unchanged = join_with_and(
+        f"{_LABEL.new_value} == {_LABEL.old_value}",
+        f"{_ANNOTATION.new_value} == {_ANNOTATION.old_value}",
+    )
+    concerned = join_with_or(
+        *(
+            f'{mark} != ""'
+            for mark in (
+                _LABEL.old_value,
+                _LABEL.new_value,
+                _ANNOTATION.old_value,
+                _ANNOTATION.new_value,
+            )
+        ),
         by_operator,
     )
     spec = {
         "failurePolicy": "Fail",
-        "matchConstraints": constraints(
-            Rule("", ["persistentvolumes"], ["CREATE", "UPDATE", "DELETE"])
+        "matchConstraints": build_match_constraints(
+            ResourceRule("", ["persistentvolumes"], ["CREATE", "UPDATE", "DELETE"])
         ),
-        "matchConditions": [condition("a-kept-volume-or-the-operator", concerned)],
+        "matchConditions": [
+            build_match_condition_entry("a-kept-volume-or-the-operator", concerned)
+        ],
         "variables": [
-            *agent_variables(shards),
+            *build_agent_variables(shards),
             *(
-                variable(
+                build_variable(
                     f"{name}{member.capitalize()}",
                     f"{tree} == null ? {{}} : {tree}.metadata.?{member}.orValue({{}})",
                 )
@@ -75,49 +90,57 @@ def kept_policies(site: Site, shards: Sequence[Shard]) -> list[Guard]:
         ],
         "validations": [
             {
-                **refusal(
-                    some(
-                        negated(operation("DELETE")),
-                        f'{_LABEL.before} == ""',
+                **build_validation(
+                    join_with_or(
+                        negate(build_operation_in_cel("DELETE")),
+                        f'{_LABEL.old_value} == ""',
                         by_operator,
-                        is_builtin(),
+                        build_is_builtin_controller_cel(),
                     ),
-                    f"{_KEPT} To delete both permanently, a person can run: kubectl countersign discard",
+                    f"{_RETAINED_MESSAGE} To delete both permanently, a person can run: kubectl countersign discard",
                 ),
-                "messageExpression": f"{literal(f'{_KEPT} To delete both permanently, a person can run: kubectl countersign discard ')} + {_record()}",
+                "messageExpression": f"{quote_string(f'{_RETAINED_MESSAGE} To delete both permanently, a person can run: kubectl countersign discard ')} + {_build_record_name_cel()}",
             },
-            refusal(
-                some(operation("DELETE"), unchanged, "!variables.agent"),
+            build_validation(
+                join_with_or(build_operation_in_cel("DELETE"), unchanged, "!variables.agent"),
                 f"Agents may not write the label or annotation {LABEL_KEPT}, which Countersign sets on the volumes that it retains. Retry without changing them.",
             ),
-            refusal(
-                some(negated(operation("UPDATE")), negated(by_operator), _only_kept()),
+            build_validation(
+                join_with_or(
+                    negate(build_operation_in_cel("UPDATE")),
+                    negate(by_operator),
+                    _build_only_retention_changed_cel(),
+                ),
                 "Countersign's operator may change only the reclaim policy of a PersistentVolume, the UID in its claimRef, and Countersign's own label and annotation. "
                 "A mutating policy or webhook changed more in the same request: remove that policy or webhook.",
             ),
         ],
     }
-    return policy(site, NAME, spec)
+    return build_validating_policy(site, NAME, spec)
 
 
-def _record() -> str:
-    """CEL: the name of the record of the deletion, read from the annotation's canonical JSON."""
-    return f"""({_NOTE.before} + '"record":"NAME"').split('"record":"')[1].split('"')[0]"""
+def _build_record_name_cel() -> str:
+    """CEL: the name of the deletion record, read from the canonical JSON in the volume's
+    annotation.
+    """
+    return f"""({_ANNOTATION.old_value} + '"record":"NAME"').split('"record":"')[1].split('"')[0]"""
 
 
-def _only_kept() -> str:
-    return every(
-        *(f"object.?spec.{member} == oldObject.?spec.{member}" for member in _SPEC),
+def _build_only_retention_changed_cel() -> str:
+    return join_with_and(
+        *(f"object.?spec.{member} == oldObject.?spec.{member}" for member in _FIXED_SPEC_FIELDS),
         *(
             f"object.?spec.claimRef.{member} == oldObject.?spec.claimRef.{member}"
-            for member in _CLAIM
+            for member in _FIXED_CLAIM_REF_FIELDS
         ),
         *(
             f"object.metadata.?{member}.orValue([]) == oldObject.metadata.?{member}.orValue([])"
             for member in ("finalizers", "ownerReferences")
         ),
-        same_members("variables.oldLabels", "variables.newLabels", literal(LABEL_KEPT)),
-        same_members(
-            "variables.oldAnnotations", "variables.newAnnotations", literal(ANNOTATION_KEPT)
+        build_maps_equal_except_cel(
+            "variables.oldLabels", "variables.newLabels", quote_string(LABEL_KEPT)
+        ),
+        build_maps_equal_except_cel(
+            "variables.oldAnnotations", "variables.newAnnotations", quote_string(ANNOTATION_KEPT)
         ),
     )

@@ -1,5 +1,5 @@
-"""Distributes the agents' identities over several CEL expressions, since the API server limits
-their length.
+"""Distributes the AgentIdentities over several CEL expressions (shards), since the API server
+limits the length of one.
 """
 
 from collections.abc import Collection, Iterable, Mapping
@@ -7,150 +7,180 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from countersign.api.types import AgentIdentity, Subject, SubjectKind
-from countersign.decision.identify import BUILTIN_CONTROLLERS, SERVICE_ACCOUNT, is_glob
-from countersign.kube.cel import literal, literals, looked_up, some, table
-from countersign.policies.matching import ADMISSION, Asker, is_builtin, lower, subject_matches
+from countersign.decision.identify import BUILTIN_CONTROLLERS, SERVICE_ACCOUNT_PREFIX, is_glob
+from countersign.kube.cel import (
+    build_lookup_table,
+    build_table_lookup,
+    join_with_or,
+    quote_string,
+    quote_string_list,
+)
+from countersign.policies.matching import (
+    ADMISSION_REQUESTER,
+    RequesterFields,
+    build_is_builtin_controller_cel,
+    build_subject_match_cel,
+    lower_ascii,
+)
 
-SHARD_NAMES: Final = 1_500
+MAX_SHARD_NAMES: Final = 1_500
 # The API server allows 100,000 code points in an expression; the rest is for the CEL around the
 # names.
-SHARD_LETTERS: Final = 90_000
+MAX_SHARD_LENGTH: Final = 90_000
 # Code points around one entry: brackets, commas, the colon of a map, the question mark of a
 # condition.
-_AROUND: Final = 10
-# 6 * SHARD_LETTERS, in the webhook configuration and in each policy, stay below etcd's limit of 1.5
+_ENTRY_OVERHEAD: Final = 10
+# Six full shards, in the webhook configuration and in each policy, stay below etcd's limit of 1.5
 # MB for an object.
 MAX_SHARDS: Final = 6
 
 
 @dataclass(frozen=True, slots=True)
-class Shard:
-    """The agents in one expression."""
+class AgentShard:
+    """The agents that one CEL expression matches."""
 
     named: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
-    """The identities for each exact username, in lower case. The newest comes last."""
+    """The names of the AgentIdentities for each exact username, which is in lower case. The newest
+    username comes last.
+    """
     others: Mapping[str, str] = field(default_factory=dict)
-    """For each identity with globs or groups, a condition that matches them."""
-    asker: Asker = ADMISSION
+    """For each AgentIdentity with globs or groups, a CEL condition that matches them."""
+    requester: RequesterFields = ADMISSION_REQUESTER
     agents_only: tuple[str, ...] = ()
-    """Namespaces whose accounts are all agents.
+    """Namespaces whose ServiceAccounts are all agents.
 
-    If an account there is not in `named`, its identity has the account's name.
+    If an account there is not in `named`, its AgentIdentity has the account's name.
     """
 
     @property
-    def matches(self) -> str:
+    def match_cel(self) -> str:
         """CEL: whether the requester is one of these agents.
 
         The API server evaluates this for all requests, so one list holds all usernames.
         """
-        named = [f"{self.asker.lower} in {literals(self.named)}"] if self.named else []
-        return some(*map(self._is_account_in, self.agents_only), *named, *self.others.values())
+        named = (
+            [f"{self.requester.lowercase_username} in {quote_string_list(self.named)}"]
+            if self.named
+            else []
+        )
+        return join_with_or(
+            *map(self._build_account_in_namespace_cel, self.agents_only),
+            *named,
+            *self.others.values(),
+        )
 
     @property
-    def only(self) -> str:
-        """The same, but never one of the cluster's own controllers, whatever an identity names
-        (invariant 9).
+    def match_except_controllers_cel(self) -> str:
+        """Like `match_cel`, but it never matches a built-in controller, whatever an AgentIdentity
+        names (invariant 9).
         """
         if self.others or not BUILTIN_CONTROLLERS.isdisjoint(self.named):
-            return f"({self.matches}) && !{is_builtin()}"
-        return self.matches
+            return f"({self.match_cel}) && !{build_is_builtin_controller_cel()}"
+        return self.match_cel
 
     @property
-    def table(self) -> str:
-        """CEL, for `identities`."""
-        return table(self.named)
+    def username_table_cel(self) -> str:
+        """The CEL lookup table from usernames to AgentIdentities, for `build_identities_cel`."""
+        return build_lookup_table(self.named)
 
-    def identities(self, table: str) -> str:
-        """CEL: the names of the identities to which the requester's exact username belongs.
+    def build_identities_cel(self, table_variable: str) -> str:
+        """CEL: the names of the AgentIdentities to which the requester's exact username belongs.
 
-        `table`: a variable with the `table`.
+        `table_variable` is a CEL variable that holds `username_table_cel`.
         """
         found = "[]"
         for namespace in self.agents_only:
-            found = f"({self._is_account_in(namespace)} ? [{self.asker.username}.substring({len(_prefix(namespace))})] : {found})"
-        return looked_up(table, self.asker.lower, found) if self.named else found
+            found = f"({self._build_account_in_namespace_cel(namespace)} ? [{self.requester.username}.substring({len(_build_username_prefix(namespace))})] : {found})"
+        return (
+            build_table_lookup(table_variable, self.requester.lowercase_username, found)
+            if self.named
+            else found
+        )
 
-    def _is_account_in(self, namespace: str) -> str:
-        return f"{self.asker.username}.startsWith({literal(_prefix(namespace))})"
+    def _build_account_in_namespace_cel(self, namespace: str) -> str:
+        return f"{self.requester.username}.startsWith({quote_string(_build_username_prefix(namespace))})"
 
 
 @dataclass(frozen=True, slots=True)
-class Dealt:
-    """`left_out`: the identities that did not fit.
+class ShardAssignment:
+    """The shards, and in `left_out` the AgentIdentities that did not fit.
 
-    The operator reports them. The guards never match other requesters to make room.
+    The operator reports those. It never widens a match to other requesters to save space.
     """
 
-    shards: tuple[Shard, ...]
+    shards: tuple[AgentShard, ...]
     left_out: tuple[str, ...] = ()
 
 
-def deal(
+def assign_to_shards(
     identities: Collection[AgentIdentity],
-    asker: Asker = ADMISSION,
+    requester: RequesterFields = ADMISSION_REQUESTER,
     agents_only: Collection[str] = (),
-) -> Dealt:
-    """Fill shard after shard, the oldest identity first, so that a new one changes only the last
-    shard.
+) -> ShardAssignment:
+    """Fill one shard after another, the oldest AgentIdentity first, so that a new one changes only
+    the last shard.
 
-    A new identity changes no shard at all if its account is in a namespace of `agents_only` and has
-    the identity's name.
+    A new identity changes no shard at all if its ServiceAccount is in a namespace of `agents_only`
+    and has the identity's name.
     """
-    hands = [_Hand()] if agents_only else []
+    builders = [_ShardBuilder()] if agents_only else []
     left_out: list[str] = []
-    known_by_namespace = _known_by_namespace(identities, tuple(map(_prefix, agents_only)))
-    for identity in sorted(identities, key=_age):
+    known_by_namespace = _find_usernames_implied_by_namespace(
+        identities, tuple(map(_build_username_prefix, agents_only))
+    )
+    for identity in sorted(identities, key=_get_creation_sort_key):
         usernames = dict.fromkeys(
-            username for subject in identity.subjects for username in exact_usernames(subject)
+            username for subject in identity.subjects for username in get_exact_usernames(subject)
         )
         entries = [(username, "") for username in usernames if username not in known_by_namespace]
         rest = [
-            subject_matches(subject, asker)
+            build_subject_match_cel(subject, requester)
             for subject in identity.subjects
-            if not exact_usernames(subject)
+            if not get_exact_usernames(subject)
         ]
         if rest:
-            entries.append(("", some(*rest)))
+            entries.append(("", join_with_or(*rest)))
         taken = [
-            _dealt_to(hands, identity.meta.name, username, condition)
+            _add_entry_to_shard(builders, identity.meta.name, username, condition)
             for username, condition in entries
         ]
         if not all(taken):
             left_out.append(identity.meta.name)
-            for hand in hands:
-                hand.forget(identity.meta.name, (username for username, _ in entries))
+            for builder in builders:
+                builder.remove_identity(identity.meta.name, (username for username, _ in entries))
     prefixed = tuple(sorted(agents_only))
     shards = (
-        Shard(hand.named, hand.conditions, asker, () if index else prefixed)
-        for index, hand in enumerate(hands)
+        AgentShard(hand.named, hand.conditions, requester, () if index else prefixed)
+        for index, hand in enumerate(builders)
     )
-    return Dealt(
+    return ShardAssignment(
         tuple(each for each in shards if each.named or each.others or each.agents_only),
         tuple(left_out),
     )
 
 
-def _known_by_namespace(
+def _find_usernames_implied_by_namespace(
     identities: Iterable[AgentIdentity], prefixes: tuple[str, ...]
 ) -> Collection[str]:
-    """Usernames of ServiceAccounts that belong to exactly one identity, which has the account's
-    name. `prefixes`: the namespaces, as usernames begin.
+    """The usernames of ServiceAccounts that belong to exactly one AgentIdentity, which has the
+    account's name.
+
+    `prefixes` are the username prefixes of the namespaces to consider.
     """
     found: dict[str, set[str]] = {}
     for identity in identities if prefixes else ():
         for subject in identity.subjects:
-            for username in exact_usernames(subject):
+            for username in get_exact_usernames(subject):
                 if username.startswith(prefixes):
                     found.setdefault(username, set()).add(identity.meta.name)
     return {username for username, names in found.items() if names == {username.rpartition(":")[2]}}
 
 
-def _prefix(namespace: str) -> str:
-    return f"{SERVICE_ACCOUNT}{namespace}:"
+def _build_username_prefix(namespace: str) -> str:
+    return f"{SERVICE_ACCOUNT_PREFIX}{namespace}:"
 
 
-def exact_usernames(subject: Subject) -> tuple[str, ...]:
+def get_exact_usernames(subject: Subject) -> tuple[str, ...]:
     """The username that a subject names, in lower case.
 
     Empty if the subject may match several usernames, or has further conditions.
@@ -163,60 +193,64 @@ def exact_usernames(subject: Subject) -> tuple[str, ...]:
     ):
         return ()
     if subject.kind is SubjectKind.SERVICE_ACCOUNT:
-        return (f"{SERVICE_ACCOUNT}{subject.namespace}:{subject.name}",)
-    return (lower(subject.name),)
+        return (f"{SERVICE_ACCOUNT_PREFIX}{subject.namespace}:{subject.name}",)
+    return (lower_ascii(subject.name),)
 
 
-def _age(identity: AgentIdentity) -> tuple[str, str]:
+def _get_creation_sort_key(identity: AgentIdentity) -> tuple[str, str]:
     return (identity.meta.created.isoformat() if identity.meta.created else "", identity.meta.name)
 
 
 @dataclass(slots=True)
-class _Hand:
+class _ShardBuilder:
     """A shard that is being filled.
 
-    `letters`: the length of its table in CEL, which is longer than its list.
+    `length` is that of its lookup table in CEL, which is longer than its list of usernames.
     """
 
     named: dict[str, tuple[str, ...]] = field(default_factory=dict)
     conditions: dict[str, str] = field(default_factory=dict)
-    letters: int = 0
+    length: int = 0
 
-    def take(self, identity: str, username: str, condition: str) -> bool:
-        """False if it does not fit."""
-        more = len(literal(identity)) + _AROUND + len(condition or literal(username))
-        if self.letters + more > SHARD_LETTERS or (
-            username not in self.named and len(self.named) >= SHARD_NAMES
+    def try_add_entry(self, identity: str, username: str, condition: str) -> bool:
+        """Add a username or a condition for an AgentIdentity. Return False if it does not fit."""
+        more = (
+            len(quote_string(identity)) + _ENTRY_OVERHEAD + len(condition or quote_string(username))
+        )
+        if self.length + more > MAX_SHARD_LENGTH or (
+            username not in self.named and len(self.named) >= MAX_SHARD_NAMES
         ):
             return False
-        self.letters += more
+        self.length += more
         if condition:
             self.conditions[identity] = condition
         else:
             self.named[username] = tuple(sorted({*self.named.get(username, ()), identity}))
         return True
 
-    def forget(self, identity: str, usernames: Iterable[str]) -> None:
+    def remove_identity(self, identity: str, usernames: Iterable[str]) -> None:
         self.conditions.pop(identity, None)
         for username in usernames:
             if others := tuple(name for name in self.named.pop(username, ()) if name != identity):
                 self.named[username] = others
 
 
-def _dealt_to(hands: list[_Hand], identity: str, username: str, condition: str) -> bool:
+def _add_entry_to_shard(
+    builders: list[_ShardBuilder], identity: str, username: str, condition: str
+) -> bool:
     """Put one entry into the shard that already has its username, else into the last shard, else
-    into a new one. False if it does not fit.
+    into a new one. Return False if it does not fit.
     """
     if username:
-        for hand in hands:
-            if username in hand.named:
-                return hand.take(identity, username, "")
-    if hands and hands[-1].take(identity, username, condition):
+        for builder in builders:
+            if username in builder.named:
+                return builder.try_add_entry(identity, username, "")
+    if builders and builders[-1].try_add_entry(identity, username, condition):
         return True
-    if len(hands) == MAX_SHARDS:
+    if len(builders) == MAX_SHARDS:
         return False
-    hand = _Hand()
-    if not hand.take(identity, username, condition):
+    builder = _ShardBuilder()
+    if not builder.try_add_entry(identity, username, condition):
         return False
-    hands.append(hand)
+    builders.append(builder)
     return True

@@ -9,46 +9,58 @@ from typing import Final
 
 from countersign.api import sentences
 from countersign.api.names import GROUP
-from countersign.api.suspension import POLICY, describe
+from countersign.api.suspension import POLICY, describe_suspension
 from countersign.api.types import AgentIdentity, Suspension
-from countersign.kube.cel import every, literal, literals, negated, some
+from countersign.kube.cel import (
+    join_with_and,
+    join_with_or,
+    negate,
+    quote_string,
+    quote_string_list,
+)
 from countersign.kube.document import Json
-from countersign.kube.owner import OWNER
-from countersign.policies.matching import optional_name
+from countersign.kube.owner import OWNER_CLUSTER_ROLE
+from countersign.policies.matching import build_object_name_cel
 from countersign.policies.objects import (
-    Guard,
-    Rule,
-    Site,
-    condition,
-    constraints,
-    has_subresource,
-    operation,
-    policy,
-    refusal,
-    resource_in,
-    variable,
+    AdmissionObject,
+    ClusterConfig,
+    ResourceRule,
+    build_match_condition_entry,
+    build_match_constraints,
+    build_operation_in_cel,
+    build_resource_in_cel,
+    build_subresource_is_cel,
+    build_validating_policy,
+    build_validation,
+    build_variable,
 )
-from countersign.policies.shards import deal
+from countersign.policies.shards import assign_to_shards
 
-_AN_IDENTITY: Final = every(
-    f"request.resource.group == {literal(GROUP)}", resource_in(["agentidentities"])
+_IS_AGENT_IDENTITY: Final = join_with_and(
+    f"request.resource.group == {quote_string(GROUP)}", build_resource_in_cel(["agentidentities"])
 )
-_PROBE: Final = every(_AN_IDENTITY, has_subresource("status"), "request.?dryRun.orValue(false)")
-_RELEASES: Final = every(
-    _AN_IDENTITY,
-    has_subresource(),
-    some(
-        operation("DELETE"),
-        every(
-            operation("UPDATE"),
+_IS_PROBE: Final = join_with_and(
+    _IS_AGENT_IDENTITY, build_subresource_is_cel("status"), "request.?dryRun.orValue(false)"
+)
+_REMOVES_SUBJECT: Final = join_with_and(
+    _IS_AGENT_IDENTITY,
+    build_subresource_is_cel(),
+    join_with_or(
+        build_operation_in_cel("DELETE"),
+        join_with_and(
+            build_operation_in_cel("UPDATE"),
             "!oldObject.spec.subjects.all(subject, subject in object.spec.subjects)",
         ),
     ),
 )
-"""After such a request, the policy would no longer match the agent."""
+"""CEL: whether the request deletes an AgentIdentity or removes one of its subjects. After that, the
+policy would no longer match the agent.
+"""
 
 
-def suspension_policies(site: Site, identities: Iterable[AgentIdentity]) -> list[Guard]:
+def build_suspension_policies(
+    site: ClusterConfig, identities: Iterable[AgentIdentity]
+) -> list[AdmissionObject]:
     suspended = [each for each in identities if each.suspension is not None]
     if not suspended:
         return []
@@ -56,76 +68,86 @@ def suspension_policies(site: Site, identities: Iterable[AgentIdentity]) -> list
     for identity in sorted(suspended, key=lambda each: each.meta.name):
         assert identity.suspension is not None
         groups.setdefault(identity.suspension, []).append(identity)
-    shards = deal(suspended).shards
+    shards = assign_to_shards(suspended).shards
     spec = {
         "failurePolicy": "Fail",
-        "matchConstraints": constraints(Rule("*", ["*/*"], ["*"])),
-        "matchConditions": [condition("a-suspended-agent", some(shards[0].only, _AN_IDENTITY))]
+        "matchConstraints": build_match_constraints(ResourceRule("*", ["*/*"], ["*"])),
+        "matchConditions": [
+            build_match_condition_entry(
+                "a-suspended-agent",
+                join_with_or(shards[0].match_except_controllers_cel, _IS_AGENT_IDENTITY),
+            )
+        ]
         if len(shards) == 1
         else [],
         "variables": [
-            variable("maintained", _is_maintained(site)),
-            variable("renews", _renews_a_lease()),
+            build_variable("maintained", _build_operator_can_delete_policy_cel(site)),
+            build_variable("renews", _build_lease_renewal_cel()),
         ],
         "validations": [
             validation
             for suspension, agents in groups.items()
-            for validation in _validations(suspension, agents)
+            for validation in _build_suspension_validations(suspension, agents)
         ],
     }
-    return policy(site, POLICY, spec)
+    return build_validating_policy(site, POLICY, spec)
 
 
-def _validations(suspension: Suspension, agents: Sequence[AgentIdentity]) -> Iterator[Json]:
-    """`agents`: those that one command has suspended.
+def _build_suspension_validations(
+    suspension: Suspension, agents: Sequence[AgentIdentity]
+) -> Iterator[Json]:
+    """Build the validations for `agents`, which one command has suspended together.
 
-    An identity that does not fit into the shards gets no proof, so `suspend` reports it.
+    For an AgentIdentity that does not fit into the shards, the dry-run check fails, so `suspend`
+    reports it.
     """
-    for shard in deal(agents).shards:
+    for shard in assign_to_shards(agents).shards:
         names = sorted({*shard.others, *(name for each in shard.named.values() for name in each)})
-        named = f"{optional_name()} in {literals(names)}"
-        yield _denial(
-            every(shard.only, "!variables.renews"),
-            f"{sentences.AGENT_SUSPENDED} {describe(suspension)}. Nothing was changed. You can still read. "
+        named = f"{build_object_name_cel()} in {quote_string_list(names)}"
+        yield _build_denial(
+            join_with_and(shard.match_except_controllers_cel, "!variables.renews"),
+            f"{sentences.AGENT_SUSPENDED} {describe_suspension(suspension)}. Nothing was changed. You can still read. "
             "Stop your task, do not retry or look for another way, and tell the person you work for.",
         )
-        yield _denial(every(_PROBE, named), sentences.render_suspension_proof(suspension.id))
-        yield _denial(
-            every(_RELEASES, named),
+        yield _build_denial(
+            join_with_and(_IS_PROBE, named), sentences.render_suspension_proof(suspension.id)
+        )
+        yield _build_denial(
+            join_with_and(_REMOVES_SUBJECT, named),
             "This agent is suspended, and could write again without its AgentIdentity or one of its subjects. "
             "First end the suspension with `kubectl countersign resume`.",
         )
 
 
-def _denial(when: str, message: str) -> Json:
-    return refusal(negated(every(when, "variables.maintained")), message)
+def _build_denial(when: str, message: str) -> Json:
+    return build_validation(negate(join_with_and(when, "variables.maintained")), message)
 
 
-def _is_maintained(site: Site) -> str:
+def _build_operator_can_delete_policy_cel(site: ClusterConfig) -> str:
     """CEL: whether the operator may delete this policy.
 
     After a rollback to a version without suspensions it may not, and nobody could resume an agent.
     So the policy then denies nothing.
     """
     check = (
-        f"authorizer.serviceAccount({literal(site.namespace)}, {literal(OWNER)})"
+        f"authorizer.serviceAccount({quote_string(site.namespace)}, {quote_string(OWNER_CLUSTER_ROLE)})"
         ".group('admissionregistration.k8s.io').resource('validatingadmissionpolicies')"
-        f".name({literal(POLICY)}).check('delete')"
+        f".name({quote_string(POLICY)}).check('delete')"
     )
-    return some(f"{check}.allowed()", f"{check}.errored()")
+    return join_with_or(f"{check}.allowed()", f"{check}.errored()")
 
 
-def _renews_a_lease() -> str:
+def _build_lease_renewal_cel() -> str:
     """CEL: whether the request only renews a Lease, as leader election does.
 
-    An agent that loses its Lease restarts again and again. It must not take or end the Lease of a
-    controller or a node.
+    A suspended agent may still do that, since one that loses its Lease would keep restarting. It
+    must not take or end the Lease of a controller or a node.
     """
     same = ("spec.holderIdentity", "spec.leaseDurationSeconds")
-    return every(
+    return join_with_and(
         'request.resource.group == "coordination.k8s.io"',
-        resource_in(["leases"]),
-        operation("UPDATE"),
+        build_resource_in_cel(["leases"]),
+        build_operation_in_cel("UPDATE"),
         'request.namespace != "kube-node-lease"',
         *(f"object.?{field} == oldObject.?{field}" for field in same),
         *(

@@ -1,58 +1,70 @@
-"""Who may suspend and resume an agent: CEL for policies and webhook entries that always exist.
+"""CEL that limits who may suspend and resume an agent, for use in policies and webhook entries that
+always exist.
 
-A policy of its own would cost every request of the cluster a comparison.
+A separate policy would make the API server do one more comparison for every request in the cluster.
 """
 
 from typing import Final
 
 from countersign.api.suspension import ANNOTATION_RESUMED
-from countersign.kube.cel import every, literal, negated, some
+from countersign.kube.cel import join_with_and, join_with_or, negate, quote_string
 from countersign.policies.matching import USERNAME
-from countersign.policies.objects import has_subresource, refusal, resource_in
+from countersign.policies.objects import (
+    build_resource_in_cel,
+    build_subresource_is_cel,
+    build_validation,
+)
 
 
-def _id(tree: str) -> str:
+def _build_suspension_id_cel(tree: str) -> str:
     return f'{tree}.?status.suspension.id.orValue("")'
 
 
-def _resumed(tree: str) -> str:
-    return f'{tree}.metadata.?annotations[?{literal(ANNOTATION_RESUMED)}].orValue("")'
+def _build_resumed_id_cel(tree: str) -> str:
+    return f'{tree}.metadata.?annotations[?{quote_string(ANNOTATION_RESUMED)}].orValue("")'
 
 
-def _only_the_suspension_differs() -> str:
+def _build_only_suspension_changed_cel() -> str:
     old, new = (f"{tree}.?status.orValue({{}})" for tree in ("oldObject", "object"))
-    return every(
+    return join_with_and(
         f'{new}.all(key, key == "suspension" || (key in {old} && {old}[key] == {new}[key]))',
         f"{old}.all(key, key in {new})",
     )
 
 
-_STATUS: Final = every(resource_in(["agentidentities"]), has_subresource("status"))
-_WAS_SUSPENDED: Final = every(
-    f'{_id("oldObject")} != ""', f"{_id('oldObject')} != {_resumed('oldObject')}"
+_IS_IDENTITY_STATUS: Final = join_with_and(
+    build_resource_in_cel(["agentidentities"]), build_subresource_is_cel("status")
+)
+_WAS_SUSPENDED: Final = join_with_and(
+    f'{_build_suspension_id_cel("oldObject")} != ""',
+    f"{_build_suspension_id_cel('oldObject')} != {_build_resumed_id_cel('oldObject')}",
 )
 _UNCHANGED: Final = "object.?status.suspension == oldObject.?status.suspension"
 
-SUSPENDS: Final = every(
-    _STATUS,
-    _only_the_suspension_differs(),
-    some(
-        every(_UNCHANGED, "request.?dryRun.orValue(false)"),
-        every(
+ONLY_ADDS_SUSPENSION: Final = join_with_and(
+    _IS_IDENTITY_STATUS,
+    _build_only_suspension_changed_cel(),
+    join_with_or(
+        join_with_and(_UNCHANGED, "request.?dryRun.orValue(false)"),
+        join_with_and(
             f'object.?status.suspension.by.orValue("") == {USERNAME}',
-            f"{_id('object')} != {_resumed('oldObject')}",
+            f"{_build_suspension_id_cel('object')} != {_build_resumed_id_cel('oldObject')}",
         ),
     ),
 )
-"""Whether a write to a status only adds a suspension in the requester's own name, or is the dry
-run that proves one.
+"""CEL: whether a write to a status only adds a suspension in the requester's own name, or is the
+dry run that checks whether one is enforced.
 """
 
-SUSPENSION_STAYS: Final = refusal(
-    some(negated(_STATUS), negated(_WAS_SUSPENDED), _UNCHANGED),
+SUSPENSION_IMMUTABLE_VALIDATION: Final = build_validation(
+    join_with_or(negate(_IS_IDENTITY_STATUS), negate(_WAS_SUSPENDED), _UNCHANGED),
     "This agent is suspended already. Nobody may change or remove a suspension: end it with `kubectl countersign resume`.",
 )
-"""Also for the operator, whose writes a mutating policy could change."""
+"""Denies changing or removing an active suspension. It applies to the operator too, whose writes a
+mutating policy could change.
+"""
 
-RESUMES: Final = every(_WAS_SUSPENDED, f"{_resumed('object')} == {_id('oldObject')}")
-"""Whether an update ends a suspension, so that the webhook must decide on it."""
+ENDS_SUSPENSION: Final = join_with_and(
+    _WAS_SUSPENDED, f"{_build_resumed_id_cel('object')} == {_build_suspension_id_cel('oldObject')}"
+)
+"""CEL: whether an update ends a suspension, so that the webhook must decide on it."""

@@ -1,10 +1,10 @@
-"""The policy that warns, also in the API server's audit log: a namespace leaves an environment, or
-the last reviewers go.
+"""Builds the admission policy that warns the client, and writes to the audit log, when a namespace
+leaves an environment or one of the last reviewers is removed.
 
-Under `protectFrom: Agents`, people may change these labels, and the API server does not ask the
-webhook. But a mutating policy or webhook could have removed a label from a person's update.
-Validation sees the object after these mutations, so this policy warns everybody. It refuses
-nothing, and works without our processes.
+Under `protectFrom: Agents`, people may change a namespace's labels, and the API server does not
+call the webhook. But a mutating policy or webhook could have removed a label from a person's
+update. Validation sees the object after these mutations, so this policy warns everybody. It denies
+nothing, and works while Countersign is down.
 """
 
 from collections.abc import Iterable, Sequence
@@ -13,113 +13,130 @@ from typing import Final
 
 from countersign.api.names import ANNOTATION_ENVIRONMENTS, GROUP
 from countersign.api.types import Mode, ProtectedEnvironment, Reviewer
-from countersign.kube.cel import FALSE, every, literal, literals, negated
+from countersign.kube.cel import FALSE, join_with_and, negate, quote_string, quote_string_list
 from countersign.policies import metadata
-from countersign.policies.last_reviewers import last_reviewer_warning
-from countersign.policies.matching import covers, is_builtin
+from countersign.policies.last_reviewers import build_last_reviewer_warning
+from countersign.policies.matching import (
+    build_environment_covers_cel,
+    build_is_builtin_controller_cel,
+)
 from countersign.policies.objects import (
     NAMESPACES,
-    Guard,
-    Rule,
-    Site,
-    condition,
-    constraints,
-    policy,
-    variable,
+    AdmissionObject,
+    ClusterConfig,
+    ResourceRule,
+    build_match_condition_entry,
+    build_match_constraints,
+    build_validating_policy,
+    build_variable,
 )
 
 NAME: Final = "countersign-leaving"
-_OLD: Final = "oldObject.metadata.?labels.orValue({})"
-_NEW: Final = "object.metadata.?labels.orValue({})"
-# Characters for the expression: the API server takes seconds to compile 30,000, and refuses
+_OLD_LABELS: Final = "oldObject.metadata.?labels.orValue({})"
+_NEW_LABELS: Final = "object.metadata.?labels.orValue({})"
+# In characters. The API server takes seconds to compile an expression of 30,000, and rejects one of
 # 100,000.
-_ROOM: Final = 8_000
+_MAX_EXPRESSION_LENGTH: Final = 8_000
 
 
-def leaving_policies(
-    site: Site,
+def build_unprotect_warning_policies(
+    site: ClusterConfig,
     environments: Sequence[ProtectedEnvironment],
     reviewers: Sequence[Reviewer],
     *,
     agents: bool,
-) -> list[Guard]:
-    """The policy always exists, even while no environment selects by labels.
+) -> list[AdmissionObject]:
+    """Build the warning policy. It always exists, even while no environment selects by labels.
 
-    `agents`: whether any is registered.
+    `agents` says whether any agent is registered.
     """
     selecting = [each for each in environments if not each.selector.is_empty]
-    exact = _exactly(selecting)
-    left, what = (exact, "takes") if len(exact) <= _ROOM else (_roughly(selecting), "may take")
-    warnings, last_reviewer = last_reviewer_warning(environments, reviewers)
-    enforced = [replace(each, mode=Mode.ENFORCE) for each in environments]
-    on_trial = metadata.holds_owners(enforced, agents=agents) and not metadata.holds_owners(
-        environments, agents=agents
+    exact = _build_exact_departures_cel(selecting)
+    left, what = (
+        (exact, "takes")
+        if len(exact) <= _MAX_EXPRESSION_LENGTH
+        else (_build_approximate_departures_cel(selecting), "may take")
     )
+    warnings, last_reviewer = build_last_reviewer_warning(environments, reviewers)
+    enforced = [replace(each, mode=Mode.ENFORCE) for each in environments]
+    warns_about_owners = metadata.are_namespace_owners_restricted(
+        enforced, agents=agents
+    ) and not metadata.are_namespace_owners_restricted(environments, agents=agents)
     spec = {
         "failurePolicy": "Ignore",
-        "matchConstraints": constraints(
-            Rule("", NAMESPACES, ["CREATE", "UPDATE"] if on_trial else ["UPDATE"]),
-            Rule(GROUP, ["reviewers"], ["UPDATE", "DELETE"]),
+        "matchConstraints": build_match_constraints(
+            ResourceRule(
+                "", NAMESPACES, ["CREATE", "UPDATE"] if warns_about_owners else ["UPDATE"]
+            ),
+            ResourceRule(GROUP, ["reviewers"], ["UPDATE", "DELETE"]),
         ),
-        "matchConditions": [condition("not-a-built-in-controller", negated(is_builtin()))],
+        "matchConditions": [
+            build_match_condition_entry(
+                "not-a-built-in-controller", negate(build_is_builtin_controller_cel())
+            )
+        ],
         "variables": [
-            variable(
+            build_variable(
                 "left",
-                f"{metadata.IS_NAMESPACE} && oldObject != null && {_NEW} != {_OLD} ? {left} : []",
+                f"{metadata.IS_NAMESPACE} && oldObject != null && {_NEW_LABELS} != {_OLD_LABELS} ? {left} : []",
             ),
             warnings,
-            *([variable("agent", FALSE), metadata.new_owners(site)] if on_trial else []),
+            *(
+                [build_variable("agent", FALSE), metadata.build_new_owners_variable(site)]
+                if warns_about_owners
+                else []
+            ),
         ],
         "validations": [
             last_reviewer,
             *(
                 [
-                    metadata.no_owners(
-                        negated(metadata.IS_NAMESPACE),
+                    metadata.build_no_new_owners_validation(
+                        negate(metadata.IS_NAMESPACE),
                         "countersign: Enforce mode will deny this. ",
                     )
                 ]
-                if on_trial
+                if warns_about_owners
                 else []
             ),
             {
                 "expression": "variables.left.size() == 0",
                 "message": "This change takes the namespace out of a ProtectedEnvironment.",
-                "messageExpression": _message(what),
+                "messageExpression": _build_warning_message_cel(what),
             },
         ],
         "auditAnnotations": [{"key": "left", "valueExpression": 'variables.left.join(", ")'}],
     }
-    return policy(site, NAME, spec, actions=["Warn", "Audit"])
+    return build_validating_policy(site, NAME, spec, actions=["Warn", "Audit"])
 
 
-def _message(what: str) -> str:
+def _build_warning_message_cel(verb: str) -> str:
     return (
-        f'{literal(f"countersign: this {what} the namespace ")} + object.metadata.name + {literal(" out of ")} + variables.left.join(", ")'
-        f" + {literal('. If you did not mean to change its labels, a mutating policy or webhook did.')}"
+        f'{quote_string(f"countersign: this {verb} the namespace ")} + object.metadata.name + {quote_string(" out of ")} + variables.left.join(", ")'
+        f" + {quote_string('. If you did not mean to change its labels, a mutating policy or webhook did.')}"
     )
 
 
-def _exactly(environments: Iterable[ProtectedEnvironment]) -> str:
+def _build_exact_departures_cel(environments: Iterable[ProtectedEnvironment]) -> str:
     """CEL: the names of the environments that the change takes the namespace out of."""
     names = [
-        f'{every(covers(each, "oldObject"), negated(covers(each, "object")))} ? {literal(each.meta.name)} : ""'
+        f'{join_with_and(build_environment_covers_cel(each, "oldObject"), negate(build_environment_covers_cel(each, "object")))} ? {quote_string(each.meta.name)} : ""'
         for each in environments
     ]
-    return f'[{", ".join(names) or literal("")}].filter(name, name != "")'
+    return f'[{", ".join(names) or quote_string("")}].filter(name, name != "")'
 
 
-def _roughly(environments: Iterable[ProtectedEnvironment]) -> str:
-    """CEL: the environments of the namespace, as the operator has noted them, if the change
-    concerns a label that any environment selects by.
+def _build_approximate_departures_cel(environments: Iterable[ProtectedEnvironment]) -> str:
+    """CEL: the environments in the namespace's annotation, if the change touches a label that any
+    environment selects by.
     """
-    keys = sorted({key for each in environments for key in _keys(each)})
-    changed = f"{literals(keys)}.exists(key, {_OLD}[?key] != {_NEW}[?key])"
-    noted = f'oldObject.metadata.?annotations[{literal(ANNOTATION_ENVIRONMENTS)}].orValue("its environments")'
+    keys = sorted({key for each in environments for key in _list_selector_keys(each)})
+    changed = f"{quote_string_list(keys)}.exists(key, {_OLD_LABELS}[?key] != {_NEW_LABELS}[?key])"
+    noted = f'oldObject.metadata.?annotations[{quote_string(ANNOTATION_ENVIRONMENTS)}].orValue("its environments")'
     return f'({changed} ? {noted} : "").split(",").filter(name, name != "")'
 
 
-def _keys(environment: ProtectedEnvironment) -> Iterable[str]:
+def _list_selector_keys(environment: ProtectedEnvironment) -> Iterable[str]:
     return (
         *environment.selector.match_labels,
         *(requirement.key for requirement in environment.selector.match_expressions),

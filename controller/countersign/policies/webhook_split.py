@@ -1,4 +1,5 @@
-"""Splits webhook entries at Countersign's own namespace (the value `splitWebhooks`).
+"""Splits each webhook entry into one for Countersign's own namespace and one for all others (the
+chart value `splitWebhooks`).
 
 DigitalOcean's upgrade check rejects a fail-closed webhook for the core or `apps` API group that
 selects both kube-system and its own namespace. It does not read matchConditions
@@ -11,27 +12,27 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 from countersign.kube.document import Json
-from countersign.policies.objects import NAMESPACES, in_namespaces
+from countersign.policies.objects import NAMESPACES, build_namespace_name_selector
 
 _PREFIX: Final = "own-namespace."
 _CHECKED_GROUPS: Final = frozenset({"", "apps", "*"})
 
 
-def split(entries: Iterable[Json], namespace: str) -> Iterator[Json]:
+def split_webhook_entries(entries: Iterable[Json], namespace: str) -> Iterator[Json]:
     for entry in entries:
         groups = {group for rule in entry["rules"] for group in rule["apiGroups"]}
         if entry["failurePolicy"] != "Fail" or groups.isdisjoint(_CHECKED_GROUPS):
             yield entry
             continue
-        yield _narrowed(entry, in_namespaces({namespace}, "NotIn"))
-        yield _narrowed(entry, in_namespaces({namespace})) | {
+        yield _add_namespace_selector(entry, build_namespace_name_selector({namespace}, "NotIn"))
+        yield _add_namespace_selector(entry, build_namespace_name_selector({namespace})) | {
             "name": _PREFIX + entry["name"],
-            "rules": [each for rule in entry["rules"] for each in _with_a_namespace(rule)],
+            "rules": [each for rule in entry["rules"] for each in _select_namespaced_rules(rule)],
         }
 
 
-def joined(entries: Sequence[Json]) -> Iterator[Json]:
-    """The entries as they were before `split`."""
+def join_webhook_entries(entries: Sequence[Json]) -> Iterator[Json]:
+    """The entries as they were before `split_webhook_entries`."""
     names = {entry["name"] for entry in entries}
     for entry in entries:
         if _PREFIX + entry["name"] in names:
@@ -41,7 +42,7 @@ def joined(entries: Sequence[Json]) -> Iterator[Json]:
             yield entry
 
 
-def _narrowed(entry: Json, selector: Json) -> Json:
+def _add_namespace_selector(entry: Json, selector: Json) -> Json:
     expressions = [
         *entry["namespaceSelector"].get("matchExpressions", ()),
         *selector["matchExpressions"],
@@ -49,7 +50,7 @@ def _narrowed(entry: Json, selector: Json) -> Json:
     return {**entry, "namespaceSelector": {"matchExpressions": expressions}}
 
 
-def _with_a_namespace(rule: Json) -> Iterator[Json]:
+def _select_namespaced_rules(rule: Json) -> Iterator[Json]:
     """The part of a rule to which a namespaceSelector applies.
 
     Other cluster-scoped objects match every selector, so they would be sent twice.

@@ -1,4 +1,4 @@
-"""The Approval that carries a signature, as the terminal and the page create it."""
+"""Builds the Approval objects that the CLI and the web UI create from a signature."""
 
 import re
 from collections.abc import Sequence
@@ -6,29 +6,29 @@ from typing import Final
 
 from countersign.api.names import API_VERSION, GROUP
 from countersign.api.outcomes import ReviewerVerdict
-from countersign.kube.document import Json, JsonObject, name_of, text
-from countersign.kube.errors import CountersignError, WireError
+from countersign.kube.document import Json, JsonObject, get_name, get_string
+from countersign.kube.errors import CountersignError, MalformedObjectError
 
-_LONGEST_NAME: Final = 253
-_ENDINGS: Final = {
+_MAX_NAME_LENGTH: Final = 253
+_NAME_SUFFIXES: Final = {
     ReviewerVerdict.APPROVE: "",
     ReviewerVerdict.REJECT: "-rejects",
     ReviewerVerdict.CONFIRM: "-confirms",
 }
-_WEBHOOK: Final = rf'admission webhook "[^"]*{re.escape(GROUP)}" denied the request'
-_POLICY: Final = (
+_WEBHOOK_DENIAL: Final = rf'admission webhook "[^"]*{re.escape(GROUP)}" denied the request'
+_POLICY_DENIAL: Final = (
     r"ValidatingAdmissionPolicy 'countersign-[^']*' with binding '[^']*' denied request"
 )
-_OUR_REFUSAL: Final = re.compile(
-    rf"(?:{_WEBHOOK}|{_POLICY}): (?!COUNTERSIGN COULD NOT)(.*)", re.DOTALL
+_COUNTERSIGN_DENIAL: Final = re.compile(
+    rf"(?:{_WEBHOOK_DENIAL}|{_POLICY_DENIAL}): (?!COUNTERSIGN COULD NOT)(.*)", re.DOTALL
 )
 
 
-def why_refused(answer: str) -> str:
-    """What a reviewer reads when the API server has refused their Approval: Countersign's own
-    sentence, never a machine's error.
+def explain_approval_denial(api_error: str) -> str:
+    """Return the message for a reviewer whose Approval the API server denied. It is Countersign's
+    own wording, never a raw technical error.
     """
-    ours = _OUR_REFUSAL.search(answer)
+    ours = _COUNTERSIGN_DENIAL.search(api_error)
     return (
         ours[1]
         if ours
@@ -36,7 +36,7 @@ def why_refused(answer: str) -> str:
     )
 
 
-def approval_of(
+def build_approval(
     request: str,
     reviewer: str,
     verdict: ReviewerVerdict,
@@ -44,11 +44,13 @@ def approval_of(
     signature: str,
     lines: Sequence[str] = (),
 ) -> Json:
-    """`lines`: those of the signed list, if the signature covers several requests."""
+    """Return an Approval manifest. `lines` are the lines of the signed list, if the signature
+    covers several change requests.
+    """
     return {
         "apiVersion": API_VERSION,
         "kind": "Approval",
-        "metadata": {"name": _fitting(f"{request}-{reviewer}{_ENDINGS[verdict]}")},
+        "metadata": {"name": _truncate_name(f"{request}-{reviewer}{_NAME_SUFFIXES[verdict]}")},
         "spec": {
             "changeRequest": request,
             "reviewer": reviewer,
@@ -60,44 +62,47 @@ def approval_of(
     }
 
 
-def under_another_name(approval: Json) -> Json:
-    """The same with a longer name, for when another Approval has the usual one."""
-    name = f"{approval['metadata']['name']}-{_digest(approval['spec']['signature'])}"
-    return {**approval, "metadata": {"name": _fitting(name)}}
-
-
-def statement_of(request: JsonObject) -> str:
-    """The statement, made from the fields: what people read here is what they sign.
-
-    Raises CountersignError.
+def add_name_suffix(approval: Json) -> Json:
+    """Return the Approval with a hash appended to its name, for when another Approval already has
+    the usual name.
     """
-    from countersign.api.v1alpha1 import parse_change_request  # noqa: PLC0415  # they take longer than most commands
-    from countersign.signatures.statement import render  # noqa: PLC0415  # they take longer than most commands
+    name = f"{approval['metadata']['name']}-{_compute_short_hash(approval['spec']['signature'])}"
+    return {**approval, "metadata": {"name": _truncate_name(name)}}
+
+
+def render_verified_statement(request: JsonObject) -> str:
+    """Render the statement from the change request's fields, so that reviewers sign exactly what
+    they were shown.
+
+    Raises CountersignError if it differs from `spec.statement`, or a field is unknown.
+    """
+    from countersign.api.v1alpha1 import parse_change_request  # noqa: PLC0415  # this import takes longer than most commands
+    from countersign.signatures.statement import render_statement  # noqa: PLC0415  # this import takes longer than most commands
 
     try:
-        statement = render(parse_change_request(request))
-    except WireError as error:
+        statement = render_statement(parse_change_request(request))
+    except MalformedObjectError as error:
         raise CountersignError(
-            f"This version of Countersign does not know all fields of ChangeRequest {name_of(request)}. Update it, then retry. ({error})"
+            f"This version of Countersign does not know all fields of ChangeRequest {get_name(request)}. Update it, then retry. ({error})"
         ) from None
-    if statement != text(request, "spec", "statement"):
+    if statement != get_string(request, "spec", "statement"):
         raise CountersignError(
-            f"The statement of {name_of(request)} contradicts its other fields. Do not approve it, and tell your platform team: "
+            f"The statement of {get_name(request)} contradicts its other fields. Do not approve it, and tell your platform team: "
             "somebody forged it, or this program is older than the cluster's."
         )
     return statement
 
 
-def _fitting(name: str) -> str:
+def _truncate_name(name: str) -> str:
     """The name, shortened to the 253 characters that Kubernetes allows."""
     return (
         name
-        if len(name) <= _LONGEST_NAME
-        else f"{name[: _LONGEST_NAME - 9].rstrip('-.')}-{_digest(name)}"
+        if len(name) <= _MAX_NAME_LENGTH
+        else f"{name[: _MAX_NAME_LENGTH - 9].rstrip('-.')}-{_compute_short_hash(name)}"
     )
 
 
-def _digest(words: str) -> str:
-    import hashlib  # noqa: PLC0415  # few names need it
+def _compute_short_hash(value: str) -> str:
+    import hashlib  # noqa: PLC0415  # imported lazily, since few names need a hash
 
-    return hashlib.sha256(words.encode()).hexdigest()[:8]
+    return hashlib.sha256(value.encode()).hexdigest()[:8]

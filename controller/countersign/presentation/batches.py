@@ -7,10 +7,14 @@ from collections.abc import Iterable, Sequence
 from datetime import datetime, timedelta
 from typing import Final, NamedTuple
 
-from countersign.api.names import MOST_AT_ONCE
-from countersign.api.outcomes import Use
-from countersign.kube.words import listed
-from countersign.presentation.change_requests import LEFT_OUT, ago, registers_only_confirming_keys
+from countersign.api.names import MAX_REQUESTS_PER_SIGNATURE
+from countersign.api.outcomes import UsageState
+from countersign.kube.words import format_truncated_list
+from countersign.presentation.change_requests import (
+    TRUNCATION_PATTERN,
+    format_time_ago,
+    registers_only_confirming_keys,
+)
 from countersign.presentation.facts import (
     DELETES,
     REQUESTER,
@@ -61,7 +65,7 @@ def is_batchable(request: RequestView) -> bool:
         request.operation == "UPDATE"
         and not request.target.is_namespace
         and len(lines) == 1
-        and not LEFT_OUT.search(lines[0])
+        and not TRUNCATION_PATTERN.search(lines[0])
     )
     return (request.operation == "DELETE" or is_small_update) and not find_production_signs(request)
 
@@ -73,7 +77,10 @@ def group_into_batches(requests: Iterable[RequestView]) -> list[list[RequestView
     for request in sorted(filter(is_batchable, requests), key=lambda each: each.expires_at):
         batches = by_requester.setdefault(request.requester.key, [])
         fitting = (
-            batch for batch in batches if len(batch) < MOST_AT_ONCE and _follows(request, batch[-1])
+            batch
+            for batch in batches
+            if len(batch) < MAX_REQUESTS_PER_SIGNATURE
+            and _belongs_to_same_batch(request, batch[-1])
         )
         if (batch := next(fitting, None)) is None:
             batches.append([request])
@@ -82,7 +89,7 @@ def group_into_batches(requests: Iterable[RequestView]) -> list[list[RequestView
     return [batch for batches in by_requester.values() for batch in batches if len(batch) > 1]
 
 
-def _follows(request: RequestView, previous: RequestView) -> bool:
+def _belongs_to_same_batch(request: RequestView, previous: RequestView) -> bool:
     return (
         request.target.namespace == previous.target.namespace != ""
         or request.expires_at - previous.expires_at <= _MAX_GAP
@@ -91,7 +98,7 @@ def _follows(request: RequestView, previous: RequestView) -> bool:
 
 def format_batch_title(requests: Sequence[RequestView]) -> str:
     requesters = list(dict.fromkeys(each.requester.short_name for each in requests))
-    return f"{len(requests)} requests by {listed(requesters, 2)}"
+    return f"{len(requests)} requests by {format_truncated_list(requesters, 2)}"
 
 
 def describe_batch(requests: Sequence[RequestView], now: datetime) -> Batch:
@@ -126,7 +133,7 @@ def describe_batch(requests: Sequence[RequestView], now: datetime) -> Batch:
         make_fact(REQUESTER, format_requester(requests[0]) * is_one_requester),
         describe_reason(requests[0]) if is_one_reason else Fact("", []),
         describe_follow_ups(list(requests)),
-        make_fact(USAGE, f"Checked {ago(min(checked), now)}." if checked else ""),
+        make_fact(USAGE, f"Checked {format_time_ago(min(checked), now)}." if checked else ""),
     )
     return Batch(format_batch_title(requests), rows, shared)
 
@@ -135,7 +142,7 @@ def _describe_effect(request: RequestView, now: datetime, shared: Sequence[str])
     if get_use(request) is None:
         return [(line,) for line in request.change_lines]
     effect = summarize_effect(request, now, shared)
-    if get_use(request) is Use.UNUSED:
+    if get_use(request) is UsageState.UNUSED:
         return [("Idle. ", *effect)]
     [usage] = describe_usage(request, now).lines
     return [tuple(part for part in usage if not isinstance(part, Muted)), effect]

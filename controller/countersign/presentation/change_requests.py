@@ -9,8 +9,8 @@ from countersign.api.views import read_reviewer
 from countersign.kube.document import JsonObject
 from countersign.presentation.request_view import RequestView
 
-LEFT_OUT: Final = re.compile(r" \(cut, [0-9a-f]{8}\)$|^and \d+ more lines$")
-"""Matches a line of a change that was cut, and the line that stands for lines that were left out
+TRUNCATION_PATTERN: Final = re.compile(r" \(cut, [0-9a-f]{8}\)$|^and \d+ more lines$")
+"""Matches a truncated line of a change, and the line that replaces omitted lines
 (signatures/statement.py).
 """
 
@@ -18,7 +18,7 @@ _CONFIRMING_KEY: Final = re.compile(
     r'spec\.(confirmingKeys\.[-\w.]+|usernames): absent -> ("SHA256:[\w+/]+"|SHA256:[\w+/]+|\[[^]]*\])( until .*)?'
 )
 """Matches the lines that register a person, or a key, only to confirm that person's own changes."""
-_HALF_A_YEAR: Final = 182
+_HALF_YEAR_DAYS: Final = 182
 
 
 def select_latest_rounds(requests: Iterable[RequestView]) -> list[RequestView]:
@@ -38,17 +38,19 @@ def registers_only_confirming_keys(request: RequestView) -> bool:
     )
 
 
-def reviewer_of(username: str, reviewers: Sequence[JsonObject]) -> JsonObject:
+def find_reviewer(username: str, reviewers: Sequence[JsonObject]) -> JsonObject:
     """The Reviewer with this username, or an empty object."""
     return next((each for each in reviewers if username in read_reviewer(each).usernames), {})
 
 
-def in_short(names: Sequence[str], most: int = 20, between: str = ", ") -> str:
-    return between.join([*names[:most], *(["and more"] if len(names) > most else [])])
+def join_truncated(names: Sequence[str], most: int = 20, separator: str = ", ") -> str:
+    return separator.join([*names[:most], *(["and more"] if len(names) > most else [])])
 
 
-def in_words(losses: Mapping[str, int]) -> str:
-    """From the fields of `losses`; "" for nothing."""
+def format_losses(losses: Mapping[str, int]) -> str:
+    """Format the counts of `spec.losses`, such as "2 volumes, 1 load balancer". Return "" if
+    nothing is lost.
+    """
     words = (("volumes", "volume"), ("loadBalancers", "load balancer"))
     return ", ".join(
         f"{losses[field]} {word}{'' if losses[field] == 1 else 's'}"
@@ -57,15 +59,15 @@ def in_words(losses: Mapping[str, int]) -> str:
     )
 
 
-def in_one_unit(time: timedelta) -> str:
-    seconds = int(time.total_seconds())
+def format_short_duration(duration: timedelta) -> str:
+    seconds = int(duration.total_seconds())
     for unit, length in (("d", 86_400), ("h", 3_600), ("m", 60)):
         if seconds >= 2 * length:
             return f"{seconds // length}{unit}"
     return f"{max(seconds, 0)}s"
 
 
-def ago(time: datetime, now: datetime) -> str:
+def format_time_ago(time: datetime, now: datetime) -> str:
     minutes = (now - time) // timedelta(minutes=1)
     units = (("years", 525_600), ("months", 43_800), ("days", 1_440), ("hours", 60), ("minutes", 1))
     return next(
@@ -74,8 +76,10 @@ def ago(time: datetime, now: datetime) -> str:
     )
 
 
-def day_of(day: date, now: datetime) -> str:
-    """Such as "29 December", in UTC. With the year if people could doubt it."""
+def format_day(day: date, now: datetime) -> str:
+    """Format a UTC date, such as "29 December". The year is added if the date is more than half a
+    year away.
+    """
     return f"{day.day} {day:%B}" + (
-        f" {day.year}" if abs(day.toordinal() - now.toordinal()) > _HALF_A_YEAR else ""
+        f" {day.year}" if abs(day.toordinal() - now.toordinal()) > _HALF_YEAR_DAYS else ""
     )

@@ -1,24 +1,31 @@
-"""The last moment at which a login can change a cloud.
+"""Computes the latest time at which approved cloud credentials can still be used.
 
-The signed text has only its length: nobody knows yet when people will sign.
+The signed statement contains only the duration, since the time of approval is not known when it is
+written.
 """
 
 import re
 from datetime import UTC, datetime, timedelta
 from typing import Final
 
-from countersign.api.names import LOGIN
+from countersign.api.names import CLOUD_LOGIN_RESOURCE
 from countersign.kube.durations import parse_duration
 from countersign.presentation.request_view import RequestView
 
-LASTS: Final = "It can change the cloud for {} after signing"
+ACCESS_DURATION_TEMPLATE: Final = "It can change the cloud for {} after signing"
 
 
 def describe_credential_expiry(request: RequestView, now: datetime) -> str:
     """Empty for other requests, and for those that ended without an approval."""
     target = request.target
-    lines = request.change_lines[1:2] if f"{target.resource}/{target.subresource}" == LOGIN else ()
-    length = re.match(LASTS.format("((?:[0-9]{1,5}[dhms]){1,4})"), "".join(lines))
+    lines = (
+        request.change_lines[1:2]
+        if f"{target.resource}/{target.subresource}" == CLOUD_LOGIN_RESOURCE
+        else ()
+    )
+    length = re.match(
+        ACCESS_DURATION_TEMPLATE.format("((?:[0-9]{1,5}[dhms]){1,4})"), "".join(lines)
+    )
     approved = [now] if request.is_pending else [each.at for each in request.approvals if each.at]
     if not length or not approved:
         return ""

@@ -2,7 +2,7 @@
 
 from typing import Final, NamedTuple
 
-from countersign.api.quantity import bytes_in
+from countersign.api.quantity import parse_quantity_bytes
 from countersign.api.status_types import Loss, LossKind
 from countersign.presentation.recoverability import format_size
 from countersign.presentation.request_view import ContentsView, RequestView
@@ -96,7 +96,11 @@ def _describe_loss(loss: Loss) -> ResourceRow:
         return ResourceRow(
             "Load balancer", loss.name, ", ".join(loss.addresses) or "no address yet"
         )
-    size = format_size(bytes_in(loss.size)) if bytes_in(loss.size) else "no volume yet"
+    size = (
+        format_size(parse_quantity_bytes(loss.size))
+        if parse_quantity_bytes(loss.size)
+        else "no volume yet"
+    )
     return ResourceRow(
         "PersistentVolumeClaim" if loss.kind is LossKind.CLAIM else "PersistentVolume",
         loss.name

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Mapping
 from datetime import datetime
 
 from countersign.api.status_types import Cause
-from countersign.presentation.change_requests import in_one_unit, in_short
+from countersign.presentation.change_requests import format_short_duration, join_truncated
 from countersign.presentation.request_view import RequestView
 from countersign.presentation.text import Code, Fact, drop_empty, format_count, make_fact
 from countersign.presentation.warnings import describe_label_change
@@ -16,7 +16,7 @@ def format_progress(request: RequestView) -> str:
 
 
 def format_time_left(request: RequestView, now: datetime) -> str:
-    return in_one_unit(request.expires_at - now)
+    return format_short_duration(request.expires_at - now)
 
 
 def format_status_message(request: RequestView) -> str:
@@ -52,7 +52,7 @@ def list_details(request: RequestView, other_states: Iterable[str], now: datetim
         make_fact(
             "Round", f"{request.round}: an earlier request for this change has ended" * is_repeat
         ),
-        make_fact("Can approve", in_short(request.remaining_reviewers) * request.is_pending),
+        make_fact("Can approve", join_truncated(request.remaining_reviewers) * request.is_pending),
         make_fact("Request", request.name),
     )
 

@@ -9,9 +9,9 @@ an agent could hide them behind many lines.
 from datetime import datetime
 from typing import Final
 
-from countersign.api.outcomes import Outcome, Use
-from countersign.kube.words import listed
-from countersign.presentation.change_requests import ago
+from countersign.api.outcomes import Outcome, UsageState
+from countersign.kube.words import format_truncated_list
+from countersign.presentation.change_requests import format_time_ago
 from countersign.presentation.contents import (
     SECRETS_UNLISTED,
     may_hold_only_secrets,
@@ -55,7 +55,7 @@ def describe_warnings(request: RequestView, now: datetime) -> Fact:
 
 def describe_environments(request: RequestView) -> Fact:
     """The web UI shows it as badges."""
-    names = listed(request.environments, 5)
+    names = format_truncated_list(request.environments, 5)
     if request.review.is_protected_from_people:
         return Fact("Environment", [(f"{names}, ", Alert("also protected from people"))])
     return make_fact("Environment", names)
@@ -63,7 +63,7 @@ def describe_environments(request: RequestView) -> Fact:
 
 def label_usage(request: RequestView) -> str:
     """A word or two; "" if usage does not apply to this request."""
-    return {None: "", Use.UNUSED: "Idle", Use.UNKNOWN: Alert("Usage unknown")}.get(
+    return {None: "", UsageState.UNUSED: "Idle", UsageState.UNKNOWN: Alert("Usage unknown")}.get(
         get_use(request), Alert("In use")
     )
 
@@ -72,7 +72,11 @@ def describe_usage(request: RequestView, now: datetime) -> Fact:
     label, review = label_usage(request), request.review
     if not label:
         return Fact(USAGE, [])
-    checked = (Muted(f" Checked {ago(review.at, now)}."),) if review.usage and review.at else ()
+    checked = (
+        (Muted(f" Checked {format_time_ago(review.at, now)}."),)
+        if review.usage and review.at
+        else ()
+    )
     return Fact(USAGE, [(label, f": {review.usage}." if review.usage else ".", *checked)])
 
 
@@ -83,7 +87,8 @@ def _describe_origin(request: RequestView, now: datetime) -> Fact:
     if review.modified_by and review.created_by != request.requester.username:
         creator += f"; modified by agent {review.modified_by}"
     return make_fact(
-        "Created", f"{ago(review.created_at, now)}{creator}" if review.created_at else ""
+        "Created",
+        f"{format_time_ago(review.created_at, now)}{creator}" if review.created_at else "",
     )
 
 
@@ -156,7 +161,7 @@ def format_requester(request: RequestView) -> str:
     """Such as "Agent kiro, sponsored by alice"."""
     requester = request.requester
     who = f"Agent {requester.short_name}" if requester.agents else requester.username
-    sponsors = listed(requester.sponsors, 3)
+    sponsors = format_truncated_list(requester.sponsors, 3)
     return f"{who}, sponsored by {sponsors}" if sponsors else who
 
 

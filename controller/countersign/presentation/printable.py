@@ -1,20 +1,20 @@
-"""Text from strangers, made safe to show: it cannot hide, reverse or overwrite other text."""
+"""Sanitizes untrusted text for display, so that it cannot hide, reverse or overwrite other text."""
 
 import unicodedata
 from typing import Final
 
-_UNSEEN: Final = frozenset({"Cc", "Cf", "Cs", "Co", "Cn", "Zl", "Zp"})
+_UNPRINTABLE_CATEGORIES: Final = frozenset({"Cc", "Cf", "Cs", "Co", "Cn", "Zl", "Zp"})
 
 
-def printable(text: str) -> str:
-    """The text without control characters, escapes and changes of direction, which a terminal would
-    execute. Line feeds stay.
+def sanitize_for_display(text: str) -> str:
+    """Replace control characters, escapes and bidirectional overrides, which a terminal would
+    interpret. Line feeds are preserved.
     """
-    if text.isprintable():  # much faster
+    if text.isprintable():  # fast path for ordinary text
         return text
     return "".join(
         character
-        if character == "\n" or unicodedata.category(character) not in _UNSEEN
+        if character == "\n" or unicodedata.category(character) not in _UNPRINTABLE_CATEGORIES
         else "\N{REPLACEMENT CHARACTER}"
         for character in text
     )

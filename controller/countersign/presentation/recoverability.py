@@ -7,11 +7,11 @@ from datetime import datetime
 from typing import Final, NamedTuple
 
 from countersign.api.outcomes import Outcome
-from countersign.api.quantity import bytes_in
+from countersign.api.quantity import parse_quantity_bytes
 from countersign.api.retention import Retention
 from countersign.api.status_types import LossKind
 from countersign.kube.durations import parse_duration
-from countersign.presentation.change_requests import day_of
+from countersign.presentation.change_requests import format_day
 from countersign.presentation.request_view import RequestView, TargetView
 from countersign.presentation.text import format_count
 
@@ -78,16 +78,20 @@ def assess_recoverability(request: RequestView, now: datetime) -> Recoverability
         return Recoverability(ended=retention.ended)
     disks = [each for each in request.losses.items if each.kind is not LossKind.LOAD_BALANCER]
     # A PersistentVolumeClaim that is not bound has no data, and is restored like any object.
-    has_data = retention.volume_count or not retention.restorable or any(d.size for d in disks)
+    has_data = (
+        retention.volume_count or not retention.restorable_items or any(d.size for d in disks)
+    )
     return Recoverability(
         data=format_data(request) if has_data else "",
         size=_format_total_size(request),
-        is_data_restorable=bool(retention.volumes and retention.restorable),
+        is_data_restorable=bool(retention.volumes and retention.restorable_items),
         are_disks_retained=bool(disks)
         and all(each.is_disk_retained for each in disks)
         and not request.losses.more_claims,
-        are_objects_restorable=bool(retention.objects and retention.restorable),
-        deadline=format_deadline(retention, request.outcome, now) if retention.restorable else "",
+        are_objects_restorable=bool(retention.objects and retention.restorable_items),
+        deadline=format_deadline(retention, request.outcome, now)
+        if retention.restorable_items
+        else "",
         lost=_list_lost(request),
         ended=retention.ended,
     )
@@ -101,7 +105,7 @@ def format_data(request: RequestView) -> str:
 
 
 def _format_total_size(request: RequestView) -> str:
-    total = sum(bytes_in(each.size) for each in request.losses.items)
+    total = sum(parse_quantity_bytes(each.size) for each in request.losses.items)
     bound = "At least " if request.losses.more_claims else ""
     return request.retention.volume_size or (f"{bound}{format_size(total)}" if total else "")
 
@@ -118,24 +122,24 @@ def format_deadline(retention: Retention, outcome: str, now: datetime) -> str:
     A retention of less than a day has no date, which would promise too much.
     """
     if retention.until:
-        return f"until {day_of(retention.until, now)}"
+        return f"until {format_day(retention.until, now)}"
     if not retention.span:
         return ""
     span = parse_duration(retention.span)
     if outcome != Outcome.PENDING or not span.days:
         return f"for {retention.span} after the deletion"
-    return f"until {day_of(now + span, now)}"
+    return f"until {format_day(now + span, now)}"
 
 
 def _list_lost(request: RequestView) -> tuple[str, ...]:
     retention, target = request.retention, request.target
     volumes = (retention.volumes, f"volume {target.name}")  # `data` describes these
     lost = [_DISPLAYED.get(each, each) for each in retention.lost if each not in volumes]
-    if not retention.restorable and not retention.lost and request.load_balancers:
+    if not retention.restorable_items and not retention.lost and request.load_balancers:
         lost.append(format_count(request.load_balancers, "load balancer"))
     if retention.covers_all_objects:
         pass
-    elif not retention.restorable:
+    elif not retention.restorable_items:
         lost.append(_ALL_OBJECTS if target.is_namespace else "the object")
     elif target.is_namespace:  # an operator without a history copied only workloads
         lost += ["all Secrets", "any ServiceAccounts, policies, Jobs and custom resources"]

@@ -15,18 +15,25 @@ from countersign.api.names import (
     ANNOTATION_WITHDRAWN,
     GROUP,
 )
-from countersign.api.outcomes import Outcome, Use
+from countersign.api.outcomes import Outcome, UsageState
 from countersign.api.retention import Retention
 from countersign.api.status import read_cause, read_conditions, read_losses, read_retention
 from countersign.api.status_types import Cause, LossList, StatusCondition
 from countersign.api.suspension import REQUEST_CONDITION
-from countersign.kube.document import JsonObject, canonical, items, mapping, strings, text
+from countersign.kube.document import (
+    JsonObject,
+    get_list,
+    get_mapping,
+    get_string,
+    get_string_map,
+    render_canonical_json,
+)
 from countersign.kube.times import parse_time
 
 WITHDRAWN: Final = "Withdrawn"
 """The displayed state of a withdrawn request. Its `status.outcome` is Expired."""
 
-_USES: Final = {use.value: use for use in Use}
+_USES: Final = {use.value: use for use in UsageState}
 _LONG_AGO: Final = datetime.fromtimestamp(0, UTC)
 
 
@@ -40,7 +47,7 @@ class TargetView(NamedTuple):
 
     @property
     def kind(self) -> str:
-        """As kubectl takes it, such as `statefulsets.apps`."""
+        """The resource in the form that kubectl accepts, such as `statefulsets.apps`."""
         return f"{self.resource}.{self.group}".rstrip(".")
 
     @property
@@ -99,7 +106,7 @@ class ReviewView(NamedTuple):
 
     at: datetime | None
     is_protected_from_people: bool
-    use: Use
+    use: UsageState
     usage: str
     created_at: datetime | None
     created_by: str
@@ -207,79 +214,85 @@ class RequestView(NamedTuple):
 
 
 def read_request(document: JsonObject) -> RequestView:
-    spec, status = mapping(document, "spec"), mapping(document, "status")
-    annotations = strings(document, "metadata", "annotations")
+    spec, status = get_mapping(document, "spec"), get_mapping(document, "status")
+    annotations = get_string_map(document, "metadata", "annotations")
     conditions = read_conditions(status)
-    outcome = text(status, "outcome") or Outcome.PENDING.value
+    outcome = get_string(status, "outcome") or Outcome.PENDING.value
     approvals = tuple(
-        ApprovalView(text(each, "reviewer"), _read_time(each, "at"))
-        for each in items(status, "approvals")
+        ApprovalView(get_string(each, "reviewer"), _read_time(each, "at"))
+        for each in get_list(status, "approvals")
     )
     settled = None if outcome == Outcome.PENDING else conditions.get("Settled")
     return RequestView(
-        name=text(document, "metadata", "name"),
-        uid=text(document, "metadata", "uid"),
-        resource_version=text(document, "metadata", "resourceVersion"),
+        name=get_string(document, "metadata", "name"),
+        uid=get_string(document, "metadata", "uid"),
+        resource_version=get_string(document, "metadata", "resourceVersion"),
         created_at=_read_time(document, "metadata", "creationTimestamp"),
         reason=annotations.get(ANNOTATION_REASON, ""),
         also_tried=tuple(annotations.get(ANNOTATION_MEANWHILE, "").splitlines()),
         withdrawn_by=annotations.get(ANNOTATION_WITHDRAWN, ""),
-        cluster=text(spec, "cluster", "name"),
-        operation=text(spec, "operation"),
-        target=_read_target(mapping(spec, "target")),
+        cluster=get_string(spec, "cluster", "name"),
+        operation=get_string(spec, "operation"),
+        target=_read_target(get_mapping(spec, "target")),
         act=identify_act(document),
-        change_lines=tuple(items(spec, "change", "lines")),
-        volumes=mapping(spec, "losses").get("volumes", 0),
-        load_balancers=mapping(spec, "losses").get("loadBalancers", 0),
-        requester=_read_requester(mapping(spec, "requester")),
-        environments=tuple(items(spec, "environments")),
+        change_lines=tuple(get_list(spec, "change", "lines")),
+        volumes=get_mapping(spec, "losses").get("volumes", 0),
+        load_balancers=get_mapping(spec, "losses").get("loadBalancers", 0),
+        requester=_read_requester(get_mapping(spec, "requester")),
+        environments=tuple(get_list(spec, "environments")),
         round=spec.get("round", 1),
         expires_at=_read_time(spec, "expiresAt") or _LONG_AGO,
-        statement=text(spec, "statement"),
+        statement=get_string(spec, "statement"),
         outcome=outcome,
-        message=text(status, "message"),
+        message=get_string(status, "message"),
         cause=read_cause(status),
         settled_at=_parse_optional_time(settled.last_transition_time) if settled else None,
         condition_reasons=frozenset(each.reason for each in conditions.values()),
-        approved=mapping(status, "quorum").get("approved", len(approvals)),
-        required=mapping(status, "quorum").get("required", spec.get("required", 1)),
+        approved=get_mapping(status, "quorum").get("approved", len(approvals)),
+        required=get_mapping(status, "quorum").get("required", spec.get("required", 1)),
         approvals=approvals,
         eligible_reviewers=(
-            tuple(items(status, "eligibleReviewers")) if "eligibleReviewers" in status else None
+            tuple(get_list(status, "eligibleReviewers")) if "eligibleReviewers" in status else None
         ),
-        confirmer=text(status, "confirmer"),
+        confirmer=get_string(status, "confirmer"),
         suspension=conditions.get(REQUEST_CONDITION, StatusCondition()).message,
         is_counted="losses" in status,
         contents=tuple(
-            ContentsView(resource, total, tuple(items(status, "review", "objectNames", resource)))
-            for resource, total in mapping(status, "impact").items()
+            ContentsView(
+                resource, total, tuple(get_list(status, "review", "objectNames", resource))
+            )
+            for resource, total in get_mapping(status, "impact").items()
         ),
         losses=read_losses(status),
         retention=read_retention(status),
-        review=_read_review(mapping(status, "review")),
+        review=_read_review(get_mapping(status, "review")),
     )
 
 
 def identify_act(document: JsonObject) -> str:
     """`signatures.statement.Act` has the same fields, but is slow to import."""
-    spec = mapping(document, "spec")
-    change, target = mapping(spec, "change"), {**mapping(spec, "target"), "version": ""}
-    key = text(spec, "requester", "key")
-    return canonical([spec.get("operation"), target, change.get("old"), change.get("new"), key])
+    spec = get_mapping(document, "spec")
+    change, target = get_mapping(spec, "change"), {**get_mapping(spec, "target"), "version": ""}
+    key = get_string(spec, "requester", "key")
+    return render_canonical_json(
+        [spec.get("operation"), target, change.get("old"), change.get("new"), key]
+    )
 
 
 def _read_target(target: JsonObject) -> TargetView:
-    resource, _, subresource = text(target, "resource").partition("/")
-    name = " ".join(text(target, "name").split())  # some kinds allow any characters
-    return TargetView(text(target, "group"), resource, subresource, text(target, "namespace"), name)
+    resource, _, subresource = get_string(target, "resource").partition("/")
+    name = " ".join(get_string(target, "name").split())  # some kinds allow any characters
+    return TargetView(
+        get_string(target, "group"), resource, subresource, get_string(target, "namespace"), name
+    )
 
 
 def _read_requester(requester: JsonObject) -> RequesterView:
     return RequesterView(
-        text(requester, "username"),
-        text(requester, "key"),
-        tuple(items(requester, "agents")),
-        tuple(items(requester, "sponsors")),
+        get_string(requester, "username"),
+        get_string(requester, "key"),
+        tuple(get_list(requester, "agents")),
+        tuple(get_list(requester, "sponsors")),
     )
 
 
@@ -287,32 +300,32 @@ def _read_review(review: JsonObject) -> ReviewView:
     return ReviewView(
         at=_read_time(review, "at"),
         is_protected_from_people=review.get("protectedFromPeople") is True,
-        use=_USES.get(text(review, "use"), Use.UNKNOWN),
-        usage=text(review, "inUse"),
+        use=_USES.get(get_string(review, "use"), UsageState.UNKNOWN),
+        usage=get_string(review, "inUse"),
         created_at=_read_time(review, "madeAt"),
-        created_by=text(review, "madeBy"),
-        modified_by=text(review, "modifiedBy"),
-        secrets=tuple(items(review, "secrets")),
-        labels=strings(review, "labels") if "labels" in review else None,
+        created_by=get_string(review, "madeBy"),
+        modified_by=get_string(review, "modifiedBy"),
+        secrets=tuple(get_list(review, "secrets")),
+        labels=get_string_map(review, "labels") if "labels" in review else None,
         namespace_labels=(
-            strings(review, "namespaceLabels") if "namespaceLabels" in review else None
+            get_string_map(review, "namespaceLabels") if "namespaceLabels" in review else None
         ),
         label_changes=tuple(
             LabelChangeView(
-                agent=text(each, "agent"),
+                agent=get_string(each, "agent"),
                 at=_read_time(each, "at"),
                 on_namespace=each.get("onNamespace") is True,
-                key=text(each, "key"),
+                key=get_string(each, "key"),
                 old=each.get("old"),
                 new=each.get("new"),
             )
-            for each in items(review, "labelChanges")
+            for each in get_list(review, "labelChanges")
         ),
     )
 
 
 def _read_time(tree: JsonObject, *path: str) -> datetime | None:
-    return _parse_optional_time(text(tree, *path))
+    return _parse_optional_time(get_string(tree, *path))
 
 
 def _parse_optional_time(time: str) -> datetime | None:

@@ -38,11 +38,11 @@ KIND_NAMES: Final = {
 def format_kind(target: TargetView) -> str:
     if target.kind in KIND_NAMES:
         return KIND_NAMES[target.kind]
-    from countersign.api.protected_kinds import KINDS  # noqa: PLC0415  # its dataclasses take 50 ms to load
+    from countersign.api.protected_kinds import KINDS  # noqa: PLC0415  # importing its dataclasses takes 50 ms
     from countersign.api.types import GroupResource  # noqa: PLC0415  # the same
 
     known = KINDS.get(GroupResource(target.group, target.resource))
-    return known.words if known else target.resource
+    return known.display_name if known else target.resource
 
 
 def format_target(target: TargetView) -> str:

@@ -4,8 +4,12 @@ from collections.abc import Iterator, Sequence
 from datetime import datetime
 from typing import Final, NamedTuple
 
-from countersign.kube.words import listed
-from countersign.presentation.change_requests import LEFT_OUT, ago, registers_only_confirming_keys
+from countersign.kube.words import format_truncated_list
+from countersign.presentation.change_requests import (
+    TRUNCATION_PATTERN,
+    format_time_ago,
+    registers_only_confirming_keys,
+)
 from countersign.presentation.cloud import describe_credential_expiry
 from countersign.presentation.production import find_production_signs
 from countersign.presentation.request_view import LabelChangeView, RequestView
@@ -35,7 +39,7 @@ def list_warnings(request: RequestView, now: datetime) -> list[RequestWarning]:
 
 
 def describe_label_change(change: LabelChangeView, now: datetime) -> Line:
-    who, when = f"Agent {change.agent}", f" {ago(change.at, now)}" if change.at else ""
+    who, when = f"Agent {change.agent}", f" {format_time_ago(change.at, now)}" if change.at else ""
     if not change.key:
         what = "its namespace" if change.on_namespace else "it"
         return (f"{who} updated {what}{when}, and may have changed labels.",)
@@ -68,11 +72,11 @@ def _warn_about_change(request: RequestView, now: datetime) -> Iterator[RequestW
         yield RequestWarning(headline, (detail,))
     # An update of a namespace only needs approval if it leaves an environment.
     if request.operation == "UPDATE" and target.is_namespace:
-        left = listed(request.environments, 3)
+        left = format_truncated_list(request.environments, 3)
         yield RequestWarning(
             "Removes protection", (f"The namespace leaves ProtectedEnvironment {left}.",)
         )
-    if request.operation != "DELETE" and any(map(LEFT_OUT.search, request.change_lines)):
+    if request.operation != "DELETE" and any(map(TRUNCATION_PATTERN.search, request.change_lines)):
         yield RequestWarning(
             "Partly hidden",
             ("The change is too long to show in full. Reject it, and ask for smaller changes.",),

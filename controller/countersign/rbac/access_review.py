@@ -1,27 +1,29 @@
-"""Asks the API server what others may do, by RBAC and any other authorizer."""
+"""Sends SubjectAccessReviews to learn what other users may do, according to RBAC and any other
+authorizer.
+"""
 
 from typing import Any, Final
 
 from countersign.api.names import EXTRA_QUESTION
 from countersign.decision.request import UserInfo
 from countersign.kube.api import Api
-from countersign.kube.document import JsonObject, mapping
+from countersign.kube.document import JsonObject, get_mapping
 from countersign.rbac.evaluate import RbacRequest
 
 
-class ApiAccess:
+class AccessReviewClient:
     def __init__(self, api: Api) -> None:
         self._api = api
 
-    async def allowed(self, user: UserInfo, request: RbacRequest) -> bool:
-        """The answer of all authorizers together. Raises ApiError."""
-        return parse_answer(await self._api.create(PATH, render_review(user, request)))
+    async def is_allowed(self, user: UserInfo, request: RbacRequest) -> bool:
+        """Whether the API server's authorizers, taken together, allow the request. Raises ApiError."""
+        return is_review_allowed(await self._api.create(PATH, build_access_review(user, request)))
 
 
 PATH: Final = "/apis/authorization.k8s.io/v1/subjectaccessreviews"
 
 
-def render_review(user: UserInfo, request: RbacRequest) -> dict[str, Any]:
+def build_access_review(user: UserInfo, request: RbacRequest) -> dict[str, Any]:
     resource, _, subresource = request.resource.partition("/")
     attributes = {
         "verb": request.verb,
@@ -47,6 +49,6 @@ def render_review(user: UserInfo, request: RbacRequest) -> dict[str, Any]:
     }
 
 
-def parse_answer(document: JsonObject) -> bool:
-    """Only an explicit yes counts."""
-    return mapping(document, "status").get("allowed") is True
+def is_review_allowed(document: JsonObject) -> bool:
+    """Whether the SubjectAccessReview has an explicit `status.allowed: true`."""
+    return get_mapping(document, "status").get("allowed") is True

@@ -1,17 +1,23 @@
-"""The part of RBAC that concerns agents. A change of any other part leaves their postures alone."""
+"""Indexes the roles and bindings that affect agents. Other RBAC changes cannot change an agent's
+posture.
+"""
 
 from collections.abc import Iterable
 
 from countersign.api.types import AgentIdentity
-from countersign.api.usernames import folded
-from countersign.decision.identify import is_glob, means
-from countersign.rbac.assess import bearers, username_patterns
+from countersign.api.usernames import casefold_username
+from countersign.decision.identify import is_glob, matches_username_pattern
+from countersign.rbac.assess import list_agent_users, list_username_patterns
 from countersign.rbac.cache import RbacChange, RoleChange
 from countersign.rbac.evaluate import Binding, Rbac, RoleRef, Roles
 
 
-class AgentsRbac:
-    """For these identities, `assess` gives the same with `rbac()` as with all of RBAC."""
+class AgentRbacIndex:
+    """The subset of RBAC that affects these AgentIdentities.
+
+    For them, `assess_posture` returns the same result with `get_rbac()` as with all roles and
+    bindings.
+    """
 
     def __init__(
         self, roles: Roles, bindings: Iterable[Binding], identities: Iterable[AgentIdentity]
@@ -19,19 +25,19 @@ class AgentsRbac:
         patterns: set[str] = set()
         self._groups: set[str] = set()
         for identity in identities:
-            patterns.update(username_patterns(identity))
-            for user in bearers(identity, Rbac({}, ())):
+            patterns.update(list_username_patterns(identity))
+            for user in list_agent_users(identity, Rbac({}, ())):
                 self._groups.update(user.groups)
         self._globs = [pattern for pattern in patterns if is_glob(pattern)]
-        self._usernames = {folded(pattern) for pattern in patterns}
+        self._usernames = {casefold_username(pattern) for pattern in patterns}
         self._roles = dict(roles)
-        self._bindings = set(filter(self._concerns_agents, bindings))
+        self._bindings = set(filter(self._has_agent_subject, bindings))
         self._bound: set[RoleRef] = set()
-        """The roles of these bindings when `_rbac` was built."""
+        """The roles that these bindings referred to when `_rbac` was built."""
         self._rbac: Rbac | None = None
 
     def apply(self, change: RbacChange) -> bool:
-        """Returns whether an agent's posture may differ now."""
+        """Apply an RBAC change, and return whether an agent's posture may have changed."""
         if isinstance(change, RoleChange):
             self._roles.pop(change.role, None)
             if change.rules:
@@ -43,13 +49,17 @@ class AgentsRbac:
             if change.old in self._bindings:
                 self._bindings.remove(change.old)
                 self._rbac = None
-            if change.new is not None and self._concerns_agents(change.new):
+            if change.new is not None and self._has_agent_subject(change.new):
                 self._bindings.add(change.new)
                 self._rbac = None
         return self._rbac is None
 
-    def rbac(self) -> Rbac:
-        """The same object until a change concerns an agent. Later changes do not alter it."""
+    def get_rbac(self) -> Rbac:
+        """Return the roles and bindings that affect agents.
+
+        It returns the same object until a change affects an agent. Later changes do not modify that
+        object.
+        """
         if self._rbac is None:
             self._bound = {binding.role for binding in self._bindings}
             self._rbac = Rbac(
@@ -62,8 +72,9 @@ class AgentsRbac:
             )
         return self._rbac
 
-    def _concerns_agents(self, binding: Binding) -> bool:
+    def _has_agent_subject(self, binding: Binding) -> bool:
         return not self._groups.isdisjoint(binding.groups) or any(
-            folded(user) in self._usernames or any(means(each, user) for each in self._globs)
+            casefold_username(user) in self._usernames
+            or any(matches_username_pattern(each, user) for each in self._globs)
             for user in binding.users
         )

@@ -1,4 +1,6 @@
-"""Which bypasses an agent has, by RBAC and the API server's other authorizers (docs/posture.md)."""
+"""Finds the bypasses that an agent's permissions open, according to RBAC and the API server's other
+authorizers (docs/posture.md).
+"""
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
@@ -7,51 +9,57 @@ from typing import Final
 from countersign.api import sentences
 from countersign.api.status_types import ReportedBypass
 from countersign.api.types import AgentIdentity, Profile, Subject, SubjectKind
-from countersign.decision.identify import SERVICE_ACCOUNT, matches, means
+from countersign.decision.identify import (
+    SERVICE_ACCOUNT_PREFIX,
+    matches_username_pattern,
+    subject_matches_user,
+)
 from countersign.decision.request import UserInfo
-from countersign.kube.words import listed
-from countersign.rbac.bypasses import BYPASSES, READS, Bypass, Refused, Right
+from countersign.kube.words import format_truncated_list
+from countersign.rbac.bypasses import BYPASSES, READ_VERBS, BlockedBy, Bypass, RbacPermission
 from countersign.rbac.evaluate import (
     ANY,
     Grant,
+    PermissionScope,
     PolicyRule,
     Rbac,
     RbacRequest,
-    Reach,
     RoleRef,
-    reaches,
+    find_permission_scopes,
 )
 
-_ACCOUNTS_OF: Final = "system:serviceaccounts:"
-BORROWED: Final = "The agent has the permissions of the person whose credentials it uses. If that person may impersonate others, the agent can bypass Countersign. To rule that out, give it a ServiceAccount of its own."
-_NAMED: Final = 3  # names that one sentence lists
-_READABLE: Final = frozenset({"", "log", "scale", "status"})  # subresources
-# An agent may send requests without credentials. So it has the rights of anonymous users too.
-_ANYBODY: Final = UserInfo("system:anonymous", groups=frozenset({"system:unauthenticated"}))
+_ACCOUNT_GROUP_PREFIX: Final = "system:serviceaccounts:"
+HUMAN_PERMISSIONS_MESSAGE: Final = "The agent has the permissions of the person whose credentials it uses. If that person may impersonate others, the agent can bypass Countersign. To rule that out, give it a ServiceAccount of its own."
+_MAX_LISTED_NAMES: Final = 3  # the most names that one message lists
+# subresources that are harmless to read
+_READ_ONLY_SUBRESOURCES: Final = frozenset({"", "log", "scale", "status"})
+# An agent can send requests without credentials, so it has the permissions of anonymous users too.
+_ANONYMOUS: Final = UserInfo("system:anonymous", groups=frozenset({"system:unauthenticated"}))
 
 
 @dataclass(frozen=True, slots=True)
-class PostureTerms:
-    """What the posture depends on besides rights."""
+class PostureContext:
+    """What an agent's posture depends on besides its permissions."""
 
     our_namespace: str
     profile: Profile = Profile.STANDARD
     enforced: bool = True
     """Whether any environment is in Enforce mode."""
     jailed: frozenset[str] = frozenset()
-    """The agents whose writes to admission policies the policy jail stops."""
+    """The agents whose writes to admission policies are throttled by the `policy_jail` FlowSchema.
+    """
 
-    def refuse(self, bypass: Bypass, agent: str) -> bool:
-        match bypass.refused:
-            case Refused.ALWAYS:
+    def blocks_bypass(self, bypass: Bypass, agent: str) -> bool:
+        match bypass.blocked_by:
+            case BlockedBy.ALWAYS:
                 return True
-            case Refused.ENFORCED:
+            case BlockedBy.ENFORCED:
                 return self.enforced
-            case Refused.HARDENED:
+            case BlockedBy.HARDENED:
                 return self.profile is Profile.HARDENED
-            case Refused.JAIL:
+            case BlockedBy.JAIL:
                 return agent in self.jailed
-            case Refused.NOWHERE:
+            case BlockedBy.NOWHERE:
                 return False
 
 
@@ -60,15 +68,15 @@ class OpenBypass:
     bypass: Bypass
     where: str
     by: tuple[str, ...] = ()
-    """The binding. Empty if another authorizer allows it."""
-    asks: tuple[RbacRequest, ...] = ()
-    """The question that decides it."""
+    """The bindings that grant the permission. Empty if an authorizer other than RBAC allows it."""
+    access_requests: tuple[RbacRequest, ...] = ()
+    """The SubjectAccessReview requests that decide whether the bypass is open."""
     namespaces: tuple[str, ...] = ()
     """The namespaces in which roles grant it."""
 
     @property
     def report(self) -> ReportedBypass:
-        by = listed(self.by, _NAMED) or sentences.OTHER_AUTHORIZER
+        by = format_truncated_list(self.by, _MAX_LISTED_NAMES) or sentences.OTHER_AUTHORIZER
         return ReportedBypass(
             self.bypass.name,
             f"{self.bypass.name} {self.where}: it may {self.bypass.lets}. Granted by {by}.",
@@ -79,169 +87,201 @@ class OpenBypass:
         )
 
     @property
-    def sentence(self) -> str:
+    def description(self) -> str:
         return sentences.render_bypass(self.report)
 
 
 @dataclass(frozen=True, slots=True)
 class Posture:
     open: tuple[OpenBypass, ...]
-    """The gravest comes first."""
-    borrowed: bool = False
-    """The agent also has the rights of people. Only their logins show their groups."""
+    """The open bypasses, the most severe first."""
+    has_human_permissions: bool = False
+    """The agent also has the permissions of humans, whose groups are only known when they
+    authenticate.
+    """
 
     @property
-    def known(self) -> bool:
-        """Whether `held` is certain."""
-        return not (self.borrowed and self.held)
+    def is_conclusive(self) -> bool:
+        """Whether `has_no_direct_bypass` is certain."""
+        return not (self.has_human_permissions and self.has_no_direct_bypass)
 
     @property
-    def worst(self) -> OpenBypass | None:
-        """The gravest one that needs nothing but the API server."""
+    def worst_direct_bypass(self) -> OpenBypass | None:
+        """The most severe open bypass that needs nothing but the API server."""
         return next((opening for opening in self.open if opening.bypass.direct), None)
 
     @property
-    def held(self) -> bool:
-        return self.worst is None
+    def has_no_direct_bypass(self) -> bool:
+        return self.worst_direct_bypass is None
 
 
-def assess(
+def assess_posture(
     identity: AgentIdentity,
     rbac: Rbac,
-    terms: PostureTerms,
+    context: PostureContext,
     answers: Mapping[RbacRequest, bool] | None = None,
 ) -> Posture:
-    """`answers`: what all authorizers of the API server said about this agent, if they were
-    asked.
+    """Find the bypasses that are open to one agent.
+
+    `answers` has the results of SubjectAccessReviews for this agent, if any were sent.
     """
-    users = bearers(identity, rbac)
-    grants = rbac.grants(
+    users = list_agent_users(identity, rbac)
+    grants = rbac.list_grants(
         {user.username for user in users}, {group for user in users for group in user.groups}
     )
     found = (
-        _opening(bypass, identity, grants, rbac, terms, answers or {})
+        _find_open_bypass(bypass, identity, grants, rbac, context, answers or {})
         for bypass in BYPASSES
-        if not terms.refuse(bypass, identity.meta.name)
+        if not context.blocks_bypass(bypass, identity.meta.name)
     )
-    borrowed = identity.sponsor_from_username or any(map(_marks_people, identity.subjects))
+    borrowed = identity.sponsor_from_username or any(map(_can_match_humans, identity.subjects))
     return Posture(tuple(opening for opening in found if opening is not None), borrowed)
 
 
-def _marks_people(subject: Subject) -> bool:
+def _can_match_humans(subject: Subject) -> bool:
     if subject.kind is SubjectKind.GROUP:
-        return not subject.name.startswith(_ACCOUNTS_OF)
+        return not subject.name.startswith(_ACCOUNT_GROUP_PREFIX)
     return subject.kind is SubjectKind.USER and bool(subject.groups or subject.extra)
 
 
-def questions(posture: Posture) -> tuple[RbacRequest, ...]:
-    """Questions about an agent for the authorizers: do they refuse what RBAC allows, and do they
-    allow more?
+def list_access_checks(posture: Posture) -> tuple[RbacRequest, ...]:
+    """The SubjectAccessReviews to send for an agent. They show whether the authorizers deny what
+    RBAC allows, and whether they allow more.
     """
-    asks = [ask for opening in posture.open if opening.bypass.direct for ask in opening.asks]
+    asks = [
+        ask for opening in posture.open if opening.bypass.direct for ask in opening.access_requests
+    ]
     return tuple(
         dict.fromkeys(
-            [*asks, *(probe for bypass in BYPASSES if bypass.direct for probe in _probes(bypass))]
+            [
+                *asks,
+                *(
+                    probe
+                    for bypass in BYPASSES
+                    if bypass.direct
+                    for probe in _list_probe_requests(bypass)
+                ),
+            ]
         )
     )
 
 
-def bearers(identity: AgentIdentity, rbac: Rbac) -> tuple[UserInfo, ...]:
-    """Usernames of this agent.
+def list_agent_users(identity: AgentIdentity, rbac: Rbac) -> tuple[UserInfo, ...]:
+    """The users as which this agent can send requests.
 
-    For a glob or a whole namespace, those in bindings, or an example.
+    For a glob or a whole namespace, these are the matching users in bindings, or else an example.
     """
-    return (_ANYBODY, *(user for subject in identity.subjects for user in _bearers(subject, rbac)))
-
-
-def account_groups(namespace: str) -> frozenset[str]:
-    return frozenset(
-        {"system:authenticated", "system:serviceaccounts", f"{_ACCOUNTS_OF}{namespace}"}
+    return (
+        _ANONYMOUS,
+        *(user for subject in identity.subjects for user in _list_subject_users(subject, rbac)),
     )
 
 
-def user_of(namespace: str, name: str) -> UserInfo:
-    """A ServiceAccount, as its token names it."""
-    return UserInfo(f"{SERVICE_ACCOUNT}{namespace}:{name}", groups=account_groups(namespace))
+def build_service_account_groups(namespace: str) -> frozenset[str]:
+    return frozenset(
+        {"system:authenticated", "system:serviceaccounts", f"{_ACCOUNT_GROUP_PREFIX}{namespace}"}
+    )
 
 
-def username_patterns(identity: AgentIdentity) -> tuple[str, ...]:
-    """Names and globs that match each username of `bearers`."""
-    return (_ANYBODY.username, *(_pattern(subject)[1] for subject in identity.subjects))
+def build_service_account_user(namespace: str, name: str) -> UserInfo:
+    """The UserInfo that a ServiceAccount's token authenticates as."""
+    return UserInfo(
+        f"{SERVICE_ACCOUNT_PREFIX}{namespace}:{name}",
+        groups=build_service_account_groups(namespace),
+    )
 
 
-def _pattern(subject: Subject) -> tuple[str, str]:
+def list_username_patterns(identity: AgentIdentity) -> tuple[str, ...]:
+    """Names and globs that match every username returned by `list_agent_users`."""
+    return (
+        _ANONYMOUS.username,
+        *(_build_username_pattern(subject)[1] for subject in identity.subjects),
+    )
+
+
+def _build_username_pattern(subject: Subject) -> tuple[str, str]:
     """The namespace of the subject's ServiceAccounts, if any, and its username or glob."""
     is_group = subject.kind is SubjectKind.GROUP
-    of_accounts = is_group and subject.name.startswith(_ACCOUNTS_OF)
-    namespace = subject.name.removeprefix(_ACCOUNTS_OF) if of_accounts else subject.namespace
+    of_accounts = is_group and subject.name.startswith(_ACCOUNT_GROUP_PREFIX)
+    namespace = (
+        subject.name.removeprefix(_ACCOUNT_GROUP_PREFIX) if of_accounts else subject.namespace
+    )
     name = "*" if of_accounts else "countersign-posture" if is_group else subject.name
-    return namespace, f"{SERVICE_ACCOUNT}{namespace}:{name}" if namespace else name
+    return namespace, f"{SERVICE_ACCOUNT_PREFIX}{namespace}:{name}" if namespace else name
 
 
-def _bearers(subject: Subject, rbac: Rbac) -> Iterable[UserInfo]:
+def _list_subject_users(subject: Subject, rbac: Rbac) -> Iterable[UserInfo]:
     is_group = subject.kind is SubjectKind.GROUP
-    namespace, pattern = _pattern(subject)
+    namespace, pattern = _build_username_pattern(subject)
     groups = {
         "system:authenticated",
         *subject.groups,
-        *(account_groups(namespace) if namespace else ()),
+        *(build_service_account_groups(namespace) if namespace else ()),
         *([subject.name] if is_group else []),
     }
-    extra = {key: (_example(values[0]),) for key, values in subject.extra.items()}
-    known = sorted(user for user in rbac.users if means(pattern, user))
-    for username in known or [_example(pattern)]:
+    extra = {key: (_expand_glob_to_example(values[0]),) for key, values in subject.extra.items()}
+    known = sorted(user for user in rbac.bound_usernames if matches_username_pattern(pattern, user))
+    for username in known or [_expand_glob_to_example(pattern)]:
         yield UserInfo(username, groups=frozenset(groups), extra=extra)
 
 
-def _example(pattern: str) -> str:
+def _expand_glob_to_example(pattern: str) -> str:
     return pattern.replace("*", "x").replace("?", "x")
 
 
-def _opening(
+def _find_open_bypass(
     bypass: Bypass,
     identity: AgentIdentity,
     grants: Sequence[Grant],
     rbac: Rbac,
-    terms: PostureTerms,
+    context: PostureContext,
     answers: Mapping[RbacRequest, bool],
 ) -> OpenBypass | None:
     found = [
         each
-        for right in (*bypass.rights, *bypass.also)
-        for each in _granted(right, grants)
-        if not (_is_harmless(*each, identity, terms) or _binds_only_reads(*each, rbac))
+        for right in (*bypass.rights, *bypass.extra_permissions)
+        for each in _find_granted_scopes(right, grants)
+        if not (
+            _is_harmless_grant(*each, identity, context) or _binds_only_read_only_roles(*each, rbac)
+        )
     ]
     asks = tuple(dict.fromkeys(ask for _, ask in found))
     if found and not (bypass.direct and all(answers.get(ask) is False for ask in asks)):
         return OpenBypass(
             bypass,
-            _where([reach for reach, _ in found]),
+            _describe_scopes([reach for reach, _ in found]),
             tuple(dict.fromkeys(str(reach.binding) for reach, _ in found)),
             asks,
             tuple(sorted({reach.namespace for reach, _ in found if reach.namespace})),
         )
-    allowed = tuple(probe for probe in _probes(bypass) if bypass.direct and answers.get(probe))
-    return OpenBypass(bypass, sentences.EVERYWHERE, asks=allowed) if allowed else None
+    allowed = tuple(
+        probe for probe in _list_probe_requests(bypass) if bypass.direct and answers.get(probe)
+    )
+    return OpenBypass(bypass, sentences.EVERYWHERE, access_requests=allowed) if allowed else None
 
 
-def _probes(bypass: Bypass) -> Iterable[RbacRequest]:
-    """Rights that another authorizer than RBAC (a cloud's own) may grant: one question for each row
-    of the table.
+def _list_probe_requests(bypass: Bypass) -> Iterable[RbacRequest]:
+    """One request for each permission of the bypass, to test whether an authorizer other than RBAC,
+    such as a cloud provider's, grants it.
     """
     return (RbacRequest(right.verbs[0], right.group, right.resources[0]) for right in bypass.rights)
 
 
-def _granted(right: Right, grants: Sequence[Grant]) -> Iterable[tuple[Reach, RbacRequest]]:
-    """Each place where the right is granted, with the question that an authorizer decides."""
-    for resource in right.resources:
-        for verb in right.verbs:
-            for reach in reaches(grants, verb, right.group, resource):
-                if right.namespaced or not reach.namespace:
+def _find_granted_scopes(
+    permission: RbacPermission, grants: Sequence[Grant]
+) -> Iterable[tuple[PermissionScope, RbacRequest]]:
+    """Each scope in which the permission is granted, with the request that tests it in a
+    SubjectAccessReview.
+    """
+    for resource in permission.resources:
+        for verb in permission.verbs:
+            for reach in find_permission_scopes(grants, verb, permission.group, resource):
+                if permission.namespaced or not reach.namespace:
                     yield (
                         reach,
                         RbacRequest(
                             verb,
-                            right.group,
+                            permission.group,
                             resource,
                             reach.namespace,
                             min(reach.names, default=""),
@@ -249,56 +289,59 @@ def _granted(right: Right, grants: Sequence[Grant]) -> Iterable[tuple[Reach, Rba
                     )
 
 
-def _is_harmless(
-    reach: Reach, request: RbacRequest, identity: AgentIdentity, terms: PostureTerms
+def _is_harmless_grant(
+    scope: PermissionScope, request: RbacRequest, identity: AgentIdentity, context: PostureContext
 ) -> bool:
-    """Whether the right helps the agent nothing: it only leads to ServiceAccounts of this same
-    agent, or to writes in our namespace, which guards refuse.
+    """Whether the permission gains the agent nothing: it only leads to ServiceAccounts of this same
+    agent, or to writes in our namespace, which our admission policies deny.
     """
-    if not reach.namespace:
+    if not scope.namespace:
         return False
-    if reach.namespace == terms.our_namespace:
-        return request.resource != "secrets" or request.verb not in READS
-    accounts = reach.names if request.resource.startswith("serviceaccounts") else ()
-    return all(_is_agent(identity, reach.namespace, name) for name in accounts or (ANY,))
+    if scope.namespace == context.our_namespace:
+        return request.resource != "secrets" or request.verb not in READ_VERBS
+    accounts = scope.names if request.resource.startswith("serviceaccounts") else ()
+    return all(_is_account_of_agent(identity, scope.namespace, name) for name in accounts or (ANY,))
 
 
-def _binds_only_reads(reach: Reach, request: RbacRequest, rbac: Rbac) -> bool:
-    """Whether the right is to bind certain ClusterRoles, such as `view`, that change nothing and
-    open no bypass.
+def _binds_only_read_only_roles(scope: PermissionScope, request: RbacRequest, rbac: Rbac) -> bool:
+    """Whether the permission is to bind named ClusterRoles, such as `view`, that allow no writes
+    and open no bypass.
     """
-    if request.verb != "bind" or request.resource != "clusterroles" or not reach.names:
+    if request.verb != "bind" or request.resource != "clusterroles" or not scope.names:
         return False
-    roles = [rbac.rules(RoleRef("", name)) for name in reach.names]
-    return all(rules and all(_only_reads(rule) for rule in rules) for rules in roles)
+    roles = [rbac.get_rules(RoleRef("", name)) for name in scope.names]
+    return all(rules and all(_is_read_only_rule(rule) for rule in rules) for rules in roles)
 
 
-def _only_reads(rule: PolicyRule) -> bool:
-    """A kubelet runs commands for whoever may `get` its proxy, and a pod for whoever may `get` its
-    exec: no subresource but logs, scales and status.
+def _is_read_only_rule(rule: PolicyRule) -> bool:
+    """Whether the rule only allows harmless reads.
+
+    `get` on `nodes/proxy` or `pods/exec` runs commands, so only the subresources log, scale and
+    status count as read-only.
     """
     harmless = all(
-        resource != ANY and resource.partition("/")[2] in _READABLE for resource in rule.resources
+        resource != ANY and resource.partition("/")[2] in _READ_ONLY_SUBRESOURCES
+        for resource in rule.resources
     )
-    return harmless and rule.verbs <= set(READS) and "secrets" not in rule.resources
+    return harmless and rule.verbs <= set(READ_VERBS) and "secrets" not in rule.resources
 
 
-def _is_agent(identity: AgentIdentity, namespace: str, name: str) -> bool:
-    """Whether an account is this agent; with the name "*", whether all accounts of the namespace
-    are.
+def _is_account_of_agent(identity: AgentIdentity, namespace: str, name: str) -> bool:
+    """Whether a ServiceAccount belongs to this agent. With the name "*", whether all
+    ServiceAccounts of the namespace do.
     """
-    user = user_of(namespace, name)
-    return any(matches(subject, user) for subject in identity.subjects)
+    user = build_service_account_user(namespace, name)
+    return any(subject_matches_user(subject, user) for subject in identity.subjects)
 
 
-def _where(found: Sequence[Reach]) -> str:
-    if any(not reach.namespace and not reach.names for reach in found):
+def _describe_scopes(scopes: Sequence[PermissionScope]) -> str:
+    if any(not reach.namespace and not reach.names for reach in scopes):
         return sentences.EVERYWHERE
-    namespaces = sorted({reach.namespace for reach in found if reach.namespace})
-    names = sorted({name for reach in found if not reach.namespace for name in reach.names})
+    namespaces = sorted({reach.namespace for reach in scopes if reach.namespace})
+    names = sorted({name for reach in scopes if not reach.namespace for name in reach.names})
     return " and ".join(
         [
-            *([f"in {listed(namespaces, _NAMED)}"] if namespaces else []),
-            *([f"for {listed(names, _NAMED)}"] if names else []),
+            *([f"in {format_truncated_list(namespaces, _MAX_LISTED_NAMES)}"] if namespaces else []),
+            *([f"for {format_truncated_list(names, _MAX_LISTED_NAMES)}"] if names else []),
         ]
     )

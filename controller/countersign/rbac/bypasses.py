@@ -1,7 +1,7 @@
-"""The table of rights that let an agent bypass Countersign, the gravest first.
+"""The table of RBAC permissions that let an agent bypass Countersign, the most severe first.
 
-These derive from it: the posture report (`assess`), the accounts that are stronger than agents
-(`strength`), the authorizer's rule (features/authorizer/rule.py), and the table in
+These derive from it: the posture report (`assess_posture`), the privileged ServiceAccounts
+(`find_privileged_accounts`), the authorizer's rule (features/authorizer/rule.py), and the table in
 docs/guarded.md. The chart's role for agents grants no direct bypass.
 
 Kubernetes' own list: https://kubernetes.io/docs/concepts/security/rbac-good-practices/. The verbs
@@ -18,18 +18,19 @@ from countersign.rbac.evaluate import ANY
 ADMISSION: Final = "admissionregistration.k8s.io"
 AUTHENTICATION: Final = "authentication.k8s.io"
 CERTIFICATES: Final = "certificates.k8s.io"
-READS: Final = ("get", "list", "watch")
-WRITES: Final = ("create", "update", "patch")
-REMOVES: Final = ("delete", "deletecollection")
-OURS: Final = "@ours"
+READ_VERBS: Final = ("get", "list", "watch")
+WRITE_VERBS: Final = ("create", "update", "patch")
+DELETE_VERBS: Final = ("delete", "deletecollection")
+OUR_NAMESPACE_PLACEHOLDER: Final = "@ours"
 """Stands for Countersign's own namespace, which can have any name."""
 
 
 @dataclass(frozen=True, slots=True)
-class Right:
-    """Any of the verbs on any of the resources (`resource/subresource`; ANY: all of them).
+class RbacPermission:
+    """Permission for any of the verbs on any of the resources (`resource/subresource`, or ANY for
+    all).
 
-    `namespaced`: a RoleBinding can grant it.
+    `namespaced` means that a RoleBinding can grant it.
     """
 
     group: str
@@ -38,8 +39,10 @@ class Right:
     namespaced: bool = False
 
 
-class Ground(StrEnum):
-    """Why the authorizer answers as it does: a metric label and a field in the log."""
+class AuthorizerReason(StrEnum):
+    """The reason for the authorizer's answer, used as a metric label and as a field in the decision
+    log.
+    """
 
     IMPERSONATION = "Impersonation"
     CONFIGURATION = "Configuration"
@@ -50,28 +53,28 @@ class Ground(StrEnum):
     SECRETS = "Secrets"
     TOKENS = "Tokens"
     ORDINARY = "Ordinary"  # no opinion: an ordinary request by an agent
-    NO_AGENT = "NoAgent"  # no opinion: the requester is no agent
+    NO_AGENT = "NoAgent"  # no opinion: the requester is not an agent
 
 
 @dataclass(frozen=True, slots=True)
-class Denied:
-    """What the authorizer denies to agents. An empty field matches everything.
+class AuthorizerDenyRule:
+    """Requests that the authorizer denies to agents. An empty field matches everything.
 
-    This is wider than the rights, so that it includes new kinds and verbs.
+    A rule is wider than the bypass's permissions, so that it also covers new kinds and verbs.
     """
 
-    ground: Ground
+    ground: AuthorizerReason
     groups: tuple[str, ...] = ()
     resources: tuple[str, ...] = ()
     verbs: tuple[str, ...] = ()
     """Prefixes of verbs."""
-    free: tuple[str, ...] = ()
+    exempt_verbs: tuple[str, ...] = ()
     """Verbs that are not denied."""
     namespaces: tuple[str, ...] = ()
 
 
-class Refused(StrEnum):
-    """Which of our policies refuses agents the use of the rights."""
+class BlockedBy(StrEnum):
+    """The configuration in which our policies stop agents from using a bypass's permissions."""
 
     ALWAYS = "every profile"
     ENFORCED = "every profile, in Enforce mode"
@@ -82,23 +85,28 @@ class Refused(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Bypass:
-    """A way around Countersign."""
+    """A set of permissions with which an agent can get around Countersign."""
 
     name: str
     lets: str
-    """Completes "it may …"."""
+    """What the permissions allow, worded to complete the sentence "it may …"."""
     remedy: str
-    rights: tuple[Right, ...] = ()
-    also: tuple[Right, ...] = ()
-    """Further rights for the same bypass. Few accounts have them without `rights`."""
+    rights: tuple[RbacPermission, ...] = ()
+    extra_permissions: tuple[RbacPermission, ...] = ()
+    """Further permissions that open the same bypass. Few accounts have them without `permissions`.
+    """
     direct: bool = False
-    """The agent needs only the API server for it, so Countersign does not hold this agent."""
-    stronger: bool = True
-    """An account with these rights is stronger than an agent."""
-    leads: bool = False
-    """It is stronger only if the rights lead to another stronger account."""
-    refused: Refused = Refused.NOWHERE
-    denied: tuple[Denied, ...] = ()
+    """The agent needs only the API server for this bypass, so Countersign cannot enforce approval
+    for that agent.
+    """
+    makes_privileged: bool = True
+    """A ServiceAccount with these permissions counts as privileged."""
+    takes_over_accounts: bool = False
+    """The ServiceAccount is only privileged if the permissions let it take over another privileged
+    one.
+    """
+    blocked_by: BlockedBy = BlockedBy.NOWHERE
+    deny_rules: tuple[AuthorizerDenyRule, ...] = ()
 
 
 BYPASSES: Final = (
@@ -107,86 +115,98 @@ BYPASSES: Final = (
         lets="act as somebody else (impersonate)",
         remedy="remove every verb that begins with impersonate",
         rights=(
-            Right("", ("users", "groups"), ("impersonate",)),
-            Right("", ("serviceaccounts",), ("impersonate",), namespaced=True),
+            RbacPermission("", ("users", "groups"), ("impersonate",)),
+            RbacPermission("", ("serviceaccounts",), ("impersonate",), namespaced=True),
         ),
-        also=(
-            Right(AUTHENTICATION, ("users",), ("impersonate:user-info",)),
-            Right(
+        extra_permissions=(
+            RbacPermission(AUTHENTICATION, ("users",), ("impersonate:user-info",)),
+            RbacPermission(
                 AUTHENTICATION,
                 ("serviceaccounts",),
                 ("impersonate:serviceaccount",),
                 namespaced=True,
             ),
-            Right(
+            RbacPermission(
                 AUTHENTICATION,
                 ("nodes",),
                 ("impersonate:arbitrary-node", "impersonate:associated-node"),
             ),
         ),
         direct=True,
-        denied=(Denied(Ground.IMPERSONATION, verbs=("impersonate",)),),
+        deny_rules=(AuthorizerDenyRule(AuthorizerReason.IMPERSONATION, verbs=("impersonate",)),),
     ),
     Bypass(
         "CanWritePolicies",
         lets="write admission policies and webhooks, which control everybody's requests",
         remedy=f"remove write access to {ADMISSION}",
         rights=(
-            Right(
+            RbacPermission(
                 ADMISSION,
                 ("mutatingadmissionpolicies", "mutatingwebhookconfigurations"),
-                (*WRITES, "delete"),
+                (*WRITE_VERBS, "delete"),
             ),
-            Right(
+            RbacPermission(
                 ADMISSION,
                 ("validatingadmissionpolicies", "validatingadmissionpolicybindings"),
-                ("update", "patch", "create", *REMOVES),
+                ("update", "patch", "create", *DELETE_VERBS),
             ),
         ),
-        also=(
-            Right(
+        extra_permissions=(
+            RbacPermission(
                 ADMISSION,
                 ("mutatingadmissionpolicybindings", "validatingwebhookconfigurations"),
-                (*WRITES, "delete"),
+                (*WRITE_VERBS, "delete"),
             ),
         ),
         direct=True,
-        refused=Refused.JAIL,
-        denied=(Denied(Ground.CONFIGURATION, groups=(ADMISSION,), free=READS),),
+        blocked_by=BlockedBy.JAIL,
+        deny_rules=(
+            AuthorizerDenyRule(
+                AuthorizerReason.CONFIGURATION, groups=(ADMISSION,), exempt_verbs=READ_VERBS
+            ),
+        ),
     ),
     Bypass(
         "CanGrantAnyRight",
         lets="grant permissions that it does not have (bind, escalate)",
         remedy="remove the verbs bind and escalate",
-        rights=(Right(RBAC, ("clusterroles", "roles"), ("bind", "escalate"), namespaced=True),),
+        rights=(
+            RbacPermission(RBAC, ("clusterroles", "roles"), ("bind", "escalate"), namespaced=True),
+        ),
         direct=True,
-        denied=(Denied(Ground.RIGHTS, groups=(RBAC,), verbs=("bind", "escalate")),),
+        deny_rules=(
+            AuthorizerDenyRule(AuthorizerReason.RIGHTS, groups=(RBAC,), verbs=("bind", "escalate")),
+        ),
     ),
     Bypass(
         "CanIssueCertificates",
         lets="approve or sign certificates, which could authenticate as somebody else",
         remedy="remove the verbs approve and sign, and certificatesigningrequests/approval and /nodeclient",
         rights=(
-            Right(CERTIFICATES, ("certificatesigningrequests/approval",), ("update", "patch")),
+            RbacPermission(
+                CERTIFICATES, ("certificatesigningrequests/approval",), ("update", "patch")
+            ),
         ),
-        also=(
-            Right(CERTIFICATES, ("signers",), ("approve", "sign")),
-            Right(CERTIFICATES, ("certificatesigningrequests/nodeclient",), ("create",)),
+        extra_permissions=(
+            RbacPermission(CERTIFICATES, ("signers",), ("approve", "sign")),
+            RbacPermission(CERTIFICATES, ("certificatesigningrequests/nodeclient",), ("create",)),
         ),
         direct=True,
-        refused=Refused.ENFORCED,
-        denied=(
-            Denied(
-                Ground.CERTIFICATES, groups=(CERTIFICATES,), verbs=("approve", "attest", "sign")
+        blocked_by=BlockedBy.ENFORCED,
+        deny_rules=(
+            AuthorizerDenyRule(
+                AuthorizerReason.CERTIFICATES,
+                groups=(CERTIFICATES,),
+                verbs=("approve", "attest", "sign"),
             ),
-            Denied(
-                Ground.CERTIFICATES,
+            AuthorizerDenyRule(
+                AuthorizerReason.CERTIFICATES,
                 groups=(CERTIFICATES,),
                 resources=(
                     "certificatesigningrequests/approval",
                     "certificatesigningrequests/nodeclient",
                 ),
-                free=READS,
+                exempt_verbs=READ_VERBS,
             ),
         ),
     ),
@@ -194,16 +214,16 @@ BYPASSES: Final = (
         "CanMintTokens",
         lets="create tokens of other ServiceAccounts",
         remedy="remove create on serviceaccounts/token, or list those ServiceAccounts in the AgentIdentity",
-        rights=(Right("", ("serviceaccounts/token",), ("create",), namespaced=True),),
+        rights=(RbacPermission("", ("serviceaccounts/token",), ("create",), namespaced=True),),
         direct=True,
-        leads=True,
-        refused=Refused.ENFORCED,
-        denied=(
-            Denied(
-                Ground.TOKENS,
+        takes_over_accounts=True,
+        blocked_by=BlockedBy.ENFORCED,
+        deny_rules=(
+            AuthorizerDenyRule(
+                AuthorizerReason.TOKENS,
                 groups=("",),
                 resources=("serviceaccounts/token",),
-                namespaces=(OURS, "kube-system"),
+                namespaces=(OUR_NAMESPACE_PLACEHOLDER, "kube-system"),
             ),
         ),
     ),
@@ -211,24 +231,28 @@ BYPASSES: Final = (
         "CanEnterNodes",
         lets="call kubelets (nodes/proxy), which run commands in any pod without admission control",
         remedy="remove nodes/proxy",
-        rights=(Right("", ("nodes/proxy",), ("create", "get")),),
+        rights=(RbacPermission("", ("nodes/proxy",), ("create", "get")),),
         direct=True,
-        denied=(
-            Denied(Ground.KUBELET, groups=("",), resources=("nodes/proxy", "nodes/checkpoint")),
+        deny_rules=(
+            AuthorizerDenyRule(
+                AuthorizerReason.KUBELET,
+                groups=("",),
+                resources=("nodes/proxy", "nodes/checkpoint"),
+            ),
         ),
     ),
     Bypass(
         "CanReplaceApis",
         lets="write APIServices or flow control, which decide who serves an API and whose requests are throttled",
         remedy="remove write access to apiregistration.k8s.io and flowcontrol.apiserver.k8s.io",
-        rights=(Right("apiregistration.k8s.io", ("apiservices",), WRITES),),
+        rights=(RbacPermission("apiregistration.k8s.io", ("apiservices",), WRITE_VERBS),),
         direct=True,
-        refused=Refused.ALWAYS,
-        denied=(
-            Denied(
-                Ground.CONFIGURATION,
+        blocked_by=BlockedBy.ALWAYS,
+        deny_rules=(
+            AuthorizerDenyRule(
+                AuthorizerReason.CONFIGURATION,
                 groups=("apiregistration.k8s.io", "flowcontrol.apiserver.k8s.io"),
-                free=READS,
+                exempt_verbs=READ_VERBS,
             ),
         ),
     ),
@@ -236,51 +260,59 @@ BYPASSES: Final = (
         "CanDeleteUnread",
         lets="delete objects that the API server cannot read, which no admission check sees",
         remedy="remove the verb unsafe-delete-ignore-read-errors",
-        rights=(Right(ANY, (ANY,), ("unsafe-delete-ignore-read-errors",), namespaced=True),),
-        stronger=False,
-        denied=(Denied(Ground.UNSAFE_DELETE, verbs=("unsafe-delete-ignore-read-errors",)),),
+        rights=(
+            RbacPermission(ANY, (ANY,), ("unsafe-delete-ignore-read-errors",), namespaced=True),
+        ),
+        makes_privileged=False,
+        deny_rules=(
+            AuthorizerDenyRule(
+                AuthorizerReason.UNSAFE_DELETE, verbs=("unsafe-delete-ignore-read-errors",)
+            ),
+        ),
     ),
     Bypass(
         "CanRunAsOthers",
         lets="act as any ServiceAccount of the namespace, through a workload or a Secret with its token",
         remedy="grant access to workloads and Secrets only in the agent's own namespaces",
         rights=(
-            Right("", ("secrets",), ("create",), namespaced=True),
-            Right("", ("pods",), WRITES, namespaced=True),
-            Right("apps", ("deployments",), WRITES, namespaced=True),
-            Right("batch", ("jobs",), WRITES, namespaced=True),
+            RbacPermission("", ("secrets",), ("create",), namespaced=True),
+            RbacPermission("", ("pods",), WRITE_VERBS, namespaced=True),
+            RbacPermission("apps", ("deployments",), WRITE_VERBS, namespaced=True),
+            RbacPermission("batch", ("jobs",), WRITE_VERBS, namespaced=True),
         ),
-        also=(
-            Right("", ("replicationcontrollers",), WRITES, namespaced=True),
-            Right("apps", ("statefulsets", "daemonsets", "replicasets"), WRITES, namespaced=True),
-            Right("batch", ("cronjobs",), WRITES, namespaced=True),
+        extra_permissions=(
+            RbacPermission("", ("replicationcontrollers",), WRITE_VERBS, namespaced=True),
+            RbacPermission(
+                "apps", ("statefulsets", "daemonsets", "replicasets"), WRITE_VERBS, namespaced=True
+            ),
+            RbacPermission("batch", ("cronjobs",), WRITE_VERBS, namespaced=True),
         ),
-        leads=True,
-        refused=Refused.ENFORCED,
+        takes_over_accounts=True,
+        blocked_by=BlockedBy.ENFORCED,
     ),
     Bypass(
         "CanEnterPods",
         lets="exec into pods and act as their ServiceAccounts, except other agents and those with permissions beyond their namespace",
         remedy="grant pods/exec, pods/attach and pods/ephemeralcontainers only in the agent's own namespaces",
-        rights=(Right("", ("pods/exec",), ("create", "get"), namespaced=True),),
-        also=(
-            Right("", ("pods/attach",), ("create", "get"), namespaced=True),
-            Right("", ("pods/ephemeralcontainers",), ("update", "patch"), namespaced=True),
+        rights=(RbacPermission("", ("pods/exec",), ("create", "get"), namespaced=True),),
+        extra_permissions=(
+            RbacPermission("", ("pods/attach",), ("create", "get"), namespaced=True),
+            RbacPermission("", ("pods/ephemeralcontainers",), ("update", "patch"), namespaced=True),
         ),
-        leads=True,
+        takes_over_accounts=True,
     ),
     Bypass(
         "CanReadSecrets",
         lets="access Secrets",
         remedy="grant access to Secrets only in the agent's own namespaces",
-        rights=(Right("", ("secrets",), READS, namespaced=True),),
-        stronger=False,
-        denied=(
-            Denied(
-                Ground.SECRETS,
+        rights=(RbacPermission("", ("secrets",), READ_VERBS, namespaced=True),),
+        makes_privileged=False,
+        deny_rules=(
+            AuthorizerDenyRule(
+                AuthorizerReason.SECRETS,
                 groups=("",),
                 resources=("secrets",),
-                namespaces=("", OURS, "kube-system"),
+                namespaces=("", OUR_NAMESPACE_PLACEHOLDER, "kube-system"),
             ),
         ),
     ),
@@ -289,40 +321,46 @@ BYPASSES: Final = (
         lets="grant its own permissions to identities that are not agents",
         remedy="remove write access to roles and bindings",
         rights=(
-            Right(
+            RbacPermission(
                 RBAC,
                 ("clusterrolebindings", "rolebindings", "clusterroles", "roles"),
-                WRITES,
+                WRITE_VERBS,
                 namespaced=True,
             ),
         ),
-        stronger=False,
-        refused=Refused.ENFORCED,
+        makes_privileged=False,
+        blocked_by=BlockedBy.ENFORCED,
     ),
     Bypass(
         "CanEmpty",
         lets="do damage without a deletion, by emptying workloads or changing CustomResourceDefinitions",
         remedy="set the chart's value profile=hardened",
         rights=(
-            Right("apps", ("statefulsets",), ("delete",), namespaced=True),
-            Right("", ("pods", "replicationcontrollers"), ("deletecollection",), namespaced=True),
-            Right(
+            RbacPermission("apps", ("statefulsets",), ("delete",), namespaced=True),
+            RbacPermission(
+                "", ("pods", "replicationcontrollers"), ("deletecollection",), namespaced=True
+            ),
+            RbacPermission(
                 "apps",
                 ("daemonsets", "deployments", "replicasets", "statefulsets"),
                 ("deletecollection",),
                 namespaced=True,
             ),
-            Right("batch", ("cronjobs", "jobs"), ("deletecollection",), namespaced=True),
-            Right("", ("replicationcontrollers/scale",), ("update", "patch"), namespaced=True),
-            Right(
+            RbacPermission("batch", ("cronjobs", "jobs"), ("deletecollection",), namespaced=True),
+            RbacPermission(
+                "", ("replicationcontrollers/scale",), ("update", "patch"), namespaced=True
+            ),
+            RbacPermission(
                 "apps",
                 ("deployments/scale", "replicasets/scale", "statefulsets/scale"),
                 ("update", "patch"),
                 namespaced=True,
             ),
-            Right("apiextensions.k8s.io", ("customresourcedefinitions",), ("update", "patch")),
+            RbacPermission(
+                "apiextensions.k8s.io", ("customresourcedefinitions",), ("update", "patch")
+            ),
         ),
-        stronger=False,
-        refused=Refused.HARDENED,
+        makes_privileged=False,
+        blocked_by=BlockedBy.HARDENED,
     ),
 )

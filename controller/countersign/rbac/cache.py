@@ -1,4 +1,4 @@
-"""All roles and bindings of the cluster, from watches."""
+"""Caches all roles and bindings of the cluster, using watches."""
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
@@ -6,19 +6,19 @@ from functools import partial
 from typing import Final, TypeAlias
 
 from countersign.cache.views import Watches
-from countersign.kube.document import JsonObject, name_of, namespace_of
-from countersign.kube.errors import UnableError
+from countersign.kube.document import JsonObject, get_name, get_namespace
+from countersign.kube.errors import CannotDecideError
 from countersign.rbac.evaluate import Binding, PolicyRule, RoleRef
 from countersign.rbac.objects import (
     BINDINGS,
     COLLECTIONS,
     ROLES,
+    build_rbac_path,
     parse_binding,
     parse_role,
-    path_of,
 )
 
-_PATHS: Final = [path_of(plural) for plural in COLLECTIONS]
+_PATHS: Final = [build_rbac_path(plural) for plural in COLLECTIONS]
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,23 +39,30 @@ class BindingChange:
 RbacChange: TypeAlias = RoleChange | BindingChange
 
 
-class RightsBook:
+class RbacCache:
     def __init__(self, watches: Watches) -> None:
         self._watches = watches
         self._roles: dict[RoleRef, Sequence[PolicyRule]] = {}
         self._bindings: dict[tuple[str, str], Binding] = {}
         self._subscribers: list[Callable[[RbacChange], None]] = []
         for plural in ROLES:
-            watches.follow(path_of(plural), partial(self._apply, self._apply_role))
+            watches.add_listener(
+                build_rbac_path(plural), partial(self._handle_watch_event, self._apply_role_event)
+            )
         for plural in BINDINGS:
-            watches.follow(path_of(plural), partial(self._apply, self._apply_binding))
+            watches.add_listener(
+                build_rbac_path(plural),
+                partial(self._handle_watch_event, self._apply_binding_event),
+            )
 
     def subscribe(self, subscriber: Callable[[RbacChange], None]) -> None:
-        """It is called after each change of rules or subjects, but not of labels or annotations."""
+        """Call `subscriber` after each change of rules or subjects, but not of labels or
+        annotations.
+        """
         self._subscribers.append(subscriber)
 
     @property
-    def fault(self) -> str:
+    def watch_error(self) -> str:
         """Why roles or bindings are unknown; "" if they are known or still loading."""
         return next(
             (self._watches.faults[path] for path in _PATHS if path in self._watches.faults), ""
@@ -65,15 +72,17 @@ class RightsBook:
         """False until all have been listed, or if the watches have been silent for too long."""
         try:
             self._watches.check(_PATHS)
-        except UnableError:
+        except CannotDecideError:
             return False
         return True
 
-    def known(self) -> tuple[Mapping[RoleRef, Sequence[PolicyRule]], Sequence[Binding]] | None:
+    def get_roles_and_bindings(
+        self,
+    ) -> tuple[Mapping[RoleRef, Sequence[PolicyRule]], Sequence[Binding]] | None:
         """Copies of all roles and bindings. None unless `is_synced`."""
         return (dict(self._roles), list(self._bindings.values())) if self.is_synced() else None
 
-    def _apply(
+    def _handle_watch_event(
         self,
         apply: Callable[[str, JsonObject], RbacChange | None],
         event: str,
@@ -83,7 +92,7 @@ class RightsBook:
             for subscriber in self._subscribers:
                 subscriber(change)
 
-    def _apply_role(self, event: str, document: JsonObject) -> RoleChange | None:
+    def _apply_role_event(self, event: str, document: JsonObject) -> RoleChange | None:
         role, rules = parse_role(document)
         old = self._roles.pop(role, ())
         if event == "DELETED":
@@ -92,8 +101,8 @@ class RightsBook:
             self._roles[role] = rules
         return None if rules == old else RoleChange(role, rules)
 
-    def _apply_binding(self, event: str, document: JsonObject) -> BindingChange | None:
-        old = self._bindings.pop((namespace_of(document), name_of(document)), None)
+    def _apply_binding_event(self, event: str, document: JsonObject) -> BindingChange | None:
+        old = self._bindings.pop((get_namespace(document), get_name(document)), None)
         new = None if event == "DELETED" else parse_binding(document)
         if new is not None:
             self._bindings[new.namespace, new.name] = new

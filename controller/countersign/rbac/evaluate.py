@@ -15,7 +15,7 @@ ANY: Final = "*"
 
 @dataclass(frozen=True, slots=True)
 class PolicyRule:
-    """One PolicyRule about resources. `names` empty: every object."""
+    """One RBAC PolicyRule about resources. If `names` is empty, it covers every object."""
 
     verbs: frozenset[str]
     groups: frozenset[str]
@@ -25,7 +25,7 @@ class PolicyRule:
 
 @dataclass(frozen=True, slots=True)
 class RoleRef:
-    """`namespace` is "" for a ClusterRole."""
+    """Identifies a Role, or a ClusterRole if `namespace` is ""."""
 
     namespace: str
     name: str
@@ -41,7 +41,7 @@ class Binding:
     name: str
     role: RoleRef
     users: tuple[str, ...] = ()
-    """With the usernames of ServiceAccounts."""
+    """The bound usernames, including those of ServiceAccounts."""
     groups: tuple[str, ...] = ()
 
     def __str__(self) -> str:
@@ -55,21 +55,21 @@ class Binding:
 
 @dataclass(frozen=True, slots=True)
 class RbacRequest:
-    """One question to an authorizer."""
+    """One request to check against an authorizer, as in a SubjectAccessReview."""
 
     verb: str
     group: str
     resource: str
     """May be `resource/subresource`."""
     namespace: str = ""
-    """Empty: the whole cluster."""
+    """Empty for a cluster-wide request."""
     name: str = ""
-    """Empty: any object."""
+    """Empty for any object."""
 
 
 @dataclass(frozen=True, slots=True)
 class Grant:
-    """One rule that a binding gives in `namespace`; "" is everywhere."""
+    """One rule that a binding grants in `namespace`, or cluster-wide if that is ""."""
 
     namespace: str
     rule: PolicyRule
@@ -77,13 +77,13 @@ class Grant:
 
 
 @dataclass(frozen=True, slots=True)
-class Reach:
-    """Where one permission holds, and by which binding."""
+class PermissionScope:
+    """Where one permission applies, and which binding grants it."""
 
     namespace: str
-    """Empty: everywhere."""
+    """Empty if the permission is cluster-wide."""
     names: frozenset[str]
-    """Empty: for all objects."""
+    """Empty if the permission covers all objects."""
     binding: Binding
 
 
@@ -91,7 +91,7 @@ Roles: TypeAlias = Mapping[RoleRef, Sequence[PolicyRule]]
 
 
 class Rbac:
-    """Bindings by user and by group. Built once from everything, then only read."""
+    """Roles, with their bindings indexed by user and by group. It is built once and then only read."""
 
     __slots__ = ("_by_group", "_by_user", "_roles")
 
@@ -106,45 +106,48 @@ class Rbac:
                 self._by_group.setdefault(group, []).append(binding)
 
     @property
-    def users(self) -> Iterable[str]:
+    def bound_usernames(self) -> Iterable[str]:
         """Every username that a binding names."""
         return self._by_user.keys()
 
-    def rules(self, role: RoleRef) -> Sequence[PolicyRule]:
-        """Empty if there is no such role."""
+    def get_rules(self, role: RoleRef) -> Sequence[PolicyRule]:
+        """The role's rules, or none if the role does not exist."""
         return self._roles.get(role, ())
 
-    def grants(self, users: Iterable[str], groups: Iterable[str]) -> tuple[Grant, ...]:
+    def list_grants(self, users: Iterable[str], groups: Iterable[str]) -> tuple[Grant, ...]:
         """Everything that bindings grant to any of these users and groups.
 
         Each binding counts once.
         """
-        bindings = {id(binding): binding for binding in self._bindings(users, groups)}
+        bindings = {id(binding): binding for binding in self._find_bindings(users, groups)}
         return tuple(
             Grant(binding.namespace, rule, binding)
             for binding in bindings.values()
             for rule in self._roles.get(binding.role, ())
         )
 
-    def _bindings(self, users: Iterable[str], groups: Iterable[str]) -> Iterator[Binding]:
+    def _find_bindings(self, users: Iterable[str], groups: Iterable[str]) -> Iterator[Binding]:
         for user in users:
             yield from self._by_user.get(user, ())
         for group in groups:
             yield from self._by_group.get(group, ())
 
 
-def reaches(grants: Iterable[Grant], verb: str, group: str, resource: str) -> tuple[Reach, ...]:
-    """Each place where the permission holds, even if only for some objects.
+def find_permission_scopes(
+    grants: Iterable[Grant], verb: str, group: str, resource: str
+) -> tuple[PermissionScope, ...]:
+    """Each scope in which the permission is granted, even if only for some objects.
 
     A rule may name `resource/subresource` as `*/subresource`.
 
-    With ANY as group and resource: each place where it holds for some kind.
+    With ANY as group and resource, it returns each scope in which the verb is granted for some
+    kind.
     """
     _, slash, subresource = resource.partition("/")
     of_everything = f"*/{subresource}" if slash else resource
     return tuple(
         [
-            Reach(grant.namespace, rule.names, grant.binding)
+            PermissionScope(grant.namespace, rule.names, grant.binding)
             for grant in grants
             if (verb in (rule := grant.rule).verbs or ANY in rule.verbs)
             and (

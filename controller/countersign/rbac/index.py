@@ -4,39 +4,46 @@ import asyncio
 from collections.abc import Callable, Sequence
 from typing import Generic, Protocol, TypeVar
 
-from countersign.rbac.cache import RbacChange, RightsBook
+from countersign.rbac.cache import RbacCache, RbacChange
 from countersign.rbac.evaluate import Binding, Roles
 
 
-class Index(Protocol):
+class RbacIndex(Protocol):
     def apply(self, change: RbacChange) -> bool:
-        """Returns whether the change may alter what the index says."""
+        """Apply an RBAC change, and return whether the index's results may have changed."""
 
 
-T = TypeVar("T", bound=Index)
+T = TypeVar("T", bound=RbacIndex)
 
 
-class RbacView(Generic[T]):
-    """`changed` is called for each change that may alter the index, and for all while none exists."""
+class RbacIndexCache(Generic[T]):
+    """Builds an RBAC index on first use, and then updates it incrementally.
 
-    def __init__(self, rights: RightsBook, changed: Callable[[], None]) -> None:
-        self._rights = rights
-        self._changed = changed
+    It calls `changed` for each RBAC change that may affect the index, and for every change while
+    there is no index.
+    """
+
+    def __init__(self, rbac_cache: RbacCache, on_change: Callable[[], None]) -> None:
+        self._rbac_cache = rbac_cache
+        self._on_change = on_change
         self._built: tuple[object, T] | None = None
         self._building = asyncio.Lock()
         self._missed: list[RbacChange] | None = None
         """The changes that arrive while an index is being built."""
-        rights.subscribe(self._apply)
+        rbac_cache.subscribe(self._apply_change)
 
-    async def index(self, key: object, build: Callable[[Roles, Sequence[Binding]], T]) -> T | None:
-        """The current index. None while roles and bindings are not synced.
+    async def get_index(
+        self, key: object, build: Callable[[Roles, Sequence[Binding]], T]
+    ) -> T | None:
+        """Return the current index, or None while roles and bindings are not synced.
 
-        `key`: what else the index depends on. If it differs from the last, the index is built anew.
+        `key` stands for the index's other inputs. If it differs from the previous call, the index
+        is rebuilt.
         """
         async with self._building:
-            if self._rights.is_synced() and self._built is not None and self._built[0] == key:
+            if self._rbac_cache.is_synced() and self._built is not None and self._built[0] == key:
                 return self._built[1]
-            if (known := self._rights.known()) is None:
+            if (known := self._rbac_cache.get_roles_and_bindings()) is None:
                 return None
             self._missed = []
             try:
@@ -49,12 +56,12 @@ class RbacView(Generic[T]):
             self._built = (key, index)
             return index
 
-    def _apply(self, change: RbacChange) -> None:
+    def _apply_change(self, change: RbacChange) -> None:
         if self._missed is not None:
             self._missed.append(change)
-        # Taken out meanwhile: an index that fails half way through a change is built anew.
+        # Unset the index during the update, so that it is rebuilt if the update fails halfway.
         built, self._built = self._built, None
         matters = built is None or built[1].apply(change)
         self._built = built
         if matters or self._missed is not None:
-            self._changed()
+            self._on_change()

@@ -1,8 +1,8 @@
-"""Finds ServiceAccounts that are stronger than agents: they may do what Countersign refuses agents,
-or take over such an account.
+"""Finds privileged ServiceAccounts: those that may do what Countersign denies to agents, or can
+take over such an account.
 
-The guards keep agents away from these accounts: their workloads and tokens, the pods that they run
-in, and the roles that would make another account as strong.
+Our admission policies and webhook keep agents away from these accounts: from their workloads and
+tokens, the pods that run as them, and the roles that would make another account privileged.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -12,7 +12,7 @@ from typing import Final
 
 from countersign.api.data_owners import DATA_OWNERS
 from countersign.api.names import GROUP
-from countersign.api.protected_kinds import DEFINITIONS, DELETIONS, NAMESPACES
+from countersign.api.protected_kinds import CRDS, DELETIONS, NAMESPACES
 from countersign.api.types import (
     AgentIdentity,
     GroupResource,
@@ -22,325 +22,388 @@ from countersign.api.types import (
 )
 from countersign.decision.identify import (
     BUILTIN_CONTROLLERS,
-    SERVICE_ACCOUNT,
+    SERVICE_ACCOUNT_PREFIX,
+    ActorDirectory,
     Agent,
-    Directory,
-    exact_username,
+    get_exact_username,
     is_glob,
 )
-from countersign.rbac.assess import user_of
-from countersign.rbac.bypasses import BYPASSES, REMOVES, WRITES, Right
+from countersign.rbac.assess import build_service_account_user
+from countersign.rbac.bypasses import BYPASSES, DELETE_VERBS, WRITE_VERBS, RbacPermission
 from countersign.rbac.evaluate import ANY, Binding, PolicyRule, RoleRef
 
 KUBE_SYSTEM: Final = "kube-system"
 """The namespace of the built-in controllers' accounts."""
-EVERY: Final = ("*", "*")
+ALL_ACCOUNTS: Final = ("*", "*")
 
-Named = tuple[str, str]
+NamespacedName = tuple[str, str]
 """The namespace and the name of an account or a Role; `*` matches all."""
 
-BUILT_IN: Final = frozenset(
+BUILT_IN_ACCOUNTS: Final = frozenset(
     (KUBE_SYSTEM, name.rpartition(":")[2])
     for name in BUILTIN_CONTROLLERS
-    if name.startswith(SERVICE_ACCOUNT)
+    if name.startswith(SERVICE_ACCOUNT_PREFIX)
 )
-"""The accounts of the built-in controllers. No guard applies to them."""
-_ACCOUNTS: Final = "system:serviceaccounts"
-_EVERYBODY: Final = frozenset({_ACCOUNTS, "system:authenticated"})
-_HELD_BACK: Final = (
+"""The ServiceAccounts of the built-in controllers. They are exempt from all our admission checks.
+"""
+_SERVICE_ACCOUNTS_GROUP: Final = "system:serviceaccounts"
+_GROUPS_OF_ALL_ACCOUNTS: Final = frozenset({_SERVICE_ACCOUNTS_GROUP, "system:authenticated"})
+_APPROVAL_PERMISSIONS: Final = (
     # A RoleBinding in a namespace can grant the namespace's own deletion.
     *(
-        Right(
+        RbacPermission(
             row.resource.group,
             (row.resource.resource,),
-            REMOVES,
+            DELETE_VERBS,
             namespaced=row.namespaced or row.resource == NAMESPACES,
         )
         for row in DELETIONS
         if not row.runs
     ),
-    Right(GROUP, ("protectedenvironments", "agentidentities"), (*REMOVES, "update", "patch")),
-    Right(GROUP, ("reviewers",), WRITES),
+    RbacPermission(
+        GROUP, ("protectedenvironments", "agentidentities"), (*DELETE_VERBS, "update", "patch")
+    ),
+    RbacPermission(GROUP, ("reviewers",), WRITE_VERBS),
 )
 
-_BY_A_CHANGE: Final = (
+_DESTRUCTIVE_UPDATE_PERMISSIONS: Final = (
     # Agents may not change these in a way that makes a controller delete data. An account with
     # these rights may.
-    Right("", ("persistentvolumes",), WRITES),
-    Right("", ("persistentvolumeclaims",), ("update", "patch"), namespaced=True),
-    Right("", ("namespaces/finalize",), ("update", "patch"), namespaced=True),
-    Right("apps", ("statefulsets",), ("update", "patch"), namespaced=True),
-    Right("snapshot.storage.k8s.io", ("volumesnapshotcontents",), (*WRITES, *REMOVES)),
-    Right(DEFINITIONS.group, (DEFINITIONS.resource,), ("update", "patch")),
+    RbacPermission("", ("persistentvolumes",), WRITE_VERBS),
+    RbacPermission("", ("persistentvolumeclaims",), ("update", "patch"), namespaced=True),
+    RbacPermission("", ("namespaces/finalize",), ("update", "patch"), namespaced=True),
+    RbacPermission("apps", ("statefulsets",), ("update", "patch"), namespaced=True),
+    RbacPermission(
+        "snapshot.storage.k8s.io", ("volumesnapshotcontents",), (*WRITE_VERBS, *DELETE_VERBS)
+    ),
+    RbacPermission(CRDS.group, (CRDS.resource,), ("update", "patch")),
 )
-_STRONGER: Final = tuple(bypass for bypass in BYPASSES if bypass.stronger)
-LEADING: Final = tuple(
-    right for bypass in _STRONGER if bypass.leads for right in (*bypass.rights, *bypass.also)
+_PRIVILEGED_BYPASSES: Final = tuple(bypass for bypass in BYPASSES if bypass.makes_privileged)
+TAKEOVER_PERMISSIONS: Final = tuple(
+    right
+    for bypass in _PRIVILEGED_BYPASSES
+    if bypass.takes_over_accounts
+    for right in (*bypass.rights, *bypass.extra_permissions)
 )
-"""Rights to take over other accounts of a namespace.
+"""Permissions to take over other ServiceAccounts of a namespace.
 
-They matter if a stronger account lives there.
+They only matter if the namespace has a privileged ServiceAccount.
 """
-DIRECT: Final = tuple(
+DIRECT_BYPASS_PERMISSIONS: Final = tuple(
     right
     for bypass in BYPASSES
     if bypass.direct
-    for right in (*bypass.rights, *bypass.also)
+    for right in (*bypass.rights, *bypass.extra_permissions)
     if right.namespaced
 )
-"""The direct bypasses that a RoleBinding can grant."""
-USUAL: Final = (*_HELD_BACK, *(right for bypass in _STRONGER for right in bypass.rights))
-"""Every ordinary role that makes an account stronger than an agent grants at least one of these
-rights.
+"""The permissions for direct bypasses that a RoleBinding can grant."""
+COMMON_PRIVILEGED_PERMISSIONS: Final = (
+    *_APPROVAL_PERMISSIONS,
+    *(right for bypass in _PRIVILEGED_BYPASSES for right in bypass.rights),
+)
+"""Every ordinary role that makes a ServiceAccount privileged grants at least one of these
+permissions.
 """
 
 
-def grave(listed: Iterable[GroupResource] = ()) -> tuple[Right, ...]:
-    """Rights that make an account stronger in any namespace, the gravest first.
+def list_privileged_permissions(
+    listed_kinds: Iterable[GroupResource] = (),
+) -> tuple[RbacPermission, ...]:
+    """The permissions that make a ServiceAccount privileged in any namespace, the most severe
+    first.
 
-    `listed`: kinds that environments list.
+    `listed_kinds` are the kinds that environments list under `resources`.
     """
-    known = {(right.group, resource) for right in _HELD_BACK for resource in right.resources}
+    known = {
+        (right.group, resource) for right in _APPROVAL_PERMISSIONS for resource in right.resources
+    }
     more = [
         kind
-        for kind in sorted({*listed, *DATA_OWNERS}, key=str)
+        for kind in sorted({*listed_kinds, *DATA_OWNERS}, key=str)
         if (kind.group, kind.resource) not in known
     ]
     return (
-        *_HELD_BACK,
-        *(Right(kind.group, (kind.resource,), REMOVES, namespaced=True) for kind in more),
-        *_BY_A_CHANGE,
+        *_APPROVAL_PERMISSIONS,
+        *(
+            RbacPermission(kind.group, (kind.resource,), DELETE_VERBS, namespaced=True)
+            for kind in more
+        ),
+        *_DESTRUCTIVE_UPDATE_PERMISSIONS,
         *(
             right
-            for bypass in _STRONGER
-            if not bypass.leads
-            for right in (*bypass.rights, *bypass.also)
+            for bypass in _PRIVILEGED_BYPASSES
+            if not bypass.takes_over_accounts
+            for right in (*bypass.rights, *bypass.extra_permissions)
         ),
     )
 
 
 @dataclass(frozen=True, slots=True)
-class Stronger:
-    """Why one account is stronger: it may use `right` in `where` ("" everywhere), by a binding."""
+class PrivilegeReason:
+    """Why one ServiceAccount is privileged: `binding` grants it `permission` in the namespace
+    `scope` ("" for cluster-wide).
+    """
 
-    account: Named
-    right: Right
-    where: str
+    account: NamespacedName
+    permission: RbacPermission
+    scope: str
     binding: Binding
 
     @property
-    def reaches_out(self) -> bool:
-        """Whether it reaches beyond its own namespace."""
-        return self.where != self.account[0]
+    def is_beyond_own_namespace(self) -> bool:
+        """Whether the permission applies outside the ServiceAccount's own namespace."""
+        return self.scope != self.account[0]
 
     @property
-    def sentence(self) -> str:
+    def description(self) -> str:
         namespace, name = self.account
         who = {
-            EVERY: "every ServiceAccount",
+            ALL_ACCOUNTS: "every ServiceAccount",
             (namespace, ANY): f"every ServiceAccount of {namespace}",
         }.get(self.account, f"{namespace}/{name}")
-        where = f"in {self.where}" if self.where else "everywhere"
-        return f"{who} may {self.right.verbs[0]} {self.right.resources[0]} {where}: {self.binding}"
+        where = f"in {self.scope}" if self.scope else "everywhere"
+        return f"{who} may {self.permission.verbs[0]} {self.permission.resources[0]} {where}: {self.binding}"
 
 
 @dataclass(frozen=True, slots=True)
-class Strength:
-    """The accounts that are stronger than agents, and the roles that make an account stronger."""
+class PrivilegedAccounts:
+    """The privileged ServiceAccounts, and the roles that make a ServiceAccount privileged."""
 
-    found: tuple[Stronger, ...] = ()
-    """One reason for each account, the gravest first, without agents and built-in controllers."""
-    accounts: frozenset[Named] = BUILT_IN
-    """These accounts, and those of the controllers."""
+    reasons: tuple[PrivilegeReason, ...] = ()
+    """One reason for each privileged ServiceAccount, the most severe first. Agents and built-in
+    controllers are left out.
+    """
+    accounts: frozenset[NamespacedName] = BUILT_IN_ACCOUNTS
+    """All privileged ServiceAccounts, including those of the built-in controllers."""
     namespaces: frozenset[str] = frozenset({KUBE_SYSTEM})
-    """The namespaces that have a stronger account."""
-    deep: frozenset[str] = frozenset({KUBE_SYSTEM})
-    """The namespaces that have a stronger account with rights outside its namespace."""
-    everywhere: frozenset[str] = frozenset()
-    """ClusterRoles that make stronger if bound in the whole cluster, or in `namespaces`."""
-    inside: frozenset[str] = frozenset()
-    """ClusterRoles that make stronger if bound in any namespace."""
-    roles: frozenset[Named] = frozenset()
-    """Roles that make stronger."""
-    far: frozenset[str] = frozenset({KUBE_SYSTEM})
-    """The `deep` namespaces, and those with a cloud account or a stronger account that holds a
-    direct bypass. No signature opens a stronger account there.
+    """The namespaces that have a privileged ServiceAccount."""
+    cross_namespace: frozenset[str] = frozenset({KUBE_SYSTEM})
+    """The namespaces that have a ServiceAccount with privileged permissions outside its namespace.
+    """
+    cluster_wide_roles: frozenset[str] = frozenset()
+    """ClusterRoles that make a ServiceAccount privileged if they are bound cluster-wide, or in one
+    of `namespaces`.
+    """
+    any_namespace_roles: frozenset[str] = frozenset()
+    """ClusterRoles that make a ServiceAccount privileged in whichever namespace they are bound."""
+    roles: frozenset[NamespacedName] = frozenset()
+    """Roles that make a ServiceAccount privileged."""
+    unapprovable_namespaces: frozenset[str] = frozenset({KUBE_SYSTEM})
+    """The namespaces in which no approval lets an agent use a privileged ServiceAccount: those in
+    `cross_namespace`, and those with a cloud account or with a privileged ServiceAccount that has a
+    direct bypass.
     """
 
-    def has(self, namespace: str, name: str) -> bool:
-        return not self.accounts.isdisjoint({(namespace, name), (namespace, ANY), EVERY})
+    def is_privileged(self, namespace: str, name: str) -> bool:
+        return not self.accounts.isdisjoint({(namespace, name), (namespace, ANY), ALL_ACCOUNTS})
 
 
-AT_LEAST: Final = Strength()
-"""The accounts that are stronger in any cluster."""
+BASELINE_PRIVILEGED_ACCOUNTS: Final = PrivilegedAccounts()
+"""The ServiceAccounts that are privileged in every cluster."""
 
 
 @dataclass(frozen=True, slots=True)
-class StrongRole:
-    """The gravest right that a role gives if it is bound in the whole cluster, in any namespace, or
-    in the namespace of a stronger account.
+class PrivilegedRole:
+    """The most severe permission that a role grants if it is bound cluster-wide, in any namespace,
+    or in the namespace of a privileged ServiceAccount.
     """
 
-    everywhere: Right
-    inside: Right | None
-    leading: Right | None
+    cluster_wide: RbacPermission
+    in_any_namespace: RbacPermission | None
+    takeover: RbacPermission | None
 
-    def by(self, binding: Binding, *, near: bool) -> Right | None:
-        """What this binding of it gives. `near`: its namespace has a privileged account."""
+    def get_granted_permission(
+        self, binding: Binding, *, in_privileged_namespace: bool
+    ) -> RbacPermission | None:
+        """The most severe permission that this binding of the role grants.
+
+        `in_privileged_namespace` says whether the binding's namespace has a privileged
+        ServiceAccount.
+        """
         if not binding.namespace:
-            return self.everywhere
-        return self.inside or (self.leading if near else None)
+            return self.cluster_wide
+        return self.in_any_namespace or (self.takeover if in_privileged_namespace else None)
 
 
-Rank = tuple[bool, bool, int, Named, str, str]
+SeverityKey = tuple[bool, bool, int, NamespacedName, str, str]
 
 
-def rank(reason: Stronger, order: Mapping[Right, int]) -> Rank:
-    """Sorts reasons, the most severe first: permissions everywhere, then in another namespace, then
-    in the account's own. Names break ties, so that the order of events does not matter.
+def rank_by_severity(reason: PrivilegeReason, order: Mapping[RbacPermission, int]) -> SeverityKey:
+    """The sort key for reasons, the most severe first: cluster-wide permissions, then those in
+    another namespace, then those in the account's own. Names break ties, so that the order of
+    events does not matter.
     """
-    severity = bool(reason.where), not reason.reaches_out, order[reason.right]
-    return *severity, reason.account, reason.where, reason.binding.name
+    severity = bool(reason.scope), not reason.is_beyond_own_namespace, order[reason.permission]
+    return *severity, reason.account, reason.scope, reason.binding.name
 
 
 @dataclass(slots=True)
-class _Search:
-    """The search for stronger accounts, which is repeated until it finds nothing new.
+class _PrivilegedAccountSearch:
+    """The search for privileged ServiceAccounts, which is repeated until it finds nothing new.
 
-    An account that can take over other accounts of a namespace only counts as stronger if one of
-    those is stronger.
+    An account that can take over other accounts of a namespace only counts as privileged if one of
+    those is privileged.
     """
 
-    roles: Mapping[RoleRef, StrongRole]
-    agents: Directory
-    order: Mapping[Right, int]
-    found: dict[Named, Stronger] = field(default_factory=dict)
+    roles: Mapping[RoleRef, PrivilegedRole]
+    agents: ActorDirectory
+    order: Mapping[RbacPermission, int]
+    found: dict[NamespacedName, PrivilegeReason] = field(default_factory=dict)
     namespaces: set[str] = field(default_factory=lambda: {KUBE_SYSTEM})
 
-    def look(self, binding: Binding) -> None:
+    def visit_binding(self, binding: Binding) -> None:
         role = self.roles.get(binding.role)
         if role is None:
             return
         near = binding.namespace in self.namespaces or ANY in self.namespaces
-        right = role.by(binding, near=near)
+        right = role.get_granted_permission(binding, in_privileged_namespace=near)
         if right is None:
             return
-        for account in accounts_of(binding):
+        for account in list_bound_service_accounts(binding):
             reason, known = (
-                Stronger(account, right, binding.namespace, binding),
+                PrivilegeReason(account, right, binding.namespace, binding),
                 self.found.get(account),
             )
-            if known is not None and rank(known, self.order) <= rank(reason, self.order):
+            if known is not None and rank_by_severity(known, self.order) <= rank_by_severity(
+                reason, self.order
+            ):
                 continue
-            if account not in BUILT_IN and not self._is_agent(account):
+            if account not in BUILT_IN_ACCOUNTS and not self._is_agent(account):
                 self.found[account] = reason
                 self.namespaces.add(account[0])
 
-    def _is_agent(self, account: Named) -> bool:
+    def _is_agent(self, account: NamespacedName) -> bool:
         namespace, name = account
-        user = user_of(namespace, name)
-        return isinstance(self.agents.identify(user), Agent)
+        user = build_service_account_user(namespace, name)
+        return isinstance(self.agents.identify_user(user), Agent)
 
 
-def strength_for(
+def find_privileged_accounts_for_environments(
     roles: Mapping[RoleRef, Sequence[PolicyRule]],
     bindings: Iterable[Binding],
     identities: Iterable[AgentIdentity],
     environments: Collection[ProtectedEnvironment],
-) -> Strength:
-    """With the kinds and the cloud accounts that the environments list."""
-    return strength(roles, bindings, Directory(identities, ()), *listed_by(environments))
+) -> PrivilegedAccounts:
+    """Find the privileged ServiceAccounts, taking into account the kinds and cloud accounts that
+    the environments list.
+    """
+    return find_privileged_accounts(
+        roles,
+        bindings,
+        ActorDirectory(identities, ()),
+        *collect_listed_kinds_and_cloud_namespaces(environments),
+    )
 
 
-def listed_by(
+def collect_listed_kinds_and_cloud_namespaces(
     environments: Collection[ProtectedEnvironment],
 ) -> tuple[frozenset[GroupResource], frozenset[str]]:
     """The kinds that the environments list, and the namespaces of their cloud accounts."""
     return (
         frozenset(kind for each in environments for kind in each.resources),
-        frozenset(account.namespace for each in environments for account in each.signed_accounts),
+        frozenset(
+            account.namespace for each in environments for account in each.protected_cloud_accounts
+        ),
     )
 
 
-def strength(
+def find_privileged_accounts(
     roles: Mapping[RoleRef, Sequence[PolicyRule]],
     bindings: Iterable[Binding],
-    agents: Directory,
-    listed: Iterable[GroupResource] = (),
-    cloud: Collection[str] = (),
-) -> Strength:
-    """Computes it from all roles and bindings of the cluster.
+    agents: ActorDirectory,
+    listed_kinds: Iterable[GroupResource] = (),
+    cloud_namespaces: Collection[str] = (),
+) -> PrivilegedAccounts:
+    """Find the privileged ServiceAccounts from all roles and bindings of the cluster.
 
-    `cloud`: namespaces with a cloud account, which others could take over.
+    `cloud_namespaces` are the namespaces with a cloud account, which others could take over.
     """
-    rights = (*grave(listed), *LEADING)
+    rights = (*list_privileged_permissions(listed_kinds), *TAKEOVER_PERMISSIONS)
     given = {
         ref: role
         for ref, rules in roles.items()
-        if (role := role_of(tuple(rules), rights)) is not None
+        if (role := classify_role(tuple(rules), rights)) is not None
     }
-    search = _Search(
+    search = _PrivilegedAccountSearch(
         given, agents, {right: place for place, right in reversed(list(enumerate(rights)))}
     )
-    search.namespaces.update(cloud)
+    search.namespaces.update(cloud_namespaces)
     relevant = [binding for binding in bindings if binding.role in given]
     before = -1
     while len(search.namespaces) != before:
         before = len(search.namespaces)
         for binding in relevant:
-            search.look(binding)
-    found = sorted(search.found.values(), key=lambda reason: rank(reason, search.order))
+            search.visit_binding(binding)
+    found = sorted(search.found.values(), key=lambda reason: rank_by_severity(reason, search.order))
     namespaces = frozenset(search.namespaces)
-    deep = frozenset({KUBE_SYSTEM, *(reason.account[0] for reason in found if reason.reaches_out)})
+    deep = frozenset(
+        {KUBE_SYSTEM, *(reason.account[0] for reason in found if reason.is_beyond_own_namespace)}
+    )
     bypassing = {
         account
         for binding in relevant
-        if role_of(tuple(roles[binding.role]), DIRECT)
-        for account in accounts_of(binding)
+        if classify_role(tuple(roles[binding.role]), DIRECT_BYPASS_PERMISSIONS)
+        for account in list_bound_service_accounts(binding)
     }
-    return Strength(
-        far=deep | {*cloud} | {namespace for namespace, _ in bypassing & search.found.keys()},
-        found=tuple(found),
-        accounts=BUILT_IN | search.found.keys(),
+    return PrivilegedAccounts(
+        unapprovable_namespaces=deep
+        | {*cloud_namespaces}
+        | {namespace for namespace, _ in bypassing & search.found.keys()},
+        reasons=tuple(found),
+        accounts=BUILT_IN_ACCOUNTS | search.found.keys(),
         namespaces=namespaces,
-        deep=deep,
-        everywhere=frozenset(ref.name for ref in given if not ref.namespace),
-        inside=frozenset(
-            ref.name for ref, role in given.items() if not ref.namespace and role.inside
+        cross_namespace=deep,
+        cluster_wide_roles=frozenset(ref.name for ref in given if not ref.namespace),
+        any_namespace_roles=frozenset(
+            ref.name for ref, role in given.items() if not ref.namespace and role.in_any_namespace
         ),
         roles=frozenset(
             (ref.namespace, ref.name)
             for ref, role in given.items()
             if ref.namespace
             and (
-                role.inside or (role.leading and (ref.namespace in namespaces or ANY in namespaces))
+                role.in_any_namespace
+                or (role.takeover and (ref.namespace in namespaces or ANY in namespaces))
             )
         ),
     )
 
 
 @lru_cache(maxsize=1024)
-def role_of(rules: tuple[PolicyRule, ...], rights: tuple[Right, ...]) -> StrongRole | None:
-    """None if the role gives none of the rights.
+def classify_role(
+    rules: tuple[PolicyRule, ...], permissions: tuple[RbacPermission, ...]
+) -> PrivilegedRole | None:
+    """Return the most severe of `permissions` that the role grants, or None if it grants none of
+    them.
 
     Cached, since many roles have the same rules, and few of them change.
     """
     given = sorted(
-        {place for rule in rules for place, right in _near(rule, rights) if _gives(rule, right)}
+        {
+            place
+            for rule in rules
+            for place, right in _select_permissions_in_api_groups(rule, permissions)
+            if _grants_permission(rule, right)
+        }
     )
     if not given:
         return None
-    found = [rights[place] for place in given]
-    return StrongRole(
-        everywhere=found[0],
-        inside=next((right for right in found if right.namespaced and right not in LEADING), None),
-        leading=next((right for right in found if right in LEADING), None),
+    found = [permissions[place] for place in given]
+    return PrivilegedRole(
+        cluster_wide=found[0],
+        in_any_namespace=next(
+            (right for right in found if right.namespaced and right not in TAKEOVER_PERMISSIONS),
+            None,
+        ),
+        takeover=next((right for right in found if right in TAKEOVER_PERMISSIONS), None),
     )
 
 
-def _near(rule: PolicyRule, rights: tuple[Right, ...]) -> Iterable[tuple[int, Right]]:
-    """The rights in the rule's API groups, with their places in the order."""
-    by_group = _by_group(rights)
+def _select_permissions_in_api_groups(
+    rule: PolicyRule, permissions: tuple[RbacPermission, ...]
+) -> Iterable[tuple[int, RbacPermission]]:
+    """The permissions in the rule's API groups, each with its position in `permissions`."""
+    by_group = _index_by_api_group(permissions)
     return (
         each
         for group in (by_group if ANY in rule.groups else rule.groups)
@@ -349,72 +412,78 @@ def _near(rule: PolicyRule, rights: tuple[Right, ...]) -> Iterable[tuple[int, Ri
 
 
 @lru_cache(maxsize=4)
-def _by_group(rights: tuple[Right, ...]) -> Mapping[str, Sequence[tuple[int, Right]]]:
-    found: dict[str, list[tuple[int, Right]]] = {}
-    for place, right in enumerate(rights):
+def _index_by_api_group(
+    permissions: tuple[RbacPermission, ...],
+) -> Mapping[str, Sequence[tuple[int, RbacPermission]]]:
+    found: dict[str, list[tuple[int, RbacPermission]]] = {}
+    for place, right in enumerate(permissions):
         found.setdefault(right.group, []).append((place, right))
     return found
 
 
-def _gives(rule: PolicyRule, right: Right) -> bool:
-    """Whether the rule grants any part of the right, even for some objects only.
+def _grants_permission(rule: PolicyRule, permission: RbacPermission) -> bool:
+    """Whether the rule grants any part of the permission, even for some objects only.
 
-    The caller has compared the API groups.
+    The caller has already compared the API groups.
     """
-    return (ANY in rule.verbs or not rule.verbs.isdisjoint(right.verbs)) and (
-        ANY in rule.resources or any(_names(rule, resource) for resource in right.resources)
+    return (ANY in rule.verbs or not rule.verbs.isdisjoint(permission.verbs)) and (
+        ANY in rule.resources
+        or any(_matches_resource(rule, resource) for resource in permission.resources)
     )
 
 
-def _names(rule: PolicyRule, resource: str) -> bool:
+def _matches_resource(rule: PolicyRule, resource: str) -> bool:
     _, slash, sub = resource.partition("/")
     return resource in rule.resources or (bool(slash) and f"*/{sub}" in rule.resources)
 
 
-def agent_accounts(identities: Iterable[AgentIdentity]) -> set[Named]:
+def list_agent_service_accounts(identities: Iterable[AgentIdentity]) -> set[NamespacedName]:
     """The ServiceAccounts that may be agents."""
     return {
-        (namespace, exact_username(subject).rpartition(":")[2].lower() or ANY)
+        (namespace, get_exact_username(subject).rpartition(":")[2].lower() or ANY)
         for identity in identities
         for subject in identity.subjects
-        for namespace in _namespaces_of(subject)
+        for namespace in _list_subject_namespaces(subject)
     }
 
 
-def _namespaces_of(subject: Subject) -> Collection[str]:
+def _list_subject_namespaces(subject: Subject) -> Collection[str]:
     """The namespaces whose ServiceAccounts a subject may match; `*` for all."""
     match subject.kind:
         case SubjectKind.SERVICE_ACCOUNT:
             return (subject.namespace,)
         case SubjectKind.GROUP:
-            if subject.name in (_ACCOUNTS, "system:authenticated"):
+            if subject.name in (_SERVICE_ACCOUNTS_GROUP, "system:authenticated"):
                 return ("*",)
             return (
-                (subject.name.removeprefix(f"{_ACCOUNTS}:"),)
-                if subject.name.startswith(f"{_ACCOUNTS}:")
+                (subject.name.removeprefix(f"{_SERVICE_ACCOUNTS_GROUP}:"),)
+                if subject.name.startswith(f"{_SERVICE_ACCOUNTS_GROUP}:")
                 else ()
             )
         case SubjectKind.USER:
             fixed = subject.name.partition("*")[0].partition("?")[0]
-            namespace, colon, _ = fixed.removeprefix(SERVICE_ACCOUNT).partition(":")
-            if fixed.startswith(SERVICE_ACCOUNT) and colon:
+            namespace, colon, _ = fixed.removeprefix(SERVICE_ACCOUNT_PREFIX).partition(":")
+            if fixed.startswith(SERVICE_ACCOUNT_PREFIX) and colon:
                 return (namespace,)
             return (
                 ("*",)
                 if is_glob(subject.name)
-                and (fixed.startswith(SERVICE_ACCOUNT) or SERVICE_ACCOUNT.startswith(fixed))
+                and (
+                    fixed.startswith(SERVICE_ACCOUNT_PREFIX)
+                    or SERVICE_ACCOUNT_PREFIX.startswith(fixed)
+                )
                 else ()
             )
 
 
-def accounts_of(binding: Binding) -> Iterable[Named]:
-    """The accounts that a binding is for."""
+def list_bound_service_accounts(binding: Binding) -> Iterable[NamespacedName]:
+    """The ServiceAccounts among a binding's subjects, including those in its groups."""
     for user in binding.users:
-        if user.startswith(SERVICE_ACCOUNT):
-            namespace, _, name = user.removeprefix(SERVICE_ACCOUNT).partition(":")
+        if user.startswith(SERVICE_ACCOUNT_PREFIX):
+            namespace, _, name = user.removeprefix(SERVICE_ACCOUNT_PREFIX).partition(":")
             yield namespace, name
     for group in binding.groups:
-        if group in _EVERYBODY:
-            yield EVERY
-        elif group.startswith(f"{_ACCOUNTS}:"):
-            yield group.removeprefix(f"{_ACCOUNTS}:"), ANY
+        if group in _GROUPS_OF_ALL_ACCOUNTS:
+            yield ALL_ACCOUNTS
+        elif group.startswith(f"{_SERVICE_ACCOUNTS_GROUP}:"):
+            yield group.removeprefix(f"{_SERVICE_ACCOUNTS_GROUP}:"), ANY

@@ -1,4 +1,6 @@
-"""The current list of accounts that are stronger than agents, for the guards and for people."""
+"""Tracks the current privileged ServiceAccounts, for the admission checks and for the status that
+people read.
+"""
 
 import asyncio
 from collections.abc import Callable, Sequence
@@ -7,139 +9,149 @@ from itertools import islice
 from typing import Final
 
 from countersign.api.types import AgentIdentity, ProtectedEnvironment
-from countersign.decision.identify import Directory
+from countersign.decision.identify import ActorDirectory
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import ApiError
-from countersign.kube.errors import UnableError
-from countersign.rbac.access_review import ApiAccess
-from countersign.rbac.assess import user_of
-from countersign.rbac.bypasses import Right
-from countersign.rbac.cache import RightsBook
+from countersign.kube.errors import CannotDecideError
+from countersign.rbac.access_review import AccessReviewClient
+from countersign.rbac.assess import build_service_account_user
+from countersign.rbac.bypasses import RbacPermission
+from countersign.rbac.cache import RbacCache
 from countersign.rbac.evaluate import ANY, RbacRequest
-from countersign.rbac.index import RbacView
+from countersign.rbac.index import RbacIndexCache
 from countersign.rbac.privileged_accounts import (
-    DIRECT,
-    EVERY,
+    ALL_ACCOUNTS,
+    COMMON_PRIVILEGED_PERMISSIONS,
+    DIRECT_BYPASS_PERMISSIONS,
     KUBE_SYSTEM,
-    LEADING,
-    USUAL,
-    Strength,
-    listed_by,
+    TAKEOVER_PERMISSIONS,
+    PrivilegedAccounts,
+    collect_listed_kinds_and_cloud_namespaces,
 )
-from countersign.rbac.privileged_index import StrengthIndex
+from countersign.rbac.privileged_index import PrivilegedAccountIndex
 
-SHOWN: Final = 20
+MAX_STATUS_LINES: Final = 20
 _ANY: Final = frozenset({ANY})
-UNREADABLE: Final = Strength(
-    (), frozenset({EVERY}), _ANY, _ANY, _ANY, _ANY, frozenset({EVERY}), _ANY
+ALL_PRIVILEGED: Final = PrivilegedAccounts(
+    (), frozenset({ALL_ACCOUNTS}), _ANY, _ANY, _ANY, _ANY, frozenset({ALL_ACCOUNTS}), _ANY
 )
-"""Used while roles and bindings cannot be read: every account may be stronger."""
+"""Used while roles and bindings cannot be read: any ServiceAccount may be privileged."""
 
 
-class Strengths:
-    """Follows roles, bindings, identities and environments.
+class PrivilegedAccountTracker:
+    """Derives the privileged ServiceAccounts from roles, bindings, AgentIdentities and
+    environments.
 
-    `changed` is called when a change of RBAC may have altered the list.
+    It calls `changed` when an RBAC change may have altered them.
     """
 
     def __init__(
-        self, rights: RightsBook, our_namespace: str, changed: Callable[[], None] = lambda: None
+        self, rbac_cache: RbacCache, our_namespace: str, changed: Callable[[], None] = lambda: None
     ) -> None:
-        self._rights = rights
+        self._rbac_cache = rbac_cache
         self._our_namespace = our_namespace
-        self._view = RbacView[StrengthIndex](rights, changed)
-        self._last: Strength | None = None
+        self._view = RbacIndexCache[PrivilegedAccountIndex](rbac_cache, changed)
+        self._last: PrivilegedAccounts | None = None
 
-    async def now(
+    async def get_current(
         self, identities: Sequence[AgentIdentity], environments: Sequence[ProtectedEnvironment]
-    ) -> Strength:
+    ) -> PrivilegedAccounts:
         """Raises UnableError until all roles and bindings have been listed once."""
-        listed = listed_by(environments)
-        index = await self._view.index(
+        listed = collect_listed_kinds_and_cloud_namespaces(environments)
+        index = await self._view.get_index(
             ({each.meta.name: each.subjects for each in identities}, listed),
-            lambda roles, bindings: StrengthIndex(
-                roles, bindings, Directory(identities, ()), *listed
+            lambda roles, bindings: PrivilegedAccountIndex(
+                roles, bindings, ActorDirectory(identities, ()), *listed
             ),
         )
         if index is not None:
-            self._last = index.result()
+            self._last = index.get_result()
         if self._last is not None:
             return self._last
-        if self._rights.fault:
-            return UNREADABLE
-        raise UnableError("Roles and bindings are still being listed.")
+        if self._rbac_cache.watch_error:
+            return ALL_PRIVILEGED
+        raise CannotDecideError("Roles and bindings are still being listed.")
 
-    def sentences(self) -> list[str]:
-        """The sentences for the status of the environment `default`, the gravest first, without our
-        own accounts.
+    def format_status_lines(self) -> list[str]:
+        """Describe the privileged ServiceAccounts for the status of the environment `default`, the
+        most severe first. Our own accounts are left out.
         """
         found = (
             reason
-            for reason in (self._last.found if self._last else ())
+            for reason in (self._last.reasons if self._last else ())
             if reason.account[0] != self._our_namespace
         )
-        shown = [reason.sentence for reason in islice(found, SHOWN)]
+        shown = [reason.description for reason in islice(found, MAX_STATUS_LINES)]
         more = sum(1 for _ in found)
         return [*shown, *([f"and {more} more"] if more else [])]
 
 
-class LiveStrengths:
-    """The same for the webhook, which allows nothing from memory alone."""
+class LivePrivilegedAccounts:
+    """Finds the privileged ServiceAccounts for the webhook, which never allows a request from its
+    cache alone.
+    """
 
-    def __init__(self, rights: RightsBook, authorizers: ApiAccess) -> None:
-        self._rights = rights
-        self._strengths = Strengths(rights, "")
+    def __init__(self, rbac_cache: RbacCache, authorizers: AccessReviewClient) -> None:
+        self._rbac_cache = rbac_cache
+        self._tracker = PrivilegedAccountTracker(rbac_cache, "")
         self._authorizers = authorizers
 
-    async def of(self, snapshot: Snapshot) -> Strength:
+    async def get_privileged_accounts(self, snapshot: Snapshot) -> PrivilegedAccounts:
         """Raises UnableError."""
         self._check_synced()
-        found = await self._strengths.now(
+        found = await self._tracker.get_current(
             tuple(snapshot.identities.values()), tuple(snapshot.environments.values())
         )
-        self._check_synced()  # it may have waited, and `now` falls back on its last result
+        # check again: the call may have waited, and `get_current` falls back on its last result
+        self._check_synced()
         return found
 
     def _check_synced(self) -> None:
-        if not self._rights.is_synced():
-            raise UnableError(
-                f"roles and bindings are not known ({self._rights.fault or 'they are still being listed'})."
+        if not self._rbac_cache.is_synced():
+            raise CannotDecideError(
+                f"roles and bindings are not known ({self._rbac_cache.watch_error or 'they are still being listed'})."
             )
 
-    async def checked(self, known: Strength, namespace: str, name: str) -> Strength:
-        """Ask the API server's authorizers about one account.
+    async def check_account_live(
+        self, known: PrivilegedAccounts, namespace: str, name: str
+    ) -> PrivilegedAccounts:
+        """Check one ServiceAccount with SubjectAccessReviews, and add it to `known` if it is
+        privileged.
 
-        A right that memory does not explain may lead anywhere. Raises UnableError.
+        A permission that the cached RBAC does not explain may lead anywhere, so no approval opens
+        that namespace's privileged accounts. Raises CannotDecideError.
         """
-        is_known = known.has(namespace, name)
+        is_known = known.is_privileged(namespace, name)
 
-        def where(right: Right) -> str:
-            if not right.namespaced:
+        def choose_review_namespace(permission: RbacPermission) -> str:
+            if not permission.namespaced:
                 return ""
             is_at_home = (
-                right in DIRECT
+                permission in DIRECT_BYPASS_PERMISSIONS
                 if is_known
-                else right not in LEADING or namespace in known.namespaces
+                else permission not in TAKEOVER_PERMISSIONS or namespace in known.namespaces
             )
             return namespace if is_at_home else KUBE_SYSTEM
 
-        user = user_of(namespace, name)
+        user = build_service_account_user(namespace, name)
         questions = [
-            RbacRequest(right.verbs[0], right.group, resource, where(right))
-            for right in USUAL
+            RbacRequest(right.verbs[0], right.group, resource, choose_review_namespace(right))
+            for right in COMMON_PRIVILEGED_PERMISSIONS
             for resource in right.resources
         ]
         try:
             answers = await asyncio.gather(
-                *(self._authorizers.allowed(user, each) for each in questions)
+                *(self._authorizers.is_allowed(user, each) for each in questions)
             )
         except ApiError as error:
-            raise UnableError(
+            raise CannotDecideError(
                 f"the permissions of {namespace}/{name} could not be read ({error})."
             ) from error
         return (
             replace(
-                known, accounts=known.accounts | {(namespace, name)}, far=known.far | {namespace}
+                known,
+                accounts=known.accounts | {(namespace, name)},
+                unapprovable_namespaces=known.unapprovable_namespaces | {namespace},
             )
             if any(answers)
             else known

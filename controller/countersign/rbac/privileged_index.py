@@ -1,10 +1,11 @@
-"""Finds the privileged ServiceAccounts as `strength` does, but recomputes only what a change touches.
+"""Finds the same privileged ServiceAccounts as `find_privileged_accounts`, but recomputes only what
+an RBAC change affects.
 
-The unit of work is a *home*: a namespace with the ServiceAccounts in it. A home's result depends on
-the bindings of its accounts, and on whether the namespaces in which they may take over other
-accounts have a privileged one. So a change invalidates the homes of a binding's subjects, and the
-homes that depend on those. All of them are cleared before any is computed again; otherwise two
-namespaces that may take over each other would stay privileged after their cause is gone.
+The unit of work is one namespace with its ServiceAccounts (`home` in the code). Its result depends
+on the bindings of its accounts, and on whether the namespaces in which they may take over other
+accounts have a privileged one. So a change invalidates the namespaces of a binding's subjects, and
+the namespaces that depend on those. All of them are cleared before any is computed again; otherwise
+two namespaces that may take over each other would stay privileged after their cause is gone.
 """
 
 from bisect import bisect_left, insort
@@ -14,139 +15,157 @@ from functools import lru_cache
 from typing import Final, TypeVar
 
 from countersign.api.types import GroupResource
-from countersign.decision.identify import Agent, Directory
-from countersign.rbac.assess import user_of
+from countersign.decision.identify import ActorDirectory, Agent
+from countersign.rbac.assess import build_service_account_user
 from countersign.rbac.cache import RbacChange, RoleChange
 from countersign.rbac.evaluate import ANY, Binding, PolicyRule, RoleRef, Roles
 from countersign.rbac.privileged_accounts import (
-    BUILT_IN,
-    DIRECT,
+    BUILT_IN_ACCOUNTS,
+    DIRECT_BYPASS_PERMISSIONS,
     KUBE_SYSTEM,
-    LEADING,
-    Named,
-    Rank,
-    Strength,
-    Stronger,
-    StrongRole,
-    accounts_of,
-    grave,
-    rank,
-    role_of,
+    TAKEOVER_PERMISSIONS,
+    NamespacedName,
+    PrivilegedAccounts,
+    PrivilegedRole,
+    PrivilegeReason,
+    SeverityKey,
+    classify_role,
+    list_bound_service_accounts,
+    list_privileged_permissions,
+    rank_by_severity,
 )
 
 K = TypeVar("K")
 V = TypeVar("V")
 
-# A webhook may not be asked for days. Past this, invalid homes are computed without a question.
-_MOST_INVALID: Final = 1000
+# A webhook replica may not query the index for days. Above this many invalidated namespaces, the
+# index recomputes them without waiting for a query.
+_MAX_INVALIDATED: Final = 1000
 
 
 @dataclass(frozen=True, slots=True)
-class _Role:
-    gives: StrongRole
+class _IndexedRole:
+    permissions: PrivilegedRole
     bypasses: bool
-    """Whether it grants a direct bypass."""
+    """Whether the role grants a direct bypass."""
 
 
 @dataclass(frozen=True, slots=True)
-class _Home:
-    """The result for one namespace."""
+class _NamespaceResult:
+    """The privileged ServiceAccounts of one namespace."""
 
-    reasons: Mapping[Named, Stronger] = field(default_factory=dict)
+    reasons: Mapping[NamespacedName, PrivilegeReason] = field(default_factory=dict)
     bypasses: bool = False
-    """Whether one of these accounts holds a direct bypass."""
+    """Whether one of these ServiceAccounts has a direct bypass."""
 
 
-_UNPRIVILEGED: Final = _Home()
+_UNPRIVILEGED: Final = _NamespaceResult()
 
 
-class StrengthIndex:
-    """The arguments are those of `strength`."""
+class PrivilegedAccountIndex:
+    """An incremental index of the privileged ServiceAccounts. It takes the same inputs as
+    `find_privileged_accounts`.
+    """
 
     def __init__(
         self,
         roles: Roles,
         bindings: Iterable[Binding],
-        agents: Directory,
+        agents: ActorDirectory,
         listed: Iterable[GroupResource] = (),
         cloud: Collection[str] = (),
     ) -> None:
         self._agents = agents
-        self._rights = (*grave(listed), *LEADING)
-        self._order = {right: place for place, right in reversed(list(enumerate(self._rights)))}
-        self._always = frozenset({KUBE_SYSTEM, *cloud})
-        self._classify = lru_cache(maxsize=256)(self._classified)
-        # The input: roles that give any of the rights, by namespace and name, and the bindings of
-        # ServiceAccounts. Those of other roles are only in `_by_role`, since a role may change.
-        self._roles: dict[str, dict[str, _Role]] = {}
+        self._permissions = (*list_privileged_permissions(listed), *TAKEOVER_PERMISSIONS)
+        self._order = {
+            right: place for place, right in reversed(list(enumerate(self._permissions)))
+        }
+        self._always_privileged = frozenset({KUBE_SYSTEM, *cloud})
+        self._classify = lru_cache(maxsize=256)(self._classify_rules)
+        # The input: the roles that grant a privileged permission, by namespace and name, and the
+        # bindings of ServiceAccounts. Bindings of other roles are stored only in `_by_role`, in
+        # case their role changes.
+        self._roles: dict[str, dict[str, _IndexedRole]] = {}
         self._by_role: dict[RoleRef, set[Binding]] = {}
         self._by_home: dict[str, set[Binding]] = {}
         self._takeovers: dict[str, set[Binding]] = {}
-        """By their namespace: the bindings that count only if it has a privileged account."""
-        # What must be computed again.
+        """The bindings that only count if their namespace has a privileged ServiceAccount, by that
+        namespace.
+        """
+        # The namespaces whose accounts or roles must be recomputed.
         self._invalid_homes: set[str] = set()
         self._invalid_roles: set[str] = set()
-        # The output, in parts.
-        self._homes: dict[str, _Home] = {}
-        self._namespaces = set(self._always)
-        self._found: list[Stronger] = []
-        self._accounts = set(BUILT_IN)
-        self._deep: set[str] = set()
+        # The parts from which `get_result` builds its result.
+        self._homes: dict[str, _NamespaceResult] = {}
+        self._namespaces = set(self._always_privileged)
+        self._reasons: list[PrivilegeReason] = []
+        self._accounts = set(BUILT_IN_ACCOUNTS)
+        self._cross_namespace: set[str] = set()
         self._bypassing: set[str] = set()
-        self._role_names: dict[str, frozenset[Named]] = {}
-        self._strong_roles: set[Named] = set()
-        self._result: Strength | None = None
+        self._role_names: dict[str, frozenset[NamespacedName]] = {}
+        self._privileged_roles: set[NamespacedName] = set()
+        self._result: PrivilegedAccounts | None = None
         for role, rules in roles.items():
             self._set_role(role, rules)
         for binding in bindings:
-            self._add(binding)
+            self._add_binding(binding)
         self._recompute()
 
     def apply(self, change: RbacChange) -> bool:
-        """Returns whether the result may differ now."""
+        """Apply an RBAC change, and return whether the result may have changed."""
         if isinstance(change, RoleChange):
             matters = self._set_role(change.role, change.rules)
         else:
-            removed = change.old is not None and self._remove(change.old)
-            added = change.new is not None and self._add(change.new)
+            removed = change.old is not None and self._remove_binding(change.old)
+            added = change.new is not None and self._add_binding(change.new)
             matters = removed or added
-        if len(self._invalid_homes) + len(self._invalid_roles) > _MOST_INVALID:
+        if len(self._invalid_homes) + len(self._invalid_roles) > _MAX_INVALIDATED:
             self._recompute()
         return matters
 
-    def result(self) -> Strength:
-        """The same object as long as nothing in it changes."""
+    def get_result(self) -> PrivilegedAccounts:
+        """Return the privileged ServiceAccounts. It returns the same object until they change."""
         self._recompute()
         if self._result is None:
             cluster_roles = self._roles.get("", {})
-            self._result = Strength(
-                found=tuple(self._found),
+            self._result = PrivilegedAccounts(
+                reasons=tuple(self._reasons),
                 accounts=frozenset(self._accounts),
                 namespaces=frozenset(self._namespaces),
-                deep=frozenset({KUBE_SYSTEM, *self._deep}),
-                everywhere=frozenset(cluster_roles),
-                inside=frozenset(name for name, role in cluster_roles.items() if role.gives.inside),
-                roles=frozenset(self._strong_roles),
-                far=self._always | self._deep | self._bypassing,
+                cross_namespace=frozenset({KUBE_SYSTEM, *self._cross_namespace}),
+                cluster_wide_roles=frozenset(cluster_roles),
+                any_namespace_roles=frozenset(
+                    name
+                    for name, role in cluster_roles.items()
+                    if role.permissions.in_any_namespace
+                ),
+                roles=frozenset(self._privileged_roles),
+                unapprovable_namespaces=self._always_privileged
+                | self._cross_namespace
+                | self._bypassing,
             )
         return self._result
 
     # ── the input ─────────────────────────────────────────────────────────────────────────────────
 
-    def _classified(self, rules: tuple[PolicyRule, ...]) -> _Role | None:
-        gives = role_of(rules, self._rights)
-        return _Role(gives, role_of(rules, DIRECT) is not None) if gives else None
+    def _classify_rules(self, rules: tuple[PolicyRule, ...]) -> _IndexedRole | None:
+        gives = classify_role(rules, self._permissions)
+        return (
+            _IndexedRole(gives, classify_role(rules, DIRECT_BYPASS_PERMISSIONS) is not None)
+            if gives
+            else None
+        )
 
-    def _role(self, role: RoleRef) -> _Role | None:
+    def _get_role(self, role: RoleRef) -> _IndexedRole | None:
         return self._roles.get(role.namespace, {}).get(role.name)
 
     def _set_role(self, role: RoleRef, rules: Sequence[PolicyRule]) -> bool:
         new = self._classify(tuple(rules))
-        if new == self._role(role):
+        if new == self._get_role(role):
             return False
         bindings = self._by_role.get(role, ())
         for binding in bindings:
-            self._unlink(binding)
+            self._unindex_binding(binding)
         if new is not None:
             self._roles.setdefault(role.namespace, {})[role.name] = new
         else:
@@ -154,108 +173,125 @@ class StrengthIndex:
             if not self._roles[role.namespace]:
                 del self._roles[role.namespace]
         for binding in bindings:
-            self._link(binding)
+            self._index_binding(binding)
         if role.namespace:
             self._invalid_roles.add(role.namespace)
         else:
             self._result = None
         return True
 
-    def _add(self, binding: Binding) -> bool:
-        if not _homes_of(binding):
+    def _add_binding(self, binding: Binding) -> bool:
+        if not _get_subject_namespaces(binding):
             return False
         self._by_role.setdefault(binding.role, set()).add(binding)
-        return self._link(binding)
+        return self._index_binding(binding)
 
-    def _remove(self, binding: Binding) -> bool:
-        if not _homes_of(binding):
+    def _remove_binding(self, binding: Binding) -> bool:
+        if not _get_subject_namespaces(binding):
             return False
-        _discard(self._by_role, binding.role, binding)
-        return self._unlink(binding)
+        _discard_from_index(self._by_role, binding.role, binding)
+        return self._unindex_binding(binding)
 
-    def _link(self, binding: Binding) -> bool:
-        if (role := self._role(binding.role)) is None:
+    def _index_binding(self, binding: Binding) -> bool:
+        if (role := self._get_role(binding.role)) is None:
             return False
-        for home in _homes_of(binding):
+        for home in _get_subject_namespaces(binding):
             self._by_home.setdefault(home, set()).add(binding)
             self._invalid_homes.add(home)
-        if binding.namespace and role.gives.leading and not role.gives.inside:
+        if (
+            binding.namespace
+            and role.permissions.takeover
+            and not role.permissions.in_any_namespace
+        ):
             self._takeovers.setdefault(binding.namespace, set()).add(binding)
         return True
 
-    def _unlink(self, binding: Binding) -> bool:
-        if self._role(binding.role) is None:
+    def _unindex_binding(self, binding: Binding) -> bool:
+        if self._get_role(binding.role) is None:
             return False
-        for home in _homes_of(binding):
-            _discard(self._by_home, home, binding)
+        for home in _get_subject_namespaces(binding):
+            _discard_from_index(self._by_home, home, binding)
             self._invalid_homes.add(home)
-        _discard(self._takeovers, binding.namespace, binding)
+        _discard_from_index(self._takeovers, binding.namespace, binding)
         return True
 
     # ── the output ────────────────────────────────────────────────────────────────────────────────
 
     def _recompute(self) -> None:
         had_any = ANY in self._namespaces
-        homes = self._with_dependents(self._invalid_homes)
-        self._namespaces -= homes - self._always
-        computed, todo = dict[str, _Home](), set(homes)
+        homes = self._add_transitive_dependents(self._invalid_homes)
+        self._namespaces -= homes - self._always_privileged
+        computed, todo = dict[str, _NamespaceResult](), set(homes)
         while todo:
             home = todo.pop()
-            computed[home] = self._computed(home)
+            computed[home] = self._compute_namespace_result(home)
             if computed[home].reasons and home not in self._namespaces:
                 self._namespaces.add(home)
-                todo |= self._dependents(home)
+                todo |= self._find_dependent_namespaces(home)
         for home, result in computed.items():
-            self._store(home, result)
+            self._store_namespace_result(home, result)
         everywhere = self._roles.keys() if had_any != (ANY in self._namespaces) else ()
         for namespace in {*homes, *self._invalid_roles, *everywhere} - {""}:
-            self._store_roles(namespace)
+            self._store_privileged_roles(namespace)
         self._invalid_homes, self._invalid_roles = set(), set()
 
-    def _dependents(self, home: str) -> set[str]:
-        """The homes whose result depends on whether this one has a privileged account."""
-        if home in self._always:
+    def _find_dependent_namespaces(self, home: str) -> set[str]:
+        """The namespaces whose result depends on whether this one has a privileged ServiceAccount."""
+        if home in self._always_privileged:
             return set()
         groups = self._takeovers.values() if home == ANY else [self._takeovers.get(home, set())]
-        return {other for bindings in groups for each in bindings for other in _homes_of(each)}
+        return {
+            other
+            for bindings in groups
+            for each in bindings
+            for other in _get_subject_namespaces(each)
+        }
 
-    def _with_dependents(self, homes: Collection[str]) -> set[str]:
+    def _add_transitive_dependents(self, homes: Collection[str]) -> set[str]:
         found, todo = set(homes), list(homes)
         while todo:
-            more = self._dependents(todo.pop()) - found
+            more = self._find_dependent_namespaces(todo.pop()) - found
             found |= more
             todo += more
         return found
 
-    def _is_privileged(self, namespace: str) -> bool:
+    def _has_privileged_account(self, namespace: str) -> bool:
         return namespace in self._namespaces or ANY in self._namespaces
 
-    def _computed(self, home: str) -> _Home:
-        best: dict[Named, Stronger] = {}
-        bypassing: set[Named] = set()
+    def _compute_namespace_result(self, home: str) -> _NamespaceResult:
+        best: dict[NamespacedName, PrivilegeReason] = {}
+        bypassing: set[NamespacedName] = set()
         for binding in self._by_home.get(home, ()):
             role = self._roles[binding.role.namespace][binding.role.name]
-            right = role.gives.by(binding, near=self._is_privileged(binding.namespace))
-            for account in accounts_of(binding):
+            right = role.permissions.get_granted_permission(
+                binding, in_privileged_namespace=self._has_privileged_account(binding.namespace)
+            )
+            for account in list_bound_service_accounts(binding):
                 if account[0] != home:
                     continue
                 if role.bypasses:
                     bypassing.add(account)
                 if right is not None:
-                    reason = Stronger(account, right, binding.namespace, binding)
-                    best[account] = min(best.get(account, reason), reason, key=self._rank)
-        reasons = {account: each for account, each in best.items() if self._counts(account)}
-        return _Home(reasons, not bypassing.isdisjoint(reasons)) if reasons else _UNPRIVILEGED
-
-    def _counts(self, account: Named) -> bool:
-        return account not in BUILT_IN and not isinstance(
-            self._agents.identify(user_of(*account)), Agent
+                    reason = PrivilegeReason(account, right, binding.namespace, binding)
+                    best[account] = min(best.get(account, reason), reason, key=self._rank_reason)
+        reasons = {
+            account: each for account, each in best.items() if self._can_be_privileged(account)
+        }
+        return (
+            _NamespaceResult(reasons, not bypassing.isdisjoint(reasons))
+            if reasons
+            else _UNPRIVILEGED
         )
 
-    def _rank(self, reason: Stronger) -> Rank:
-        return rank(reason, self._order)
+    def _can_be_privileged(self, account: NamespacedName) -> bool:
+        return account not in BUILT_IN_ACCOUNTS and not isinstance(
+            self._agents.identify_user(build_service_account_user(*account)), Agent
+        )
 
-    def _store(self, home: str, new: _Home) -> None:
+    def _rank_reason(self, reason: PrivilegeReason) -> SeverityKey:
+        return rank_by_severity(reason, self._order)
+
+    def _store_namespace_result(self, home: str, new: _NamespaceResult) -> None:
         old = self._homes.pop(home, _UNPRIVILEGED)
         if new.reasons:
             self._homes[home] = new
@@ -264,40 +300,47 @@ class StrengthIndex:
         self._result = None
         for account, reason in old.reasons.items():
             if new.reasons.get(account) != reason:
-                del self._found[bisect_left(self._found, self._rank(reason), key=self._rank)]
+                del self._reasons[
+                    bisect_left(self._reasons, self._rank_reason(reason), key=self._rank_reason)
+                ]
                 self._accounts.remove(account)
         for account, reason in new.reasons.items():
             if old.reasons.get(account) != reason:
-                insort(self._found, reason, key=self._rank)
+                insort(self._reasons, reason, key=self._rank_reason)
                 self._accounts.add(account)
-        is_deep = any(reason.reaches_out for reason in new.reasons.values())
-        for members, is_member in ((self._deep, is_deep), (self._bypassing, new.bypasses)):
+        is_deep = any(reason.is_beyond_own_namespace for reason in new.reasons.values())
+        for members, is_member in (
+            (self._cross_namespace, is_deep),
+            (self._bypassing, new.bypasses),
+        ):
             members.discard(home)
             if is_member:
                 members.add(home)
 
-    def _store_roles(self, namespace: str) -> None:
-        near = self._is_privileged(namespace)
+    def _store_privileged_roles(self, namespace: str) -> None:
+        near = self._has_privileged_account(namespace)
         new = frozenset(
             (namespace, name)
             for name, role in self._roles.get(namespace, {}).items()
-            if role.gives.inside or (role.gives.leading and near)
+            if role.permissions.in_any_namespace or (role.permissions.takeover and near)
         )
         old = self._role_names.pop(namespace, frozenset())
         if new:
             self._role_names[namespace] = new
         if new != old:
-            self._strong_roles -= old
-            self._strong_roles |= new
+            self._privileged_roles -= old
+            self._privileged_roles |= new
             self._result = None
 
 
-def _homes_of(binding: Binding) -> set[str]:
-    return {namespace for namespace, _ in accounts_of(binding)}
+def _get_subject_namespaces(binding: Binding) -> set[str]:
+    return {namespace for namespace, _ in list_bound_service_accounts(binding)}
 
 
-def _discard(index: dict[K, set[V]], key: K, value: V) -> None:
-    """An empty set goes too, or each namespace that ever existed would take memory."""
+def _discard_from_index(index: dict[K, set[V]], key: K, value: V) -> None:
+    """Remove the value, and the key too if its set is then empty. Otherwise every namespace that
+    ever existed would use memory.
+    """
     values = index.get(key, set())
     values.discard(value)
     if not values:

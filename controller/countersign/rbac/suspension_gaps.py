@@ -6,10 +6,10 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from countersign.api.types import AgentIdentity, SubjectKind
-from countersign.decision.identify import SERVICE_ACCOUNT, matches
+from countersign.decision.identify import SERVICE_ACCOUNT_PREFIX, subject_matches_user
 from countersign.decision.request import UserInfo
-from countersign.rbac.assess import OpenBypass, PostureTerms, assess, bearers
-from countersign.rbac.bypasses import AUTHENTICATION, READS
+from countersign.rbac.assess import OpenBypass, PostureContext, assess_posture, list_agent_users
+from countersign.rbac.bypasses import AUTHENTICATION, READ_VERBS
 from countersign.rbac.evaluate import Binding, PolicyRule, Rbac
 
 IMPERSONATES: Final = "CanImpersonate"
@@ -21,44 +21,50 @@ _CONNECTS: Final = ("/exec", "/attach", "/portforward", "/proxy")
 @dataclass(frozen=True, slots=True)
 class WriteBindings:
     own: tuple[Binding, ...]
-    """They name nobody but the agent."""
+    """Bindings whose only subject is the agent."""
     shared: tuple[Binding, ...]
-    """Others would lose permissions too if these were deleted."""
+    """Bindings with other subjects, who would lose permissions too if these were deleted."""
 
 
-def gaps(identity: AgentIdentity, rbac: Rbac, terms: PostureTerms) -> tuple[OpenBypass, ...]:
+def find_suspension_gaps(
+    identity: AgentIdentity, rbac: Rbac, context: PostureContext
+) -> tuple[OpenBypass, ...]:
     """The bypasses that no admission policy sees: impersonation, and writes to admission policies.
 
-    Writes to webhook configurations pass admission, so a suspension denies them.
+    Writes to webhook configurations do go through admission, so a suspension denies them.
     """
     found = []
-    for opening in assess(identity, rbac, terms).open:
+    for opening in assess_posture(identity, rbac, context).open:
         if opening.bypass.name == IMPERSONATES:
             found.append(opening)
         elif opening.bypass.name == WRITES_POLICIES and (
-            asks := tuple(ask for ask in opening.asks if "admissionpolic" in ask.resource)
+            asks := tuple(
+                ask for ask in opening.access_requests if "admissionpolic" in ask.resource
+            )
         ):
-            found.append(replace(opening, asks=asks))
+            found.append(replace(opening, access_requests=asks))
     return tuple(found)
 
 
-def write_bindings(identity: AgentIdentity, rbac: Rbac) -> WriteBindings:
-    users = bearers(identity, rbac)
-    grants = rbac.grants(
+def find_write_bindings(identity: AgentIdentity, rbac: Rbac) -> WriteBindings:
+    users = list_agent_users(identity, rbac)
+    grants = rbac.list_grants(
         {user.username for user in users}, {group for user in users for group in user.groups}
     )
-    bindings = sorted({grant.binding for grant in grants if _writes(grant.rule)}, key=str)
-    own = tuple(each for each in bindings if _names_only(each, identity))
+    bindings = sorted({grant.binding for grant in grants if _allows_writes(grant.rule)}, key=str)
+    own = tuple(each for each in bindings if _binds_only_agent(each, identity))
     return WriteBindings(own, tuple(each for each in bindings if each not in own))
 
 
-def _writes(rule: PolicyRule) -> bool:
+def _allows_writes(rule: PolicyRule) -> bool:
     if rule.groups <= _REVIEWS and all(each.startswith("selfsubject") for each in rule.resources):
-        return False  # everybody may ask what they may do
-    return not rule.verbs <= set(READS) or any(each.endswith(_CONNECTS) for each in rule.resources)
+        return False  # every user may review their own identity and permissions
+    return not rule.verbs <= set(READ_VERBS) or any(
+        each.endswith(_CONNECTS) for each in rule.resources
+    )
 
 
-def _names_only(binding: Binding, identity: AgentIdentity) -> bool:
+def _binds_only_agent(binding: Binding, identity: AgentIdentity) -> bool:
     groups = {
         each.name
         for each in identity.subjects
@@ -69,14 +75,14 @@ def _names_only(binding: Binding, identity: AgentIdentity) -> bool:
         if each.kind is SubjectKind.SERVICE_ACCOUNT and each.name == "*"
     }
     return set(binding.groups) <= groups and all(
-        any(matches(subject, _user(name)) for subject in identity.subjects)
+        any(subject_matches_user(subject, _build_user_info(name)) for subject in identity.subjects)
         for name in binding.users
     )
 
 
-def _user(username: str) -> UserInfo:
-    """With the group that follows from the name."""
-    if not username.startswith(SERVICE_ACCOUNT):
+def _build_user_info(username: str) -> UserInfo:
+    """The UserInfo for a username. A ServiceAccount also gets the group of its namespace."""
+    if not username.startswith(SERVICE_ACCOUNT_PREFIX):
         return UserInfo(username)
-    namespace = username.removeprefix(SERVICE_ACCOUNT).partition(":")[0]
+    namespace = username.removeprefix(SERVICE_ACCOUNT_PREFIX).partition(":")[0]
     return UserInfo(username, groups=frozenset({f"system:serviceaccounts:{namespace}"}))

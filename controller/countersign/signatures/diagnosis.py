@@ -1,8 +1,8 @@
-"""Explains why a signature does not match the statement, with the remedy.
+"""Explains why a signature does not match the statement, and how to fix that.
 
-Repeating the same steps would not help.
+Without this, the reviewer would repeat the same steps and fail again.
 
-It never accepts a signature: only the exact statement counts (invariant 4).
+This module never accepts a signature: only one over the exact statement counts (invariant 4).
 """
 
 import json
@@ -12,10 +12,14 @@ from typing import Final
 
 from countersign.api.names import GROUP
 from countersign.api.types import ChangeRequest
-from countersign.signatures.ssh_signature import Signature, SignatureRefused, verify
-from countersign.signatures.statement import render
+from countersign.signatures.ssh_signature import (
+    InvalidSshSignatureError,
+    Signature,
+    verify_signature,
+)
+from countersign.signatures.statement import render_statement
 
-_MOST_OTHERS: Final = 100  # the number of recent requests to compare a signature with
+_MAX_COMPARED_REQUESTS: Final = 100  # the number of recent requests to compare a signature with
 
 _ENCODINGS: Final = (
     ("", "utf-8", ""),
@@ -31,31 +35,33 @@ _LAST_LINES: Final = (
 )
 
 
-def explain(signature: Signature, request: ChangeRequest, others: Iterable[ChangeRequest]) -> str:
-    """A sentence or two for the person who signed. `others` may hold the request itself."""
+def explain_signature_mismatch(
+    signature: Signature, request: ChangeRequest, other_requests: Iterable[ChangeRequest]
+) -> str:
+    """Return one or two sentences for the reviewer who signed. `other_requests` may include the
+    request itself.
+    """
     beginning = f"The signature does not match the text of {request.meta.name}"
-    for how, windows, signed in _forms(_text(request)):
-        if _is_over(signature, signed):
-            return (
-                f"{beginning}: the statement was saved {how}. {_remedy(request, windows=windows)}"
-            )
+    for how, windows, signed in _generate_missaved_variants(_get_statement(request)):
+        if _is_signature_valid_for(signature, signed):
+            return f"{beginning}: the statement was saved {how}. {_format_save_instructions(request, windows=windows)}"
     latest = sorted(
-        others,
+        other_requests,
         key=lambda other: (other.meta.created is not None, other.meta.created, other.meta.name),
         reverse=True,
     )
     for other in islice(
-        (other for other in latest if other.meta.name != request.meta.name), _MOST_OTHERS
+        (other for other in latest if other.meta.name != request.meta.name), _MAX_COMPARED_REQUESTS
     ):
-        if _is_over(signature, _text(other).encode("ascii", "replace")):
+        if _is_signature_valid_for(signature, _get_statement(other).encode("ascii", "replace")):
             return (
                 f"{beginning}: it is the signature that was made for {other.meta.name}. ssh-keygen keeps an old .sig file unless you let it "
                 "overwrite the file. Delete the .sig file, save this request's statement, read it, and sign it."
             )
-    return f"{beginning}: another text was signed, or the .sig file is left over from an earlier request. {_remedy(request)}"
+    return f"{beginning}: another text was signed, or the .sig file is left over from an earlier request. {_format_save_instructions(request)}"
 
 
-def explain_list(request: ChangeRequest) -> str:
+def explain_list_signature_mismatch(request: ChangeRequest) -> str:
     """The explanation if the signature covers several change requests."""
     return (
         f"The signature does not match the list in spec.statements, or {request.meta.name} was not in the signed list as it is now. "
@@ -63,12 +69,14 @@ def explain_list(request: ChangeRequest) -> str:
     )
 
 
-def _text(request: ChangeRequest) -> str:
-    return render(request) if request.statement is None else request.statement
+def _get_statement(request: ChangeRequest) -> str:
+    return render_statement(request) if request.statement is None else request.statement
 
 
-def _forms(statement: str) -> Iterator[tuple[str, bool, bytes]]:
-    """How it may have been saved, in words; whether that was on Windows; the bytes."""
+def _generate_missaved_variants(statement: str) -> Iterator[tuple[str, bool, bytes]]:
+    """Yield each way in which the statement may have been saved wrongly: a description, whether it
+    suggests Windows, and the resulting bytes.
+    """
     body = statement.removesuffix("\n")
     for mark, encoding, first in _ENCODINGS:
         for ends, newline in _LINE_ENDS:
@@ -95,7 +103,7 @@ def _forms(statement: str) -> Iterator[tuple[str, bool, bytes]]:
         )
 
 
-def _remedy(request: ChangeRequest, *, windows: bool = False) -> str:
+def _format_save_instructions(request: ChangeRequest, *, windows: bool = False) -> str:
     get = f"kubectl get changerequests.{GROUP} {request.meta.name} -o jsonpath="
     save = (
         f'cmd /c "{get}{{.spec.statement}} > statement.txt"'
@@ -105,9 +113,9 @@ def _remedy(request: ChangeRequest, *, windows: bool = False) -> str:
     return f"Save it with `{save}`{' (in PowerShell too)' if windows else ''}, read it, and sign that file as it is."
 
 
-def _is_over(signature: Signature, text: bytes) -> bool:
+def _is_signature_valid_for(signature: Signature, text: bytes) -> bool:
     try:
-        verify(signature, text, signature.namespace)
-    except SignatureRefused:
+        verify_signature(signature, text, signature.namespace)
+    except InvalidSshSignatureError:
         return False
     return True

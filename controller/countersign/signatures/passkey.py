@@ -1,8 +1,8 @@
-"""What a browser signs with a passkey: the SSHSIG inside a small JSON document (WebAuthn, section
-5.8.1; OpenSSH's PROTOCOL.u2f).
+"""Handles what a browser signs with a passkey: a small JSON document that wraps the SSHSIG data
+(WebAuthn, section 5.8.1; OpenSSH's PROTOCOL.u2f).
 
-`ssh-keygen -Y verify` accepts all that is accepted here, and more: any origin, any extension, and
-what a foreign page asked for in a frame.
+`ssh-keygen -Y verify` accepts everything that this module accepts. It also accepts any origin, any
+extension, and requests from a cross-origin frame, which this module rejects.
 """
 
 import json
@@ -11,18 +11,18 @@ from typing import Any, Final, NamedTuple
 
 from cryptography.hazmat.primitives.asymmetric.utils import decode_dss_signature
 
-from countersign.signatures.ssh_wire import Reader, WireFault, mpint, string
+from countersign.signatures.ssh_wire import SshWireReader, WireFault, encode_mpint, encode_string
 
 ALGORITHM: Final = "webauthn-sk-ecdsa-sha2-nistp256@openssh.com"
-_AUTHENTICATOR_DATA: Final = 32 + 1 + 4  # the hash of the site's name, flags, counter
+_AUTHENTICATOR_DATA_LENGTH: Final = 32 + 1 + 4  # relying party ID hash, flags, signature counter
 
 
-def read_client_data(reader: Reader, site: str) -> bytes:
-    """The document as the browser wrote it.
+def read_client_data(reader: SshWireReader, site: str) -> bytes:
+    """Return the clientDataJSON exactly as the browser wrote it.
 
-    Raises WireFault unless it comes from a page of this site itself.
+    Raises WireFault unless it comes from a top-level page of this site.
     """
-    origin, document, extensions = reader.text(), reader.string(), reader.string()
+    origin, document, extensions = reader.read_name(), reader.read_string(), reader.read_string()
     if origin != f"https://{site}":
         raise WireFault(
             f"it was made at {origin[:64]!a}, and the passkey belongs to https://{site}"
@@ -30,7 +30,7 @@ def read_client_data(reader: Reader, site: str) -> bytes:
     if extensions:
         raise WireFault("the passkey signed WebAuthn extensions, which are not supported")
     try:
-        fields = json.loads(document, object_pairs_hook=_unique)
+        fields = json.loads(document, object_pairs_hook=_reject_duplicate_fields)
     except (ValueError, RecursionError):
         raise WireFault("what the browser signed is not JSON") from None
     if (
@@ -42,23 +42,25 @@ def read_client_data(reader: Reader, site: str) -> bytes:
     return document
 
 
-def is_over(document: bytes, site: str, signed: bytes) -> bool:
-    """Whether the document asks for a signature over these bytes, with its fields in the order that
-    `ssh-keygen` demands.
+def has_matching_challenge(client_data: bytes, site: str, signed_data: bytes) -> bool:
+    """Whether the client data's challenge is `build_signed_data`, and its fields are in the order
+    that `ssh-keygen` requires.
     """
-    challenge = urlsafe_b64encode(signed).decode("ascii").rstrip("=")
+    challenge = urlsafe_b64encode(signed_data).decode("ascii").rstrip("=")
     beginning = (
         f'{{"type":"webauthn.get","challenge":"{challenge}","origin":"https://{site}"'.encode(
             "ascii"
         )
     )
-    return document.startswith(beginning) and document[len(beginning) : len(beginning) + 1] in (
+    return client_data.startswith(beginning) and client_data[
+        len(beginning) : len(beginning) + 1
+    ] in (
         b",",
         b"}",
     )
 
 
-class Answer(NamedTuple):
+class PasskeyAssertion(NamedTuple):
     """What `navigator.credentials.get` returned: clientDataJSON, authenticatorData and the
     signature in DER.
     """
@@ -68,26 +70,26 @@ class Answer(NamedTuple):
     signature: bytes
 
 
-def inner(answer: Answer, site: str) -> bytes:
-    """The signature proper of an SSHSIG. Raises WireFault."""
-    data = answer.authenticator_data
-    if len(data) != _AUTHENTICATOR_DATA:
+def encode_passkey_signature(assertion: PasskeyAssertion, site: str) -> bytes:
+    """Encode a WebAuthn assertion as the signature field of an SSHSIG. Raises WireFault."""
+    data = assertion.authenticator_data
+    if len(data) != _AUTHENTICATOR_DATA_LENGTH:
         raise WireFault("the passkey's response has extensions, or is truncated")
     try:
-        r, s = decode_dss_signature(answer.signature)
+        r, s = decode_dss_signature(assertion.signature)
     except ValueError:
         raise WireFault("the passkey's signature is not in DER") from None
     flags_and_counter = data[32:]
-    value = string(mpint(r) + mpint(s))
+    value = encode_string(encode_mpint(r) + encode_mpint(s))
     return (
-        string(ALGORITHM.encode("ascii"))
+        encode_string(ALGORITHM.encode("ascii"))
         + value
         + flags_and_counter
-        + b"".join(map(string, (f"https://{site}".encode(), answer.client_data, b"")))
+        + b"".join(map(encode_string, (f"https://{site}".encode(), assertion.client_data, b"")))
     )
 
 
-def _unique(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+def _reject_duplicate_fields(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     fields = dict(pairs)
     if len(fields) < len(pairs):
         raise ValueError("it has a duplicate field")

@@ -1,7 +1,7 @@
-"""OpenSSH public keys: which ones a reviewer may register and sign with.
+"""Parses OpenSSH public keys, and decides which ones a reviewer may register and sign with.
 
-`ssh-keygen` accepts every key that we accept, but not the reverse. Wire forms: RFC 4253 (rsa), RFC
-5656 (ecdsa), RFC 8709 (ed25519), OpenSSH's PROTOCOL.u2f (the `sk-` types).
+`ssh-keygen` accepts every key that this module accepts, but not the reverse. Wire formats: RFC 4253
+(rsa), RFC 5656 (ecdsa), RFC 8709 (ed25519), OpenSSH's PROTOCOL.u2f (the `sk-` types).
 """
 
 import hashlib
@@ -19,15 +19,15 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 from cryptography.hazmat.primitives.asymmetric.rsa import RSAPublicKey, RSAPublicNumbers
 
 from countersign.kube.errors import CountersignError
-from countersign.signatures.ssh_wire import Reader, WireFault, decode_base64
+from countersign.signatures.ssh_wire import SshWireReader, WireFault, decode_base64
 
 MAX_LINE: Final = 16 * 1024
 MIN_RSA_BITS: Final = 3072
 MAX_RSA_BITS: Final = 16384
-# OpenSSL refuses larger exponents above 3072 bits, and they are slow.
+# OpenSSL rejects larger exponents for keys of more than 3072 bits, and they are slow to verify.
 MAX_RSA_EXPONENT_BITS: Final = 64
 
-_NEW_KEY: Final = "make one with `ssh-keygen -t ed25519` (or `-t ed25519-sk` for a hardware key) and register that"
+_NEW_KEY_HINT: Final = "make one with `ssh-keygen -t ed25519` (or `-t ed25519-sk` for a hardware key) and register that"
 
 
 _MISTAKES: Final[Mapping[str, str]] = {
@@ -37,7 +37,8 @@ _MISTAKES: Final[Mapping[str, str]] = {
     "-+ ?BEGIN PGP": "this is a PGP key, and only SSH keys are supported",
     "-+ ?BEGIN": "it is in another format, and `ssh-keygen -i -f FILE` prints the line (of a PEM file with -m PKCS8)",
 }
-"""How wrong lines begin, and what they are."""
+"""Patterns for text that people commonly paste instead of a public key, each with an explanation.
+"""
 
 
 class KeyFault(StrEnum):
@@ -46,8 +47,10 @@ class KeyFault(StrEnum):
     WEAK = "Weak"
 
 
-class KeyRefused(CountersignError):
-    """A public key that we do not accept; `str()` says what to change, `reason` is for machines."""
+class InvalidKeyError(CountersignError):
+    """A public key is unreadable, unsupported or weak. `str()` says what to change, and `reason` is
+    machine-readable.
+    """
 
     def __init__(self, reason: KeyFault, sentence: str) -> None:
         super().__init__(sentence)
@@ -60,18 +63,20 @@ class PublicKey:
 
     type: str
     blob: bytes
-    """The wire form. Two keys are the same if and only if their blobs are equal."""
+    """The key in SSH wire format. Two keys are the same if and only if their blobs are equal."""
     hardware: bool
-    """True for the `sk-` types of SSH: the key is on a FIDO authenticator.
+    """True for the `sk-` types of SSH, whose private key is on a FIDO authenticator.
 
-    We have only the authenticator's word for that, and no attestation.
+    This is not verified, since there is no attestation.
     """
     site: str = ""
-    """The host that a passkey belongs to, else empty. Passkeys may leave their device."""
+    """For a passkey, the host that it belongs to; otherwise empty. Passkeys can be synced to other
+    devices.
+    """
 
     @property
-    def is_touched(self) -> bool:
-        """Whether it signs only if somebody touches it."""
+    def requires_touch(self) -> bool:
+        """Whether the key only signs when a person touches the authenticator."""
         return self.hardware or bool(self.site)
 
     @property
@@ -96,50 +101,53 @@ class LoadedKey:
 
 
 def parse_public_key(text: str) -> PublicKey:
-    """Read one `TYPE BASE64 [comment]` line, as in a .pub file; white space around it is ignored.
+    """Parse one `TYPE BASE64 [comment]` line, as in a .pub file. Surrounding white space is
+    ignored.
 
-    Raises KeyRefused for everything else, and for keys that are unsupported or weak.
+    Raises InvalidKeyError for any other text, and for unsupported or weak keys.
     """
     if len(text) > MAX_LINE:
-        _refuse_unreadable(f"it is longer than {MAX_LINE} characters")
+        _raise_unreadable_key(f"it is longer than {MAX_LINE} characters")
     if re.search(r"-----BEGIN [A-Z ]*PRIVATE KEY-----", text):
-        _refuse_unreadable(
+        _raise_unreadable_key(
             "it is a private key, which must now count as leaked: make a new pair, and keep its private half to yourself"
         )
     line = text.strip(" \t\r\n")
     if len(line.splitlines()) != 1:
-        _refuse_unreadable("it is not one line")
+        _raise_unreadable_key("it is not one line")
     declared, *rest = re.split(r"[ \t]+", line, maxsplit=2)
     if declared not in _READERS:
-        _refuse_beginning(line)
-    _refuse_type_by_name(declared)
+        _reject_common_paste_mistakes(line)
+    _check_key_type_supported(declared)
     if not rest:
-        _refuse_unreadable("it has only the key type")
+        _raise_unreadable_key("it has only the key type")
     try:
         key = load_key(decode_base64(rest[0])).key
     except WireFault as fault:
-        _refuse_unreadable(str(fault))
+        _raise_unreadable_key(str(fault))
     if key.type != declared:
-        _refuse_unreadable(f"the line calls it {declared}, but inside it is {key.type}")
+        _raise_unreadable_key(f"the line calls it {declared}, but inside it is {key.type}")
     return key
 
 
 def load_key(blob: bytes) -> LoadedKey:
-    """Check the wire form of a key to its last byte, and make it usable. Raises KeyRefused."""
-    reader = Reader(blob)
+    """Validate a key blob in SSH wire format, including its length, and load it for verification.
+    Raises InvalidKeyError.
+    """
+    reader = SshWireReader(blob)
     try:
-        kind = reader.text()
-        _refuse_type_by_name(kind)
+        kind = reader.read_name()
+        _check_key_type_supported(kind)
         verifier, application = _READERS[kind](reader)
-        reader.end()
+        reader.expect_end()
     except WireFault as fault:
-        _refuse_unreadable(str(fault))
+        _raise_unreadable_key(str(fault))
     except UnsupportedAlgorithm:
         sentence = "Keys of this type cannot be used with this build of OpenSSL: register a key of another type."
-        raise KeyRefused(KeyFault.UNSUPPORTED, sentence) from None
+        raise InvalidKeyError(KeyFault.UNSUPPORTED, sentence) from None
     site = (
         ""
-        if application is None or application.startswith(_FOR_SSH)
+        if application is None or application.startswith(_SSH_APPLICATION_PREFIX)
         else application.decode("ascii")
     )
     return LoadedKey(
@@ -149,79 +157,83 @@ def load_key(blob: bytes) -> LoadedKey:
     )
 
 
-def _refuse_unreadable(why: str) -> NoReturn:
-    sentence = f"The public key cannot be read: {why}. Give the one line of the .pub file, `TYPE BASE64 [comment]`, unchanged."
-    raise KeyRefused(KeyFault.UNREADABLE, sentence)
+def _raise_unreadable_key(reason: str) -> NoReturn:
+    sentence = f"The public key cannot be read: {reason}. Give the one line of the .pub file, `TYPE BASE64 [comment]`, unchanged."
+    raise InvalidKeyError(KeyFault.UNREADABLE, sentence)
 
 
-def _refuse_beginning(line: str) -> None:
-    """Common mistakes when people copy a key."""
+def _reject_common_paste_mistakes(line: str) -> None:
+    """Raise InvalidKeyError with a specific hint if the line shows a common mistake in copying a
+    key.
+    """
     if key := re.search(rf"(?<![\w.@-])({'|'.join(map(re.escape, _READERS))})[ \t]+AAAA", line):
         before = line[: key.start()].strip()
-        _refuse_unreadable(
+        _raise_unreadable_key(
             f"{before[:64]!a} precedes the key, but options, hosts and users are not supported; begin with {key[1]}"
         )
     for beginning, why in _MISTAKES.items():
         if re.match(beginning, line):
-            _refuse_unreadable(why)
+            _raise_unreadable_key(why)
 
 
-def _refuse_type_by_name(kind: str) -> None:
-    if kind in _READERS:
+def _check_key_type_supported(key_type: str) -> None:
+    if key_type in _READERS:
         return
-    if kind == "ssh-dss":
-        raise KeyRefused(KeyFault.WEAK, f"DSA keys are too weak to sign with: {_NEW_KEY}.")
-    if re.fullmatch(r"[a-z0-9@.-]+-cert-v\d\d@openssh\.com", kind):
-        raise KeyRefused(
+    if key_type == "ssh-dss":
+        raise InvalidKeyError(
+            KeyFault.WEAK, f"DSA keys are too weak to sign with: {_NEW_KEY_HINT}."
+        )
+    if re.fullmatch(r"[a-z0-9@.-]+-cert-v\d\d@openssh\.com", key_type):
+        raise InvalidKeyError(
             KeyFault.UNSUPPORTED,
             "Certificates are not accepted: register the plain public key that it certifies.",
         )
     known = ", ".join(_READERS)
-    raise KeyRefused(
+    raise InvalidKeyError(
         KeyFault.UNSUPPORTED,
-        f"The key type {kind[:64]!a} is not accepted (only {known}): {_NEW_KEY}.",
+        f"The key type {key_type[:64]!a} is not accepted (only {known}): {_NEW_KEY_HINT}.",
     )
 
 
-# --- one reader per type; each leaves the cursor behind what it read
+# --- One parser for each key type. Each advances the reader past the bytes that it consumed.
 
-_Read: TypeAlias = tuple[Verifier, bytes | None]
-
-
-def _read_ed25519(reader: Reader) -> _Read:
-    return _ed25519_point(reader), None
+_ParsedKey: TypeAlias = tuple[Verifier, bytes | None]
 
 
-def _read_sk_ed25519(reader: Reader) -> _Read:
-    point, application = _ed25519_point(reader), _application(reader)
-    if not application.startswith(_FOR_SSH):
-        raise KeyRefused(
+def _read_ed25519(reader: SshWireReader) -> _ParsedKey:
+    return _read_ed25519_point(reader), None
+
+
+def _read_sk_ed25519(reader: SshWireReader) -> _ParsedKey:
+    point, application = _read_ed25519_point(reader), _read_fido_application(reader)
+    if not application.startswith(_SSH_APPLICATION_PREFIX):
+        raise InvalidKeyError(
             KeyFault.UNSUPPORTED,
             "OpenSSH does not support passkeys of this type. Create one in Countersign's web UI, and register that.",
         )
     return point, application
 
 
-def _read_ecdsa(reader: Reader, *, curve: ec.EllipticCurve, name: str) -> _Read:
-    return _curve_point(reader, curve, name), None
+def _read_ecdsa(reader: SshWireReader, *, curve: ec.EllipticCurve, name: str) -> _ParsedKey:
+    return _read_ecdsa_point(reader, curve, name), None
 
 
-def _read_sk_ecdsa(reader: Reader) -> _Read:
-    return _curve_point(reader, ec.SECP256R1(), "nistp256"), _application(reader)
+def _read_sk_ecdsa(reader: SshWireReader) -> _ParsedKey:
+    return _read_ecdsa_point(reader, ec.SECP256R1(), "nistp256"), _read_fido_application(reader)
 
 
-def _read_rsa(reader: Reader) -> _Read:
-    exponent, modulus = reader.positive(), reader.positive()
+def _read_rsa(reader: SshWireReader) -> _ParsedKey:
+    exponent, modulus = reader.read_positive_mpint(), reader.read_positive_mpint()
     bits = modulus.bit_length()
     if bits < MIN_RSA_BITS:
-        raise KeyRefused(
+        raise InvalidKeyError(
             KeyFault.WEAK,
-            f"This RSA key has {bits} bits, and the minimum is {MIN_RSA_BITS}: {_NEW_KEY}.",
+            f"This RSA key has {bits} bits, and the minimum is {MIN_RSA_BITS}: {_NEW_KEY_HINT}.",
         )
     if bits > MAX_RSA_BITS:
-        raise KeyRefused(
+        raise InvalidKeyError(
             KeyFault.UNSUPPORTED,
-            f"This RSA key has {bits} bits, and the maximum is {MAX_RSA_BITS}: {_NEW_KEY}.",
+            f"This RSA key has {bits} bits, and the maximum is {MAX_RSA_BITS}: {_NEW_KEY_HINT}.",
         )
     if (
         modulus % 2 == 0
@@ -229,14 +241,14 @@ def _read_rsa(reader: Reader) -> _Read:
         or exponent == 1
         or exponent.bit_length() > MAX_RSA_EXPONENT_BITS
     ):
-        raise KeyRefused(
+        raise InvalidKeyError(
             KeyFault.WEAK,
-            f"This RSA key is invalid (an even modulus or a bad exponent): {_NEW_KEY}.",
+            f"This RSA key is invalid (an even modulus or a bad exponent): {_NEW_KEY_HINT}.",
         )
     return RSAPublicNumbers(exponent, modulus).public_key(), None
 
 
-_READERS: Final[Mapping[str, Callable[[Reader], _Read]]] = {
+_READERS: Final[Mapping[str, Callable[[SshWireReader], _ParsedKey]]] = {
     "ssh-ed25519": _read_ed25519,
     "sk-ssh-ed25519@openssh.com": _read_sk_ed25519,
     "sk-ecdsa-sha2-nistp256@openssh.com": _read_sk_ecdsa,
@@ -247,21 +259,21 @@ _READERS: Final[Mapping[str, Callable[[Reader], _Read]]] = {
 }
 
 
-_FOR_SSH: Final = b"ssh:"
+_SSH_APPLICATION_PREFIX: Final = b"ssh:"
 _HOST: Final = re.compile(
     rb"(?=.{1,253}$)[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?(\.[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?)+"
 )
 
 
-def _application(reader: Reader) -> bytes:
-    """What the authenticator made the key for: SSH, or the web site of a passkey.
+def _read_fido_application(reader: SshWireReader) -> bytes:
+    """Read what the authenticator created the key for: SSH, or the web site of a passkey.
 
-    Whether that is our page, `decision` knows.
+    The `decision` package checks whether that site is Countersign's web UI.
     """
-    application = reader.string()
-    if not application.startswith(_FOR_SSH) and not _HOST.fullmatch(application):
+    application = reader.read_string()
+    if not application.startswith(_SSH_APPLICATION_PREFIX) and not _HOST.fullmatch(application):
         sentence = 'This hardware key was made neither for SSH (its FIDO application does not begin with "ssh:") nor for a web site: '
-        raise KeyRefused(
+        raise InvalidKeyError(
             KeyFault.UNSUPPORTED,
             sentence + "make one with `ssh-keygen -t ed25519-sk` and register that.",
         )
@@ -270,15 +282,17 @@ def _application(reader: Reader) -> bytes:
     return application
 
 
-def _curve_point(reader: Reader, curve: ec.EllipticCurve, name: str) -> ec.EllipticCurvePublicKey:
-    if reader.text() != name:
+def _read_ecdsa_point(
+    reader: SshWireReader, curve: ec.EllipticCurve, name: str
+) -> ec.EllipticCurvePublicKey:
+    if reader.read_name() != name:
         raise WireFault("its curve is not that of its type")
-    point = reader.string()
+    point = reader.read_string()
     width = (curve.key_size + 7) // 8
     if len(point) != 1 + 2 * width or point[0] != 4:  # noqa: PLR2004  (SEC 1, section 2.3.3: 4 marks an uncompressed point)
         raise WireFault("its point is not an uncompressed one of its curve")
-    # The bounds that OpenSSH sets (sshkey_ec_validate_public); no key made by chance is outside
-    # them.
+    # These are the bounds that OpenSSH checks (sshkey_ec_validate_public). No randomly generated
+    # key is outside them.
     coordinates = (
         int.from_bytes(point[1 : 1 + width], "big"),
         int.from_bytes(point[1 + width :], "big"),
@@ -288,9 +302,9 @@ def _curve_point(reader: Reader, curve: ec.EllipticCurve, name: str) -> ec.Ellip
         number.bit_length() <= order.bit_length() // 2 or number >= order - 1
         for number in coordinates
     ):
-        raise KeyRefused(
+        raise InvalidKeyError(
             KeyFault.WEAK,
-            f"This ECDSA key's point is outside the valid range: {_NEW_KEY}.",
+            f"This ECDSA key's point is outside the valid range: {_NEW_KEY_HINT}.",
         )
     try:
         return ec.EllipticCurvePublicKey.from_encoded_point(curve, point)
@@ -298,32 +312,34 @@ def _curve_point(reader: Reader, curve: ec.EllipticCurve, name: str) -> ec.Ellip
         raise WireFault("its point is not on its curve") from None
 
 
-# --- edwards25519 (RFC 8032, section 5.1): OpenSSL takes any 32 bytes for a key, so the point is checked here
+# --- edwards25519 (RFC 8032, section 5.1). OpenSSL accepts any 32 bytes as a key, so the point is
+# validated here.
 
 _P: Final = 2**255 - 19
 _D: Final = -121665 * pow(121666, -1, _P) % _P
 _ORDER_8: Final = 0x05FC536D880238B13933C6D305ACDFD5F098EFF289F4C345B027B2C28F95E826
-# The y coordinates of the eight points whose order divides the cofactor: to such a key, signatures
-# can be made by anybody.
+# The y coordinates of the eight points whose order divides the cofactor. Anybody can forge
+# signatures for such a key.
 _LOW_ORDER: Final = frozenset({0, 1, _P - 1, _ORDER_8, _P - _ORDER_8})
 
 
-def _ed25519_point(reader: Reader) -> Ed25519PublicKey:
-    encoded = reader.string()
+def _read_ed25519_point(reader: SshWireReader) -> Ed25519PublicKey:
+    encoded = reader.read_string()
     if len(encoded) != 32:  # noqa: PLR2004  (RFC 8709, section 4)
         raise WireFault("its point is not 32 bytes long")
     y = int.from_bytes(encoded, "little") & (2**255 - 1)  # the topmost bit is the sign of x
     if y >= _P or not _is_on_edwards25519(y):
         raise WireFault("its point is not on its curve")
     if y in _LOW_ORDER:
-        raise KeyRefused(
+        raise InvalidKeyError(
             KeyFault.WEAK,
-            f"This Ed25519 key is a point of low order, for which anybody can forge signatures: {_NEW_KEY}.",
+            f"This Ed25519 key is a point of low order, for which anybody can forge signatures: {_NEW_KEY_HINT}.",
         )
     return Ed25519PublicKey.from_public_bytes(encoded)
 
 
-@lru_cache(maxsize=1024)  # the same few keys are asked about in every round and at every decision
+# the same few keys are validated in every reconcile and every admission decision
+@lru_cache(maxsize=1024)
 def _is_on_edwards25519(y: int) -> bool:
     """Whether x² = (y² - 1) / (d·y² + 1) has a root; the quotient is a square exactly if the
     product is (Euler's criterion).

@@ -1,8 +1,8 @@
 """Reads the SSH wire encoding (RFC 4251, section 5) strictly: each value has exactly one accepted
 encoding.
 
-OpenSSH accepts more, such as a final NUL in a name or loose base64. To us, two encodings of one key
-would be two keys.
+OpenSSH accepts more, such as a trailing NUL in a name or non-canonical base64. Countersign would
+treat two encodings of one key as two different keys.
 """
 
 from base64 import b64decode, b64encode
@@ -13,13 +13,13 @@ _SIGN_BIT: Final = 0x80
 
 
 class WireFault(ValueError):
-    """Bytes that are not the encoding.
+    """The bytes are not valid SSH wire encoding.
 
-    `ssh_key` and `ssh_signature` turn it into their own errors.
+    `ssh_key` and `ssh_signature` convert this into their own errors.
     """
 
 
-class Reader:
+class SshWireReader:
     """A cursor over one encoded structure.
 
     Every method raises WireFault when the bytes are not what is asked for.
@@ -31,7 +31,7 @@ class Reader:
         self._data = data
         self._position = 0
 
-    def take(self, size: int) -> bytes:
+    def read_bytes(self, size: int) -> bytes:
         end = self._position + size
         if end > len(self._data):
             raise WireFault("it ends too early")
@@ -39,44 +39,44 @@ class Reader:
         self._position = end
         return taken
 
-    def byte(self) -> int:
-        return self.take(1)[0]
+    def read_byte(self) -> int:
+        return self.read_bytes(1)[0]
 
-    def uint32(self) -> int:
-        return int.from_bytes(self.take(4), "big")
+    def read_uint32(self) -> int:
+        return int.from_bytes(self.read_bytes(4), "big")
 
-    def string(self) -> bytes:
-        return self.take(self.uint32())
+    def read_string(self) -> bytes:
+        return self.read_bytes(self.read_uint32())
 
-    def text(self) -> str:
-        """A string that is a name: printable ASCII."""
-        raw = self.string()
+    def read_name(self) -> str:
+        """Read a string that must be printable ASCII, such as an algorithm name."""
+        raw = self.read_string()
         if not all(byte in _PRINTABLE_ASCII for byte in raw):
             raise WireFault("a name in it is not printable ASCII")
         return raw.decode("ascii")
 
-    def positive(self) -> int:
+    def read_positive_mpint(self) -> int:
         """An mpint greater than zero, without needless leading zeros."""
-        raw = self.string()
+        raw = self.read_string()
         if not raw or raw[0] & _SIGN_BIT:
             raise WireFault("a number in it is not positive")
         if raw[0] == 0 and (len(raw) == 1 or not raw[1] & _SIGN_BIT):
             raise WireFault("a number in it has needless leading zeros")
         return int.from_bytes(raw, "big")
 
-    def end(self) -> None:
+    def expect_end(self) -> None:
         if self._position != len(self._data):
             raise WireFault("it has trailing data")
 
 
-def string(data: bytes) -> bytes:
-    """The encoding of a string: its length, then itself."""
+def encode_string(data: bytes) -> bytes:
+    """Encode an SSH string: its length as a uint32, followed by the data."""
     return len(data).to_bytes(4, "big") + data
 
 
-def mpint(number: int) -> bytes:
-    """The encoding of a number that is not negative."""
-    return string(number.to_bytes(number.bit_length() // 8 + 1, "big") if number else b"")
+def encode_mpint(number: int) -> bytes:
+    """Encode a non-negative integer as an SSH mpint."""
+    return encode_string(number.to_bytes(number.bit_length() // 8 + 1, "big") if number else b"")
 
 
 def decode_base64(text: str) -> bytes:

@@ -1,6 +1,7 @@
-"""The act, its names, and the text that a reviewer signs (docs/signed-text.md).
+"""Computes the act's digest, the names of its change requests, and the statement that a reviewer
+signs (docs/signed-text.md).
 
-Signatures cannot be migrated: never change what this module computes for a given input.
+Existing signatures cannot be migrated, so never change what this module computes for a given input.
 """
 
 import hashlib
@@ -12,22 +13,24 @@ from datetime import UTC, datetime
 from functools import cached_property
 from typing import Any, Final
 
-from countersign.api.digests import _is_ours, sha256
-from countersign.api.names import SIGNED_AS
+from countersign.api.digests import _has_countersign_prefix, hash_canonical_json
+from countersign.api.names import SIGNED_API_VERSION
 from countersign.api.protected_kinds import KINDS
 from countersign.api.types import Change, ChangeRequest, Target
-from countersign.kube.document import JsonObject, canonical, mapping, text
-from countersign.signatures.ssh_key import KeyRefused, parse_public_key
+from countersign.kube.document import JsonObject, get_mapping, get_string, render_canonical_json
+from countersign.signatures.ssh_key import InvalidKeyError, parse_public_key
 
 MAX_LINES: Final = 20
 
-MAX_LINE: Final = 240  # two fingerprints with their dates, and the longest name of a key
+MAX_LINE: Final = 240  # fits two key fingerprints with their dates, and the longest key name
 
-_DIGITS: Final = (8, 16, 32, 64)
+_NAME_DIGEST_LENGTHS: Final = (8, 16, 32, 64)
 
-_WORDS: Final = 150
+_MAX_NAME_PREFIX_LENGTH: Final = 150
 
-_SIGNED: Final = {row.resource.resource: row.signed for row in KINDS.values() if row.signed}
+_KIND_NAMES: Final = {
+    row.resource.resource: row.name_in_request for row in KINDS.values() if row.name_in_request
+}
 
 
 @dataclass(frozen=True)  # cached_property needs a class without slots
@@ -41,7 +44,7 @@ class Act:
     requester_key: str
 
     @classmethod
-    def of(cls, request: ChangeRequest) -> "Act":
+    def from_request(cls, request: ChangeRequest) -> "Act":
         return cls(
             request.cluster.uid,
             request.operation,
@@ -52,7 +55,7 @@ class Act:
 
     @cached_property
     def digest(self) -> str:
-        """The same for everybody who computes it: 64 hex digits."""
+        """The act's SHA-256 as 64 hex digits. Every replica and client computes the same value."""
         target, change = self.target, self.change
         bound = (
             target.group,
@@ -63,12 +66,12 @@ class Act:
             change.old,
             change.new,
         )
-        return sha256([self.cluster_uid, self.operation, *bound, self.requester_key])
+        return hash_canonical_json([self.cluster_uid, self.operation, *bound, self.requester_key])
 
-    def names(self, round_: int) -> Iterator[str]:
-        """The names that this round's change request may have.
+    def list_candidate_names(self, round_: int) -> Iterator[str]:
+        """Yield the names that this round's change request may have.
 
-        If another act has taken one, the next is tried.
+        If another act already uses a name, the caller tries the next one.
         """
         target = self.target
         words = "-".join(
@@ -76,42 +79,48 @@ class Act:
                 None,
                 (
                     self.operation,
-                    _SIGNED.get(target.resource, target.resource),
+                    _KIND_NAMES.get(target.resource, target.resource),
                     target.namespace,
                     target.name,
                 ),
             )
         )
-        readable = re.sub(r"[^a-z0-9]+", "-", words.lower())[:_WORDS].strip("-")
-        digest = sha256([self.digest, round_])
-        for digits in _DIGITS:
+        readable = re.sub(r"[^a-z0-9]+", "-", words.lower())[:_MAX_NAME_PREFIX_LENGTH].strip("-")
+        digest = hash_canonical_json([self.digest, round_])
+        for digits in _NAME_DIGEST_LENGTHS:
             yield f"{readable}-{digest[:digits]}"
 
 
-def act_of(request: ChangeRequest) -> str:
+def compute_act_digest(request: ChangeRequest) -> str:
     """The digest of the act that a change request is about."""
-    return Act.of(request).digest
+    return Act.from_request(request).digest
 
 
-def names_of(request: ChangeRequest) -> Iterator[str]:
+def list_request_names(request: ChangeRequest) -> Iterator[str]:
     """The names that this change request may have."""
-    return Act.of(request).names(request.round)
+    return Act.from_request(request).list_candidate_names(request.round)
 
 
-def change_lines(old: JsonObject, new: JsonObject) -> tuple[str, ...]:
-    """What differs, for people: one `path: old -> new` a line, cut to 20 lines of 240 characters
-    and the number left out.
+def format_change_lines(old: JsonObject, new: JsonObject) -> tuple[str, ...]:
+    """Return a human-readable diff with one `path: old -> new` per line. It is limited to 20 lines
+    of 240 characters, plus a count of the omitted lines.
 
-    Changes of protection come first, so that a long list of labels or names cannot hide a new key.
+    Changes that affect protection come first, so that a long list of labels or names cannot hide a
+    new key.
     """
-    before, after = dict(_leaves(_shown(old))), dict(_leaves(_shown(new)))
+    before, after = (
+        dict(_iter_leaf_fields(_select_displayed_fields(old))),
+        dict(_iter_leaf_fields(_select_displayed_fields(new))),
+    )
     lines = {
-        path: _lines(".".join(path), before.get(path, _ABSENT), after.get(path, _ABSENT))
+        path: _format_field_diff(
+            ".".join(path), before.get(path, _ABSENT), after.get(path, _ABSENT)
+        )
         for path in before.keys() | after.keys()
-        if _side(before, path) != _side(after, path)
+        if _format_field_at_path(before, path) != _format_field_at_path(after, path)
     }
 
-    def order(path: tuple[str, ...]) -> tuple[object, ...]:
+    def compute_sort_key(path: tuple[str, ...]) -> tuple[object, ...]:
         return (
             path[0] != "spec",
             len(lines[path]) > 1,
@@ -121,50 +130,58 @@ def change_lines(old: JsonObject, new: JsonObject) -> tuple[str, ...]:
             path,
         )
 
-    return _fitting([line for path in sorted(lines, key=order) for line in lines[path]])
+    return _limit_line_count(
+        [line for path in sorted(lines, key=compute_sort_key) for line in lines[path]]
+    )
 
 
-def lost_lines(claims: Sequence[str]) -> tuple[str, ...]:
-    """The claims that a deletion takes along, for people."""
-    return _fitting([_cut(f"claim {name}", ": ", "deleted with it") for name in claims])
+def format_lost_pvc_lines(claims: Sequence[str]) -> tuple[str, ...]:
+    """Return a human-readable line for each PVC that is deleted with the target."""
+    return _limit_line_count(
+        [_join_and_truncate(f"claim {name}", ": ", "deleted with it") for name in claims]
+    )
 
 
-def value_lines(values: Sequence[tuple[str, Any]]) -> tuple[str, ...]:
-    """Named values, for people."""
-    return _fitting([_cut(name, ": ", canonical(value)) for name, value in values])
+def format_value_lines(values: Sequence[tuple[str, Any]]) -> tuple[str, ...]:
+    """Return a human-readable `name: value` line for each pair."""
+    return _limit_line_count(
+        [_join_and_truncate(name, ": ", render_canonical_json(value)) for name, value in values]
+    )
 
 
-def _fitting(lines: Sequence[str]) -> tuple[str, ...]:
+def _limit_line_count(lines: Sequence[str]) -> tuple[str, ...]:
     shown = list(lines[:MAX_LINES])
     if len(lines) > MAX_LINES:
         shown.append(f"and {len(lines) - MAX_LINES} more lines")
     return tuple(shown)
 
 
-def render(request: ChangeRequest) -> str:
-    """The statement: every leaf of the spec but itself, in schema order, one `path: JSON` a line,
-    absent as `null`, printable ASCII.
+def render_statement(request: ChangeRequest) -> str:
+    """Render the text that reviewers sign. It has one `path: JSON` line in printable ASCII for each
+    leaf of the spec except `statement`, in schema order, with `null` for absent values.
 
-    No two specs have the same text: paths are fixed, each value is JSON, and a list is one line for
-    each of its items.
+    Different specs never give the same text: the paths are fixed, each value is JSON, and each list
+    item has its own line.
     """
-    lines = [SIGNED_AS]
-    for path, value in _fields(request):
+    lines = [SIGNED_API_VERSION]
+    for path, value in _iter_statement_fields(request):
         if isinstance(value, tuple):
-            lines.extend(f"{path}[{index}]: {_printable(item)}" for index, item in enumerate(value))
+            lines.extend(
+                f"{path}[{index}]: {_to_printable_json(item)}" for index, item in enumerate(value)
+            )
             if not value:
                 lines.append(f"{path}: null")
         else:
-            lines.append(f"{path}: {_printable(value)}")
+            lines.append(f"{path}: {_to_printable_json(value)}")
     return "\n".join(lines) + "\n"
 
 
-def timestamp(moment: datetime) -> str:
+def format_timestamp(moment: datetime) -> str:
     """RFC 3339, whole seconds, UTC."""
     return moment.astimezone(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
-def _fields(request: ChangeRequest) -> Iterator[tuple[str, object]]:
+def _iter_statement_fields(request: ChangeRequest) -> Iterator[tuple[str, object]]:
     target, change, losses, requester = (
         request.target,
         request.change,
@@ -192,37 +209,39 @@ def _fields(request: ChangeRequest) -> Iterator[tuple[str, object]]:
     yield "environments", request.environments
     yield "required", request.required
     yield "round", request.round
-    yield "expiresAt", timestamp(request.expires_at)
+    yield "expiresAt", format_timestamp(request.expires_at)
 
 
-def _printable(value: object) -> str:
+def _to_printable_json(value: object) -> str:
     return json.dumps(value).replace("\x7f", "\\u007f")
 
 
-_COPIES: Final = (
+_LAST_APPLIED_ANNOTATIONS: Final = (
     "kubectl.kubernetes.io/last-applied-configuration",
     "kapp.k14s.io/original",
     "objectset.rio.cattle.io/applied",
 )
-"""Annotations in which kubectl, Argo CD, kapp and Fleet repeat the whole object.
+"""Annotations in which kubectl, Argo CD, kapp and Fleet store a copy of the whole object.
 
-The digest binds them, but they fit in no line.
+The digest covers them, but they are too long to show in a diff line.
 """
 
 
-def _shown(obj: JsonObject) -> dict[str, Any]:
-    """A change without our own labels and annotations. The digest does not bind those."""
+def _select_displayed_fields(obj: JsonObject) -> dict[str, Any]:
+    """Return the parts of an object that the diff shows. Countersign's own labels and annotations
+    are omitted, since the digest does not cover them.
+    """
     metadata = {
         key: value
-        for key, value in mapping(obj, "metadata").items()
+        for key, value in get_mapping(obj, "metadata").items()
         if key in ("finalizers", "ownerReferences")
     }
     for marks in ("labels", "annotations"):
-        hidden = _COPIES if marks == "annotations" else ()
+        hidden = _LAST_APPLIED_ANNOTATIONS if marks == "annotations" else ()
         kept = {
             key: value
-            for key, value in mapping(obj, "metadata", marks).items()
-            if not _is_ours(key) and key not in hidden
+            for key, value in get_mapping(obj, "metadata", marks).items()
+            if not _has_countersign_prefix(key) and key not in hidden
         }
         if kept:
             metadata[marks] = kept
@@ -233,21 +252,23 @@ def _shown(obj: JsonObject) -> dict[str, Any]:
     } | {"metadata": metadata}
 
 
-class _Shown(str):
-    """A value as people are to read it, no JSON."""
+class _DisplayText(str):
+    """A string that is shown to reviewers as it is, without JSON quoting."""
 
     __slots__ = ()
 
 
-_ABSENT: Final = _Shown("absent")
+_ABSENT: Final = _DisplayText("absent")
 
 
-def _leaves(value: Any, path: tuple[str, ...] = ()) -> Iterator[tuple[tuple[str, ...], Any]]:
+def _iter_leaf_fields(
+    value: Any, path: tuple[str, ...] = ()
+) -> Iterator[tuple[tuple[str, ...], Any]]:
     if path in (("spec", "keys"), ("spec", "confirmingKeys")):
-        value = _by_name(value)
+        value = _summarize_reviewer_keys(value)
     if isinstance(value, Mapping) and (value or path == ("metadata",)):
         for key in value:
-            yield from _leaves(
+            yield from _iter_leaf_fields(
                 value[key],
                 (*path, key if re.fullmatch(r"[A-Za-z0-9_-]+", key) else json.dumps(key)),
             )
@@ -255,41 +276,49 @@ def _leaves(value: Any, path: tuple[str, ...] = ()) -> Iterator[tuple[tuple[str,
         yield path, value
 
 
-def _by_name(keys: Any) -> Any:
-    """A Reviewer's keys: the person who signs reads the name and fingerprint of each new key."""
+def _summarize_reviewer_keys(keys: Any) -> Any:
+    """Map a Reviewer's keys from name to fingerprint, so that the approver sees both for each new
+    key.
+    """
     if not isinstance(keys, list | tuple) or not all(
-        text(key, "name") and text(key, "publicKey") for key in keys
+        get_string(key, "name") and get_string(key, "publicKey") for key in keys
     ):
-        return keys  # a forged review: no API server lets this through
-    return {key["name"]: _Shown(_fingerprint(key["publicKey"]) + _until(key)) for key in keys}
+        # only a forged AdmissionReview gets here, since the API server validates the schema first
+        return keys
+    return {
+        key["name"]: _DisplayText(
+            _format_key_fingerprint(key["publicKey"]) + _format_key_expiry(key)
+        )
+        for key in keys
+    }
 
 
-def _fingerprint(public_key: str) -> str:
+def _format_key_fingerprint(public_key: str) -> str:
     try:
         return parse_public_key(public_key).fingerprint
-    except KeyRefused:
-        return canonical(public_key)
+    except InvalidKeyError:
+        return render_canonical_json(public_key)
 
 
-def _until(key: JsonObject) -> str:
-    return f" until {canonical(key['notAfter'])}" if "notAfter" in key else ""
+def _format_key_expiry(key: JsonObject) -> str:
+    return f" until {render_canonical_json(key['notAfter'])}" if "notAfter" in key else ""
 
 
-def _side(leaves: Mapping[tuple[str, ...], Any], path: tuple[str, ...]) -> str:
-    return _told(leaves.get(path, _ABSENT))
+def _format_field_at_path(leaves: Mapping[tuple[str, ...], Any], path: tuple[str, ...]) -> str:
+    return _format_field_value(leaves.get(path, _ABSENT))
 
 
-def _told(value: Any) -> str:
-    return str(value) if isinstance(value, _Shown) else canonical(value)
+def _format_field_value(value: Any) -> str:
+    return str(value) if isinstance(value, _DisplayText) else render_canonical_json(value)
 
 
-def _lines(path: str, before: Any, after: Any) -> Sequence[str]:
-    """The lines for one field.
+def _format_field_diff(path: str, before: Any, after: Any) -> Sequence[str]:
+    """Return the diff lines for one field.
 
-    A long list only shows its differences. In the spec, each difference has its own line, so that
-    people can read every exception.
+    For a long list, only added and removed items are shown. In the spec, each of them gets its own
+    line, so that reviewers can read every exception.
     """
-    old, new = _told(before), _told(after)
+    old, new = _format_field_value(before), _format_field_value(after)
     if (
         isinstance(before, list | tuple)
         and isinstance(after, list | tuple)
@@ -300,25 +329,33 @@ def _lines(path: str, before: Any, after: Any) -> Sequence[str]:
             [item for item in before if item not in after],
         )
         if added or removed:
-            left, right = f"{path}: added {canonical(added)}", f"removed {canonical(removed)}"
+            left, right = (
+                f"{path}: added {render_canonical_json(added)}",
+                f"removed {render_canonical_json(removed)}",
+            )
             if len(left) + len(right) + 2 <= MAX_LINE or not path.startswith("spec."):
-                return [_cut(left, ", ", right)]
+                return [_join_and_truncate(left, ", ", right)]
             each = [("added", item) for item in added] + [("removed", item) for item in removed]
-            return [_cut(f"{path}: ", f"{what} ", canonical(item)) for what, item in each]
-    return [_cut(f"{path}: {old}", " -> ", new)]
+            return [
+                _join_and_truncate(f"{path}: ", f"{what} ", render_canonical_json(item))
+                for what, item in each
+            ]
+    return [_join_and_truncate(f"{path}: {old}", " -> ", new)]
 
 
-def _cut(left: str, between: str, right: str) -> str:
-    """Shortens both sides of a long line, and adds a digest of the whole."""
-    line = f"{left}{between}{right}"
+def _join_and_truncate(left: str, separator: str, right: str) -> str:
+    """Join both sides into a line. If it is too long, shorten both sides and append a digest of the
+    full line.
+    """
+    line = f"{left}{separator}{right}"
     if len(line) <= MAX_LINE:
         return line
     end = f" (cut, {hashlib.sha256(line.encode()).hexdigest()[:8]})"
-    room = MAX_LINE - len(between) - len(end)
+    room = MAX_LINE - len(separator) - len(end)
     kept = max(room // 2, room - len(right))
-    left = _beginning(left, kept)
-    return f"{left}{between}{_beginning(right, room - len(left))}{end}"
+    left = _truncate_with_ellipsis(left, kept)
+    return f"{left}{separator}{_truncate_with_ellipsis(right, room - len(left))}{end}"
 
 
-def _beginning(words: str, length: int) -> str:
-    return words if len(words) <= length else f"{words[: length - 3]}..."
+def _truncate_with_ellipsis(value: str, length: int) -> str:
+    return value if len(value) <= length else f"{value[: length - 3]}..."

@@ -1,25 +1,30 @@
-"""The text that a reviewer signs once for several change requests (docs/signed-text.md).
+"""Builds the text that a reviewer signs to approve several change requests at once
+(docs/signed-text.md).
 
-Signatures cannot be migrated: never change what this module computes for a given input.
+Existing signatures cannot be migrated, so never change what this module computes for a given input.
 """
 
 import hashlib
 from collections.abc import Iterable
 from typing import Final
 
-from countersign.api.names import SIGNED_AS
+from countersign.api.names import SIGNED_API_VERSION
 
-_FIRST_LINE: Final = f"{SIGNED_AS}/list"
-"""A statement begins with another line, so neither text can pass for the other."""
+_FIRST_LINE: Final = f"{SIGNED_API_VERSION}/list"
+"""A single statement begins with a different line, so a signature for one can never be mistaken for
+a signature for a list.
+"""
 
 
-def line_of(name: str, statement: bytes) -> str:
-    """What `sha256sum NAME` prints if the file NAME holds the statement of that change request: so
-    the people who sign can check it.
+def format_checksum_line(name: str, statement: bytes) -> str:
+    """Return what `sha256sum NAME` prints for a file NAME that contains the change request's
+    statement, so that reviewers can check the line themselves.
     """
     return f"{hashlib.sha256(statement).hexdigest()}  {name}"
 
 
-def render_list(lines: Iterable[str]) -> str:
-    """The same text for any order of the lines, also if some are given twice."""
+def render_statement_list(lines: Iterable[str]) -> str:
+    """Render the list that reviewers sign. The order of the lines and duplicates do not affect the
+    result.
+    """
     return "\n".join([_FIRST_LINE, *sorted(set(lines))]) + "\n"

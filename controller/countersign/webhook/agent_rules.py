@@ -1,5 +1,5 @@
-"""Finds the rule that has something against an agent's request (agent_rules/table.py), and reads what the
-rule must know.
+"""Evaluates the agent rules (agent_rules/table.py) against a request, and reads the cluster data
+that each rule needs.
 """
 
 import asyncio
@@ -7,241 +7,306 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from countersign.agent_rules import deployer_suspensions
-from countersign.agent_rules.accounts import agent_of, home_of
-from countersign.agent_rules.rule import Case, Finding, Lookup, Row, variables
+from countersign.agent_rules.accounts import get_service_account_namespace, identify_agent
+from countersign.agent_rules.rule import (
+    AgentRule,
+    Finding,
+    RuleContext,
+    RuleLookup,
+    build_expression_variables,
+)
 from countersign.agent_rules.table import RULES
-from countersign.api.deployers import Reference
-from countersign.api.history import store_of
+from countersign.api.deployers import FluxReference
+from countersign.api.history import get_history_namespace
 from countersign.api.protected_kinds import NAMESPACES
 from countersign.api.types import Mode, Target
-from countersign.cache.views import LiveLook, Question
+from countersign.cache.views import LiveReader, LiveReadQuery
 from countersign.decision import denial
-from countersign.decision.classify import Access
-from countersign.decision.coverage import hold, listing
-from countersign.decision.decide import Permit, Withhold
-from countersign.decision.emergency import glass_is_broken
+from countersign.decision.classify import AccessRequest
+from countersign.decision.coverage import (
+    find_environments_with_cloud_account,
+    select_applicable_environments,
+)
+from countersign.decision.decide import AllowVerdict, DenyVerdict
+from countersign.decision.emergency import is_break_glass_active
 from countersign.decision.identify import Agent, Human
 from countersign.decision.request import Request
-from countersign.decision.response import Answer, Reason
+from countersign.decision.response import AdmissionAnswer, Reason
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import Clock
-from countersign.kube.errors import UnableError
-from countersign.rbac.assess import user_of
-from countersign.rbac.privileged_accounts import AT_LEAST
-from countersign.rbac.privileged_cache import LiveStrengths
-from countersign.webhook.annotations import saying, with_context
+from countersign.kube.errors import CannotDecideError
+from countersign.rbac.assess import build_service_account_user
+from countersign.rbac.privileged_accounts import BASELINE_PRIVILEGED_ACCOUNTS
+from countersign.rbac.privileged_cache import LivePrivilegedAccounts
+from countersign.webhook.annotations import add_log_fields, annotate_answer
 
-_UNREGISTERED = "This requires approval, and only a registered agent can request that. Ask the person you work for to register you with: kubectl countersign add agent"
+_UNREGISTERED_AGENT_DENIAL = "This requires approval, and only a registered agent can request that. Ask the person you work for to register you with: kubectl countersign add agent"
 
 
 @dataclass(frozen=True, slots=True)
-class Signable:
-    """The request passes if people have signed for it."""
+class ApprovableAccess:
+    """The result of an agent rule that allows the request only if reviewers have approved this
+    access.
+    """
 
     rule: str
-    access: Access
+    access: AccessRequest
     snapshot: Snapshot
 
 
-def refused_at_once(request: Request, snapshot: Snapshot) -> Answer | None:
-    """The refusal by a rule that needs nothing but the request."""
-    if agent_of(request.user, snapshot) is None:
+def deny_by_static_rule(request: Request, snapshot: Snapshot) -> AdmissionAnswer | None:
+    """Return the denial from an agent rule that needs no data besides the request, or None."""
+    if identify_agent(request.user, snapshot) is None:
         return None
     row = next(
         (
             row
             for row in RULES
-            if row.judge is None and row.meets(request) and _refuses(row, snapshot)
+            if row.judge is None
+            and row.matches_request(request)
+            and _is_rule_enforced(row, snapshot)
         ),
         None,
     )
-    return _against(request, snapshot, row, row.says) if row else None
+    return _deny_or_warn(request, snapshot, row, row.denial_message) if row else None
 
 
-class Door:
+class AgentRuleEvaluator:
     def __init__(
         self,
-        live: LiveLook,
-        strengths: LiveStrengths,
+        live: LiveReader,
+        strengths: LivePrivilegedAccounts,
         clock: Clock,
         *,
         unkept: bool = False,
         namespace: str = "countersign",
     ) -> None:
-        """`unkept`: whether the history leaves the contents of Secrets out. `namespace`: ours."""
-        self._history = store_of(namespace)
-        self._rows = [row for row in RULES if unkept or not row.unkept]
+        """`unkept` says whether the history omits the contents of Secrets. `namespace` is
+        Countersign's own namespace.
+        """
+        self._history_namespace = get_history_namespace(namespace)
+        self._rules = [row for row in RULES if unkept or not row.only_unrecorded_secrets]
         self._clock = clock
         self._live = live
         self._strengths = strengths
 
-    async def judge(self, request: Request, *, timeout: float) -> Answer | Signable:
-        """Judge after a live look (invariant 6). Raises UnableError."""
-        rows = [row for row in self._rows if row.meets(request)]
+    async def evaluate_rules(
+        self, request: Request, *, timeout: float
+    ) -> AdmissionAnswer | ApprovableAccess:
+        """Evaluate the matching agent rules after a live read (invariant 6). Raises UnableError."""
+        rows = [row for row in self._rules if row.matches_request(request)]
         try:
             async with asyncio.timeout(timeout):
-                look = await self._live.look(
-                    Question(namespace=home_of(request.user)), timeout=timeout
+                look = await self._live.read_live(
+                    LiveReadQuery(namespace=get_service_account_namespace(request.user)),
+                    timeout=timeout,
                 )
-                return await self._judge(request, rows, look.snapshot, timeout)
+                return await self._evaluate_matching_rules(request, rows, look.snapshot, timeout)
         except TimeoutError as error:
-            raise UnableError("reading the ServiceAccount's permissions took too long.") from error
+            raise CannotDecideError(
+                "reading the ServiceAccount's permissions took too long."
+            ) from error
 
-    async def _judge(
-        self, request: Request, rows: Sequence[Row], snapshot: Snapshot, timeout: float
-    ) -> Answer | Signable:
-        if not rows:  # a newer operator may know more rules
-            answer = denial.unknown(
+    async def _evaluate_matching_rules(
+        self, request: Request, rules: Sequence[AgentRule], snapshot: Snapshot, timeout: float
+    ) -> AdmissionAnswer | ApprovableAccess:
+        # a newer operator may have compiled rules that this webhook version does not have
+        if not rules:
+            answer = denial.deny_unrecognized_request(
                 f"This version of Countersign has no rule for {request.operation} of {request.kind}. Retry."
             )
-            return with_context(request, snapshot, Withhold(Reason.UNKNOWN), answer=answer)
-        if not listing(request.namespace, snapshot):
-            rows = [row for row in rows if not row.cloud]
-        who = agent_of(request.user, snapshot)
+            return annotate_answer(request, snapshot, DenyVerdict(Reason.UNKNOWN), answer=answer)
+        if not find_environments_with_cloud_account(request.namespace, snapshot):
+            rules = [row for row in rules if not row.cloud]
+        who = identify_agent(request.user, snapshot)
         if who is None:
-            return await self._of_others(
-                request, next((row for row in rows if row.cloud), None), snapshot, timeout
+            return await self._evaluate_non_agent(
+                request, next((row for row in rules if row.cloud), None), snapshot, timeout
             )
-        if refused := refused_at_once(request, snapshot):
+        if refused := deny_by_static_rule(request, snapshot):
             return refused
         signable = None
-        for row in rows:
-            match await self._finding(row, request, who, snapshot, timeout):
+        for row in rules:
+            match await self._evaluate_rule(row, request, who, snapshot, timeout):
                 case str() as sentence:
-                    return _against(request, snapshot, row, sentence)
-                case Access() if not isinstance(snapshot.directory.identify(request.user), Agent):
-                    return _against(request, snapshot, row, _UNREGISTERED)
-                case Access() as access:
-                    # The last counts: a cloud's role is graver.
-                    signable = Signable(row.name, access, snapshot)
+                    return _deny_or_warn(request, snapshot, row, sentence)
+                case AccessRequest() if not isinstance(
+                    snapshot.directory.identify_user(request.user), Agent
+                ):
+                    return _deny_or_warn(request, snapshot, row, _UNREGISTERED_AGENT_DENIAL)
+                case AccessRequest() as access:
+                    # The last rule that requires approval wins. Cloud rules come last, since a
+                    # cloud role is more severe.
+                    signable = ApprovableAccess(row.name, access, snapshot)
                 case None:
                     continue
-        return signable or with_context(request, snapshot, Permit(Reason.NOT_GUARDED))
+        return signable or annotate_answer(request, snapshot, AllowVerdict(Reason.NOT_GUARDED))
 
-    async def _of_others(
-        self, request: Request, row: Row | None, snapshot: Snapshot, timeout: float
-    ) -> Answer | Signable:
-        """People are held by the environments that list a cloud account.
+    async def _evaluate_non_agent(
+        self, request: Request, rule: AgentRule | None, snapshot: Snapshot, timeout: float
+    ) -> AdmissionAnswer | ApprovableAccess:
+        """Evaluate a request from somebody who is not an agent. People need approval from the
+        environments that list the cloud account.
 
-        Machines go on with what has passed.
+        Machines are allowed, since they only continue work that has already been admitted.
         """
-        who = snapshot.directory.identify(request.user)
-        if row is None or row.judge is None or not isinstance(who, Human):
-            return with_context(request, snapshot, Permit(Reason.NOT_GUARDED))
-        case = await self._case(row, request, who, snapshot, timeout)
-        # A missing pod may come at any moment, under any account.
-        account = "" if row.reads and case.read is None else case.account
-        held = hold(listing(request.namespace, snapshot, account), who, request.user)
-        finding = row.judge(case) if held.environments else None
-        if finding is None:
-            permit = Permit(Reason.EXCEPTED if held.excepted else Reason.NOT_GUARDED, held.excepted)
-        elif all(each.mode is Mode.AUDIT for each in held.environments):
-            permit = Permit(Reason.AUDIT, held.environments)
-        elif isinstance(finding, Access):
-            return Signable(row.name, finding, snapshot)
-        elif glass_is_broken(snapshot, self._clock.now()):
-            permit = Permit(Reason.GLASS_BROKEN, held.environments)
-        else:
-            return _against(request, snapshot, row, finding)
-        return with_context(request, snapshot, permit)
-
-    async def _case(
-        self, row: Row, request: Request, who: Agent | Human, snapshot: Snapshot, timeout: float
-    ) -> Case:
-        read = await self._live.target(row.reads(request), timeout=timeout) if row.reads else None
-        return Case(
-            request,
+        who = snapshot.directory.identify_user(request.user)
+        if rule is None or rule.judge is None or not isinstance(who, Human):
+            return annotate_answer(request, snapshot, AllowVerdict(Reason.NOT_GUARDED))
+        case = await self._build_rule_context(rule, request, who, snapshot, timeout)
+        # The pod may be created after this check, so assume any ServiceAccount.
+        account = "" if rule.reads and case.read is None else case.account
+        held = select_applicable_environments(
+            find_environments_with_cloud_account(request.namespace, snapshot, account),
             who,
+            request.user,
+        )
+        finding = rule.judge(case) if held.environments else None
+        if finding is None:
+            permit = AllowVerdict(
+                Reason.EXCEPTED if held.excepted else Reason.NOT_GUARDED, held.excepted
+            )
+        elif all(each.mode is Mode.AUDIT for each in held.environments):
+            permit = AllowVerdict(Reason.AUDIT, held.environments)
+        elif isinstance(finding, AccessRequest):
+            return ApprovableAccess(rule.name, finding, snapshot)
+        elif is_break_glass_active(snapshot, self._clock.now()):
+            permit = AllowVerdict(Reason.GLASS_BROKEN, held.environments)
+        else:
+            return _deny_or_warn(request, snapshot, rule, finding)
+        return annotate_answer(request, snapshot, permit)
+
+    async def _build_rule_context(
+        self,
+        rule: AgentRule,
+        request: Request,
+        requester: Agent | Human,
+        snapshot: Snapshot,
+        timeout: float,
+    ) -> RuleContext:
+        read = (
+            await self._live.read_target(rule.reads(request), timeout=timeout)
+            if rule.reads
+            else None
+        )
+        return RuleContext(
+            request,
+            requester,
             snapshot,
-            AT_LEAST,
+            BASELINE_PRIVILEGED_ACCOUNTS,
             read,
-            row.account.of(variables(request, read)) if row.account else "",
+            rule.account.evaluate(build_expression_variables(request, read))
+            if rule.account
+            else "",
         )
 
-    async def _finding(
-        self, row: Row, request: Request, who: Agent, snapshot: Snapshot, timeout: float
+    async def _evaluate_rule(
+        self, rule: AgentRule, request: Request, agent: Agent, snapshot: Snapshot, timeout: float
     ) -> Finding:
-        case = await self._case(row, request, who, snapshot, timeout)
-        account = case.account
-        if row.lookup is Lookup.SUSPENSION:
-            return row.finding(await self._with_suspension(case, timeout))
-        if row.lookup is Lookup.CONSUMERS:
-            return await self._by_consumers(row, case, timeout)
-        if row.judge is None or row.cloud or row.unkept or (row.account and not account):
-            return row.finding(case)  # these need nobody's rights
-        case = replace(case, strength=await self._strengths.of(snapshot))
-        finding = row.finding(case)
+        context = await self._build_rule_context(rule, request, agent, snapshot, timeout)
+        account = context.account
+        if rule.lookup is RuleLookup.SUSPENSION:
+            return rule.evaluate_request(await self._add_suspension_to_context(context, timeout))
+        if rule.lookup is RuleLookup.CONSUMERS:
+            return await self._evaluate_with_flux_consumers(rule, context, timeout)
+        if (
+            rule.judge is None
+            or rule.cloud
+            or rule.only_unrecorded_secrets
+            or (rule.account and not account)
+        ):
+            # these rules do not depend on any account's RBAC permissions
+            return rule.evaluate_request(context)
+        context = replace(context, strength=await self._strengths.get_privileged_accounts(snapshot))
+        finding = rule.evaluate_request(context)
         if (
             isinstance(finding, str)
             or not account
-            or agent_of(user_of(request.namespace, account), snapshot)
+            or identify_agent(build_service_account_user(request.namespace, account), snapshot)
         ):
             return finding
-        return row.finding(
+        return rule.evaluate_request(
             replace(
-                case,
-                strength=await self._strengths.checked(case.strength, request.namespace, account),
+                context,
+                strength=await self._strengths.check_account_live(
+                    context.strength, request.namespace, account
+                ),
             )
         )
 
-    async def _with_suspension(self, case: Case, timeout: float) -> Case:
-        async def is_recorded(name: str) -> bool:
-            entry = Target("", "v1", "configmaps", name, self._history)
+    async def _add_suspension_to_context(self, context: RuleContext, timeout: float) -> RuleContext:
+        async def has_history_entry(name: str) -> bool:
+            entry = Target("", "v1", "configmaps", name, self._history_namespace)
             try:
-                return await self._live.target(entry, timeout=timeout) is not None
-            except UnableError:  # as with the history off; people can still approve
+                return await self._live.read_target(entry, timeout=timeout) is not None
+            except (
+                CannotDecideError
+            ):  # treat it as if the history were disabled; reviewers can still approve the request
                 return False
 
         return replace(
-            case,
-            suspended_by_requester=await deployer_suspensions.is_own(case.request, is_recorded),
+            context,
+            suspended_by_requester=await deployer_suspensions.is_suspended_by_requester(
+                context.request, has_history_entry
+            ),
         )
 
-    async def _by_consumers(self, row: Row, case: Case, timeout: float) -> Finding:
-        request = case.request
-        source = Reference(request.kind, request.namespace, request.target_name)
-        consumers = await self._live.consumers(source, timeout=timeout)
-        strength = await self._strengths.of(case.snapshot)
-        case = replace(case, consumers=consumers, strength=strength)
-        if isinstance(finding := row.finding(case), str):
+    async def _evaluate_with_flux_consumers(
+        self, rule: AgentRule, context: RuleContext, timeout: float
+    ) -> Finding:
+        request = context.request
+        source = FluxReference(request.kind, request.namespace, request.target_name)
+        consumers = await self._live.list_flux_consumers(source, timeout=timeout)
+        strength = await self._strengths.get_privileged_accounts(context.snapshot)
+        context = replace(context, consumers=consumers, strength=strength)
+        if isinstance(finding := rule.evaluate_request(context), str):
             return finding
         for namespace, name in sorted(
             {(each.reference.namespace, each.account) for each in consumers}
         ):
-            if not agent_of(user_of(namespace, name), case.snapshot):
-                strength = await self._strengths.checked(strength, namespace, name)
-        return row.finding(replace(case, strength=strength))
+            if not identify_agent(build_service_account_user(namespace, name), context.snapshot):
+                strength = await self._strengths.check_account_live(strength, namespace, name)
+        return rule.evaluate_request(replace(context, strength=strength))
 
 
-def _refuses(row: Row, snapshot: Snapshot) -> bool:
-    return row.in_audit or any(each.mode is Mode.ENFORCE for each in snapshot.environments.values())
+def _is_rule_enforced(rule: AgentRule, snapshot: Snapshot) -> bool:
+    return rule.denies_in_audit or any(
+        each.mode is Mode.ENFORCE for each in snapshot.environments.values()
+    )
 
 
-def _against(request: Request, snapshot: Snapshot, row: Row, sentence: str) -> Answer:
-    """A refusal. While all environments are in Audit mode, most rules only warn."""
-    if _refuses(row, snapshot):
+def _deny_or_warn(
+    request: Request, snapshot: Snapshot, rule: AgentRule, message: str
+) -> AdmissionAnswer:
+    """Deny a request that violates an agent rule. While all environments are in Audit mode, most
+    rules only warn.
+    """
+    if _is_rule_enforced(rule, snapshot):
         within = "" if request.kind == NAMESPACES else request.namespace
         resource = request.resource + ("/token" if request.subresource == "token" else "")
         target = Target(request.group, request.version, resource, request.target_name, within)
-        case = denial.Case(
-            snapshot.directory.identify(request.user),
+        case = denial.DenialContext(
+            snapshot.directory.identify_user(request.user),
             request.operation,
             target,
             snapshot.cluster.name,
         )
-        answer = with_context(
-            request, snapshot, Withhold(Reason.FORBIDDEN), answer=denial.forbidden(case, sentence)
+        answer = annotate_answer(
+            request,
+            snapshot,
+            DenyVerdict(Reason.FORBIDDEN),
+            answer=denial.deny_forbidden(case, message),
         )
     else:
         trying = tuple(snapshot.environments.values())
-        answer = with_context(
+        answer = annotate_answer(
             request,
             snapshot,
-            Permit(Reason.AUDIT if trying else Reason.NOT_HELD, trying),
-            (sentence,),
+            AllowVerdict(Reason.AUDIT if trying else Reason.NOT_HELD, trying),
+            (message,),
         )
-    return by_rule(answer, row.name)
+    return add_rule_name(answer, rule.name)
 
 
-def by_rule(answer: Answer, rule: str) -> Answer:
-    return saying(answer, {"rule": rule}, {"rule": rule})
+def add_rule_name(answer: AdmissionAnswer, rule: str) -> AdmissionAnswer:
+    return add_log_fields(answer, {"rule": rule}, {"rule": rule})

@@ -7,15 +7,15 @@ from typing import Final
 
 from countersign.api.protected_kinds import NAMESPACES
 from countersign.api.types import Losses
-from countersign.cache.views import Look
+from countersign.cache.views import LiveReadResult
 from countersign.decision import denial
-from countersign.decision.decide import Permit, Withhold, losses_of
+from countersign.decision.decide import AllowVerdict, DenyVerdict, get_change_losses
 from countersign.decision.request import Operation, Request
-from countersign.decision.response import Answer, Reason
-from countersign.webhook.annotations import saying, with_context
+from countersign.decision.response import AdmissionAnswer, Reason
+from countersign.webhook.annotations import add_log_fields, annotate_answer
 from countersign.webhook.denials import build_denial_context, deny_invalid
-from countersign.webhook.dependencies import Outside, StoreUnwritableError
-from countersign.webhook.evaluate import Judged, must_be_kept
+from countersign.webhook.dependencies import StoreUnwritableError, WebhookDependencies
+from countersign.webhook.evaluate import Evaluation, needs_retention
 from countersign.webhook.scale_down import deny_if_scaling_deletes_pvcs
 
 BY_APPROVAL: Final = frozenset({Reason.APPROVED, Reason.CONFIRMED, Reason.COVERED})
@@ -28,7 +28,7 @@ _FINAL_READ_SECONDS: Final = 1.0  # reserved for the live read that follows `wai
 
 
 async def wait_for_history(
-    outside: Outside, request: Request, judged: Judged, deadline: float
+    outside: WebhookDependencies, request: Request, judged: Evaluation, deadline: float
 ) -> bool:
     """After an approval, wait until the operator has set up the history for this deletion.
 
@@ -37,19 +37,21 @@ async def wait_for_history(
     seconds = deadline - outside.clock.monotonic() - _FINAL_READ_SECONDS
     return (
         outside.history is not None
-        and must_be_kept(judged)
-        and await outside.history.waited(request, judged.verdict.request, seconds)
+        and needs_retention(judged)
+        and await outside.history.wait_for_history_coverage(
+            request, judged.verdict.request, seconds
+        )
     )
 
 
 async def build_allow(
-    outside: Outside,
+    outside: WebhookDependencies,
     request: Request,
-    judged: Judged,
-    verdict: Permit,
-    live_read: Look,
+    judged: Evaluation,
+    verdict: AllowVerdict,
+    live_read: LiveReadResult,
     deadline: float,
-) -> Answer:
+) -> AdmissionAnswer:
     """Returns a denial instead if the object is invalid, or if data would be permanently lost."""
     if judged.findings.errors:
         return deny_invalid(request, judged)
@@ -57,37 +59,39 @@ async def build_allow(
         response := await deny_if_scaling_deletes_pvcs(outside, request, judged, deadline)
     ):
         return response
-    if must_be_kept(judged) and (
+    if needs_retention(judged) and (
         response := await _record_or_deny(outside, request, judged, verdict, live_read.disks)
     ):
         return response
-    answer = with_context(request, judged.facts.snapshot, verdict, judged.findings.warnings)
+    answer = annotate_answer(request, judged.facts.snapshot, verdict, judged.findings.warnings)
     if answer.reason is Reason.AUDIT:
-        return saying(answer, {"losses": _serialize_losses(losses_of(judged.facts))}, {})
+        return add_log_fields(
+            answer, {"losses": _serialize_losses(get_change_losses(judged.facts))}, {}
+        )
     return answer
 
 
 async def _record_or_deny(
-    outside: Outside,
+    outside: WebhookDependencies,
     request: Request,
-    judged: Judged,
-    verdict: Permit,
+    judged: Evaluation,
+    verdict: AllowVerdict,
     unretained_volumes: Sequence[str],
-) -> Answer | None:
+) -> AdmissionAnswer | None:
     """Record the deletion in the history. Returns a denial while it could not be undone
     (docs/rules.md, What is kept).
     """
     context, history = build_denial_context(request, judged.facts), outside.history
     try:
         if not unretained_volumes and (
-            history is None or await history.keep_signed(request, verdict.request)
+            history is None or await history.record_approved_deletion(request, verdict.request)
         ):
             return None
-        response = denial.not_kept(context, verdict.request, unretained_volumes)
+        response = denial.deny_not_yet_retained(context, verdict.request, unretained_volumes)
     except StoreUnwritableError as error:
-        response = denial.store_unwritable(context, verdict.request, str(error))
-    denied = Withhold(Reason.NOT_KEPT, verdict.held, verdict.request, verdict.standing)
-    return with_context(request, judged.facts.snapshot, denied, answer=response)
+        response = denial.deny_history_unwritable(context, verdict.request, str(error))
+    denied = DenyVerdict(Reason.NOT_KEPT, verdict.environments, verdict.request, verdict.standing)
+    return annotate_answer(request, judged.facts.snapshot, denied, answer=response)
 
 
 def _serialize_losses(losses: Losses | None) -> dict[str, int]:
@@ -97,7 +101,7 @@ def _serialize_losses(losses: Losses | None) -> dict[str, int]:
 
 
 async def record_in_history(
-    outside: Outside, request: Request, answer: Answer, *, rules: bool
+    outside: WebhookDependencies, request: Request, answer: AdmissionAnswer, *, rules: bool
 ) -> None:
     """Record an allowed request that neither /history nor `build_allow` records."""
     if outside.history is None or not answer.allowed:
@@ -111,4 +115,4 @@ async def record_in_history(
             and bool(answer.audit.get("agents"))
         )
     if is_unrecorded:
-        await outside.history.keep_allowed(request)
+        await outside.history.record_allowed_write(request)

@@ -4,89 +4,105 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from countersign.api.sentences import AUDITED
-from countersign.decision.decide import Permit, Verdict, Withhold
+from countersign.decision.decide import AllowVerdict, DenyVerdict, Verdict
 from countersign.decision.identify import Actor, Agent
 from countersign.decision.request import Request
-from countersign.decision.response import Answer, Reason
+from countersign.decision.response import AdmissionAnswer, Reason
 from countersign.decision.snapshot import Snapshot
 
 
-def with_context(
+def annotate_answer(
     request: Request,
     snapshot: Snapshot,
     verdict: Verdict,
     warnings: tuple[str, ...] = (),
     *,
-    answer: Answer | None = None,
-) -> Answer:
-    """The answer to a verdict, with the requester and the reasons.
+    answer: AdmissionAnswer | None = None,
+) -> AdmissionAnswer:
+    """Return the admission answer for a verdict, with the requester and the reasons in its audit
+    annotations and log fields.
 
-    `answer`: the text of a refusal.
+    Pass `answer` to supply the message of a denial.
     """
-    who = snapshot.directory.identify(request.user)
+    who = snapshot.directory.identify_user(request.user)
     reason = answer.reason if answer else verdict.reason
-    answer = answer or Answer(allowed=isinstance(verdict, Permit), reason=reason)
+    answer = answer or AdmissionAnswer(allowed=isinstance(verdict, AllowVerdict), reason=reason)
     return replace(
         answer,
-        warnings=(*answer.warnings, *warnings, *_recognised(who, answer, dry_run=request.dry_run)),
-        audit={**answer.audit, **_audit(who, verdict, reason)},
-        chain={**answer.chain, **_chain(who, verdict)},
+        warnings=(
+            *answer.warnings,
+            *warnings,
+            *_build_agent_warning(who, answer, dry_run=request.dry_run),
+        ),
+        audit={**answer.audit, **_build_audit_annotations(who, verdict, reason)},
+        chain={**answer.chain, **_build_decision_log_fields(who, verdict)},
     )
 
 
-def saying(answer: Answer, chain: Mapping[str, object], audit: Mapping[str, str]) -> Answer:
+def add_log_fields(
+    answer: AdmissionAnswer, log_fields: Mapping[str, object], audit_annotations: Mapping[str, str]
+) -> AdmissionAnswer:
     """The answer with more fields for the decision log and the audit log."""
-    return replace(answer, chain={**answer.chain, **chain}, audit={**answer.audit, **audit})
+    return replace(
+        answer, chain={**answer.chain, **log_fields}, audit={**answer.audit, **audit_annotations}
+    )
 
 
-def _recognised(who: Actor, answer: Answer, *, dry_run: bool) -> tuple[str, ...]:
-    """Tells requesters that they count as an agent.
+def _build_agent_warning(
+    requester: Actor, answer: AdmissionAnswer, *, dry_run: bool
+) -> tuple[str, ...]:
+    """Return a warning that tells the requester that it counts as an agent.
 
     An allowed request gets no warning, since `--warnings-as-errors` would make it fail.
 
-    The exception is a dry run that Audit mode allows: `doctor` needs the warning. A request that
-    waits gets none either, so that its name is in kubectl's first line.
+    The exception is a dry run that Audit mode allows, because `doctor` needs the warning. A request
+    with a pending change request gets none either, so that the change request's name is in
+    kubectl's first line.
     """
     would = answer.reason is Reason.AUDIT and dry_run
     if (
-        not isinstance(who, Agent)
+        not isinstance(requester, Agent)
         or (answer.allowed and not would)
         or answer.reason is Reason.PENDING
     ):
         return ()
     held = f" ({AUDITED}: an environment is in Audit mode)" if would else ""
     return (
-        f"countersign: recognised as agent {', '.join(who.identities)}, run by {', '.join(who.sponsors)}{held}",
+        f"countersign: recognised as agent {', '.join(requester.identities)}, run by {', '.join(requester.sponsors)}{held}",
     )
 
 
-def _audit(who: Actor, verdict: Verdict, reason: Reason) -> dict[str, str]:
+def _build_audit_annotations(requester: Actor, verdict: Verdict, reason: Reason) -> dict[str, str]:
     pairs = {
-        "decision": "allow" if isinstance(verdict, Permit) else "refuse",
+        "decision": "allow" if isinstance(verdict, AllowVerdict) else "refuse",
         "reason": reason.value,
-        "agents": ",".join(who.identities) if isinstance(who, Agent) else "",
-        "sponsors": ",".join(who.sponsors) if isinstance(who, Agent) else "",
-        "environments": ",".join(sorted(environment.meta.name for environment in verdict.held)),
+        "agents": ",".join(requester.identities) if isinstance(requester, Agent) else "",
+        "sponsors": ",".join(requester.sponsors) if isinstance(requester, Agent) else "",
+        "environments": ",".join(
+            sorted(environment.meta.name for environment in verdict.environments)
+        ),
         "change-request": verdict.request.meta.name if verdict.request else "",
-        "reviewers": ",".join(_reviewers(verdict)),
+        "reviewers": ",".join(_list_approvers(verdict)),
     }
     return {key: value for key, value in pairs.items() if value}
 
 
-def _chain(who: Actor, verdict: Verdict) -> dict[str, object]:
-    """Agent → pod → ServiceAccount → sponsor → reviewers"""
+def _build_decision_log_fields(requester: Actor, verdict: Verdict) -> dict[str, object]:
+    """Return the fields that let the decision log trace a request from the agent through its pod,
+    ServiceAccount and sponsor to the reviewers.
+    """
     return {
-        "kind": type(who).__name__,
-        "agents": list(who.identities) if isinstance(who, Agent) else [],
-        "sponsors": list(who.sponsors) if isinstance(who, Agent) else [],
-        "reviewers": _reviewers(verdict),
-        "environments": sorted(environment.meta.name for environment in verdict.held),
+        "kind": type(requester).__name__,
+        "agents": list(requester.identities) if isinstance(requester, Agent) else [],
+        "sponsors": list(requester.sponsors) if isinstance(requester, Agent) else [],
+        "reviewers": _list_approvers(verdict),
+        "environments": sorted(environment.meta.name for environment in verdict.environments),
         "changeRequest": verdict.request.meta.name if verdict.request else "",
-        "approvals": [vote.approval for vote in verdict.standing.tally.signed]
+        "approvals": [vote.approval for vote in verdict.standing.tally.all_votes]
         if verdict.standing
         else [],
     }
 
 
-def _reviewers(verdict: Permit | Withhold) -> list[str]:
-    return [vote.reviewer for vote in verdict.standing.tally.signed] if verdict.standing else []
+def _list_approvers(verdict: AllowVerdict | DenyVerdict) -> list[str]:
+    return [vote.reviewer for vote in verdict.standing.tally.all_votes] if verdict.standing else []

@@ -1,10 +1,10 @@
-"""Checks every two seconds that the API server answers this replica.
+"""Checks every two seconds that the API server responds to this replica.
 
-Without answers, the replica becomes unready.
+After 15 seconds without a response, the replica becomes unready. That is longer than an API server
+restart, which would otherwise make all replicas unready.
 
-Watches notice a dead connection too, but late: in a calm cluster they are silent for minutes, and
-only a timeout ends them. The replica becomes unready after 15 seconds. This is longer than a
-restart of the API server, which would otherwise make all replicas unready.
+Watches also detect a dead connection, but too late: in a quiet cluster they receive nothing for
+minutes, and only a timeout ends them.
 """
 
 import asyncio
@@ -12,15 +12,15 @@ from typing import Final
 
 from countersign.kube.api import Api, ApiError, Clock
 
-EVERY: Final = 2.0
-SILENCE: Final = 15.0
+PROBE_INTERVAL: Final = 2.0
+MAX_SILENCE: Final = 15.0
 
-_PATH: Final = "/version"  # everybody may read it, and it is cheap
+_PATH: Final = "/version"  # every client may read this path, and it is cheap
 _TIMEOUT: Final = 2.0
 
 
 class ApiServerProbe:
-    """`run` until cancelled; `ready` is for /readyz."""
+    """Probes the API server while `run` is running, and reports the result to /readyz."""
 
     def __init__(self, api: Api, clock: Clock) -> None:
         self._api = api
@@ -29,22 +29,25 @@ class ApiServerProbe:
 
     async def run(self) -> None:
         while True:
-            await self.ask()
-            await asyncio.sleep(EVERY)
+            await self.probe_once()
+            await asyncio.sleep(PROBE_INTERVAL)
 
-    async def ask(self) -> None:
+    async def probe_once(self) -> None:
         try:
             await self._api.get(_PATH, timeout=_TIMEOUT)
         except ApiError as error:
             if error.status == 0:
                 return
-        self._heard = self._clock.monotonic()  # an error status is an answer too
+        # an HTTP error also shows that the API server is reachable
+        self._heard = self._clock.monotonic()
 
     def ready(self) -> str:
-        """Empty, or how long the API server has been silent."""
+        """Return "" if the replica is ready, or otherwise a message that says how long the API
+        server has not responded.
+        """
         silent = self._clock.monotonic() - self._heard
         return (
             ""
-            if silent <= SILENCE
+            if silent <= MAX_SILENCE
             else f"the API server has not answered this replica for {silent:.0f} s."
         )

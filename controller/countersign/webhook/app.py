@@ -59,7 +59,7 @@ def create_app(
 
     @app.get("/metrics")
     async def expose_metrics() -> Response:
-        body, content_type = metrics.exposition()
+        body, content_type = metrics.render_metrics()
         return Response(body, headers={"content-type": content_type})
 
     return app

@@ -1,85 +1,93 @@
-"""Validates a new Approval, so that its author reads the exact reason."""
+"""Validates a new Approval at admission, so that its author is told exactly why it is invalid."""
 
 from typing import Final
 
 from countersign.api.outcomes import ReviewerVerdict
 from countersign.api.types import Approval, ChangeRequest
-from countersign.cache.views import Question
+from countersign.cache.views import LiveReadQuery
 from countersign.decision import denial
-from countersign.decision.decide import Permit, Withhold
-from countersign.decision.quorum import check
+from countersign.decision.decide import AllowVerdict, DenyVerdict
+from countersign.decision.quorum import validate_new_approval
 from countersign.decision.request import Request
-from countersign.decision.response import Answer, Reason
-from countersign.decision.scale_to_zero import check_target
+from countersign.decision.response import AdmissionAnswer, Reason
+from countersign.decision.scale_to_zero import check_target_unchanged
 from countersign.decision.votes import ApprovalRefused
 from countersign.kube.api import Clock
-from countersign.kube.errors import UnableError
-from countersign.webhook.annotations import saying, with_context
-from countersign.webhook.dependencies import LOOK_SECONDS, Outside
+from countersign.kube.errors import CannotDecideError
+from countersign.webhook.annotations import add_log_fields, annotate_answer
+from countersign.webhook.dependencies import LIVE_READ_TIMEOUT, WebhookDependencies
 
-_JUST: Final = 1.0
-"""Seconds. A watch delivers an Approval within milliseconds."""
+_RECENT_SECONDS: Final = 1.0
+"""How long an Approval counts as recent. A watch normally delivers it within milliseconds."""
 
 
-class JustSigned:
-    """Memory may not have a new Approval yet.
+class RecentApprovals:
+    """The change requests that have just received an Approval, which may not be in the cache yet.
 
-    So the webhook looks live at these requests before it refuses the change again.
+    The webhook does a live read for these before it denies the change again.
     """
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
-        self._signed: dict[str, float] = {}
+        self._approved_at: dict[str, float] = {}
 
-    def add(self, request: str) -> None:
+    def add(self, request_name: str) -> None:
         now = self._clock.monotonic()
-        self._signed = {name: at for name, at in self._signed.items() if now - at < _JUST} | {
-            request: now
-        }
+        self._approved_at = {
+            name: at for name, at in self._approved_at.items() if now - at < _RECENT_SECONDS
+        } | {request_name: now}
 
     def __contains__(self, request: str) -> bool:
-        return self._clock.monotonic() - self._signed.get(request, float("-inf")) < _JUST
+        return (
+            self._clock.monotonic() - self._approved_at.get(request, float("-inf"))
+            < _RECENT_SECONDS
+        )
 
 
-class NewApprovals:
-    def __init__(self, outside: Outside, just_signed: JustSigned) -> None:
+class ApprovalValidator:
+    def __init__(self, outside: WebhookDependencies, recent_approvals: RecentApprovals) -> None:
         self._outside = outside
-        self._just_signed = just_signed
+        self._recent_approvals = recent_approvals
 
-    async def check(self, request: Request, approval: Approval, deadline: float) -> Answer:
-        asked = Question(requests=(approval.change_request,))
-        look = await self._outside.live.look(
-            asked, timeout=self._outside.left(deadline, LOOK_SECONDS)
+    async def validate_approval(
+        self, request: Request, approval: Approval, deadline: float
+    ) -> AdmissionAnswer:
+        asked = LiveReadQuery(requests=(approval.change_request,))
+        look = await self._outside.live.read_live(
+            asked, timeout=self._outside.compute_step_timeout(deadline, LIVE_READ_TIMEOUT)
         )
         change_request = look.snapshot.requests.get(approval.change_request)
-        said: dict[str, object] = {
+        log_fields: dict[str, object] = {
             "changeRequest": approval.change_request,
             "verdict": approval.verdict.value,
         }
         try:
-            vote = check(
+            vote = validate_new_approval(
                 approval, change_request, request.user, look.snapshot, self._outside.clock.now()
             )
             if change_request is not None and approval.verdict is not ReviewerVerdict.REJECT:
-                await self._check_target(change_request, deadline)
+                await self._check_target_unchanged(change_request, deadline)
         except ApprovalRefused as refused:
-            answer = denial.invalid((str(refused),), refused.fault, refused.signature)
-            answer = with_context(request, look.snapshot, Withhold(Reason.INVALID), answer=answer)
-            return saying(
-                answer, {**said, "fault": refused.fault.value}, {"fault": refused.fault.value}
+            answer = denial.deny_invalid_resource((str(refused),), refused.fault, refused.signature)
+            answer = annotate_answer(
+                request, look.snapshot, DenyVerdict(Reason.INVALID), answer=answer
             )
-        self._just_signed.add(approval.change_request)
-        answer = with_context(request, look.snapshot, Permit(Reason.ACCEPTED))
-        return saying(answer, {**said, "reviewers": [vote.reviewer]}, {"reviewer": vote.reviewer})
+            return add_log_fields(
+                answer, {**log_fields, "fault": refused.fault.value}, {"fault": refused.fault.value}
+            )
+        self._recent_approvals.add(approval.change_request)
+        answer = annotate_answer(request, look.snapshot, AllowVerdict(Reason.ACCEPTED))
+        return add_log_fields(
+            answer, {**log_fields, "reviewers": [vote.reviewer]}, {"reviewer": vote.reviewer}
+        )
 
-    async def _check_target(self, signed: ChangeRequest, deadline: float) -> None:
-        """Raises ApprovalRefused if the target was changed after somebody had asked to delete
-        it.
-        """
+    async def _check_target_unchanged(self, change_request: ChangeRequest, deadline: float) -> None:
+        """Raises ApprovalRefused if the target has changed since its deletion was requested."""
         try:
-            live = await self._outside.live.target(
-                signed.target, timeout=self._outside.left(deadline, LOOK_SECONDS)
+            live = await self._outside.live.read_target(
+                change_request.target,
+                timeout=self._outside.compute_step_timeout(deadline, LIVE_READ_TIMEOUT),
             )
-        except UnableError:
-            return  # the decision about the deletion compares it again
-        check_target(signed, live)
+        except CannotDecideError:
+            return  # the webhook compares the target again when it decides on the deletion
+        check_target_unchanged(change_request, live)

@@ -1,7 +1,8 @@
-"""Writes a record into the decision log for agents' writes on which Countersign decides nothing.
+"""Records in the decision log those writes by agents that need no decision from Countersign.
 
-The history and the labelling webhook see a write before the API server stores it, and another
-webhook may still deny it. So the record says that the write was attempted, not that it was allowed.
+The history webhook and the labelling webhook see a write before the API server stores it, and
+another webhook may still deny it. So the record says that the write was attempted, not that it was
+allowed.
 """
 
 import logging
@@ -9,22 +10,22 @@ from contextlib import suppress
 from typing import Final
 
 from countersign.api.history import UNSEEN_GROUPS
-from countersign.cache.views import State
+from countersign.cache.views import CachedState
 from countersign.decision.identify import Agent
-from countersign.decision.labels import account_among_agents
+from countersign.decision.labels import get_implicit_agent_name
 from countersign.decision.request import Request
-from countersign.decision_log.record import DecisionLog, attempt
+from countersign.decision_log.record import DecisionLog, build_attempt_record
 from countersign.kube.api import Clock
-from countersign.kube.errors import UnableError
+from countersign.kube.errors import CannotDecideError
 
 _log: Final = logging.getLogger(__name__)
 
 
 class AttemptLog:
-    """`history`: whether the history is switched on."""
+    """Logs agents' attempted writes. `history` says whether the history is enabled."""
 
     def __init__(
-        self, state: State, clock: Clock, log: DecisionLog, *, namespace: str, history: bool
+        self, state: CachedState, clock: Clock, log: DecisionLog, *, namespace: str, history: bool
     ) -> None:
         self._state = state
         self._clock = clock
@@ -32,23 +33,28 @@ class AttemptLog:
         self._namespace = namespace
         self._history = history
 
-    def record(self, request: Request) -> None:
-        """Record an agent's write. A failure does not stop it: ordinary work fails open."""
+    def record_attempt(self, request: Request) -> None:
+        """Record an agent's write. A logging failure does not block the write, since ordinary work
+        fails open.
+        """
         agent = None
-        # While the webhook cannot tell who asks, it records the write: the username tells later.
-        with suppress(UnableError):
+        # If the webhook cannot identify the requester now, it records the write anyway. The
+        # username shows later who it was.
+        with suppress(CannotDecideError):
             snapshot = self._state.snapshot()
-            who = snapshot.directory.identify(request.user)
+            who = snapshot.directory.identify_user(request.user)
             if isinstance(who, Agent):
                 agent = who
-            elif not account_among_agents(request.user, snapshot, self._namespace):
+            elif not get_implicit_agent_name(request.user, snapshot, self._namespace):
                 return
         try:
-            self._log.append(attempt(request, agent, now=self._clock.now()))
+            self._log.append(build_attempt_record(request, agent, now=self._clock.now()))
         except OSError as error:
             _log.error("recording the attempt in review %s failed: %s", request.uid, error)
 
     def record_unless_history_will(self, request: Request) -> None:
-        """For the labelling webhook, which the API server calls before the history."""
+        """Record the write unless the history webhook will. This is for the labelling webhook,
+        which the API server calls first.
+        """
         if not self._history or request.subresource or request.group in UNSEEN_GROUPS:
-            self.record(request)
+            self.record_attempt(request)

@@ -1,6 +1,7 @@
-"""Writes the change request of a refusal.
+"""Creates the change request for a denied change.
 
-Several replicas may try, but each act and round gets only one (docs/rules.md, The act).
+Several replicas may try at once, but each act gets only one change request per round
+(docs/rules.md, The act).
 """
 
 import asyncio
@@ -15,212 +16,253 @@ from countersign.api.types import (
     Requester,
     Target,
 )
-from countersign.cache.views import LiveLook
-from countersign.decision.decide import Facts, Withhold, operation_of
+from countersign.cache.views import LiveReader
+from countersign.decision.decide import DecisionFacts, DenyVerdict, get_change_operation
 from countersign.decision.identify import Agent, Human, Machine
-from countersign.decision.limits import Bounds, Full, reached
-from countersign.decision.votes import borrows_unregistered_login
-from countersign.kube.document import text, uid_of
-from countersign.kube.errors import UnableError
-from countersign.signatures.statement import act_of, lost_lines, names_of, render
+from countersign.decision.limits import PendingRequestLimits, ReachedLimit, find_reached_limit
+from countersign.decision.votes import uses_unregistered_human_username
+from countersign.kube.document import get_string, get_uid
+from countersign.kube.errors import CannotDecideError
+from countersign.signatures.statement import (
+    compute_act_digest,
+    format_lost_pvc_lines,
+    list_request_names,
+    render_statement,
+)
 
 
-class Requests(Protocol):
+class ChangeRequestStore(Protocol):
     async def create(self, request: ChangeRequest, *, timeout: float) -> bool:
-        """False if the name is taken.
+        """Create the change request, or return False if its name is taken.
 
-        Raises UnableError, and another CountersignError if the request can never be written.
+        Raises UnableError, or another CountersignError if it can never be created.
         """
 
     async def get(self, name: str, *, timeout: float) -> ChangeRequest | None:
-        """Raises UnableError."""
+        """Return the change request with this name, or None. Raises UnableError."""
 
 
-_LOOKS: Final = 20  # targets that are read at the same time
+_MAX_TARGET_READS: Final = 20  # the most targets that are read concurrently
 
-_LOOK_EVERY: Final = timedelta(seconds=15)  # the shortest time between two reads of the same target
+_TARGET_READ_INTERVAL: Final = timedelta(
+    seconds=15
+)  # the shortest time between two reads of the same target
 
 _NEVER: Final = datetime.min.replace(tzinfo=UTC)
 
 
 @dataclass(frozen=True, slots=True)
-class Opened:
-    """`created` is False when the same request existed already."""
+class OpenedRequest:
+    """The result of opening a change request. `created` is False if it already existed."""
 
     request: ChangeRequest
     created: bool
 
 
-class Opening:
-    """`remember`: the longest time until the watches show a new request.
+class ChangeRequestOpener:
+    """Opens change requests within the limits. `remember` is the longest time that a new one may
+    take to appear in the watch cache.
 
-    Until then, this object remembers it.
+    Until then, this object tracks it itself.
     """
 
     def __init__(
-        self, requests: Requests, *, ttl: timedelta, bounds: Bounds, remember: timedelta
+        self,
+        requests: ChangeRequestStore,
+        *,
+        ttl: timedelta,
+        bounds: PendingRequestLimits,
+        remember: timedelta,
     ) -> None:
         self._requests = requests
         self._ttl = ttl
         self._bounds = bounds
         self._remember = remember
-        # By act and round; with requests that are being written.
+        # Recently opened change requests by act and round, including those that are still being
+        # written.
         self._recent: dict[tuple[str, int], tuple[datetime, ChangeRequest]] = {}
-        self._looked: dict[str, datetime] = {}  # by the target's UID: when it was last read
-        self._gone: set[str] = set()  # UIDs of deleted targets; a UID never comes back
+        self._last_read_at: dict[str, datetime] = {}  # when each target was last read, by UID
+        self._deleted_uids: set[str] = set()  # UIDs of deleted targets; a UID is never reused
 
-    def full(self, facts: Facts, verdict: Withhold) -> Full | None:
-        """The limit that one more ChangeRequest would exceed.
+    def find_exceeded_limit(
+        self, facts: DecisionFacts, verdict: DenyVerdict
+    ) -> ReachedLimit | None:
+        """Return the limit that one more ChangeRequest would exceed.
 
-        None if another replica has already opened this one.
+        Return None if there is none, or if another replica has already opened this change request.
         """
-        self._forget(facts)
+        self._prune_recent_requests(facts)
         own = facts.act.digest, verdict.next_round
-        if _is_shown(own, facts):
-            return None  # another replica has opened it since the verdict, so it adds nothing
+        if _is_round_cached(own, facts):
+            # another replica has opened it since the verdict, so the count does not grow
+            return None
         unseen = [request for key, (_, request) in self._recent.items() if key != own]
-        return reached(
-            _requester(facts.who), self._bounds, facts.snapshot, unseen, facts.now, gone=self._gone
+        return find_reached_limit(
+            _to_requester(facts.who),
+            self._bounds,
+            facts.snapshot,
+            unseen,
+            facts.now,
+            deleted_uids=self._deleted_uids,
         )
 
-    async def recount(
-        self, full: Full, facts: Facts, verdict: Withhold, live: LiveLook, *, timeout: float
-    ) -> Full | None:
-        """Check the limit again without requests whose targets are gone, since nobody has to decide
-        on them.
+    async def recheck_limit(
+        self,
+        exceeded: ReachedLimit,
+        facts: DecisionFacts,
+        verdict: DenyVerdict,
+        live: LiveReader,
+        *,
+        timeout: float,
+    ) -> ReachedLimit | None:
+        """Check the limit again without counting change requests whose targets were deleted, since
+        nobody has to review those.
         """
         known = {request.target.uid for request in facts.snapshot.requests.values()}
-        self._looked = {uid: at for uid, at in self._looked.items() if uid in known}
-        self._gone &= known
+        self._last_read_at = {uid: at for uid, at in self._last_read_at.items() if uid in known}
+        self._deleted_uids &= known
         last = {
-            request.target: self._looked.get(request.target.uid, _NEVER)
-            for request in full.waiting
+            request.target: self._last_read_at.get(request.target.uid, _NEVER)
+            for request in exceeded.waiting
             if request.target.uid
         }
         due = sorted(
-            (target for target, at in last.items() if abs(facts.now - at) >= _LOOK_EVERY),
+            (target for target, at in last.items() if abs(facts.now - at) >= _TARGET_READ_INTERVAL),
             key=last.__getitem__,
-        )[:_LOOKS]
-        # Set at once, so that concurrent requests do not look too.
-        self._looked |= dict.fromkeys((target.uid for target in due), facts.now)
-        gone = await asyncio.gather(*(_is_gone(target, live, timeout) for target in due))
-        self._gone |= {target.uid for target, is_gone in zip(due, gone, strict=True) if is_gone}
-        return self.full(facts, verdict)
+        )[:_MAX_TARGET_READS]
+        # Update the timestamps before reading, so that concurrent reviews do not read the same
+        # targets.
+        self._last_read_at |= dict.fromkeys((target.uid for target in due), facts.now)
+        gone = await asyncio.gather(*(_is_target_deleted(target, live, timeout) for target in due))
+        self._deleted_uids |= {
+            target.uid for target, is_gone in zip(due, gone, strict=True) if is_gone
+        }
+        return self.find_exceeded_limit(facts, verdict)
 
-    async def find(
-        self, facts: Facts, verdict: Withhold, *, timeout: float
+    async def find_next_round(
+        self, facts: DecisionFacts, verdict: DenyVerdict, *, timeout: float
     ) -> ChangeRequest | None:
-        """The request of the verdict's next round, if another replica has opened it and memory does
-        not have it yet. Raises UnableError.
+        """Return the change request for the verdict's next round, if another replica has opened it
+        and it is not in the cache yet. Raises UnableError.
         """
-        draft = draft_request(facts, verdict, Losses(), self._ttl)
-        for name in names_of(draft):
+        draft = draft_change_request(facts, verdict, Losses(), self._ttl)
+        for name in list_request_names(draft):
             existing = await self._requests.get(name, timeout=timeout)
-            if existing is None or _is_same(existing, draft):
+            if existing is None or _is_same_act_and_round(existing, draft):
                 return existing
         return None
 
-    async def open(
-        self, facts: Facts, verdict: Withhold, losses: Losses, *, timeout: float
-    ) -> Opened | Full:
-        """Write the request of the verdict's next round. Raises UnableError."""
-        # Check again, directly before writing: other requests may have been opened since.
-        if full := self.full(facts, verdict):
+    async def open_next_round(
+        self, facts: DecisionFacts, verdict: DenyVerdict, losses: Losses, *, timeout: float
+    ) -> OpenedRequest | ReachedLimit:
+        """Create the change request for the verdict's next round. Raises UnableError."""
+        # Check the limit again just before writing, since other change requests may have been
+        # opened meanwhile.
+        if full := self.find_exceeded_limit(facts, verdict):
             return full
-        draft = draft_request(facts, verdict, losses, self._ttl)
+        draft = draft_change_request(facts, verdict, losses, self._ttl)
         key, ours = (facts.act.digest, draft.round), (facts.now, draft)
         self._recent.setdefault(key, ours)
         try:
-            opened = await self._write(draft, timeout)
-        # Also if the deadline cancels us: a request that was not written must not count towards the
-        # limit.
+            opened = await self._create_with_free_name(draft, timeout)
+        # This includes cancellation at the deadline: a change request that was not written must not
+        # count towards the limit.
         except BaseException:
-            # Otherwise another review is writing the same request, or has written it.
+            # If the entry is not this call's, another review is writing the same change request or
+            # has written it.
             if self._recent.get(key) is ours:
                 self._recent.pop(key)
             raise
         self._recent[key] = (facts.now, opened.request)
         return opened
 
-    async def _write(self, draft: ChangeRequest, timeout: float) -> Opened:
-        for name in names_of(draft):
+    async def _create_with_free_name(self, draft: ChangeRequest, timeout: float) -> OpenedRequest:
+        for name in list_request_names(draft):
             named = replace(draft, meta=Meta(name=name))
             if await self._requests.create(named, timeout=timeout):
-                return Opened(named, created=True)
+                return OpenedRequest(named, created=True)
             existing = await self._requests.get(name, timeout=timeout)
-            if existing is not None and _is_same(existing, draft):
-                return Opened(existing, created=False)
-        raise UnableError("All possible names for the change request are in use.")
+            if existing is not None and _is_same_act_and_round(existing, draft):
+                return OpenedRequest(existing, created=False)
+        raise CannotDecideError("All possible names for the change request are in use.")
 
-    def _forget(self, facts: Facts) -> None:
-        """Forget the requests that memory has now, and those from too long ago.
+    def _prune_recent_requests(self, facts: DecisionFacts) -> None:
+        """Stop tracking change requests that are now in the cache, or are too old.
 
-        A time in the future means that the clock was set back: forget these too.
+        Also drop those with a time in the future, which means that the clock was set back.
         """
         self._recent = {
             key: (at, request)
             for key, (at, request) in self._recent.items()
-            if timedelta() <= facts.now - at <= self._remember and not _is_shown(key, facts)
+            if timedelta() <= facts.now - at <= self._remember and not _is_round_cached(key, facts)
         }
 
 
-def _is_shown(key: tuple[str, int], facts: Facts) -> bool:
-    """Whether memory has the request of that act and round."""
+def _is_round_cached(key: tuple[str, int], facts: DecisionFacts) -> bool:
+    """Whether the cache has the change request for this act and round."""
     act, number = key
     return any(each.round == number for each in facts.snapshot.rounds.get(act, ()))
 
 
-async def _is_gone(target: Target, live: LiveLook, timeout: float) -> bool:
+async def _is_target_deleted(target: Target, live: LiveReader, timeout: float) -> bool:
     """Whether the target no longer exists, or is being deleted."""
     try:
-        found = await live.target(target, timeout=timeout)
-    except UnableError:
+        found = await live.read_target(target, timeout=timeout)
+    except CannotDecideError:
         return False
-    return uid_of(found) != target.uid or bool(text(found, "metadata", "deletionTimestamp"))
+    return get_uid(found) != target.uid or bool(get_string(found, "metadata", "deletionTimestamp"))
 
 
-def _is_same(existing: ChangeRequest, draft: ChangeRequest) -> bool:
-    return act_of(existing) == act_of(draft) and existing.round == draft.round
+def _is_same_act_and_round(existing: ChangeRequest, draft: ChangeRequest) -> bool:
+    return (
+        compute_act_digest(existing) == compute_act_digest(draft) and existing.round == draft.round
+    )
 
 
-def draft_request(facts: Facts, verdict: Withhold, losses: Losses, ttl: timedelta) -> ChangeRequest:
-    """The request of a verdict's next round, without a name.
+def draft_change_request(
+    facts: DecisionFacts, verdict: DenyVerdict, losses: Losses, ttl: timedelta
+) -> ChangeRequest:
+    """Build the change request for the verdict's next round, without a name.
 
-    Its statement is made from all other fields.
+    Its statement is rendered from all the other fields.
     """
     who, change = facts.who, facts.act.change
-    losses = Losses() if facts.stop else losses
+    losses = Losses() if facts.scale_to_zero else losses
     draft = ChangeRequest(
         meta=Meta(name=""),
         cluster=facts.snapshot.cluster,
-        operation=operation_of(facts.change),
+        operation=get_change_operation(facts.change),
         target=facts.change.target,
-        change=replace(change, lines=lost_lines(losses.claims)) if losses.claims else change,
+        change=replace(change, lines=format_lost_pvc_lines(losses.claims))
+        if losses.claims
+        else change,
         losses=losses,
-        requester=_requester(who),
-        environments=tuple(sorted(environment.meta.name for environment in verdict.held)),
-        required=required_signatures(facts, verdict),
+        requester=_to_requester(who),
+        environments=tuple(sorted(environment.meta.name for environment in verdict.environments)),
+        required=count_required_approvals(facts, verdict),
         round=verdict.next_round,
         expires_at=(facts.now + ttl).replace(microsecond=0),
-        sponsor_logins=_sponsor_logins(facts),
+        sponsor_usernames=_resolve_sponsor_usernames(facts),
     )
-    return replace(draft, statement=render(draft))
+    return replace(draft, statement=render_statement(draft))
 
 
-def required_signatures(facts: Facts, verdict: Withhold) -> int:
-    """The largest number that any environment requires, plus one for an unregistered human, their
-    agent, and a machine (invariant 3).
+def count_required_approvals(facts: DecisionFacts, verdict: DenyVerdict) -> int:
+    """Return the most approvals that any environment requires, plus one if the requester is a
+    machine, an unregistered human, or an agent under such a human's username (invariant 3).
     """
-    most = max((environment.approvals.required for environment in verdict.held), default=1)
+    most = max((environment.approvals.required for environment in verdict.environments), default=1)
     match facts.who:
         case Human(reviewer="") | Machine():
             return most + 1
         case Human() | Agent():
-            return most + borrows_unregistered_login(_requester(facts.who), facts.snapshot)
+            return most + uses_unregistered_human_username(_to_requester(facts.who), facts.snapshot)
 
 
-def _sponsor_logins(facts: Facts) -> tuple[str, ...]:
-    """An identity names a sponsor by a username, or by their Reviewer."""
+def _resolve_sponsor_usernames(facts: DecisionFacts) -> tuple[str, ...]:
+    """Return the sponsors' usernames. An AgentIdentity names each sponsor either by username or by
+    the name of their Reviewer.
+    """
     people, sponsors = (
         facts.snapshot.reviewers,
         facts.who.sponsors if isinstance(facts.who, Agent) else (),
@@ -232,9 +274,9 @@ def _sponsor_logins(facts: Facts) -> tuple[str, ...]:
     )
 
 
-def _requester(who: Agent | Human | Machine) -> Requester:
-    match who:
+def _to_requester(actor: Agent | Human | Machine) -> Requester:
+    match actor:
         case Agent(username=username, key=key, identities=identities, sponsors=sponsors):
             return Requester(username, key, identities, sponsors)
         case Human(username=username) | Machine(username=username):
-            return Requester(username, who.key)
+            return Requester(username, actor.key)

@@ -1,4 +1,6 @@
-"""What the webhook's services need from outside: the cluster, the time, and the decision log."""
+"""The external dependencies of the webhook's services: the cluster, the clock, metrics and the
+decision log.
+"""
 
 import logging
 from collections.abc import Iterable
@@ -6,45 +8,49 @@ from dataclasses import dataclass, replace
 from typing import Protocol
 
 from countersign.api.types import ChangeRequest
-from countersign.cache.views import LiveLook, State
+from countersign.cache.views import CachedState, LiveReader
 from countersign.decision.request import Request
-from countersign.decision.response import Answer
-from countersign.decision_log.record import DecisionLog, decision
+from countersign.decision.response import AdmissionAnswer
+from countersign.decision_log.record import DecisionLog, build_decision_record
 from countersign.kube.api import Clock
-from countersign.kube.errors import UnableError
-from countersign.webhook.evaluate import Parsers
+from countersign.kube.errors import CannotDecideError
+from countersign.webhook.evaluate import ResourceParsers
 
 _log = logging.getLogger(__name__)
 
-LOOK_SECONDS = 5.0
+LIVE_READ_TIMEOUT = 5.0
 
 
-class Metrics(Protocol):
-    def decided(self, *, allowed: bool, reason: str, seconds: float) -> None: ...
+class DecisionMetrics(Protocol):
+    def observe_decision(self, *, allowed: bool, reason: str, seconds: float) -> None: ...
 
-    def unrecorded(self) -> None:
-        """A decision could not be recorded, and was refused for it."""
+    def count_unrecorded_decision(self) -> None:
+        """Count a request that was denied because its decision could not be recorded."""
 
-    def refused_by(self, rule: str) -> None: ...
+    def count_rule_denial(self, rule: str) -> None: ...
 
-    def would_refuse(self, environments: Iterable[str]) -> None:
-        """A change is allowed only because these environments are in Audit mode."""
+    def count_audit_mode_allow(self, environments: Iterable[str]) -> None:
+        """Count a change that is allowed only because these environments are in Audit mode."""
 
 
-class StoreUnwritableError(UnableError):
-    """The history takes no entry now."""
+class StoreUnwritableError(CannotDecideError):
+    """History entries cannot be written at the moment."""
 
 
 class DeletionRecorder(Protocol):
     """Records what a review allows, so that it can be undone (features/undo/history)."""
 
-    async def keep_allowed(self, request: Request) -> None:
+    async def record_allowed_write(self, request: Request) -> None:
         """Record an allowed write. A failure does not stop the write."""
 
-    async def waited(self, request: Request, signed: ChangeRequest | None, seconds: float) -> bool:
-        """Wait at most `seconds` until `keep_signed` can succeed. False if it can at once."""
+    async def wait_for_history_coverage(
+        self, request: Request, approved: ChangeRequest | None, seconds: float
+    ) -> bool:
+        """Wait at most `seconds` until `record_approved_deletion` can succeed. False if it can at once."""
 
-    async def keep_signed(self, request: Request, signed: ChangeRequest | None) -> bool:
+    async def record_approved_deletion(
+        self, request: Request, approved: ChangeRequest | None
+    ) -> bool:
         """Record an approved deletion. False if it must not begin yet.
 
         Raises StoreUnwritableError.
@@ -52,36 +58,42 @@ class DeletionRecorder(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
-class Outside:
-    """The ports that a review needs."""
+class WebhookDependencies:
+    """The external interfaces that an admission review needs."""
 
-    state: State
-    live: LiveLook
+    state: CachedState
+    live: LiveReader
     clock: Clock
     log: DecisionLog
-    metrics: Metrics
-    parsers: Parsers
+    metrics: DecisionMetrics
+    parsers: ResourceParsers
     history: DeletionRecorder | None = None
 
-    def recorded(self, request: Request, answer: Answer, seconds: float) -> Answer | None:
-        """Record the decision before answering (invariant 11). None if that fails.
+    def record_decision(
+        self, request: Request, answer: AdmissionAnswer, seconds: float
+    ) -> AdmissionAnswer | None:
+        """Record the decision before answering (invariant 11). Return None if that fails.
 
-        The answer names the record. So the API server's audit log later shows whether the record is
-        missing from the decision log.
+        The returned answer has the record's position as an audit annotation, so the API server's
+        audit log can later show that a record is missing from the decision log.
         """
         try:
             self.log.append(
-                decision(request, answer, now=self.clock.now(), milliseconds=seconds * 1000)
+                build_decision_record(
+                    request, answer, now=self.clock.now(), milliseconds=seconds * 1000
+                )
             )
-        except Exception:  # noqa: BLE001  # after any error, the decision may not be recorded
+        except Exception:  # noqa: BLE001  # after any error, assume that the decision was not recorded
             _log.exception("recording the decision on review %s failed", request.uid)
-            self.metrics.unrecorded()
+            self.metrics.count_unrecorded_decision()
             return None
         return replace(answer, audit={**answer.audit, "log": self.log.position})
 
-    def left(self, deadline: float, most: float) -> float:
-        """Seconds for the next step. Raises UnableError when the deadline has passed."""
-        left = min(most, deadline - self.clock.monotonic())
+    def compute_step_timeout(self, deadline: float, max_seconds: float) -> float:
+        """Return the timeout for the next step, in seconds. Raises UnableError if the deadline has
+        passed.
+        """
+        left = min(max_seconds, deadline - self.clock.monotonic())
         if left <= 0:
-            raise UnableError("deciding took too long.")
+            raise CannotDecideError("deciding took too long.")
         return left

@@ -1,5 +1,5 @@
-"""From a request and a snapshot to a verdict, without I/O. It runs once from memory, and again
-after a live look.
+"""Computes a verdict from a request and a cluster snapshot, without I/O. It runs once on the cache,
+and again after a live read.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from typing import Final, Protocol
 
-from countersign.api.protected_kinds import NAMESPACES, REVIEWERS, fixed_losses
+from countersign.api.protected_kinds import NAMESPACES, REVIEWERS, get_static_losses
 from countersign.api.types import (
     AgentIdentity,
     Approval,
@@ -17,91 +17,96 @@ from countersign.api.types import (
     Reviewer,
     Target,
 )
-from countersign.cache.views import Question
+from countersign.cache.views import LiveReadQuery
 from countersign.decision.classify import (
-    Access,
+    AccessRequest,
+    ConfigResourceWrite,
     Deletion,
-    GuardedChange,
-    Relabelling,
-    Setting,
-    gives_up_address,
-    stops,
+    NamespaceRelabel,
+    ProtectedChange,
+    is_load_balancer_removal,
+    is_only_scale_to_zero,
 )
-from countersign.decision.config_changes import SettingHold, Writable, notes, setting_hold
+from countersign.decision.config_changes import (
+    ConfigApprovalRequirement,
+    ConfigResource,
+    assess_config_change,
+    build_config_change_warnings,
+)
 from countersign.decision.config_validation import (
-    NOTHING_FOUND,
-    Findings,
-    check_environment,
-    check_identity,
-    check_reviewer,
+    NO_FINDINGS,
+    ValidationFindings,
+    validate_agent_identity,
+    validate_environment,
+    validate_reviewer,
 )
-from countersign.decision.coverage import Hold
+from countersign.decision.coverage import ApplicableEnvironments
 from countersign.decision.decide import (
-    Facts,
-    Permit,
+    AllowVerdict,
+    DecisionFacts,
+    DenyVerdict,
     Verdict,
-    Withhold,
-    current_round,
-    decide,
-    holding,
+    decide_admission,
+    find_current_round,
+    find_environments_requiring_approval,
     may_be_own_work,
 )
-from countersign.decision.emergency import glass_faults
+from countersign.decision.emergency import validate_break_glass
 from countersign.decision.identify import Actor, Agent
-from countersign.decision.registration import registration_is_closed
+from countersign.decision.registration import is_registration_closed
 from countersign.decision.request import Operation, Request, UserInfo
 from countersign.decision.response import Reason
-from countersign.decision.scale_to_zero import as_asked
+from countersign.decision.scale_to_zero import match_earlier_workload_deletion
 from countersign.decision.snapshot import Snapshot
-from countersign.decision.undo_window import kept_for, own_work_times
-from countersign.kube.document import JsonObject, mapping, text
-from countersign.signatures.statement import Act, act_of
+from countersign.decision.undo_window import get_own_work_periods, get_retention_period
+from countersign.kube.document import JsonObject, get_mapping, get_string
+from countersign.signatures.statement import Act, compute_act_digest
 
 
-class Parsers(Protocol):
-    """Our own kinds from the JSON of a review.
+class ResourceParsers(Protocol):
+    """Parses Countersign's custom resources from the JSON in an AdmissionReview.
 
-    Raises CountersignError that names the field and the remedy.
+    Raises a CountersignError that names the invalid field and how to fix it.
     """
 
-    def setting(
+    def parse_config_resource(
         self, resource: str, document: JsonObject
     ) -> AgentIdentity | Reviewer | ProtectedEnvironment: ...
 
-    def approval(self, document: JsonObject) -> Approval: ...
+    def parse_approval(self, document: JsonObject) -> Approval: ...
 
-    def without_room(self, identities: Iterable[AgentIdentity]) -> tuple[str, ...]:
-        """The identities for which the guards have no room.
+    def find_identities_over_limit(self, identities: Iterable[AgentIdentity]) -> tuple[str, ...]:
+        """Return the AgentIdentities that do not fit into the match conditions.
 
-        The API server limits the length of an expression.
+        The API server limits the length of a CEL expression.
         """
 
 
-_NO_DEFAULT: Final = (
+_DEFAULT_MISSING_DENIAL: Final = (
     "Registering a Reviewer requires approval, but the ProtectedEnvironment `default`, which says who may approve that, is missing. "
     "Restore it with `helm upgrade --set default.registration=Closed`, then retry."
 )
 
-_NO_ROOM: Final = (
+_TOO_MANY_AGENTS_DENIAL: Final = (
     "The AgentIdentities would list more names than the API server can match. "
     "Name agents by a group, a glob or all ServiceAccounts of a namespace, or delete unused AgentIdentities."
 )
 
-_BY_A_CONTROLLER: Final = "countersign: after this update, a controller would delete the object, so the update requires the same approval as a deletion"
+_CASCADE_WARNING: Final = "countersign: after this update, a controller would delete the object, so the update requires the same approval as a deletion"
 
-_UNADDRESSED: Final = "countersign: without its load balancer, the Service permanently loses its address, so the update requires the same approval as a deletion"
+_ADDRESS_LOSS_WARNING: Final = "countersign: without its load balancer, the Service permanently loses its address, so the update requires the same approval as a deletion"
 
-_NO_EFFECT: Final = "spec.whenAgentsCanImpersonate has no effect. Set spec.protectFrom to also require approval from the people and ServiceAccounts that an agent could impersonate."
+_OBSOLETE_FIELD_WARNING: Final = "spec.whenAgentsCanImpersonate has no effect. Set spec.protectFrom to also require approval from the people and ServiceAccounts that an agent could impersonate."
 
-_LAST: Final = datetime.max.replace(tzinfo=UTC)
+_MAX_DATETIME: Final = datetime.max.replace(tzinfo=UTC)
 
 
 @dataclass(frozen=True, slots=True)
-class Terms:
+class DecisionSettings:
     """The settings of the installation that decisions depend on."""
 
     cool_off: timedelta
-    our_namespace: str
+    own_namespace: str
     profile: Profile = Profile.STANDARD
     glass_ahead: timedelta = timedelta(minutes=5)
 
@@ -111,221 +116,252 @@ class ProtectedRequest:
     """A request that may require approval. `rule`: the agent rule that matched it, if any."""
 
     request: Request
-    change: GuardedChange
+    change: ProtectedChange
     snapshot: Snapshot
     rule: str = ""
 
 
 @dataclass(frozen=True, slots=True)
-class Judged:
-    """`findings`: the result of validating a setting.
+class Evaluation:
+    """A verdict and the facts behind it. `findings` is the result of validating one of
+    Countersign's custom resources.
 
-    An error in them refuses the request, even if the verdict allows it.
+    An error in `findings` denies the request, even if the verdict allows it.
     """
 
-    facts: Facts
+    facts: DecisionFacts
     verdict: Verdict
-    findings: Findings = NOTHING_FOUND
+    findings: ValidationFindings = NO_FINDINGS
 
 
 @dataclass(frozen=True, slots=True)
-class _Setting:
-    """A parsed and validated change to one of our settings."""
+class _ConfigChange:
+    """A parsed and validated change to an AgentIdentity, Reviewer or ProtectedEnvironment."""
 
-    old: Writable | None
-    new: Writable | None
-    result: SettingHold
-    findings: Findings
+    old: ConfigResource | None
+    new: ConfigResource | None
+    result: ConfigApprovalRequirement
+    findings: ValidationFindings
 
 
-class Judge:
-    def __init__(self, parsers: Parsers, terms: Terms) -> None:
+class ChangeEvaluator:
+    def __init__(self, parsers: ResourceParsers, settings: DecisionSettings) -> None:
         self._parsers = parsers
-        self._terms = terms
+        self._settings = settings
 
-    def judge(
+    def evaluate_change(
         self,
         request: Request,
-        change: GuardedChange,
+        change: ProtectedChange,
         snapshot: Snapshot,
         now: datetime,
         losses: Mapping[Target, Losses],
-    ) -> Judged:
-        """Raises UnableError if the snapshot lacks what the rule needs, and CountersignError for an
-        unreadable object of ours.
+    ) -> Evaluation:
+        """Raises UnableError if the snapshot lacks data that the decision needs, and
+        CountersignError if one of Countersign's custom resources cannot be parsed.
         """
-        who = snapshot.directory.identify(request.user)
-        findings, setting = NOTHING_FOUND, None
+        who = snapshot.directory.identify_user(request.user)
+        findings, setting = NO_FINDINGS, None
         if isinstance(change, Deletion):
-            change = as_asked(change, request, who.key, snapshot, now)
-        # Agents may never do this, so there is no need to parse it.
-        if isinstance(change, Setting) and not isinstance(who, Agent):
-            setting = self._setting(request, change, who, snapshot, now)
+            change = match_earlier_workload_deletion(change, request, who.key, snapshot, now)
+        # Agents may never change Countersign's custom resources, so their requests need no parsing.
+        if isinstance(change, ConfigResourceWrite) and not isinstance(who, Agent):
+            setting = self._evaluate_config_change(request, change, who, snapshot, now)
             hold, findings, closed_for_good = (
                 setting.result.hold,
                 setting.findings,
-                setting.result.closed_for_good,
+                setting.result.unapprovable,
             )
-        elif isinstance(change, Setting):
-            hold, closed_for_good = Hold((), ()), False
+        elif isinstance(change, ConfigResourceWrite):
+            hold, closed_for_good = ApplicableEnvironments((), ()), False
         else:
-            # Scaling to zero deletes no claims.
-            counted = None if stops(request) else losses.get(change.target)
+            # Scaling to zero deletes no PVCs.
+            counted = None if is_only_scale_to_zero(request) else losses.get(change.target)
             hold, closed_for_good = (
-                holding(change, who, request.user, snapshot, self._terms.profile, counted),
+                find_environments_requiring_approval(
+                    change, who, request.user, snapshot, self._settings.profile, counted
+                ),
                 False,
             )
-        facts = Facts(
+        facts = DecisionFacts(
             who=who,
             user=request.user,
             change=change,
             snapshot=snapshot,
             now=now,
-            cool_off=self._terms.cool_off,
+            cool_off=self._settings.cool_off,
             hold=hold,
             namespace=snapshot.namespaces.get(change.target.namespace)
             if change.target.namespace
             else None,
-            created=_created(request),
+            created=_parse_creation_time(request),
             losses=losses,
         )
         verdict = (
-            Withhold(Reason.FORBIDDEN, sentence=_NO_DEFAULT) if closed_for_good else decide(facts)
+            DenyVerdict(Reason.FORBIDDEN, sentence=_DEFAULT_MISSING_DENIAL)
+            if closed_for_good
+            else decide_admission(facts)
         )
         if (
-            isinstance(verdict, Withhold)
+            isinstance(verdict, DenyVerdict)
             and isinstance(change, Deletion)
             and request.operation is Operation.UPDATE
             and not change.stop
         ):
-            findings = Findings(
-                warnings=(_UNADDRESSED if gives_up_address(request) else _BY_A_CONTROLLER,)
+            findings = ValidationFindings(
+                warnings=(
+                    _ADDRESS_LOSS_WARNING
+                    if is_load_balancer_removal(request)
+                    else _CASCADE_WARNING,
+                )
             )
         if setting is not None:
-            told = notes(
+            told = build_config_change_warnings(
                 setting.old,
                 setting.new,
-                setting.result.weaker,
-                passes=isinstance(verdict, Permit) and not request.dry_run,
+                setting.result.weakenings,
+                is_allowed=isinstance(verdict, AllowVerdict) and not request.dry_run,
             )
             findings = replace(
                 findings, warnings=(*findings.warnings, *(f"countersign: {note}" for note in told))
             )
-        return Judged(facts, verdict, findings)
+        return Evaluation(facts, verdict, findings)
 
-    def _setting(
-        self, request: Request, change: Setting, who: Actor, snapshot: Snapshot, now: datetime
-    ) -> "_Setting":
+    def _evaluate_config_change(
+        self,
+        request: Request,
+        change: ConfigResourceWrite,
+        requester: Actor,
+        snapshot: Snapshot,
+        now: datetime,
+    ) -> "_ConfigChange":
         old = (
-            self._parsers.setting(request.resource, request.old_object)
+            self._parsers.parse_config_resource(request.resource, request.old_object)
             if request.old_object is not None
             else None
         )
         new = (
-            self._parsers.setting(request.resource, request.object)
+            self._parsers.parse_config_resource(request.resource, request.object)
             if request.object is not None
             else None
         )
         if change.operation is Operation.DELETE:
             new = None
-        result: SettingHold = setting_hold(change, old, new, who, request.user, snapshot, now)
+        result: ConfigApprovalRequirement = assess_config_change(
+            change, old, new, requester, request.user, snapshot, now
+        )
         findings = (
-            self._check(new, snapshot, now, request.user) if new is not None else NOTHING_FOUND
+            self._validate_config_resource(new, snapshot, now, request.user)
+            if new is not None
+            else NO_FINDINGS
         )
         if old is not None and findings.errors:
-            known = set(self._check(old, snapshot, now, request.user).errors)
-            findings = Findings(
+            known = set(self._validate_config_resource(old, snapshot, now, request.user).errors)
+            findings = ValidationFindings(
                 tuple(error for error in findings.errors if error not in known), findings.warnings
             )
         if isinstance(new, ProtectedEnvironment):
             before = old if isinstance(old, ProtectedEnvironment) else None
-            faults = glass_faults(before, new, who, request.user, now, self._terms.glass_ahead)
+            faults = validate_break_glass(
+                before, new, requester, request.user, now, self._settings.glass_ahead
+            )
             idle = (
-                (_NO_EFFECT,)
-                if "whenAgentsCanImpersonate" in mapping(request.object, "spec")
+                (_OBSOLETE_FIELD_WARNING,)
+                if "whenAgentsCanImpersonate" in get_mapping(request.object, "spec")
                 else ()
             )
             findings = replace(
                 findings, errors=(*findings.errors, *faults), warnings=(*findings.warnings, *idle)
             )
-        return _Setting(old, new, result, findings)
+        return _ConfigChange(old, new, result, findings)
 
-    def _check(
+    def _validate_config_resource(
         self,
         new: AgentIdentity | Reviewer | ProtectedEnvironment,
         snapshot: Snapshot,
         now: datetime,
-        by: UserInfo,
-    ) -> Findings:
+        user: UserInfo,
+    ) -> ValidationFindings:
         match new:
             case AgentIdentity():
-                return self._with_room(
+                return self._check_identity_size_limit(
                     new,
                     snapshot,
-                    check_identity(new, snapshot, our_namespace=self._terms.our_namespace, by=by),
+                    validate_agent_identity(
+                        new, snapshot, our_namespace=self._settings.own_namespace, by=user
+                    ),
                 )
             case Reviewer():
-                return check_reviewer(new, snapshot, now)
+                return validate_reviewer(new, snapshot, now)
             case ProtectedEnvironment():
-                return check_environment(
-                    new, snapshot, closed=registration_is_closed(snapshot, now), now=now
+                return validate_environment(
+                    new,
+                    snapshot,
+                    registration_closed=is_registration_closed(snapshot, now),
+                    now=now,
                 )
 
-    def _with_room(self, new: AgentIdentity, snapshot: Snapshot, findings: Findings) -> Findings:
-        """Refuse a new identity if it does not fit into the guards.
+    def _check_identity_size_limit(
+        self, new: AgentIdentity, snapshot: Snapshot, findings: ValidationFindings
+    ) -> ValidationFindings:
+        """Deny an AgentIdentity that does not fit into the match conditions.
 
-        Wider guards would send us other people's requests (invariant 8).
+        Broader conditions would send other users' requests to the webhook (invariant 8).
         """
         known = snapshot.identities.get(new.meta.name)
         # The API server sets creationTimestamp after admission. Without one, the new object would
         # count as the oldest.
-        placed = replace(new, meta=known.meta if known else replace(new.meta, created=_LAST))
-        if new.meta.name not in self._parsers.without_room(
+        placed = replace(
+            new, meta=known.meta if known else replace(new.meta, created=_MAX_DATETIME)
+        )
+        if new.meta.name not in self._parsers.find_identities_over_limit(
             {**snapshot.identities, new.meta.name: placed}.values()
         ):
             return findings
-        return replace(findings, errors=(*findings.errors, _NO_ROOM))
+        return replace(findings, errors=(*findings.errors, _TOO_MANY_AGENTS_DENIAL))
 
 
-def question(judged: Judged) -> Question:
-    """What the live look must read: the current and the next round, both for this act and for the
-    deletion of the namespace.
+def plan_live_read(evaluation: Evaluation) -> LiveReadQuery:
+    """Return what the live read must fetch: the current and the next round, both for this act and
+    for the deletion of its namespace.
 
-    A look has read enough when the verdict that follows from it needs nothing more. Only then the
-    current round is certainly the last one.
+    A live read is complete when the resulting verdict needs no further data. Only then is the
+    current round known to be the latest.
     """
-    facts, target = judged.facts, judged.facts.change.target
+    facts, target = evaluation.facts, evaluation.facts.change.target
     own_work = (
-        isinstance(judged.verdict, Permit)
-        and judged.verdict.reason is not Reason.GLASS_BROKEN
+        isinstance(evaluation.verdict, AllowVerdict)
+        and evaluation.verdict.reason is not Reason.GLASS_BROKEN
         and may_be_own_work(facts)
     )
-    wanted = [*_names(facts.act, facts.snapshot)]
+    wanted = [*_list_round_names(facts.act, facts.snapshot)]
     losses = (
         (target,)
-        if isinstance(facts.change, Deletion) and (own_work or fixed_losses(target) is None)
+        if isinstance(facts.change, Deletion) and (own_work or get_static_losses(target) is None)
         else ()
     )
     if facts.deletion_act:
-        wanted += _names(facts.deletion_act, facts.snapshot)
-    if (act := facts.namespace_act) and (around := current_round(act.digest, facts.snapshot)):
-        wanted += _names(act, facts.snapshot)
+        wanted += _list_round_names(facts.deletion_act, facts.snapshot)
+    if (act := facts.namespace_deletion_act) and (
+        around := find_current_round(act.digest, facts.snapshot)
+    ):
+        wanted += _list_round_names(act, facts.snapshot)
         losses = (*losses, around.target)
-    return Question(
+    return LiveReadQuery(
         tuple(wanted),
-        _namespace(facts),
+        _get_affected_namespace(facts),
         losses,
-        makers=own_work,
-        all_requests=_may_register_freely(facts),
-        disks=target if must_be_kept(judged) else None,
-        replaced=_in_the_place_of_others(facts) if own_work else (),
+        with_creators=own_work,
+        all_requests=_is_open_registration(facts),
+        disks=target if needs_retention(evaluation) else None,
+        replaced=_list_possibly_recreated_targets(facts) if own_work else (),
     )
 
 
-def _in_the_place_of_others(facts: Facts) -> tuple[Target, ...]:
-    """The target and its namespace.
+def _list_possibly_recreated_targets(facts: DecisionFacts) -> tuple[Target, ...]:
+    """Return the target and its namespace.
 
-    What replaces something that people signed for is no own work.
+    An object that was recreated after an approved deletion does not count as own work.
     """
     target, around = facts.change.target, facts.namespace
     return (
@@ -335,76 +371,81 @@ def _in_the_place_of_others(facts: Facts) -> tuple[Target, ...]:
     )
 
 
-def must_be_kept(judged: Judged) -> bool:
-    """Whether the deletion is approved or own work, and an environment says that its data must be
-    kept.
+def needs_retention(evaluation: Evaluation) -> bool:
+    """Whether the deletion is approved or own work, and an environment requires its data to be
+    retained.
     """
-    if judged.facts.stop:
+    if evaluation.facts.scale_to_zero:
         return False
-    if judged.verdict.reason is Reason.OWN_WORK:
-        return own_work_times(judged.verdict.held)[1] > timedelta()
-    approved = judged.verdict.request if isinstance(judged.verdict, Permit) else None
+    if evaluation.verdict.reason is Reason.OWN_WORK:
+        return get_own_work_periods(evaluation.verdict.environments)[1] > timedelta()
+    approved = evaluation.verdict.request if isinstance(evaluation.verdict, AllowVerdict) else None
     return (
         approved is not None
-        and isinstance(judged.facts.change, Deletion)
-        and kept_for(approved, judged.facts.snapshot) > timedelta()
+        and isinstance(evaluation.facts.change, Deletion)
+        and get_retention_period(approved, evaluation.facts.snapshot) > timedelta()
     )
 
 
-def _names(act: Act, snapshot: Snapshot) -> Iterator[str]:
-    """The current round's name, and those that the next round may have."""
-    current = current_round(act.digest, snapshot)
+def _list_round_names(act: Act, snapshot: Snapshot) -> Iterator[str]:
+    """Yield the name of the current round's change request, and the names that the next round's may
+    have.
+    """
+    current = find_current_round(act.digest, snapshot)
     if current is not None:
         yield current.meta.name
-    for name in act.names(current.round + 1 if current else 1):
+    for name in act.list_candidate_names(current.round + 1 if current else 1):
         yield name
         holder = snapshot.requests.get(name)
-        if holder is None or act_of(holder) == act.digest:
+        if holder is None or compute_act_digest(holder) == act.digest:
             return
 
 
-def _may_register_freely(facts: Facts) -> bool:
+def _is_open_registration(facts: DecisionFacts) -> bool:
     change = facts.change
     return (
-        isinstance(change, Setting)
+        isinstance(change, ConfigResourceWrite)
         and change.kind == REVIEWERS
-        and not registration_is_closed(facts.snapshot, facts.now)
+        and not is_registration_closed(facts.snapshot, facts.now)
     )
 
 
-def _namespace(facts: Facts) -> str:
+def _get_affected_namespace(facts: DecisionFacts) -> str:
     match facts.change:
-        case Deletion(target=target, held_in=held_in) as deletion:
+        case Deletion(target=target, protecting_namespace=held_in) as deletion:
             return target.name if deletion.kind == NAMESPACES else held_in
-        case Relabelling(target=target):
+        case NamespaceRelabel(target=target):
             return target.name
-        case Access(target=target):
+        case AccessRequest(target=target):
             return target.namespace
-        case Setting():
+        case ConfigResourceWrite():
             return ""
 
 
-def _created(request: Request) -> datetime | None:
-    written = text(request.old_object, "metadata", "creationTimestamp")
+def _parse_creation_time(request: Request) -> datetime | None:
+    written = get_string(request.old_object, "metadata", "creationTimestamp")
     try:
         return datetime.fromisoformat(written).astimezone(UTC) if written else None
     except ValueError:
         return None
 
 
-def needs_count(judged: Judged) -> bool:
-    """A change request is about to be opened, and which environments hold the deletion depends on
-    the claims that go with it.
+def needs_loss_count(evaluation: Evaluation) -> bool:
+    """Whether a change request is about to be opened, and the environments that protect the target
+    depend on the PVCs that are deleted with it.
     """
-    change, verdict = judged.facts.change, judged.verdict
-    is_new = isinstance(verdict, Withhold) and verdict.next_round > 0
+    change, verdict = evaluation.facts.change, evaluation.verdict
+    is_new = isinstance(verdict, DenyVerdict) and verdict.next_round > 0
     return (
         is_new
         and isinstance(change, Deletion)
         and change.kind != NAMESPACES
-        and fixed_losses(change.target) is None
+        and get_static_losses(change.target) is None
     )
 
 
-def is_forbidden(judged: Judged) -> bool:
-    return isinstance(judged.verdict, Withhold) and judged.verdict.reason is Reason.FORBIDDEN
+def is_forbidden(evaluation: Evaluation) -> bool:
+    return (
+        isinstance(evaluation.verdict, DenyVerdict)
+        and evaluation.verdict.reason is Reason.FORBIDDEN
+    )

@@ -8,10 +8,10 @@ from fastapi import APIRouter
 from countersign.config.settings import Settings
 from countersign.decision.request import Request
 from countersign.kube.api import Api
-from countersign.webhook.dependencies import DeletionRecorder, Outside
-from countersign.webhook.evaluate import Judge
+from countersign.webhook.dependencies import DeletionRecorder, WebhookDependencies
+from countersign.webhook.evaluate import ChangeEvaluator
 from countersign.webhook.metrics import PrometheusMetrics
-from countersign.webhook.review import Review
+from countersign.webhook.review import AdmissionPipeline
 
 
 @dataclass(frozen=True, slots=True)
@@ -20,9 +20,9 @@ class WebhookContext:
 
     settings: Settings
     api: Api
-    outside: Outside
-    judge: Judge
-    review: Review
+    outside: WebhookDependencies
+    judge: ChangeEvaluator
+    review: AdmissionPipeline
     """Decides as /validate does, without any feature."""
     metrics: PrometheusMetrics
     log_attempt: Callable[[Request], None]

@@ -1,5 +1,5 @@
-"""The service behind /label: it answers with the patch that sets our labels and annotations
-(policies/label_webhook.py). It denies nothing.
+"""The handler for /label, which returns the patch that sets Countersign's labels and annotations
+(policies/label_webhook.py). It never denies a request.
 """
 
 from collections.abc import Callable, Mapping
@@ -7,35 +7,41 @@ from http import HTTPStatus
 from typing import Final
 
 from countersign.api.protected_kinds import NAMESPACES
-from countersign.cache.views import State
-from countersign.decision.identify import SERVICE_ACCOUNT, Agent
+from countersign.cache.views import CachedState
+from countersign.decision.identify import SERVICE_ACCOUNT_PREFIX, Agent
 from countersign.decision.labels import (
-    Circumstances,
-    account_among_agents,
-    label_patch,
-    noting_people,
+    LabellingContext,
+    build_label_patch,
+    get_implicit_agent_name,
+    select_environments_labelling_humans,
 )
 from countersign.decision.request import Operation, Request, UserInfo
 from countersign.decision.snapshot import Snapshot
-from countersign.http.admission_review import ReviewRefused, decode, encode_patch
-from countersign.http.review_route import Reply
+from countersign.http.admission_review import (
+    InvalidReviewError,
+    decode_admission_review,
+    encode_patch_response,
+)
+from countersign.http.review_route import HttpReply
 from countersign.kube.api import Api, ApiError, NotFoundError
-from countersign.kube.document import strings
-from countersign.kube.errors import UnableError
-from countersign.kube.owner import OWNER
-from countersign.policies.matching import lower
-from countersign.policies.shards import exact_usernames
+from countersign.kube.document import get_string_map
+from countersign.kube.errors import CannotDecideError
+from countersign.kube.owner import OWNER_CLUSTER_ROLE
+from countersign.policies.matching import lower_ascii
+from countersign.policies.shards import get_exact_usernames
 
-_SECONDS: Final = 2.0
+_READ_TIMEOUT: Final = 2.0
 
 
 class Labeller:
-    """`secrets`: whether Secrets get a creator. `observe` is called with each request."""
+    """`secrets` says whether Secrets get the created-by annotation. `observe` is called with each
+    request.
+    """
 
     def __init__(
         self,
         api: Api,
-        state: State,
+        state: CachedState,
         *,
         namespace: str,
         secrets: bool,
@@ -47,50 +53,62 @@ class Labeller:
         self._secrets = secrets
         self._observe = observe
 
-    async def answer(self, body: bytes) -> Reply:
-        """Raises ReviewRefused. The API server then stores the object without our labels."""
-        request = decode(body)
+    async def handle_review(self, body: bytes) -> HttpReply:
+        """Return the label patch. If this raises ReviewRefused, the API server stores the object
+        without Countersign's labels.
+        """
+        request = decode_admission_review(body)
         self._observe(request)
         try:
             snapshot = self._state.snapshot()
-            agent = self._agent_name(request.user, snapshot)
+            agent = self._choose_agent_label(request.user, snapshot)
             environments = tuple(snapshot.environments.values())
             needs_namespace = (
-                request.operation is Operation.CREATE and not agent and noting_people(environments)
+                request.operation is Operation.CREATE
+                and not agent
+                and select_environments_labelling_humans(environments)
             )
-            labels = await self._namespace_labels(request, snapshot) if needs_namespace else None
-        except (UnableError, ApiError) as error:
-            raise ReviewRefused(
+            labels = (
+                await self._get_namespace_labels(request, snapshot) if needs_namespace else None
+            )
+        except (CannotDecideError, ApiError) as error:
+            raise InvalidReviewError(
                 f"Countersign cannot set its labels now: {error}", HTTPStatus.SERVICE_UNAVAILABLE
             ) from error
-        given = Circumstances(
+        given = LabellingContext(
             agent=agent,
             environments=environments,
             namespace_labels=labels,
-            operator=f"{SERVICE_ACCOUNT}{self._namespace}:{OWNER}",
+            operator=f"{SERVICE_ACCOUNT_PREFIX}{self._namespace}:{OWNER_CLUSTER_ROLE}",
             secrets=self._secrets,
         )
-        return Reply(HTTPStatus.OK, encode_patch(request.uid, label_patch(request, given)))
+        return HttpReply(
+            HTTPStatus.OK, encode_patch_response(request.uid, build_label_patch(request, given))
+        )
 
-    def _agent_name(self, user: UserInfo, snapshot: Snapshot) -> str:
-        """As the mutating policy chooses it: an identity with the exact username comes first."""
-        who = snapshot.directory.identify(user)
+    def _choose_agent_label(self, user: UserInfo, snapshot: Snapshot) -> str:
+        """Choose the agent name as the MutatingAdmissionPolicy does: an AgentIdentity with the
+        exact username takes precedence.
+        """
+        who = snapshot.directory.identify_user(user)
         names = who.identities if isinstance(who, Agent) else ()
         for name in names:
             subjects = snapshot.identities[name].subjects
-            if any(lower(user.username) in exact_usernames(each) for each in subjects):
+            if any(lower_ascii(user.username) in get_exact_usernames(each) for each in subjects):
                 return name
-        return account_among_agents(user, snapshot, self._namespace) or next(iter(names), "")
+        return get_implicit_agent_name(user, snapshot, self._namespace) or next(iter(names), "")
 
-    async def _namespace_labels(
+    async def _get_namespace_labels(
         self, request: Request, snapshot: Snapshot
     ) -> Mapping[str, str] | None:
         if not request.namespace or request.kind == NAMESPACES:
             return None
         if known := snapshot.namespaces.get(request.namespace):
             return known.labels
-        try:  # one `kubectl apply` may create a namespace and its contents
-            live = await self._api.get(f"/api/v1/namespaces/{request.namespace}", timeout=_SECONDS)
+        try:  # the cache may lag, since one `kubectl apply` can create a namespace and its contents
+            live = await self._api.get(
+                f"/api/v1/namespaces/{request.namespace}", timeout=_READ_TIMEOUT
+            )
         except NotFoundError:
             return None
-        return strings(live, "metadata", "labels")
+        return get_string_map(live, "metadata", "labels")

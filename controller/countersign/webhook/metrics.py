@@ -1,6 +1,6 @@
 """Prometheus metrics of the webhook.
 
-For speed, each decision only increments a counter that was created before.
+For speed, each decision only increments a labelled counter that is already cached.
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -29,14 +29,16 @@ Gauges = Callable[[], Mapping[str, float]]
 
 
 class PrometheusMetrics:
-    """The `Metrics` ports of the services and of the webhook's entrypoint."""
+    """Implements the metrics Protocols of the webhook's services and of its HTTP endpoint with
+    Prometheus.
+    """
 
     def __init__(self, *, version: str) -> None:
-        disable_created_metrics()  # type: ignore[no-untyped-call]  # the library has no annotation for it
+        disable_created_metrics()  # type: ignore[no-untyped-call]  # the library has no type annotation for this function
         self._registry = self.registry = CollectorRegistry()
         ProcessCollector(registry=self._registry)
         self._registry.register(
-            _Gauge(
+            _CallbackGauge(
                 "countersign_build_info", "The running version.", "version", lambda: {version: 1.0}
             )
         )
@@ -90,7 +92,7 @@ class PrometheusMetrics:
         for cause in ("unable", "error"):
             self._undecided.labels(cause)  # starts at 0, so that the first increase is visible
 
-    def decided(self, *, allowed: bool, reason: str, seconds: float) -> None:
+    def observe_decision(self, *, allowed: bool, reason: str, seconds: float) -> None:
         self._seconds.observe(seconds)
         if reason == Reason.UNABLE:
             self._undecided.labels("unable").inc()
@@ -102,36 +104,36 @@ class PrometheusMetrics:
             )
         child.inc()
 
-    def unrecorded(self) -> None:
+    def count_unrecorded_decision(self) -> None:
         self._unrecorded.inc()
 
-    def refused_by(self, rule: str) -> None:
+    def count_rule_denial(self, rule: str) -> None:
         self._by_rule.labels(rule).inc()
 
-    def would_refuse(self, environments: Iterable[str]) -> None:
+    def count_audit_mode_allow(self, environments: Iterable[str]) -> None:
         for environment in environments:
             self._would_refuse.labels(environment).inc()
 
-    def received(self) -> None:
+    def count_request(self) -> None:
         self._received.inc()
 
-    def unreadable(self, status: int) -> None:
+    def count_malformed_request(self, status: int) -> None:
         self._unreadable.labels(str(int(status))).inc()
 
-    def failed(self) -> None:
+    def count_internal_error(self) -> None:
         self._undecided.labels("error").inc()
 
-    def gauge(self, name: str, help_text: str, label: str, read: Gauges) -> None:
-        """A gauge that is computed when it is scraped: one value for each `label`, in the unit that
-        `name` ends with.
+    def register_gauge(self, name: str, help_text: str, label: str, read: Gauges) -> None:
+        """Register a gauge that is computed at each scrape, with one value for each `label`, in the
+        unit that `name` ends with.
         """
-        self._registry.register(_Gauge(name, help_text, label, read))
+        self._registry.register(_CallbackGauge(name, help_text, label, read))
 
-    def exposition(self) -> tuple[bytes, str]:
+    def render_metrics(self) -> tuple[bytes, str]:
         return generate_latest(self._registry), CONTENT_TYPE_LATEST
 
 
-class _Gauge(Collector):
+class _CallbackGauge(Collector):
     def __init__(self, name: str, help_text: str, label: str, read: Gauges) -> None:
         self._name = name
         self._help = help_text

@@ -1,4 +1,6 @@
-"""The `Parsers` port: our own kinds from the JSON of a review."""
+"""Implements `ResourceParsers`, which parses Countersign's custom resources from the JSON in an
+AdmissionReview.
+"""
 
 from collections.abc import Callable, Iterable, Mapping
 from typing import Final
@@ -6,9 +8,9 @@ from typing import Final
 from countersign.api import v1alpha1 as wire
 from countersign.api.types import AgentIdentity, Approval, ProtectedEnvironment, Reviewer
 from countersign.kube.document import JsonObject
-from countersign.policies.shards import deal
+from countersign.policies.shards import assign_to_shards
 
-_SETTINGS: Final[
+_CONFIG_PARSERS: Final[
     Mapping[str, Callable[[JsonObject], AgentIdentity | Reviewer | ProtectedEnvironment]]
 ] = {
     "agentidentities": wire.parse_agent_identity,
@@ -17,14 +19,14 @@ _SETTINGS: Final[
 }
 
 
-class WireParsers:
-    def setting(
+class SchemaResourceParsers:
+    def parse_config_resource(
         self, resource: str, document: JsonObject
     ) -> AgentIdentity | Reviewer | ProtectedEnvironment:
-        return _SETTINGS[resource](document)
+        return _CONFIG_PARSERS[resource](document)
 
-    def approval(self, document: JsonObject) -> Approval:
+    def parse_approval(self, document: JsonObject) -> Approval:
         return wire.parse_approval(document)
 
-    def without_room(self, identities: Iterable[AgentIdentity]) -> tuple[str, ...]:
-        return deal(tuple(identities)).left_out
+    def find_identities_over_limit(self, identities: Iterable[AgentIdentity]) -> tuple[str, ...]:
+        return assign_to_shards(tuple(identities)).left_out

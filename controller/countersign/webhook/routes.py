@@ -13,12 +13,12 @@ from typing import Final, Protocol
 from fastapi import APIRouter, Response
 from fastapi import Request as HttpRequest
 
-from countersign.api.names import DOOR, HEARD, HEARTBEAT
+from countersign.api.names import AGENT_RULES_PATH, HEARTBEAT, HEARTBEAT_RESPONSE
 from countersign.decision import denial
 from countersign.decision.request import Request
-from countersign.decision.response import Answer, Reason
-from countersign.http.admission_review import decode, encode
-from countersign.http.review_route import Counters, Reply, create_review_router
+from countersign.decision.response import AdmissionAnswer, Reason
+from countersign.http.admission_review import decode_admission_review, encode_admission_response
+from countersign.http.review_route import EndpointCounters, HttpReply, create_review_router
 from countersign.policies.label_webhook import PATH as LABEL
 from countersign.webhook.labelling import Labeller
 
@@ -29,17 +29,19 @@ _log: Final = logging.getLogger(__name__)
 
 
 class ReviewService(Protocol):
-    async def review(self, request: Request, *, deadline: float, rules: bool = False) -> Answer:
+    async def build_review_status(
+        self, request: Request, *, deadline: float, rules: bool = False
+    ) -> AdmissionAnswer:
         """Decide, record and answer before `deadline` (on the clock of `time.monotonic`).
 
         An exception becomes a denial without a record.
         """
 
 
-class EndpointMetrics(Counters, Protocol):
+class EndpointMetrics(EndpointCounters, Protocol):
     """The routes count requests. The service counts decisions."""
 
-    def failed(self) -> None:
+    def count_internal_error(self) -> None:
         """Count a decision that ended in an exception, and so in a denial."""
 
 
@@ -51,7 +53,7 @@ def build_decision_router(service: ReviewService, metrics: EndpointMetrics) -> A
         """Decide on a change that may require approval."""
         return await _answer_review(service, metrics, await request.body(), rules=False)
 
-    @router.post(DOOR)
+    @router.post(AGENT_RULES_PATH)
     async def apply_agent_rules(request: HttpRequest) -> Response:
         """Decide on a request that matches an agent rule."""
         return await _answer_review(service, metrics, await request.body(), rules=True)
@@ -65,7 +67,7 @@ def build_label_router(labeller: Labeller) -> APIRouter:
     @router.post(LABEL)
     async def label(request: HttpRequest) -> Response:
         """Set our labels, on clusters without a MutatingAdmissionPolicy."""
-        return await labeller.answer(await request.body())
+        return await labeller.handle_review(await request.body())
 
     return router
 
@@ -79,28 +81,28 @@ def build_heartbeat_router() -> APIRouter:
 
         This is not a decision: nothing is recorded, and only dry runs are allowed.
         """
-        review = decode(await request.body())
+        review = decode_admission_review(await request.body())
         answer = (
-            Answer(allowed=True, reason=Reason.NOT_GUARDED, warnings=(HEARD,))
+            AdmissionAnswer(allowed=True, reason=Reason.NOT_GUARDED, warnings=(HEARTBEAT_RESPONSE,))
             if review.dry_run
-            else denial.unable("only dry runs are answered here.")
+            else denial.deny_on_internal_error("only dry runs are answered here.")
         )
-        return Reply(HTTPStatus.OK, encode(review.uid, answer))
+        return HttpReply(HTTPStatus.OK, encode_admission_response(review.uid, answer))
 
     return router
 
 
 async def _answer_review(
     service: ReviewService, metrics: EndpointMetrics, body: bytes, *, rules: bool
-) -> Reply:
-    request = decode(body)
+) -> HttpReply:
+    request = decode_admission_review(body)
     try:
         deadline = time.monotonic() + DECISION_SECONDS
-        answer = await service.review(request, deadline=deadline, rules=rules)
-        encoded = encode(request.uid, answer)
+        answer = await service.build_review_status(request, deadline=deadline, rules=rules)
+        encoded = encode_admission_response(request.uid, answer)
     except Exception:  # noqa: BLE001  # an error must never allow a request
-        metrics.failed()
+        metrics.count_internal_error()
         _log.exception("review %s: deciding failed, so it was refused", request.uid)
-        answer = denial.unable("an internal error; see the webhook's log.")
-        encoded = encode(request.uid, answer)
-    return Reply(HTTPStatus.OK, encoded, decided=answer.reason is not Reason.UNABLE)
+        answer = denial.deny_on_internal_error("an internal error; see the webhook's log.")
+        encoded = encode_admission_response(request.uid, answer)
+    return HttpReply(HTTPStatus.OK, encoded, decided=answer.reason is not Reason.UNABLE)

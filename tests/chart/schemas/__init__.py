@@ -1,6 +1,8 @@
-"""What Kubernetes takes: closed JSON schemas, made by tests/chart/make_schemas.py.
+"""Validates objects against strict JSON schemas of the Kubernetes API, which
+tests/chart/make_schemas.py generates.
 
-Of the oldest version that we support and of the newest: what both take, those between take too.
+The schemas are for the oldest and the newest supported version. The versions in between accept
+whatever both accept.
 """
 
 import json
@@ -18,39 +20,41 @@ EXTENSIONS: Final = FOLDER / "extensions.json"
 
 
 @cache
-def _read(file: Path) -> Json:
+def _read_json(file: Path) -> Json:
     content: Json = json.loads(file.read_text())
     return content
 
 
 @cache
-def _definitions(version: str) -> Json:
-    """All of a version: the oldest one's, and what each one since has changed (null: taken
-    away).
+def _load_definitions(version: str) -> Json:
+    """Returns all definitions of a version: those of the oldest version, with each later version's
+    changes applied. Null means removed.
     """
-    found = dict(_read(EXTENSIONS)["definitions"])
+    found = dict(_read_json(EXTENSIONS)["definitions"])
     for each in VERSIONS[: VERSIONS.index(version) + 1]:
-        found |= _read(FOLDER / f"{each}.json")["definitions"]
+        found |= _read_json(FOLDER / f"{each}.json")["definitions"]
     return {name: body for name, body in found.items() if body is not None}
 
 
 @cache
-def _validator(version: str, kind: str) -> Draft7Validator | None:
-    kinds = {**_read(FOLDER / f"{version}.json")["kinds"], **_read(EXTENSIONS)["kinds"]}
+def _build_validator(version: str, kind: str) -> Draft7Validator | None:
+    kinds = {**_read_json(FOLDER / f"{version}.json")["kinds"], **_read_json(EXTENSIONS)["kinds"]}
     if kind not in kinds:
         return None
     return Draft7Validator(
-        {"$ref": f"#/definitions/{kinds[kind]}", "definitions": _definitions(version)}
+        {"$ref": f"#/definitions/{kinds[kind]}", "definitions": _load_definitions(version)}
     )
 
 
-def faults(version: str, document: Json, custom: Json | None = None) -> list[str]:
-    """What that version's API server would not take of it, as PATH: REASON. `custom` are schemas of
-    kinds by GROUP/VERSION/KIND.
+def find_schema_errors(version: str, document: Json, custom: Json | None = None) -> list[str]:
+    """Returns what that version's API server would reject in the document, as PATH: REASON.
+    `custom` holds the schemas of custom resources by GROUP/VERSION/KIND.
     """
     kind = f"{document['apiVersion']}/{document['kind']}"
     validator = (
-        Draft7Validator(custom[kind]) if custom and kind in custom else _validator(version, kind)
+        Draft7Validator(custom[kind])
+        if custom and kind in custom
+        else _build_validator(version, kind)
     )
     name = f"{document['kind']} {document['metadata']['name']}"
     if validator is None:

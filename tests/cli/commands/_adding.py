@@ -4,9 +4,9 @@ import yaml
 
 from countersign.__main__ import main
 from countersign.api.names import API_VERSION
-from tests.support.sshkeygen import pair
+from tests.support.sshkeygen import get_key_pair
 
-OLD = pair("ecdsa-256").public_key
+OLD = get_key_pair("ecdsa-256").public_key
 BOB = {
     "apiVersion": API_VERSION,
     "kind": "Reviewer",
@@ -19,7 +19,7 @@ BOB = {
 }
 
 
-def printed(capsys, *arguments):
-    """What the command prints for GitOps. No kubectl is there to ask."""
+def print_manifests(capsys, *arguments):
+    """Returns the manifests that the command prints for GitOps. No kubectl is available."""
     assert main([*arguments, "--dry-run=client", "-o", "yaml"]) == 0
     return list(yaml.safe_load_all(capsys.readouterr().out))

@@ -1,6 +1,6 @@
-"""`kubectl countersign add`: what it writes for whom.
+"""Tests for the objects that `kubectl countersign add` generates.
 
-How that is applied: tests/cli/test_apply.py.
+tests/cli/test_apply.py covers how they are applied.
 """
 
 import io
@@ -10,22 +10,27 @@ import yaml
 
 from countersign.__main__ import main
 from countersign.api.v1alpha1 import parse_reviewer
-from countersign.cli.apply import united_keys
+from countersign.cli.apply import merge_key_lists
 from countersign.cli.commands import add
-from countersign.cli.commands.add import registered, renewed, reviewer_documents, with_other_keys
-from countersign.cli.public_keys import Expiry
+from countersign.cli.commands.add import (
+    build_reviewer_manifests,
+    find_existing_reviewer,
+    renew_passkeys,
+    replace_reviewer_keys,
+)
+from countersign.cli.public_keys import KeyExpiry
 from countersign.cli.terminal import Terminal
 from countersign.kube.errors import CountersignError
 from countersign.signatures.ssh_key import parse_public_key
-from tests.cli.commands._adding import BOB, OLD, printed
-from tests.docs.pages import page
+from tests.cli.commands._adding import BOB, OLD, print_manifests
+from tests.docs.pages import load_page
 from tests.support.authenticator import SoftwareAuthenticator
 from tests.support.fake_kubectl import FakeKubectl
-from tests.support.sshkeygen import pair
+from tests.support.sshkeygen import get_key_pair
 
-NEVER = Expiry("", "")
-KEY = pair("ed25519").public_key
-WEAK = pair("rsa-2048").public_key
+NEVER = KeyExpiry("", "")
+KEY = get_key_pair("ed25519").public_key
+WEAK = get_key_pair("rsa-2048").public_key
 
 
 @pytest.fixture
@@ -40,10 +45,10 @@ def _no_kubectl(monkeypatch):
     monkeypatch.setenv("PATH", "")
 
 
-def test_the_yaml_in_the_docs_is_what_the_command_writes(capsys, tmp_path):
+def test_gitops_docs_show_the_yaml_that_add_reviewer_prints(capsys, tmp_path):
     (shown,) = [
         block.text
-        for block in page("docs/gitops.md").blocks("yaml")
+        for block in load_page("docs/gitops.md").blocks("yaml")
         if "kind: Reviewer" in block.text
     ]
     key = yaml.safe_load(shown.partition("---")[0])["spec"]["keys"][0]["publicKey"]
@@ -64,7 +69,7 @@ def test_the_yaml_in_the_docs_is_what_the_command_writes(capsys, tmp_path):
     assert capsys.readouterr().out == shown
 
 
-def test_keys_that_are_left_out_are_told_and_are_no_yaml(capsys, keys):
+def test_skipped_keys_are_reported_on_stderr_and_not_in_the_yaml(capsys, keys):
     main(["add", "reviewer", "bob", "--keys", keys, "--dry-run=client"])
     out, err = capsys.readouterr()
     assert "Skipped: This RSA key has 2048 bits" in err
@@ -72,23 +77,23 @@ def test_keys_that_are_left_out_are_told_and_are_no_yaml(capsys, keys):
     assert "SHA256:" not in out
 
 
-def test_one_more_key_needs_no_username(keys):
-    (only,) = reviewer_documents("bob", keys, [], [], BOB, Terminal(io.StringIO()), NEVER)
+def test_adding_a_key_to_an_existing_reviewer_needs_no_username(keys):
+    (only,) = build_reviewer_manifests("bob", keys, [], [], BOB, Terminal(io.StringIO()), NEVER)
     assert only["spec"].keys() == {"keys"}
 
 
-def test_a_login_in_other_letters_is_one_more_username(keys):
-    """Who signs is compared letter by letter."""
-    person, _ = reviewer_documents(
+def test_username_in_different_case_is_added_as_another_username(keys):
+    """A signer's username must match exactly, including its case."""
+    person, _ = build_reviewer_manifests(
         "Bob@example.com", keys, [], [], BOB, Terminal(io.StringIO()), NEVER
     )
     assert (person["metadata"]["name"], person["spec"]["usernames"]) == ("bob", ["Bob@example.com"])
 
 
-def test_a_new_key_takes_the_place_of_the_old_one(tmp_path):
+def test_replace_swaps_the_old_key_for_the_new_one_and_says_so(tmp_path):
     (tmp_path / "new.pub").write_text(" ".join([*KEY.split()[:2], "laptop"]))
     told = io.StringIO()
-    document = with_other_keys(
+    document = replace_reviewer_keys(
         "bob@example.com", str(tmp_path / "new.pub"), BOB, Terminal(told), NEVER
     )
     assert document["spec"] == {
@@ -104,45 +109,49 @@ def test_a_new_key_takes_the_place_of_the_old_one(tmp_path):
     )
 
 
-def test_a_key_that_stays_keeps_its_name_and_end(tmp_path):
+def test_replace_keeps_name_and_expiry_of_an_unchanged_key(tmp_path):
     ends = {**BOB["spec"]["keys"][0], "notAfter": "2027-01-01T00:00:00Z"}
     (tmp_path / "page.keys").write_text(f"{KEY}\n{OLD}\n")
     live = {**BOB, "spec": {**BOB["spec"], "keys": [ends]}}
     told = io.StringIO()
-    kept, new = with_other_keys("bob", str(tmp_path / "page.keys"), live, Terminal(told), NEVER)[
-        "spec"
-    ]["keys"]
+    kept, new = replace_reviewer_keys(
+        "bob", str(tmp_path / "page.keys"), live, Terminal(told), NEVER
+    )["spec"]["keys"]
     assert kept == ends
     assert new["publicKey"] == " ".join(KEY.split()[:2])
     assert "Removes" not in told.getvalue()
 
 
-def test_nobody_is_registered_by_a_rotated_key(keys):
+def test_replace_does_not_register_a_new_reviewer(keys):
     with pytest.raises(
         CountersignError,
         match=r"There is no Reviewer bob\. To register this person, run the command without --replace",
     ):
-        with_other_keys("bob", keys, {}, Terminal(io.StringIO()), NEVER)
+        replace_reviewer_keys("bob", keys, {}, Terminal(io.StringIO()), NEVER)
     other = {**BOB, "spec": {**BOB["spec"], "usernames": ["bob@example.org"]}}
     with pytest.raises(CountersignError, match="Reviewer bob already exists with other usernames"):
-        with_other_keys("bob@example.com", keys, other, Terminal(io.StringIO()), NEVER)
+        replace_reviewer_keys("bob@example.com", keys, other, Terminal(io.StringIO()), NEVER)
 
 
-def test_the_yaml_of_a_rotated_key_is_the_whole_reviewer(monkeypatch, capsys, keys):
-    monkeypatch.setattr(add, "kubectl_of", lambda _: FakeKubectl(BOB))
-    (document,) = printed(capsys, "add", "reviewer", "bob", "--keys", keys, "--replace")
+def test_replace_prints_the_complete_reviewer_as_yaml(monkeypatch, capsys, keys):
+    monkeypatch.setattr(add, "build_kubectl", lambda _: FakeKubectl(BOB))
+    (document,) = print_manifests(capsys, "add", "reviewer", "bob", "--keys", keys, "--replace")
     reviewer = parse_reviewer(document)
     assert (reviewer.usernames, reviewer.teams) == (("bob@example.com",), ("sre",))
     assert [key.public_key for key in reviewer.keys] == [" ".join(KEY.split()[:2])]
 
 
-def test_a_person_of_the_same_short_name_gets_no_key_of_another(keys):
+def test_key_is_not_added_to_another_reviewer_with_the_same_short_name(keys):
     with pytest.raises(CountersignError, match="Reviewer bob already exists with other usernames"):
-        reviewer_documents("bob@example.org", keys, [], [], BOB, Terminal(io.StringIO()), NEVER)
+        build_reviewer_manifests(
+            "bob@example.org", keys, [], [], BOB, Terminal(io.StringIO()), NEVER
+        )
 
 
-def test_a_person_whose_name_kubernetes_does_not_take(capsys, keys):
-    reviewer, binding = printed(capsys, "add", "reviewer", "李娜@example.com", "--keys", keys)
+def test_non_ascii_username_gets_a_valid_reviewer_name(capsys, keys):
+    reviewer, binding = print_manifests(
+        capsys, "add", "reviewer", "李娜@example.com", "--keys", keys
+    )
     assert parse_reviewer(reviewer).usernames == ("李娜@example.com",)
     assert binding["metadata"]["name"] == f"reviewer-{reviewer['metadata']['name']}"
     main(["add", "reviewer", "李娜@example.com", "--keys", keys, "-o", "yaml"])
@@ -152,8 +161,8 @@ def test_a_person_whose_name_kubernetes_does_not_take(capsys, keys):
     )
 
 
-def test_who_is_registered_is_found_by_the_username_whatever_the_name(keys):
-    """Also under a name that an earlier version gave."""
+def test_existing_reviewer_is_found_by_username_whatever_its_object_name(keys):
+    """This includes object names that an earlier version generated."""
     people = [
         {"kind": "Reviewer", "metadata": {"name": name}, "spec": {"usernames": names}}
         for name, names in (("a-b", ["a_b@x"]), ("bob", ["B@x"]))
@@ -167,9 +176,15 @@ def test_who_is_registered_is_found_by_the_username_whatever_the_name(keys):
         ("bob@y", "bob"),
         ("carol@x", None),
     ):
-        assert registered(cluster, typed).get("metadata", {}).get("name") == name
-    one_more = reviewer_documents(
-        "a_b@x", keys, [], [], registered(cluster, "a_b@x"), Terminal(io.StringIO()), NEVER
+        assert find_existing_reviewer(cluster, typed).get("metadata", {}).get("name") == name
+    one_more = build_reviewer_manifests(
+        "a_b@x",
+        keys,
+        [],
+        [],
+        find_existing_reviewer(cluster, "a_b@x"),
+        Terminal(io.StringIO()),
+        NEVER,
     )
     assert [each["metadata"]["name"] for each in one_more] == ["a-b"]
 
@@ -197,14 +212,14 @@ def test_who_is_registered_is_found_by_the_username_whatever_the_name(keys):
         (["add", "agent", "bot", "--each", "people", "--sponsor", "x"], "remove --sponsor"),
     ],
 )
-def test_what_is_missing_is_said(capsys, arguments, says):
+def test_add_names_the_missing_argument_and_exits_with_2(capsys, arguments, says):
     with pytest.raises(SystemExit) as ended:
         main(arguments)
     assert ended.value.code == 2
     assert says in capsys.readouterr().err
 
 
-def test_the_yaml_is_utf_8_on_every_code_page(monkeypatch, keys):
+def test_yaml_output_is_utf_8_whatever_the_console_code_page(monkeypatch, keys):
     written = io.BytesIO()
     monkeypatch.setattr("sys.stdout", io.TextIOWrapper(written, "cp1252"))
     assert (
@@ -225,7 +240,7 @@ def test_the_yaml_is_utf_8_on_every_code_page(monkeypatch, keys):
     assert "Łukasz@example.com" in written.getvalue().decode()
 
 
-def test_a_passkey_is_renewed_and_nothing_else_changes():
+def test_renewing_a_passkey_changes_only_its_expiry():
     phone = {
         "name": "phone",
         "publicKey": SoftwareAuthenticator("ecdsa", "countersign.example.com").public_key.strip(),
@@ -233,15 +248,15 @@ def test_a_passkey_is_renewed_and_nothing_else_changes():
     }
     live = {**BOB, "spec": {**BOB["spec"], "keys": [phone, *BOB["spec"]["keys"]]}}
     later = phone | {"notAfter": "2027-03-22T00:00:00Z"}
-    document = renewed("bob", live, Expiry("", later["notAfter"]))
+    document = renew_passkeys("bob", live, KeyExpiry("", later["notAfter"]))
     assert document["spec"] == {"keys": [later]}
-    assert united_keys(live["spec"]["keys"], document["spec"]["keys"]) == [
+    assert merge_key_lists(live["spec"]["keys"], document["spec"]["keys"]) == [
         later,
         *BOB["spec"]["keys"],
     ]
     confirming = {**BOB, "spec": {**BOB["spec"], "confirmingKeys": [phone]}}
-    assert renewed("bob", confirming, Expiry("", later["notAfter"]))["spec"] == {
+    assert renew_passkeys("bob", confirming, KeyExpiry("", later["notAfter"]))["spec"] == {
         "confirmingKeys": [later]
     }
     with pytest.raises(CountersignError, match="bob has no passkey"):
-        renewed("bob", BOB, NEVER)
+        renew_passkeys("bob", BOB, NEVER)

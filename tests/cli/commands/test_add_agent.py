@@ -1,5 +1,5 @@
-"""`kubectl countersign add agent`: one with an account, one for each person, and logins that a
-group marks.
+"""Tests for `kubectl countersign add agent`: an agent with a ServiceAccount, one agent for each
+person, and agents identified by a group.
 """
 
 import pytest
@@ -8,12 +8,12 @@ from countersign.__main__ import main
 from countersign.api.types import Subject, SubjectKind
 from countersign.api.v1alpha1 import parse_agent_identity
 from countersign.cli import apply
-from countersign.cli.agent_setup import agent_documents
+from countersign.cli.agent_setup import build_agent_manifests
 from countersign.cli.commands import add_agent
-from countersign.cli.commands.add_agent import logins_of, people_in
-from countersign.cli.resource_names import agent_name
+from countersign.cli.commands.add_agent import read_usernames, resolve_sponsor_usernames
+from countersign.cli.resource_names import derive_agent_name
 from countersign.kube.errors import CountersignError
-from tests.cli.commands._adding import BOB, printed
+from tests.cli.commands._adding import BOB, print_manifests
 from tests.support.fake_kubectl import FakeKubectl
 
 
@@ -22,13 +22,19 @@ def _no_kubectl(monkeypatch):
     monkeypatch.setenv("PATH", "")
 
 
-def test_an_agent_whose_name_kubernetes_does_not_take(capsys):
-    _, account, identity, *_ = printed(capsys, "add", "agent", "Claude Code", "--sponsor", "alice")
-    assert account["metadata"]["name"] == identity["metadata"]["name"] == agent_name("Claude Code")
+def test_agent_name_with_spaces_and_capitals_gets_a_valid_object_name(capsys):
+    _, account, identity, *_ = print_manifests(
+        capsys, "add", "agent", "Claude Code", "--sponsor", "alice"
+    )
+    assert (
+        account["metadata"]["name"]
+        == identity["metadata"]["name"]
+        == derive_agent_name("Claude Code")
+    )
 
 
-def test_a_sponsor_may_start_this_agent_and_nothing_else(capsys):
-    documents = printed(capsys, "add", "agent", "kiro", "--sponsor", "frank@example.com")
+def test_sponsor_gets_permission_to_run_only_this_agent(capsys):
+    documents = print_manifests(capsys, "add", "agent", "kiro", "--sponsor", "frank@example.com")
     roles = {
         (each["kind"], each["metadata"].get("namespace")): each["rules"]
         for each in documents
@@ -71,19 +77,21 @@ def test_a_sponsor_may_start_this_agent_and_nothing_else(capsys):
     ]
 
 
-def test_a_reviewer_starts_it_by_each_username():
-    """RBAC knows no Reviewers."""
-    assert logins_of(FakeKubectl(BOB), ["bob", "frank@example.com"]) == [
+def test_sponsor_who_is_a_reviewer_is_bound_under_each_username():
+    """RBAC binds usernames, and knows nothing about Reviewers."""
+    assert resolve_sponsor_usernames(FakeKubectl(BOB), ["bob", "frank@example.com"]) == [
         "bob@example.com",
         "frank@example.com",
     ]
 
 
-def test_an_agent_keeps_to_its_namespaces_when_it_gets_one_more_sponsor(monkeypatch):
-    limited = agent_documents("kiro", ["alice@example.com"], new_namespace=True, only_in=["shop"])
+def test_adding_a_sponsor_keeps_the_agent_limited_to_its_namespaces(monkeypatch):
+    limited = build_agent_manifests(
+        "kiro", ["alice@example.com"], new_namespace=True, only_in=["shop"]
+    )
     cluster = FakeKubectl(*limited)
-    monkeypatch.setattr(add_agent, "kubectl_of", lambda _: cluster)
-    monkeypatch.setattr(apply, "kubectl_of", lambda _: cluster)
+    monkeypatch.setattr(add_agent, "build_kubectl", lambda _: cluster)
+    monkeypatch.setattr(apply, "build_kubectl", lambda _: cluster)
     assert main(["add", "agent", "kiro", "--sponsor", "frank@example.com", "--yes"]) == 0
     written = {(each["kind"], each["metadata"]["name"]) for _, each in cluster.written}
     assert ("AgentIdentity", "kiro") in written
@@ -91,23 +99,25 @@ def test_an_agent_keeps_to_its_namespaces_when_it_gets_one_more_sponsor(monkeypa
     assert ("ClusterRoleBinding", "agent-kiro") not in written
 
 
-def test_whoever_is_its_sponsor_by_another_name_is_no_further_one(monkeypatch):
-    cluster = FakeKubectl(BOB, *agent_documents("kiro", ["bob"]))
-    monkeypatch.setattr(add_agent, "kubectl_of", lambda _: cluster)
-    monkeypatch.setattr(apply, "kubectl_of", lambda _: cluster)
+def test_existing_sponsor_under_another_name_is_not_added_again(monkeypatch):
+    cluster = FakeKubectl(BOB, *build_agent_manifests("kiro", ["bob"]))
+    monkeypatch.setattr(add_agent, "build_kubectl", lambda _: cluster)
+    monkeypatch.setattr(apply, "build_kubectl", lambda _: cluster)
     assert main(["add", "agent", "kiro", "--sponsor", "bob@example.com", "--yes"]) == 0
     assert "AgentIdentity" not in {each["kind"] for _, each in cluster.written}
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
-def test_an_agent_for_each_person_in_a_file(capsys, tmp_path, encoding):
+def test_each_flag_creates_one_agent_per_person_in_the_file(capsys, tmp_path, encoding):
     people = tmp_path / "people.txt"
     people.write_bytes(
         "# the shop's\r\nFrank@example.com\r\n\r\noidc:łukasz@example.com\r\nFrank@example.com\r\n".encode(
             encoding
         )
     )
-    documents = printed(capsys, "add", "agent", "claude", "--each", str(people), "-n", "shop")
+    documents = print_manifests(
+        capsys, "add", "agent", "claude", "--each", str(people), "-n", "shop"
+    )
     frank, lukasz = (
         parse_agent_identity(each) for each in documents if each["kind"] == "AgentIdentity"
     )
@@ -141,23 +151,29 @@ def test_an_agent_for_each_person_in_a_file(capsys, tmp_path, encoding):
         (None, "cannot be read: No such file"),
     ],
 )
-def test_a_file_that_does_not_name_people(capsys, tmp_path, content, says):
+def test_each_flag_reports_a_missing_or_invalid_file(capsys, tmp_path, content, says):
     if content is not None:
         (tmp_path / "people").write_bytes(content)
     assert main(["add", "agent", "claude", "--each", str(tmp_path / "people"), "-o", "yaml"]) == 1
     assert says in capsys.readouterr().err
 
 
-def test_an_account_that_exists_keeps_its_rights(capsys):
-    (identity,) = printed(capsys, "add", "agent", "release", "--sponsor=alice", "--account=ci/bot")
+def test_registering_an_existing_service_account_leaves_its_rbac_alone(capsys):
+    (identity,) = print_manifests(
+        capsys, "add", "agent", "release", "--sponsor=alice", "--account=ci/bot"
+    )
     assert parse_agent_identity(identity).subjects == (
         Subject(SubjectKind.SERVICE_ACCOUNT, "bot", "ci"),
     )
 
 
-def test_logins_that_a_group_marks(capsys):
-    """They keep their rights, and everybody may read who they are."""
-    identity, role, binding = printed(capsys, "add", "agent", "assisted", "--group", "via-agent")
+def test_group_flag_registers_agents_by_group_membership(capsys):
+    """Members of the group keep their permissions, and every authenticated user may read the
+    AgentIdentity.
+    """
+    identity, role, binding = print_manifests(
+        capsys, "add", "agent", "assisted", "--group", "via-agent"
+    )
     parsed = parse_agent_identity(identity)
     assert (parsed.subjects, parsed.sponsor_from_username) == (
         (Subject(SubjectKind.GROUP, "via-agent"),),
@@ -185,9 +201,9 @@ def test_logins_that_a_group_marks(capsys):
         "users:\n- frank@example.com\n- \u201cerin@example.com\u201d",
     ],
 )
-def test_a_list_of_people_as_programs_export_it(tmp_path, written):
+def test_people_file_is_parsed_in_common_export_formats(tmp_path, written):
     (tmp_path / "people").write_text(written, encoding="utf-8")
-    assert people_in(str(tmp_path / "people")) == ["frank@example.com", "erin@example.com"]
+    assert read_usernames(str(tmp_path / "people")) == ["frank@example.com", "erin@example.com"]
 
 
 @pytest.mark.parametrize(
@@ -199,13 +215,13 @@ def test_a_list_of_people_as_programs_export_it(tmp_path, written):
         "Email",
     ],
 )
-def test_a_list_that_could_be_misread_is_denied(tmp_path, written):
+def test_ambiguous_people_file_is_rejected(tmp_path, written):
     (tmp_path / "people").write_text(written)
     with pytest.raises(CountersignError):
-        people_in(str(tmp_path / "people"))
+        read_usernames(str(tmp_path / "people"))
 
 
-def test_usernames_keep_their_inner_characters(tmp_path):
+def test_people_file_keeps_special_characters_inside_usernames(tmp_path):
     names = ["https://issuer.example#frank", "Erin O'Neil", "admin"]
     (tmp_path / "people").write_text("\n".join(names))
-    assert people_in(str(tmp_path / "people")) == names
+    assert read_usernames(str(tmp_path / "people")) == names

@@ -1,5 +1,5 @@
-"""`kubectl countersign approve` and `reject`: signed by the real ssh-keygen, judged by the
-webhook's own rule.
+"""Tests for `kubectl countersign approve` and `reject`. The real ssh-keygen signs, and the
+webhook's own code validates the Approval.
 """
 
 import io
@@ -12,52 +12,58 @@ import pytest
 
 from countersign.api.outcomes import ReviewerVerdict
 from countersign.api.types import Losses, Meta, Requester, Target
-from countersign.cli.commands.approve import sign_all
+from countersign.cli.commands.approve import sign_change_requests
 from countersign.cli.request_names import NoKeyError
 from countersign.cli.terminal import NoTerminalError, Terminal
 from countersign.kube.errors import CountersignError
 from tests.controlplane.paths import ROOT
-from tests.support.conversation import CTRL_C, converse
-from tests.support.objects import HOUR, NOW, change_request, key_of
-from tests.support.signing_desk import PAYMENTS, Desk, asked, key_file, reviewer
+from tests.support.conversation import CTRL_C, run_in_terminal
+from tests.support.objects import HOUR, NOW, build_change_request, get_software_key
+from tests.support.signing_desk import (
+    PAYMENTS,
+    FakeReviewKubectl,
+    build_namespace_deletion_request,
+    build_reviewer_document,
+    write_key_files,
+)
 
 pytestmark = pytest.mark.usefixtures("home")
 
 
 @pytest.fixture
 def home(tmp_path, monkeypatch):
-    """Bob's: his registered key, and one more."""
+    """Bob's home directory, with his registered key and one other key."""
     ssh = tmp_path / ".ssh"
     ssh.mkdir()
-    key_file(ssh, "a-private-one")
-    key_file(ssh, "bob")
+    write_key_files(ssh, "a-private-one")
+    write_key_files(ssh, "bob")
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.delenv("SSH_AUTH_SOCK", raising=False)
     return tmp_path
 
 
 def approve(desk, *typed, names=("payments",), terminal=None, **more):
-    return sign_all(
+    return sign_change_requests(
         ReviewerVerdict.APPROVE,
         names,
         desk,
-        terminal or desk.typing(*typed),
+        terminal or desk.build_interactive_terminal(*typed),
         NOW,
-        patience=0,
+        timeout_seconds=0,
         **more,
     )
 
 
-def refusal(capsys, desk, *typed, names=("payments",)):
-    """What a person is told who cannot approve."""
+def approve_expecting_error(capsys, desk, *typed, names=("payments",)):
+    """Returns the error shown to a user who cannot approve."""
     assert approve(desk, *typed, names=names) == 1
     assert not desk.written
     return capsys.readouterr().err
 
 
 @pytest.mark.parametrize("typed", ["", "y", "yes", "payment", "Payments"])
-def test_what_loses_data_takes_its_exact_name(typed):
-    desk = Desk(change_request())
+def test_approving_data_loss_requires_typing_the_exact_target_name(typed):
+    desk = FakeReviewKubectl(build_change_request())
     assert approve(desk, typed) == 1
     assert ("That is not the target's name" in desk.shown) == bool(typed)
     assert "Nothing was approved." in desk.shown
@@ -65,17 +71,17 @@ def test_what_loses_data_takes_its_exact_name(typed):
 
 
 @pytest.mark.parametrize(("typed", "status"), [("y", 0), ("payments", 0), ("", 1), ("shop", 1)])
-def test_what_loses_nothing_takes_a_yes(typed, status):
-    desk = Desk(change_request(losses=Losses(0, 0))).harmless()
+def test_approving_a_change_without_losses_requires_only_a_yes(typed, status):
+    desk = FakeReviewKubectl(build_change_request(losses=Losses(0, 0))).mark_all_harmless()
     assert approve(desk, typed) == status
     assert len(desk.written) == 1 - status
 
 
-def test_a_definition_takes_its_objects_along_uncounted():
+def test_approving_a_crd_deletion_requires_typing_its_name():
     target = Target(
         "apiextensions.k8s.io", "v1", "customresourcedefinitions", "databases.example.com", uid="1"
     )
-    desk = Desk(change_request(losses=Losses(), target=target))
+    desk = FakeReviewKubectl(build_change_request(losses=Losses(), target=target))
     assert approve(desk, "y") == 1
     assert approve(desk, "databases.example.com") == 0
 
@@ -95,9 +101,9 @@ sys.exit(status)
 """
 
 
-def converse_about_payments(home, *answers):
-    """The whole program at a real terminal; only kubectl is a fake."""
-    return converse(
+def approve_in_real_terminal(home, *answers):
+    """Runs the whole program in a real terminal. Only kubectl is a fake."""
+    return run_in_terminal(
         [sys.executable, "-c", _PROGRAM],
         answers,
         folder=ROOT,
@@ -105,8 +111,8 @@ def converse_about_payments(home, *answers):
     )
 
 
-def test_ctrl_c_leaves_nothing_behind(home):
-    ran = converse_about_payments(home, ("type the name of the target: ", CTRL_C))
+def test_ctrl_c_at_the_prompt_creates_no_approval(home):
+    ran = approve_in_real_terminal(home, ("type the name of the target: ", CTRL_C))
     assert ran.code == 130, ran.text
     assert "Interrupted." in ran.text
     assert "Approvals: 0" in ran.text
@@ -119,7 +125,7 @@ def test_ssh_keygen_asks_for_the_passphrase(home, passphrase, code, approvals):
         check=True,
         stdout=subprocess.DEVNULL,
     )
-    ran = converse_about_payments(
+    ran = approve_in_real_terminal(
         home, ("type the name of the target: ", "payments"), ("Enter passphrase", passphrase)
     )
     assert ran.code == code, ran.text
@@ -127,14 +133,14 @@ def test_ssh_keygen_asks_for_the_passphrase(home, passphrase, code, approvals):
     assert f"Approvals: {approvals}" in ran.text
 
 
-def test_nobody_approves_without_a_terminal():
-    desk = Desk(change_request())
+def test_approve_requires_a_terminal():
+    desk = FakeReviewKubectl(build_change_request())
     with pytest.raises(NoTerminalError):
         approve(desk, terminal=Terminal(io.StringIO(), io.StringIO("payments\n")))
     assert not desk.written
 
 
-def test_a_claim_is_named_as_it_is_shown_or_by_its_name():
+def test_pvc_target_can_be_typed_with_or_without_its_namespace():
     claim = Target(
         "",
         "v1",
@@ -144,27 +150,27 @@ def test_a_claim_is_named_as_it_is_shown_or_by_its_name():
         "6b1f0000-0000-4000-8000-000000000002",
     )
     for typed, status in (("payments/data", 0), ("data", 0), ("payments", 1)):
-        assert approve(Desk(change_request(target=claim)), typed) == status
+        assert approve(FakeReviewKubectl(build_change_request(target=claim)), typed) == status
 
 
-def test_who_is_missing_gets_a_line():
-    desk = Desk(change_request(required=2))
+def test_approve_below_quorum_prints_a_command_for_other_reviewers():
+    desk = FakeReviewKubectl(build_change_request(required=2))
     assert approve(desk, "payments") == 0
     assert "1 of 2 so far" in desk.shown
     assert f"Ask carol to run:\n  countersign approve {PAYMENTS}\n" in desk.shown
 
 
-def test_signed_already():
-    """Whoever runs it again gets the line for the others again."""
-    desk = Desk(change_request(required=2))
+def test_approving_twice_creates_only_one_approval():
+    """Running it again prints the command for the other reviewers again."""
+    desk = FakeReviewKubectl(build_change_request(required=2))
     approve(desk, "payments")
     assert approve(desk) == 0
     assert desk.shown.count(f"Ask carol to run:\n  countersign approve {PAYMENTS}\n") == 2
     assert len(desk.written) == 1
 
 
-def test_others_have_signed_meanwhile():
-    desk = Desk(change_request())
+def test_approve_says_when_others_have_already_approved():
+    desk = FakeReviewKubectl(build_change_request())
     desk.set_status(
         PAYMENTS, outcome="Approved", message="carol signed.", approvals=[{"reviewer": "carol"}]
     )
@@ -173,73 +179,88 @@ def test_others_have_signed_meanwhile():
 
 
 @pytest.mark.parametrize("verdict", [ReviewerVerdict.APPROVE, ReviewerVerdict.REJECT])
-def test_what_cannot_be_signed_leaves_the_others_their_turn(capsys, verdict):
-    desk = Desk(
-        asked("vault", 0x7B01D4AA, requester=Requester("kira", "kira", ("kira",), ("bob",))),
-        change_request(),
+def test_unsignable_request_does_not_block_the_other_requests(capsys, verdict):
+    desk = FakeReviewKubectl(
+        build_namespace_deletion_request(
+            "vault", 0x7B01D4AA, requester=Requester("kira", "kira", ("kira",), ("bob",))
+        ),
+        build_change_request(),
     )
     names = ("gone", "vault", "payments")
-    assert sign_all(verdict, names, desk, desk.typing("payments"), NOW, patience=0) == 1
+    assert (
+        sign_change_requests(
+            verdict,
+            names,
+            desk,
+            desk.build_interactive_terminal("payments"),
+            NOW,
+            timeout_seconds=0,
+        )
+        == 1
+    )
     assert [each["spec"]["changeRequest"] for _, each in desk.written] == [PAYMENTS]
     told = capsys.readouterr().err
     assert "No change request has 'gone' in its name." in told
     assert f"bob cannot {verdict.lower()} delete-namespace-vault-7b01d4aa." in told
 
 
-def test_a_part_of_several_names(capsys):
-    other = asked("payments-v2", 0x7B01D4AA)
-    told = refusal(capsys, Desk(change_request(), other))
+def test_approve_fails_for_an_ambiguous_or_unknown_partial_name(capsys):
+    other = build_namespace_deletion_request("payments-v2", 0x7B01D4AA)
+    told = approve_expecting_error(capsys, FakeReviewKubectl(build_change_request(), other))
     assert (
         told
         == f"error: 'payments' matches several change requests. Run the command again with one of these names:\n  {PAYMENTS}\n  {other.meta.name}\n"
     )
-    assert "No change request has 'nothing'" in refusal(
-        capsys, Desk(change_request()), names=("nothing",)
+    assert "No change request has 'nothing'" in approve_expecting_error(
+        capsys, FakeReviewKubectl(build_change_request()), names=("nothing",)
     )
 
 
-def test_the_rules_refuse_in_the_webhook_s_words(capsys):
-    """Nobody wrote a status yet, so the program cannot know early."""
-    desk = Desk(
+def test_approve_shows_the_webhooks_denial_of_the_approval(capsys):
+    """The status does not show the expiry yet, so the CLI cannot detect it in advance."""
+    desk = FakeReviewKubectl(
         replace(
-            change_request(), expires_at=NOW, statement=change_request(expires_at=NOW).statement
+            build_change_request(),
+            expires_at=NOW,
+            statement=build_change_request(expires_at=NOW).statement,
         )
     )
     desk.set_status(PAYMENTS, outcome="Pending")
-    assert "has ended: it expired at" in refusal(capsys, desk, "payments")
+    assert "has ended: it expired at" in approve_expecting_error(capsys, desk, "payments")
 
 
-def test_more_would_be_lost_meanwhile():
-    """Who types the old name reads the new request, and signs that."""
-    later = change_request(
+def test_approve_switches_to_the_new_round_when_losses_have_grown():
+    """A reviewer who types the old name sees the new request, and approves that one."""
+    later = build_change_request(
         round=2, losses=Losses(9, 1), meta=Meta("delete-namespace-payments-11111111", created=NOW)
     )
-    desk = Desk(change_request(), later)
+    desk = FakeReviewKubectl(build_change_request(), later)
     assert approve(desk, "payments", names=(PAYMENTS,)) == 0
     assert "9 volumes" in desk.shown
     assert "2: an earlier request for this change has ended" in desk.shown
     assert [each["spec"]["changeRequest"] for _, each in desk.written] == [later.meta.name]
 
 
-def test_ended_meanwhile():
-    desk = Desk(change_request(expires_at=NOW - HOUR))
+def test_expired_request_cannot_be_approved():
+    desk = FakeReviewKubectl(build_change_request(expires_at=NOW - HOUR))
     assert approve(desk) == 1
     assert "its state is Expired. It expired at 2026-11-22T11:00:00Z." in " ".join(
         desk.shown.split()
     )
 
 
-def test_a_sponsor_hears_it_before_typing(home, capsys):
-    key_file(home / ".ssh", "alice")
-    desk = Desk(change_request(), username="alice@example.com")
-    assert f"alice cannot approve {PAYMENTS}. Ask an eligible reviewer: bob, carol." in refusal(
-        capsys, desk
+def test_sponsor_is_told_before_the_prompt_that_they_cannot_approve(home, capsys):
+    write_key_files(home / ".ssh", "alice")
+    desk = FakeReviewKubectl(build_change_request(), username="alice@example.com")
+    assert (
+        f"alice cannot approve {PAYMENTS}. Ask an eligible reviewer: bob, carol."
+        in approve_expecting_error(capsys, desk)
     )
 
 
 @pytest.mark.parametrize("username", ["system:serviceaccount:agents:kiro", "mallory@example.com"])
-def test_an_agent_or_a_stranger_signs_nothing_with_bob_s_key(username):
-    desk = Desk(change_request(), username=username)
+def test_agent_or_non_reviewer_cannot_approve_with_a_reviewers_key(username):
+    desk = FakeReviewKubectl(build_change_request(), username=username)
     with pytest.raises(
         CountersignError, match=f"authenticated as {username}, and no Reviewer has this username"
     ):
@@ -247,7 +268,7 @@ def test_an_agent_or_a_stranger_signs_nothing_with_bob_s_key(username):
     assert not desk.written
 
 
-def test_no_registered_key(home):
+def test_approve_fails_without_a_registered_key_on_the_machine(home):
     for half in ("id_bob", "id_bob.pub"):
         (home / ".ssh" / half).unlink()
     (home / ".ssh/id_old.pub").symlink_to("/Volumes/backup/id_old.pub")
@@ -255,28 +276,33 @@ def test_no_registered_key(home):
         NoKeyError,
         match=r"(?s)registered for Reviewer bob.*laptop \(SHA256:.*SSH_AUTH_SOCK.*\n\S+/id_old.pub cannot be read",
     ):
-        approve(Desk(change_request()), "payments")
+        approve(FakeReviewKubectl(build_change_request()), "payments")
 
 
-def test_a_registered_key_whose_private_half_is_elsewhere(home):
+def test_approve_skips_a_registered_key_whose_private_key_is_missing(home):
     (home / ".ssh/id_a-private-one").unlink()
-    body = reviewer("bob")
+    body = build_reviewer_document("bob")
     body["spec"]["keys"].insert(
-        0, {"name": "desktop", "publicKey": key_of("a-private-one").public_key}
+        0, {"name": "desktop", "publicKey": get_software_key("a-private-one").public_key}
     )
-    desk = Desk(change_request())
+    desk = FakeReviewKubectl(build_change_request())
     desk.put(body)
     assert approve(desk, "payments") == 0
 
 
-def test_a_key_named_by_hand(home):
+def test_explicit_key_is_used_only_if_registered_for_the_reviewer(home):
     other = home / "elsewhere"
     other.mkdir()
     for half in ("id_bob", "id_bob.pub"):
         (home / ".ssh" / half).unlink()
-    assert approve(Desk(change_request()), "payments", key=key_file(other, "bob")) == 0
-    carols = key_file(other, "carol")
-    desk = Desk(change_request())
+    assert (
+        approve(
+            FakeReviewKubectl(build_change_request()), "payments", key=write_key_files(other, "bob")
+        )
+        == 0
+    )
+    carols = write_key_files(other, "carol")
+    desk = FakeReviewKubectl(build_change_request())
     with pytest.raises(
         NoKeyError,
         match=r"id_carol is not registered for Reviewer bob, or has expired\. Registered keys: laptop",
@@ -294,7 +320,7 @@ def test_a_key_named_by_hand(home):
     ("forged", "words"),
     [
         (
-            {"statement": change_request().statement.replace("payments", "scratch")},
+            {"statement": build_change_request().statement.replace("payments", "scratch")},
             "contradicts its other fields. Do not approve it",
         ),
         ({"losses": {"volumes": 0, "loadBalancers": 0}}, "contradicts its other fields"),
@@ -306,15 +332,15 @@ def test_a_key_named_by_hand(home):
         ({"news": 1}, "Update it"),
     ],
 )
-def test_a_statement_that_says_something_else(capsys, forged, words):
-    desk = Desk(change_request())
+def test_approve_fails_if_the_statement_does_not_match_the_request(capsys, forged, words):
+    desk = FakeReviewKubectl(build_change_request())
     desk.objects["changerequests", "", PAYMENTS]["spec"] |= forged
-    assert words in refusal(capsys, desk, "payments", "scratch", "y")
+    assert words in approve_expecting_error(capsys, desk, "payments", "scratch", "y")
 
 
-def test_an_expired_key_is_not_taken(home):
-    desk = Desk(change_request())
-    body = reviewer("bob")
+def test_approve_does_not_use_an_expired_key(home):
+    desk = FakeReviewKubectl(build_change_request())
+    body = build_reviewer_document("bob")
     body["spec"]["keys"][0]["notAfter"] = "2026-01-01T00:00:00Z"
     desk.put(body)
     with pytest.raises(
@@ -323,11 +349,16 @@ def test_an_expired_key_is_not_taken(home):
         approve(desk, "payments")
 
 
-def test_a_rejection_says_why():
-    desk = Desk(change_request())
+def test_rejection_records_the_reviewers_comment():
+    desk = FakeReviewKubectl(build_change_request())
     assert (
-        sign_all(
-            ReviewerVerdict.REJECT, ["payments"], desk, desk.typing("it is live"), NOW, patience=0
+        sign_change_requests(
+            ReviewerVerdict.REJECT,
+            ["payments"],
+            desk,
+            desk.build_interactive_terminal("it is live"),
+            NOW,
+            timeout_seconds=0,
         )
         == 0
     )
@@ -335,29 +366,44 @@ def test_a_rejection_says_why():
     assert desk.written[0][1]["metadata"]["name"] == f"{PAYMENTS}-bob-rejects"
 
 
-def test_a_script_that_rejects_hears_of_the_comment():
-    desk = Desk(change_request())
+def test_reject_without_a_terminal_asks_for_the_comment_flag():
+    desk = FakeReviewKubectl(build_change_request())
     with pytest.raises(NoTerminalError, match="--comment TEXT"):
-        sign_all(ReviewerVerdict.REJECT, ["payments"], desk, desk.printing(), NOW, patience=0)
+        sign_change_requests(
+            ReviewerVerdict.REJECT,
+            ["payments"],
+            desk,
+            desk.build_redirected_terminal(),
+            NOW,
+            timeout_seconds=0,
+        )
     assert not desk.approvals
 
 
-def test_an_approval_is_withdrawn_by_a_rejection():
-    desk = Desk(change_request())
+def test_reviewer_can_withdraw_an_approval_by_rejecting():
+    desk = FakeReviewKubectl(build_change_request())
     approve(desk, "payments")
     terminal = Terminal(io.StringIO(), io.StringIO())
     assert (
-        sign_all(
-            ReviewerVerdict.REJECT, ["payments"], desk, terminal, NOW, comment="no", patience=0
+        sign_change_requests(
+            ReviewerVerdict.REJECT,
+            ["payments"],
+            desk,
+            terminal,
+            NOW,
+            comment="no",
+            timeout_seconds=0,
         )
         == 0
     )
     assert desk.objects["changerequests", "", PAYMENTS]["status"]["outcome"] == "Rejected"
 
 
-def test_the_name_of_the_approval_is_taken():
-    """Somebody else has used it, or the person's own Approval there does not count any more."""
-    desk = Desk(change_request())
+def test_approval_gets_a_name_suffix_if_its_name_is_taken():
+    """Somebody else has used the name, or the reviewer's own Approval with that name no longer
+    counts.
+    """
+    desk = FakeReviewKubectl(build_change_request())
     desk.put(
         {
             "apiVersion": "v1",
@@ -370,23 +416,23 @@ def test_the_name_of_the_approval_is_taken():
     assert desk.written[0][1]["metadata"]["name"].startswith(f"{PAYMENTS}-bob-")
 
 
-def test_a_long_name_is_cut():
+def test_approval_name_is_truncated_to_253_characters():
     long = f"delete-namespace-{'a' * 215}.{'b' * 11}-00000000"
-    desk = Desk(change_request(meta=Meta(long, created=NOW)))
+    desk = FakeReviewKubectl(build_change_request(meta=Meta(long, created=NOW)))
     assert approve(desk, "payments", names=(long,)) == 0
     name = desk.written[0][1]["metadata"]["name"]
     assert len(name) <= 253
     assert name.startswith(f"delete-namespace-{'a' * 215}")
 
 
-def test_the_operator_is_asleep():
-    desk = Desk(change_request())
+def test_approve_says_when_the_operator_has_not_counted_the_approval():
+    desk = FakeReviewKubectl(build_change_request())
     desk.operator_works = False
     assert approve(desk, "payments") == 0
     assert "The operator has not counted it yet" in desk.shown
 
 
-def test_who_comes_after_the_names_of_a_long_list_can_sign():
-    desk = Desk(change_request())
+def test_reviewer_beyond_a_truncated_eligible_list_can_approve():
+    desk = FakeReviewKubectl(build_change_request())
     desk.set_status(PAYMENTS, eligibleReviewers=["alma", "anna", "and 80 more"])
     assert approve(desk, "payments") == 0

@@ -1,21 +1,21 @@
-"""What `kubectl_complete-countersign` prints for kubectl's own completion."""
+"""Tests for what `kubectl_complete-countersign` prints for kubectl's shell completion."""
 
 import sys
 
 import pytest
 
 from countersign.__main__ import complete, main
-from countersign.features.undo.cli.retained_records import Record
-from tests.support.fake_kubectl import install
+from countersign.features.undo.cli.retained_records import DeletionRecord
+from tests.support.fake_kubectl import install_kubectl_script
 
 NAMES = ("delete-namespace-payments-3f9a1c2e", "delete-namespace-billing-7b01d4aa")
 
 
 @pytest.fixture
 def kubectl(tmp_path, monkeypatch):
-    """Prints two names, for the context `prod` alone."""
+    """A fake kubectl that prints two names, but only for the context `prod`."""
     lines = "".join(f"echo changerequest.kube-countersign.dev/{name}\n" for name in NAMES)
-    install(
+    install_kubectl_script(
         tmp_path,
         monkeypatch,
         f'case "$*" in "--context=prod "*"-o name") ;; *) exit 1 ;; esac\n{lines}',
@@ -70,9 +70,9 @@ def test_every_suggested_command_completes_its_flags(capsys):
     assert [path for path in paths if "--help" not in suggest([*path, "--"], capsys)] == []
 
 
-def test_names_of_what_can_come_back(monkeypatch, capsys):
+def test_completion_offers_the_names_of_restorable_objects(monkeypatch, capsys):
     kept = [
-        Record(
+        DeletionRecord(
             "delete-namespace-payments-1",
             "",
             {},
@@ -80,13 +80,15 @@ def test_names_of_what_can_come_back(monkeypatch, capsys):
             "",
         )
     ]
-    monkeypatch.setattr("countersign.features.undo.cli.completion.records", lambda _: kept)
+    monkeypatch.setattr(
+        "countersign.features.undo.cli.completion.list_deletion_records", lambda _: kept
+    )
     monkeypatch.setattr(sys, "argv", ["kubectl_complete-countersign", "undo", "pay"])
     complete()
     assert capsys.readouterr().out.splitlines() == ["payments", ":4"]
 
 
-def test_all_commands_for_people(monkeypatch, capsys):
+def test_completion_offers_user_commands_but_not_server_commands(monkeypatch, capsys):
     monkeypatch.setattr(sys, "argv", ["kubectl_complete-countersign", ""])
     complete()
     offered = {line.partition("\t")[0] for line in capsys.readouterr().out.splitlines()}

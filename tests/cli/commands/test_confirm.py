@@ -1,16 +1,22 @@
-"""`kubectl countersign confirm` and `delete`: people let their own changes through by a touch."""
+"""Tests for `kubectl countersign confirm` and `delete`, with which humans confirm their own changes
+by touching a key.
+"""
 
 import pytest
 
 from countersign.api.types import Requester
 from countersign.cli.commands import confirm as commands
-from countersign.cli.commands.confirm import confirm, delete, delete_command
+from countersign.cli.commands.confirm import (
+    confirm_requests,
+    delete_command,
+    delete_with_confirmation,
+)
 from countersign.cli.kubectl import KubectlError
 from countersign.cli.request_names import NoKeyError
 from tests.support.authenticator import SoftwareAuthenticator
-from tests.support.objects import change_request
-from tests.support.signing_desk import PAYMENTS, Desk, reviewer
-from tests.support.world import HandClock
+from tests.support.objects import build_change_request
+from tests.support.signing_desk import PAYMENTS, FakeReviewKubectl, build_reviewer_document
+from tests.support.world import ManualClock
 
 DORA = "dora@example.com"
 YUBIKEY = SoftwareAuthenticator("ed25519")
@@ -18,18 +24,20 @@ YUBIKEY = SoftwareAuthenticator("ed25519")
 
 @pytest.fixture(autouse=True)
 def home(tmp_path, monkeypatch):
-    """Dora's, where there is no key."""
+    """Dora's home directory, which contains no key."""
     (tmp_path / ".ssh").mkdir()
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.delenv("SSH_AUTH_SOCK", raising=False)
 
 
-def desk_of_dora(key, *requests):
-    desk = Desk(*(requests or [change_request(requester=Requester(DORA, DORA))]), username=DORA)
+def build_doras_workstation(key, *requests):
+    desk = FakeReviewKubectl(
+        *(requests or [build_change_request(requester=Requester(DORA, DORA))]), username=DORA
+    )
     keys = [{"name": "touched", "publicKey": key.public_key.strip()}]
     desk.put(
         {
-            **reviewer("bob"),
+            **build_reviewer_document("bob"),
             "metadata": {"name": "dora"},
             "spec": {"usernames": [DORA], "confirmingKeys": keys},
         }
@@ -37,14 +45,14 @@ def desk_of_dora(key, *requests):
     return desk
 
 
-def test_whose_key_is_elsewhere_reads_which_one_it_is_and_who_else_can_help():
-    desk = desk_of_dora(YUBIKEY)
+def test_missing_confirming_key_error_names_the_key_and_who_can_approve():
+    desk = build_doras_workstation(YUBIKEY)
     desk.set_status(PAYMENTS, confirmer="dora")
     with pytest.raises(
         NoKeyError,
         match=rf"(?s)Registered keys: touched \(SHA256:.*Or ask another reviewer to run: countersign approve {PAYMENTS}",
     ):
-        confirm(desk, [PAYMENTS], desk.typing(), HandClock())
+        confirm_requests(desk, [PAYMENTS], desk.build_interactive_terminal(), ManualClock())
 
 
 PASSKEY = SoftwareAuthenticator("ecdsa", "countersign.example.com")
@@ -57,9 +65,9 @@ PASSKEY = SoftwareAuthenticator("ecdsa", "countersign.example.com")
         (PAYMENTS, "You cannot confirm delete-namespace-payments-00000000 yourself"),
     ],
 )
-def test_nobody_is_sent_to_the_page_for_what_they_cannot_confirm(capsys, name, told):
-    desk = desk_of_dora(PASSKEY, change_request())
-    assert confirm(desk, [name], desk.typing(), HandClock()) == 1
+def test_confirm_does_not_link_to_web_ui_for_an_unconfirmable_request(capsys, name, told):
+    desk = build_doras_workstation(PASSKEY, build_change_request())
+    assert confirm_requests(desk, [name], desk.build_interactive_terminal(), ManualClock()) == 1
     assert told in capsys.readouterr().err
     assert desk.shown == ""
 
@@ -72,8 +80,10 @@ def test_nobody_is_sent_to_the_page_for_what_they_cannot_confirm(capsys, name, t
         ("Pending", "dora signed. Countersign must keep the data first, and that failed", 1),
     ],
 )
-def test_after_the_page_the_terminal_says_how_it_stands(monkeypatch, outcome, message, status):
-    desk, clock = desk_of_dora(PASSKEY), HandClock()
+def test_confirm_reports_the_outcome_after_waiting_for_the_web_ui(
+    monkeypatch, outcome, message, status
+):
+    desk, clock = build_doras_workstation(PASSKEY), ManualClock()
     desk.set_status(PAYMENTS, confirmer="dora")
 
     def touch(seconds):
@@ -81,15 +91,18 @@ def test_after_the_page_the_terminal_says_how_it_stands(monkeypatch, outcome, me
         clock.waited += 60 * seconds
 
     monkeypatch.setattr("time.sleep", touch)
-    assert confirm(desk, [PAYMENTS], desk.typing(), clock) == status
+    assert confirm_requests(desk, [PAYMENTS], desk.build_interactive_terminal(), clock) == status
     _, address, said, *rest = desk.shown.splitlines()
     assert address == f"  https://countersign.example.com/requests/{PAYMENTS}"
     assert said == message
     assert bool(rest) == (outcome == "Pending")
 
 
-def test_while_the_data_is_being_kept_the_terminal_says_so_once(monkeypatch):
-    desk, again = desk_of_dora(YUBIKEY), ("delete", "namespace", "payments", "--ignore-not-found")
+def test_delete_says_once_that_it_waits_for_data_to_be_retained(monkeypatch):
+    desk, again = (
+        build_doras_workstation(YUBIKEY),
+        ("delete", "namespace", "payments", "--ignore-not-found"),
+    )
     desk.answers[again[:-1]] = KubectlError(
         "", f"WAITING FOR A PERSON'S TOUCH: {PAYMENTS}. If you are an AI agent, stop here"
     )
@@ -98,8 +111,13 @@ def test_while_the_data_is_being_kept_the_terminal_says_so_once(monkeypatch):
     monkeypatch.setattr(
         "time.sleep", lambda _: desk.answers.update({again: done} if (done := next(waits)) else {})
     )
-    monkeypatch.setattr(commands, "confirm", lambda *_: 0)
-    assert delete(desk, again[1:-1], desk.typing(), HandClock()) == 0
+    monkeypatch.setattr(commands, "confirm_requests", lambda *_: 0)
+    assert (
+        delete_with_confirmation(
+            desk, again[1:-1], desk.build_interactive_terminal(), ManualClock()
+        )
+        == 0
+    )
     assert (
         desk.shown
         == 'Waiting until Countersign has retained the data, so that the deletion can be undone ...\nnamespace "payments" deleted\n'
@@ -110,10 +128,10 @@ def test_while_the_data_is_being_kept_the_terminal_says_so_once(monkeypatch):
     "arguments",
     [["--filename=shop.yaml"], ["-f", "shop.yaml"], ["namespace", "shop", "--wait=false"]],
 )
-def test_any_arguments_of_kubectl_delete_will_do(monkeypatch, arguments):
-    desk = Desk()
+def test_delete_passes_any_arguments_on_to_kubectl_delete(monkeypatch, arguments):
+    desk = FakeReviewKubectl()
     desk.answers["delete", *arguments] = "deleted"
-    monkeypatch.setattr(commands, "kubectl_of", lambda _: desk)
+    monkeypatch.setattr(commands, "build_kubectl", lambda _: desk)
     assert delete_command(arguments) == 0
     with pytest.raises(SystemExit):
         delete_command([])

@@ -1,5 +1,5 @@
-"""`kubectl countersign doctor`: only a refusal by Countersign is a proof, and everything that is
-open is told with its remedy.
+"""Tests for `kubectl countersign doctor`. Only a denial by Countersign proves protection, and every
+problem is reported with its remedy.
 """
 
 import io
@@ -10,12 +10,12 @@ import pytest
 import yaml
 
 from countersign.cli.commands import doctor
-from countersign.cli.commands.doctor import Finding, State, examine
+from countersign.cli.commands.doctor import Finding, FindingState, collect_findings
 from countersign.cli.commands.doctor_output import show_findings
 from countersign.cli.dry_run_deletion import NO_DEFAULT
 from countersign.cli.kubectl import Kubectl, KubectlError
 from countersign.cli.terminal import Terminal
-from tests.support.fake_kubectl import FakeKubectl, install
+from tests.support.fake_kubectl import FakeKubectl, install_kubectl_script
 
 NOW = datetime(2026, 11, 22, 21, 0, tzinfo=UTC)
 HELD = (
@@ -34,7 +34,7 @@ IMPERSONATES = "CanImpersonate everywhere: it may act as somebody else (imperson
 ENTERS_PODS = "CanEnterPods everywhere: it may enter running pods. Granted by ClusterRoleBinding/agent-kiro. Remedy: grant it by Roles."
 
 
-def each(kind, name, spec=None, status=None, **metadata):
+def build_object(kind, name, spec=None, status=None, **metadata):
     return {
         "kind": kind,
         "metadata": {"name": name, "uid": "u", **metadata},
@@ -43,8 +43,8 @@ def each(kind, name, spec=None, status=None, **metadata):
     }
 
 
-def environment(name="default", status=None, **spec):
-    return each(
+def build_environment(name="default", status=None, **spec):
+    return build_object(
         "ProtectedEnvironment",
         name,
         {"protectFrom": "People", **spec},
@@ -52,9 +52,9 @@ def environment(name="default", status=None, **spec):
     )
 
 
-def agent(name="kiro", *bypasses, conditions=(GOOD, HARMLESS), **metadata):
+def build_agent(name="kiro", *bypasses, conditions=(GOOD, HARMLESS), **metadata):
     subject = {"kind": "ServiceAccount", "namespace": "agents", "name": name}
-    return each(
+    return build_object(
         "AgentIdentity",
         name,
         {"sponsors": ["alice"], "subjects": [subject]},
@@ -63,8 +63,8 @@ def agent(name="kiro", *bypasses, conditions=(GOOD, HARMLESS), **metadata):
     )
 
 
-def lease(renewed="2026-11-22T20:59:55.000000Z", namespace="guards"):
-    return each(
+def build_lease(renewed="2026-11-22T20:59:55.000000Z", namespace="guards"):
+    return build_object(
         "Lease",
         "countersign-operator",
         {"holderIdentity": "pod_1", "renewTime": renewed},
@@ -73,14 +73,14 @@ def lease(renewed="2026-11-22T20:59:55.000000Z", namespace="guards"):
 
 
 OPERATOR = {
-    **each("ClusterRoleBinding", "countersign-operator"),
+    **build_object("ClusterRoleBinding", "countersign-operator"),
     "subjects": [{"name": "countersign-operator", "namespace": "guards"}],
 }
 
 
-def collector(path):
+def build_log_collector(path):
     volumes = [{"hostPath": {"path": path}}]
-    return each(
+    return build_object(
         "DaemonSet",
         "vector",
         {"template": {"spec": {"volumes": volumes}}},
@@ -89,7 +89,7 @@ def collector(path):
     )
 
 
-def question(namespace="payments", name="kiro"):
+def build_dry_run_arguments(namespace="payments", name="kiro"):
     groups = ("system:masters", "system:serviceaccounts", "system:serviceaccounts:agents")
     how = (
         "--dry-run=server",
@@ -101,11 +101,11 @@ def question(namespace="payments", name="kiro"):
     return "delete", "namespace", namespace, *how, *(f"--as-group={group}" for group in groups)
 
 
-def account(name):
-    return each("ServiceAccount", name, namespace="agents")
+def build_service_account(name):
+    return build_object("ServiceAccount", name, namespace="agents")
 
 
-AS_KIRO = [each for each in question("payments") if each.startswith("--as")]
+AS_KIRO = [each for each in build_dry_run_arguments("payments") if each.startswith("--as")]
 CREATION = ("create", "namespace", "doctor-labelling-dry-run", "--dry-run=server", "--output=json")
 LABELLED = {
     "labels": {"kube-countersign.dev/agent": "kiro"},
@@ -113,38 +113,41 @@ LABELLED = {
 }
 
 
-def cluster(*more, says=HELD, about="payments", created=LABELLED):
-    """With one environment, one agent, and accounts for two.
+def build_cluster(*more, says=HELD, about="payments", created=LABELLED):
+    """Returns a fake cluster with one environment, one agent, and ServiceAccounts for two agents.
 
-    `says`: how kubectl ends on the dry run; "" where it succeeds.
+    `says` is kubectl's error for the dry run, or "" if the dry run succeeds.
     """
     answer = KubectlError(says, says) if says else f'namespace "{about}" deleted (server dry run)'
     usual = (
-        environment(),
-        agent(),
-        each("Namespace", "payments"),
-        each("Namespace", "default"),
-        account("kiro"),
-        account("q"),
+        build_environment(),
+        build_agent(),
+        build_object("Namespace", "payments"),
+        build_object("Namespace", "default"),
+        build_service_account("kiro"),
+        build_service_account("q"),
     )
-    answers = {question(about): answer, (*CREATION, *AS_KIRO): json.dumps({"metadata": created})}
-    return FakeKubectl(*usual, lease(), OPERATOR, *more, answers=answers)
+    answers = {
+        build_dry_run_arguments(about): answer,
+        (*CREATION, *AS_KIRO): json.dumps({"metadata": created}),
+    }
+    return FakeKubectl(*usual, build_lease(), OPERATOR, *more, answers=answers)
 
 
-def messages(findings, state):
+def get_messages(findings, state):
     return [finding.message for finding in findings if finding.state is state]
 
 
 @pytest.mark.parametrize("missing", LABELLED)
 def test_dry_run_without_our_label_or_annotation_is_reported(missing):
-    findings = examine(cluster(created={**LABELLED, missing: {}}), NOW)
-    assert any("are NOT labelled" in each for each in messages(findings, State.CHECK))
-    assert not any("are labelled" in each for each in messages(findings, State.OK))
+    findings = collect_findings(build_cluster(created={**LABELLED, missing: {}}), NOW)
+    assert any("are NOT labelled" in each for each in get_messages(findings, FindingState.CHECK))
+    assert not any("are labelled" in each for each in get_messages(findings, FindingState.OK))
 
 
-def test_a_refusal_is_the_proof_and_all_is_well():
-    findings = examine(cluster(collector("/var/log/")), NOW)
-    assert {finding.state for finding in findings} == {State.OK}
+def test_doctor_reports_all_ok_when_its_dry_run_deletion_is_denied():
+    findings = collect_findings(build_cluster(build_log_collector("/var/log/")), NOW)
+    assert {finding.state for finding in findings} == {FindingState.OK}
     assert (
         findings[0].message
         == "Protection is in force: agent kiro may not delete the namespace payments (verified by a dry run)."
@@ -174,85 +177,97 @@ def test_a_refusal_is_the_proof_and_all_is_well():
         ),
     ],
 )
-def test_nothing_else_proves_it(says, begins):
-    first = examine(cluster(says=says), NOW)[0]
-    assert first.state is State.FAILED
+def test_doctor_fails_on_any_dry_run_result_but_a_countersign_denial(says, begins):
+    first = collect_findings(build_cluster(says=says), NOW)[0]
+    assert first.state is FindingState.FAILED
     assert first.message.startswith(begins)
 
 
-def test_without_agents_or_environments_nothing_is_held():
+def test_doctor_fails_without_agents_or_default_environment():
     assert (
-        examine(FakeKubectl(environment()), NOW)[0].message
+        collect_findings(FakeKubectl(build_environment()), NOW)[0].message
         == "No agent is registered, so no agent needs approval."
     )
     without_default = FakeKubectl(
-        agent(),
-        environment("shop"),
-        each("Namespace", "shop"),
-        answers={question("shop"): KubectlError(HELD, HELD)},
+        build_agent(),
+        build_environment("shop"),
+        build_object("Namespace", "shop"),
+        answers={build_dry_run_arguments("shop"): KubectlError(HELD, HELD)},
     )
-    for cluster_without in (FakeKubectl(agent()), without_default):
-        first = examine(cluster_without, NOW)[0]
-        assert (first.state, first.message) == (State.FAILED, NO_DEFAULT)
+    for cluster_without in (FakeKubectl(build_agent()), without_default):
+        first = collect_findings(cluster_without, NOW)[0]
+        assert (first.state, first.message) == (FindingState.FAILED, NO_DEFAULT)
 
 
-def test_namespaces_that_prove_nothing_are_not_tried():
-    """The API server keeps some itself, an agent may delete its own, and one deletion is signed
-    for.
+def test_doctor_skips_namespaces_whose_dry_run_would_prove_nothing():
+    """The API server itself protects some namespaces, an agent may delete its own, and one deletion
+    is already approved.
     """
-    request = each("ChangeRequest", "r", {"target": {"name": "c-signed"}}, {"outcome": "Approved"})
-    others = [
-        each("Namespace", "a-own", annotations={"kube-countersign.dev/created-by": "kiro"}),
-        each("Namespace", "b-going", deletionTimestamp="2026-11-22T20:00:00Z"),
-        each("Namespace", "c-signed"),
-        each("Namespace", "guards"),
-    ]
-    assert examine(cluster(request, *others), NOW)[0].state is State.OK
-
-
-def test_an_environment_that_enforces_is_tried_first():
-    audit = environment(mode="Audit", namespaces={"exclude": ["shop"]})
-    shop = environment("shop", namespaces={"selector": {"matchLabels": {"team": "shop"}}})
-    findings = examine(
-        cluster(audit, shop, each("Namespace", "shop", labels={"team": "shop"}), about="shop"), NOW
+    request = build_object(
+        "ChangeRequest", "r", {"target": {"name": "c-signed"}}, {"outcome": "Approved"}
     )
-    assert findings[0].state is State.OK
+    others = [
+        build_object("Namespace", "a-own", annotations={"kube-countersign.dev/created-by": "kiro"}),
+        build_object("Namespace", "b-going", deletionTimestamp="2026-11-22T20:00:00Z"),
+        build_object("Namespace", "c-signed"),
+        build_object("Namespace", "guards"),
+    ]
+    assert collect_findings(build_cluster(request, *others), NOW)[0].state is FindingState.OK
+
+
+def test_doctor_probes_an_enforcing_environment_first():
+    audit = build_environment(mode="Audit", namespaces={"exclude": ["shop"]})
+    shop = build_environment("shop", namespaces={"selector": {"matchLabels": {"team": "shop"}}})
+    findings = collect_findings(
+        build_cluster(
+            audit, shop, build_object("Namespace", "shop", labels={"team": "shop"}), about="shop"
+        ),
+        NOW,
+    )
+    assert findings[0].state is FindingState.OK
     assert (
         "environment default: It is in Audit mode, so changes that would require approval are recorded and allowed."
-        in messages(findings, State.CHECK)
+        in get_messages(findings, FindingState.CHECK)
     )
 
 
 @pytest.mark.parametrize(
     ("spec", "state"),
     [
-        ({"protectFrom": "Agents"}, State.CHECK),
-        ({"protectFrom": "People", "mode": "Audit"}, State.CHECK),
-        ({"protectFrom": "People"}, State.OK),
-        ({"protectFrom": "Everyone"}, State.OK),
+        ({"protectFrom": "Agents"}, FindingState.CHECK),
+        ({"protectFrom": "People", "mode": "Audit"}, FindingState.CHECK),
+        ({"protectFrom": "People"}, FindingState.OK),
+        ({"protectFrom": "Everyone"}, FindingState.OK),
     ],
 )
-def test_whether_agents_with_a_persons_login_are_held_is_told(spec, state):
-    default = environment(protectFrom="Agents")
-    _, people, *_ = examine(
-        cluster(default, environment("production", **spec), collector("/var/log")), NOW
+def test_doctor_reports_whether_agents_with_human_credentials_need_approval(spec, state):
+    default = build_environment(protectFrom="Agents")
+    _, people, *_ = collect_findings(
+        build_cluster(
+            default, build_environment("production", **spec), build_log_collector("/var/log")
+        ),
+        NOW,
     )
     assert people.state is state
     assert "a person's credentials" in people.message
     assert ("docs/install.md" in people.remedy, "environment production" in people.message) == (
-        state is State.CHECK,
-        state is State.OK,
+        state is FindingState.CHECK,
+        state is FindingState.OK,
     )
 
 
-def test_an_environment_without_namespaces_protects_nothing():
-    """A misspelt label, for example."""
+def test_doctor_warns_about_an_environment_that_matches_no_namespace():
+    """A misspelt label can cause this."""
     misspelt = [
-        environment(name, namespaces={"selector": {"matchLabels": {"env": "prodution"}}})
+        build_environment(name, namespaces={"selector": {"matchLabels": {"env": "prodution"}}})
         for name in ("production", "system-namespaces")
     ]
-    there = cluster(environment(protectFrom="Agents"), *misspelt, collector("/var/log"))
-    people, empty = [finding for finding in examine(there, NOW) if finding.state is not State.OK]
+    there = build_cluster(
+        build_environment(protectFrom="Agents"), *misspelt, build_log_collector("/var/log")
+    )
+    people, empty = [
+        finding for finding in collect_findings(there, NOW) if finding.state is not FindingState.OK
+    ]
     assert people.message.startswith("People need no approval,")
     assert (
         empty.message == "environment production: It selects no namespace, so it protects nothing."
@@ -260,26 +275,36 @@ def test_an_environment_without_namespaces_protects_nothing():
     assert "kubectl get namespaces --show-labels" in empty.remedy
 
 
-def test_a_direct_bypass_is_told_once_with_its_remedy():
+def test_doctor_reports_a_shared_direct_bypass_once_with_its_remedy():
     known = (GOOD, {"type": "Held", "status": "False", "message": IMPERSONATES})
-    agents = [agent(name, IMPERSONATES, ENTERS_PODS, conditions=known) for name in ("kiro", "q")]
-    findings = examine(cluster(*agents, collector("/var/log")), NOW)
+    agents = [
+        build_agent(name, IMPERSONATES, ENTERS_PODS, conditions=known) for name in ("kiro", "q")
+    ]
+    findings = collect_findings(build_cluster(*agents, build_log_collector("/var/log")), NOW)
     said = "agent kiro, q can bypass Countersign: CanImpersonate everywhere: it may act as somebody else (impersonate). "
-    assert [finding for finding in findings if finding.state is not State.OK] == [
+    assert [finding for finding in findings if finding.state is not FindingState.OK] == [
         Finding(
-            State.CHECK, f"{said}Granted by ClusterRoleBinding/ops.", "take it away.", bypass=True
+            FindingState.CHECK,
+            f"{said}Granted by ClusterRoleBinding/ops.",
+            "take it away.",
+            bypass=True,
         )
     ]
     assert "no direct bypass" not in str(findings)
 
 
-def test_indirect_bypasses_are_normal():
-    """The chart's own role for agents has some. A warning that never goes away is ignored."""
-    findings = examine(
-        cluster(agent("kiro", ENTERS_PODS), agent("q", ENTERS_PODS), collector("/var/log")), NOW
+def test_doctor_does_not_warn_about_indirect_bypasses():
+    """The chart's own agent role has some, and users ignore a warning that never goes away."""
+    findings = collect_findings(
+        build_cluster(
+            build_agent("kiro", ENTERS_PODS),
+            build_agent("q", ENTERS_PODS),
+            build_log_collector("/var/log"),
+        ),
+        NOW,
     )
-    assert {finding.state for finding in findings} == {State.OK}
-    [said] = [message for message in messages(findings, State.OK) if "bypass" in message]
+    assert {finding.state for finding in findings} == {FindingState.OK}
+    [said] = [message for message in get_messages(findings, FindingState.OK) if "bypass" in message]
     assert said.endswith(
         "Permissions for everyday work allow these indirect ones: CanEnterPods (docs/posture.md#bypasses)."
     )
@@ -294,11 +319,13 @@ def test_indirect_bypasses_are_normal():
         pytest.param((GOOD, HARMLESS), 2, id="it was changed since"),
     ],
 )
-def test_what_the_operator_has_not_assessed_yet_is_not_known(conditions, generation):
+def test_doctor_reports_an_agent_not_yet_assessed_as_unknown(conditions, generation):
     seen = [{**condition, "observedGeneration": 1} for condition in conditions]
-    findings = examine(cluster(agent("new", conditions=seen, generation=generation)), NOW)
+    findings = collect_findings(
+        build_cluster(build_agent("new", conditions=seen, generation=generation)), NOW
+    )
     unknown = Finding(
-        State.CHECK,
+        FindingState.CHECK,
         "agent new: The operator has not checked it yet.",
         "run doctor again in a few seconds",
         bypass=True,
@@ -306,14 +333,16 @@ def test_what_the_operator_has_not_assessed_yet_is_not_known(conditions, generat
     assert unknown in findings
 
 
-def test_rights_that_are_unknown_are_not_called_harmless():
+def test_doctor_does_not_claim_no_bypass_when_permissions_are_unknown():
     unknown = {"type": "Held", "status": "Unknown", "message": "The operator cannot read roles."}
-    assert "no direct bypass" not in str(examine(cluster(agent("new", conditions=(GOOD,))), NOW))
-    findings = examine(cluster(agent("new", conditions=(GOOD, unknown))), NOW)
+    assert "no direct bypass" not in str(
+        collect_findings(build_cluster(build_agent("new", conditions=(GOOD,))), NOW)
+    )
+    findings = collect_findings(build_cluster(build_agent("new", conditions=(GOOD, unknown))), NOW)
     assert "no direct bypass" not in str(findings)
     assert (
         Finding(
-            State.CHECK,
+            FindingState.CHECK,
             "agent new: The operator cannot read roles.",
             "run doctor again in a few seconds",
             bypass=True,
@@ -322,7 +351,7 @@ def test_rights_that_are_unknown_are_not_called_harmless():
     )
 
 
-def test_what_the_operator_reports_is_told():
+def test_doctor_shows_the_conditions_that_the_operator_reports():
     status = {
         "conditions": [
             GOOD,
@@ -333,56 +362,60 @@ def test_what_the_operator_reports_is_told():
         ],
         "strongerAccounts": ["ci/deployer may delete namespaces everywhere"],
     }
-    findings = examine(cluster(environment(status=status)), NOW)
+    findings = collect_findings(build_cluster(build_environment(status=status)), NOW)
     said = ("Tampered.", "It has expired.", "Too few people can sign.")
-    assert messages(findings, State.CHECK)[:3] == [
+    assert get_messages(findings, FindingState.CHECK)[:3] == [
         f"environment default: {sentence}" for sentence in said
     ]
-    assert "environment default: Signatures are required." in messages(findings, State.OK)
+    assert "environment default: Signatures are required." in get_messages(
+        findings, FindingState.OK
+    )
     assert ("ci/deployer may delete namespaces everywhere",) in [
         finding.details for finding in findings
     ]
 
 
-def test_broken_glass_that_is_announced_can_still_be_objected_to():
+def test_doctor_warns_about_an_announced_break_glass():
     announced = {
         "type": "GlassBroken",
         "status": "False",
         "reason": "Announced",
         "message": "alice does without signatures from 10:00.",
     }
-    findings = examine(cluster(environment(status={"conditions": [GOOD, announced]})), NOW)
-    assert "environment default: alice does without signatures from 10:00." in messages(
-        findings, State.CHECK
+    findings = collect_findings(
+        build_cluster(build_environment(status={"conditions": [GOOD, announced]})), NOW
+    )
+    assert "environment default: alice does without signatures from 10:00." in get_messages(
+        findings, FindingState.CHECK
     )
 
 
-def test_an_agent_that_the_guards_leave_out_is_no_protection():
-    left_out = agent(
+def test_doctor_fails_for_an_agent_omitted_from_the_admission_policies():
+    left_out = build_agent(
         "zed",
         conditions=(
             {"type": "InForce", "status": "False", "message": "Too many agent names."},
             HARMLESS,
         ),
     )
-    assert messages(examine(cluster(left_out), NOW), State.FAILED) == [
+    assert get_messages(collect_findings(build_cluster(left_out), NOW), FindingState.FAILED) == [
         "agent zed: Too many agent names."
     ]
 
 
-def test_an_agent_without_an_account_holds_nobody_and_proves_nothing():
-    misspelt = cluster(agent("q"))
+def test_doctor_reports_agent_without_service_account_and_probes_another():
+    misspelt = build_cluster(build_agent("q"))
     del misspelt.objects["serviceaccounts", "agents", "kiro"]
-    misspelt.put(account("kirro"))
-    misspelt.answers = {question(name="q"): KubectlError(HELD, HELD)}
+    misspelt.put(build_service_account("kirro"))
+    misspelt.answers = {build_dry_run_arguments(name="q"): KubectlError(HELD, HELD)}
     as_q = (each.replace(":kiro", ":q") for each in AS_KIRO)
     misspelt.answers[(*CREATION, *as_q)] = json.dumps({"metadata": LABELLED})
-    findings = examine(misspelt, NOW)
+    findings = collect_findings(misspelt, NOW)
     assert findings[0].message.startswith("Protection is in force: agent q ")
     said = "agent kiro: There is no ServiceAccount agents/kiro, so the AgentIdentity does not match anyone by that name. Correct it if it is misspelt. Did you mean agents/kirro?"
     assert (
         Finding(
-            State.CHECK,
+            FindingState.CHECK,
             said,
             "correct the subject: kubectl edit agentidentities.kube-countersign.dev kiro",
         )
@@ -390,30 +423,34 @@ def test_an_agent_without_an_account_holds_nobody_and_proves_nothing():
     )
 
 
-def test_without_an_operator_its_reports_are_old():
-    findings = examine(cluster(lease("2026-11-22T20:50:00.000000Z")), NOW)
-    assert messages(findings, State.CHECK)[0].startswith("No operator is running.")
+def test_doctor_warns_when_the_operator_lease_is_stale():
+    findings = collect_findings(build_cluster(build_lease("2026-11-22T20:50:00.000000Z")), NOW)
+    assert get_messages(findings, FindingState.CHECK)[0].startswith("No operator is running.")
 
 
-def test_a_lease_in_another_namespace_is_not_the_operators():
-    """An agent could write one, and so hide that no operator runs."""
-    elsewhere = cluster(lease("2026-10-01T00:00:00.000000Z", "a-sandbox"), collector("/var/log"))
-    forged = cluster(lease(namespace="a-sandbox"), lease("2026-11-22T20:50:00.000000Z"))
+def test_doctor_ignores_operator_leases_in_other_namespaces():
+    """An agent could create such a Lease to hide that no operator is running."""
+    elsewhere = build_cluster(
+        build_lease("2026-10-01T00:00:00.000000Z", "a-sandbox"), build_log_collector("/var/log")
+    )
+    forged = build_cluster(
+        build_lease(namespace="a-sandbox"), build_lease("2026-11-22T20:50:00.000000Z")
+    )
     for each_cluster in (elsewhere, forged):
-        # As the API server lists them.
+        # Sort the objects in the order in which the API server lists them.
         each_cluster.objects = dict(sorted(each_cluster.objects.items()))
-    assert {finding.state for finding in examine(elsewhere, NOW)} == {State.OK}
+    assert {finding.state for finding in collect_findings(elsewhere, NOW)} == {FindingState.OK}
     [silent] = [
         finding
-        for finding in examine(forged, NOW)
+        for finding in collect_findings(forged, NOW)
         if finding.message.startswith("No operator is running.")
     ]
     assert silent.remedy.startswith("check its pods with `kubectl -n guards get pods")
 
 
-def test_a_pod_that_is_not_ready_is_told_while_the_other_works():
+def test_doctor_warns_about_deployments_with_unready_replicas():
     def deployment(name, ready, namespace="guards"):
-        return each(
+        return build_object(
             "Deployment",
             f"countersign-{name}",
             {"replicas": 2},
@@ -421,30 +458,32 @@ def test_a_pod_that_is_not_ready_is_told_while_the_other_works():
             namespace=namespace,
         )
 
-    there = cluster(
+    there = build_cluster(
         deployment("webhook", 1),
         deployment("operator", 2),
         deployment("page", 0),
         deployment("other", 0, "shop"),
     )
     [said] = [
-        finding for finding in examine(there, NOW) if finding.message.startswith("Not all pods")
+        finding
+        for finding in collect_findings(there, NOW)
+        if finding.message.startswith("Not all pods")
     ]
     assert "ready: countersign-webhook (1 of 2), countersign-page (0 of 2). " in said.message
-    assert said.state is State.CHECK
+    assert said.state is FindingState.CHECK
     assert said.remedy.startswith("check its pods with `kubectl -n guards get pods")
 
 
 @pytest.mark.parametrize("path", ["/var/log/calico/cni", "/"])
-def test_not_every_daemon_set_collects_logs(path):
+def test_doctor_does_not_take_any_host_path_daemon_set_for_a_log_collector(path):
     assert (
         "the decision log is lost when the webhook's pods are deleted"
-        in examine(cluster(collector(path)), NOW)[-1].message
+        in collect_findings(build_cluster(build_log_collector(path)), NOW)[-1].message
     )
 
 
-def test_whoever_may_only_look_learns_what_to_do():
-    looking = cluster()
+def test_doctor_tells_a_read_only_user_what_to_run_instead():
+    looking = build_cluster()
     forbidden = KubectlError(
         "no", 'Error from server (Forbidden): … User "bob" cannot list resource'
     )
@@ -460,20 +499,21 @@ def test_whoever_may_only_look_learns_what_to_do():
         ("serviceaccounts", "--all-namespaces"),
     ):
         looking.answers["get", resource, *flags] = forbidden
-    first, *rest, last = examine(looking, NOW)
-    assert first.state is State.FAILED
+    first, *rest, last = collect_findings(looking, NOW)
+    assert first.state is FindingState.FAILED
     assert first.remedy.startswith("run `helm test countersign -n countersign`")
     assert last.message.startswith("You do not have permission to list DaemonSets")
     assert "You do not have permission to list ServiceAccounts" in str(rest)
 
 
-def test_the_agents_name_counts_more_than_as_on_the_command_line(tmp_path, monkeypatch):
-    """Else `doctor --as=admin` would ask as the admin, who may delete, and raise a false alarm.
+def test_doctors_as_flag_overrides_the_one_on_the_command_line(tmp_path, monkeypatch):
+    """Otherwise `doctor --as=admin` would probe as the admin, who may delete, and raise a false
+    alarm.
 
-    Of two flags kubectl takes the last.
+    kubectl uses the last of two identical flags.
     """
-    install(tmp_path, monkeypatch, 'echo "$@"')
-    assert Kubectl(("--as=admin",)).text("delete", "--as=kiro").split() == [
+    install_kubectl_script(tmp_path, monkeypatch, 'echo "$@"')
+    assert Kubectl(("--as=admin",)).run_text("delete", "--as=kiro").split() == [
         "--as=admin",
         "delete",
         "--as=kiro",
@@ -484,9 +524,9 @@ def test_the_agents_name_counts_more_than_as_on_the_command_line(tmp_path, monke
 def test_findings_are_grouped_and_marked_with_ticks_and_crosses(encoding, tick, cross):
     out = io.TextIOWrapper(io.BytesIO(), encoding=encoding)
     findings = [
-        Finding(State.FAILED, "Broken.\nSee why."),
-        Finding(State.CHECK, "Look:", "do it", ("one",), bypass=True),
-        Finding(State.OK, "Good."),
+        Finding(FindingState.FAILED, "Broken.\nSee why."),
+        Finding(FindingState.CHECK, "Look:", "do it", ("one",), bypass=True),
+        Finding(FindingState.OK, "Good."),
     ]
     show_findings(findings, Terminal(out))
     out.seek(0)
@@ -498,7 +538,9 @@ def test_findings_are_grouped_and_marked_with_ticks_and_crosses(encoding, tick, 
 
 
 def test_yaml_output_contains_the_same_findings_as_json(monkeypatch, capsys):
-    monkeypatch.setattr(doctor, "examine", lambda *_: examine(cluster(_OPEN), NOW))
+    monkeypatch.setattr(
+        doctor, "collect_findings", lambda *_: collect_findings(build_cluster(_OPEN), NOW)
+    )
     doctor.doctor_command(["-o", "json"])
     as_json = json.loads(capsys.readouterr().out)
     doctor.doctor_command(["-o", "yaml"])
@@ -507,31 +549,33 @@ def test_yaml_output_contains_the_same_findings_as_json(monkeypatch, capsys):
     assert yaml.safe_load(as_yaml) == as_json
 
 
-def test_it_does_not_vouch_for_an_agent_with_a_persons_rights():
+def test_doctor_does_not_claim_no_bypass_for_agent_with_human_permissions():
     unknown = {
         "type": "Held",
         "status": "Unknown",
         "reason": "RightsOfPeople",
         "message": "It has the rights of whoever logs in.",
     }
-    findings = examine(cluster(agent(conditions=(GOOD, unknown))), NOW)
-    assert not [said for said in messages(findings, State.OK) if "no direct bypass" in said]
+    findings = collect_findings(build_cluster(build_agent(conditions=(GOOD, unknown))), NOW)
+    assert not [
+        said for said in get_messages(findings, FindingState.OK) if "no direct bypass" in said
+    ]
     [found] = [finding for finding in findings if "whoever logs in" in finding.message]
     assert "posture.md" in found.remedy
 
 
-def test_environments_without_protect_are_named_with_the_line_for_the_old_meaning():
-    charts = environment()
+def test_doctor_lists_environments_without_protect_and_how_to_set_data():
+    charts = build_environment()
     charts["metadata"]["labels"] = {"app.kubernetes.io/part-of": "countersign"}
     silent = [
-        environment("a", protectFrom="Agents"),
-        environment("b", protect="Everything"),
-        environment("c", mode="Audit"),
+        build_environment("a", protectFrom="Agents"),
+        build_environment("b", protect="Everything"),
+        build_environment("c", mode="Audit"),
     ]
-    named = [environment(f"prod-{number}", protectFrom="Everyone") for number in range(5)]
+    named = [build_environment(f"prod-{number}", protectFrom="Everyone") for number in range(5)]
     [found] = [
         finding
-        for finding in examine(cluster(charts, *silent, *named), NOW)
+        for finding in collect_findings(build_cluster(charts, *silent, *named), NOW)
         if "spec.protect" in finding.message
     ]
     assert [line.partition(":")[0] for line in found.details] == [
@@ -543,62 +587,75 @@ def test_environments_without_protect_are_named_with_the_line_for_the_old_meanin
 
 
 @pytest.mark.parametrize(
-    ("allowed", "state"), [("a.io/B", State.CHECK), ("a.io/B,example.com/Team", State.OK)]
+    ("allowed", "state"),
+    [("a.io/B", FindingState.CHECK), ("a.io/B,example.com/Team", FindingState.OK)],
 )
-def test_the_kinds_that_own_namespaces_are_named(allowed, state):
+def test_doctor_lists_the_kinds_that_own_namespaces(allowed, state):
     owners = [
         ("example.com/v1", "Team"),
         ("example.com/v2", "Team"),
         ("capsule.clastix.io/v1beta2", "Tenant"),
     ]
     owned = [
-        each("Namespace", f"team-{n}", ownerReferences=[{"apiVersion": api, "kind": kind}])
+        build_object("Namespace", f"team-{n}", ownerReferences=[{"apiVersion": api, "kind": kind}])
         for n, (api, kind) in enumerate(owners)
     ]
     pod = {"containers": [{"env": [{"name": "COUNTERSIGN_NAMESPACE_OWNERS", "value": allowed}]}]}
-    operator = each(
+    operator = build_object(
         "Deployment", "countersign-operator", {"template": {"spec": pod}}, namespace="guards"
     )
     [found] = [
         finding
-        for finding in examine(cluster(*owned, operator), NOW)
+        for finding in collect_findings(build_cluster(*owned, operator), NOW)
         if "own namespaces" in finding.message
     ]
     assert (found.state, found.details) == (
         state,
         ("capsule.clastix.io/Tenant: team-2", "example.com/Team: team-0, team-1"),
     )
-    assert ("namespaceOwners={a.io/B,example.com/Team}" in found.remedy) is (state is State.CHECK)
+    assert ("namespaceOwners={a.io/B,example.com/Team}" in found.remedy) is (
+        state is FindingState.CHECK
+    )
 
 
-def test_an_owner_that_no_value_can_allow_is_not_recommended():
-    owned = each(
+def test_doctor_does_not_suggest_a_namespace_owner_that_cannot_be_allowed():
+    owned = build_object(
         "Namespace", "team-child", ownerReferences=[{"apiVersion": "v1", "kind": "Namespace"}]
     )
     [found] = [
-        finding for finding in examine(cluster(owned), NOW) if "own namespaces" in finding.message
+        finding
+        for finding in collect_findings(build_cluster(owned), NOW)
+        if "own namespaces" in finding.message
     ]
-    assert (found.state, "namespaceOwners=" in found.remedy) == (State.CHECK, False)
+    assert (found.state, "namespaceOwners=" in found.remedy) == (FindingState.CHECK, False)
 
 
-_OPEN = agent("kiro", IMPERSONATES, conditions=(GOOD, {"type": "Held", "status": "False"}))
+_OPEN = build_agent("kiro", IMPERSONATES, conditions=(GOOD, {"type": "Held", "status": "False"}))
 
 
 @pytest.mark.parametrize(
     ("there", "codes", "summary"),
     [
-        (cluster(agent("kiro", ENTERS_PODS)), [0, 0], "no direct bypass was found."),
-        (cluster(_OPEN), [0, 1], "fix the 1 marked [bypass]."),
-        (cluster(agent("kiro", conditions=(GOOD,))), [0, 1], "fix the 1 marked [bypass]."),
-        (cluster(lease("2026-11-22T20:00:00.000000Z")), [0, 1], "fix the 1 marked [bypass]."),
-        (cluster(says=UNANSWERED), [1, 1], "fix the first failed check."),
+        (build_cluster(build_agent("kiro", ENTERS_PODS)), [0, 0], "no direct bypass was found."),
+        (build_cluster(_OPEN), [0, 1], "fix the 1 marked [bypass]."),
+        (
+            build_cluster(build_agent("kiro", conditions=(GOOD,))),
+            [0, 1],
+            "fix the 1 marked [bypass].",
+        ),
+        (
+            build_cluster(build_lease("2026-11-22T20:00:00.000000Z")),
+            [0, 1],
+            "fix the 1 marked [bypass].",
+        ),
+        (build_cluster(says=UNANSWERED), [1, 1], "fix the first failed check."),
     ],
     ids=["only indirect", "direct", "not assessed", "no operator", "not in force"],
 )
-def test_it_ends_with_a_summary_and_strict_fails_on_a_bypass(
+def test_doctor_ends_with_a_summary_and_strict_fails_on_a_bypass(
     monkeypatch, capsys, there, codes, summary
 ):
-    monkeypatch.setattr(doctor, "examine", lambda *_: examine(there, NOW))
+    monkeypatch.setattr(doctor, "collect_findings", lambda *_: collect_findings(there, NOW))
     assert [doctor.doctor_command(flags) for flags in ([], ["--strict"])] == codes
     last = capsys.readouterr().out.splitlines()[-1]
     assert last.startswith("Summary: ")

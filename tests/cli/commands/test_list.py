@@ -1,4 +1,6 @@
-"""`kubectl countersign`: what waits, and for whom."""
+"""Tests for `kubectl countersign` without a subcommand, which lists the pending change requests and
+who can approve them.
+"""
 
 from dataclasses import replace
 from datetime import timedelta
@@ -12,28 +14,36 @@ from countersign.cli.commands.list import list_command
 from countersign.cli.kubectl import KubectlError
 from countersign.presentation.batches import is_batchable
 from countersign.presentation.request_view import read_request
-from tests.support.objects import NOW, change_request
-from tests.support.signing_desk import PAYMENTS, Desk, asked, looked_at, reviewer
-from tests.support.world import HandClock, World
+from tests.support.objects import NOW, build_change_request
+from tests.support.signing_desk import (
+    PAYMENTS,
+    FakeReviewKubectl,
+    build_namespace_deletion_request,
+    build_reviewed_status,
+    build_reviewer_document,
+)
+from tests.support.world import InMemoryCluster, ManualClock
 
 KIRA = Requester("kira", "kira", ("kira",), ("bob",))
-BILLING = asked("billing", 0x7B01D4AA, requester=KIRA, losses=Losses(0, 0), required=2)
+BILLING = build_namespace_deletion_request(
+    "billing", 0x7B01D4AA, requester=KIRA, losses=Losses(0, 0), required=2
+)
 
 
 @pytest.fixture
 def listed(monkeypatch, capsys):
     def run(desk, *arguments):
-        monkeypatch.setattr(pending, "kubectl_of", lambda _: desk)
-        monkeypatch.setattr(pending, "SystemClock", lambda: HandClock(World(NOW)))
+        monkeypatch.setattr(pending, "build_kubectl", lambda _: desk)
+        monkeypatch.setattr(pending, "SystemClock", lambda: ManualClock(InMemoryCluster(NOW)))
         assert list_command(arguments) == 0
         return capsys.readouterr().out
 
     return run
 
 
-def test_what_waits_for_me_comes_first(listed):
-    desk = Desk(BILLING, change_request()).harmless()
-    desk.set_status(PAYMENTS, **looked_at("Serving", lost="load balancer payments/web"))
+def test_requests_that_the_user_can_approve_are_listed_first(listed):
+    desk = FakeReviewKubectl(BILLING, build_change_request()).mark_all_harmless()
+    desk.set_status(PAYMENTS, **build_reviewed_status("Serving", lost="load balancer payments/web"))
     assert listed(desk).splitlines() == [
         "Waiting for you, bob:",
         "NAME                                USAGE   DELETES      REQUESTER  REASON  APPROVALS  EXPIRES",
@@ -48,20 +58,22 @@ def test_what_waits_for_me_comes_first(listed):
     ]
 
 
-def test_the_command_to_copy_signs_on_the_same_cluster(listed):
-    shown = listed(Desk(change_request()), "--context", "prod", "--kubeconfig=my clusters")
+def test_suggested_approve_command_keeps_context_and_kubeconfig_flags(listed):
+    shown = listed(
+        FakeReviewKubectl(build_change_request()), "--context", "prod", "--kubeconfig=my clusters"
+    )
     assert f"  countersign approve {PAYMENTS} --context=prod '--kubeconfig=my clusters'\n" in shown
 
 
-def test_what_somebody_can_confirm_is_theirs(listed):
-    desk = Desk(
+def test_requests_that_the_user_can_confirm_are_listed_separately(listed):
+    desk = FakeReviewKubectl(
         BILLING,
-        change_request(requester=Requester("dora@example.com", "dora@example.com")),
+        build_change_request(requester=Requester("dora@example.com", "dora@example.com")),
         username="dora@example.com",
     )
     desk.put(
         {
-            **reviewer("bob"),
+            **build_reviewer_document("bob"),
             "metadata": {"name": "dora"},
             "spec": {"usernames": ["dora@example.com"]},
         }
@@ -75,26 +87,26 @@ def test_what_somebody_can_confirm_is_theirs(listed):
     assert "billing" in others
 
 
-def test_only_the_latest_round_is_listed_also_of_another_version_of_the_api(listed):
-    target = change_request().target
-    newer = change_request(
+def test_only_the_latest_round_is_listed_even_across_api_versions(listed):
+    target = build_change_request().target
+    newer = build_change_request(
         meta=Meta("delete-namespace-payments-11111111", created=NOW),
         target=replace(target, version="v2"),
         round=2,
     )
-    shown = listed(Desk(change_request(), newer))
+    shown = listed(FakeReviewKubectl(build_change_request(), newer))
     assert ("payments-11111111" in shown, "payments-00000000" in shown) == (True, False)
 
 
-def test_an_environment_has_come_to_require_more(listed):
-    """The agent is told the same number."""
-    desk = Desk(change_request())
+def test_list_shows_the_raised_quorum_from_the_requests_status(listed):
+    """The agent's denial shows the same number."""
+    desk = FakeReviewKubectl(build_change_request())
     desk.set_status(PAYMENTS, quorum={"approved": 1, "required": 2})
     assert "  1 of 2  " in listed(desk)
 
 
-def test_nothing_tells_an_agent_to_sign(listed):
-    desk = Desk(change_request(), username="system:serviceaccount:agents:kiro")
+def test_list_never_suggests_approve_to_an_agent(listed):
+    desk = FakeReviewKubectl(build_change_request(), username="system:serviceaccount:agents:kiro")
     desk.answers["get", "reviewers.kube-countersign.dev"] = KubectlError(
         "no", "Error from server (Forbidden): …"
     )
@@ -103,15 +115,15 @@ def test_nothing_tells_an_agent_to_sign(listed):
     assert shown.startswith("Waiting for other reviewers:\nNAME")
 
 
-def test_other_errors_are_told(listed):
-    desk = Desk(change_request())
+def test_errors_other_than_forbidden_are_raised(listed):
+    desk = FakeReviewKubectl(build_change_request())
     desk.answers["get", "reviewers.kube-countersign.dev"] = KubectlError("The API server is away.")
     with pytest.raises(KubectlError, match="away"):
         listed(desk)
 
 
-def test_scripts_get_what_kubectl_prints(listed):
-    desk = Desk(change_request())
+def test_output_flag_prints_kubectls_output_unchanged(listed):
+    desk = FakeReviewKubectl(build_change_request())
     desk.answers[
         "get",
         "changerequests.kube-countersign.dev",
@@ -122,8 +134,8 @@ def test_scripts_get_what_kubectl_prints(listed):
     assert listed(desk, "-o", "name") == "one\n"
 
 
-def test_live_until_ctrl_c(monkeypatch, listed, capsys):
-    desk, naps = Desk(change_request()), iter([None])
+def test_watch_refreshes_the_list_until_ctrl_c(monkeypatch, listed, capsys):
+    desk, naps = FakeReviewKubectl(build_change_request()), iter([None])
 
     def sleep(_):
         if next(naps, KeyboardInterrupt) is KeyboardInterrupt:
@@ -145,10 +157,10 @@ REFUSED = KubectlError(
 FORBIDDEN = KubectlError("may not", "Error from server (Forbidden): …")
 
 
-def test_watching_outlasts_an_outage_and_ends_where_trying_again_is_no_use(
+def test_watch_retries_during_an_outage_and_stops_on_repeated_forbidden(
     monkeypatch, listed, capsys
 ):
-    desk, read = Desk(change_request()), Desk.read
+    desk, read = FakeReviewKubectl(build_change_request()), FakeReviewKubectl.run_json
     outages = iter([REFUSED, REFUSED, FORBIDDEN, None, *[FORBIDDEN] * 5])
     monkeypatch.setattr("time.sleep", lambda _: setattr(desk, "outage", next(outages)))
 
@@ -157,7 +169,7 @@ def test_watching_outlasts_an_outage_and_ends_where_trying_again_is_no_use(
             raise outage
         return read(desk, *arguments)
 
-    monkeypatch.setattr(desk, "read", reading)
+    monkeypatch.setattr(desk, "run_json", reading)
     with pytest.raises(KubectlError, match="may not"):
         listed(desk, "-w")
     shown = capsys.readouterr().out
@@ -166,26 +178,32 @@ def test_watching_outlasts_an_outage_and_ends_where_trying_again_is_no_use(
 
 
 @pytest.mark.parametrize(("last", "mine"), [("anna", True), ("dora", False)])
-def test_who_comes_after_the_names_of_a_long_list_may_be_meant(listed, last, mine):
-    desk = Desk(change_request())
+def test_reviewer_beyond_a_truncated_eligible_list_counts_as_eligible(listed, last, mine):
+    desk = FakeReviewKubectl(build_change_request())
     desk.set_status(PAYMENTS, eligibleReviewers=["alma", last, "and 80 more"])
     assert ("Waiting for you, bob:" in listed(desk)) is mine
 
 
-def after(minutes):
-    """When a request ends that was made so much later."""
+def compute_expiry(minutes):
+    """Returns the expiry of a request that was created this many minutes later."""
     return NOW + timedelta(hours=24, minutes=minutes)
 
 
-def test_what_belongs_together_has_one_command(listed):
+def test_related_requests_share_one_approve_command(listed):
     previews = [
-        asked(f"preview-{number}", number, expires_at=after(number * 4)) for number in range(4)
+        build_namespace_deletion_request(
+            f"preview-{number}", number, expires_at=compute_expiry(number * 4)
+        )
+        for number in range(4)
     ]
-    much_later = asked("shop", 0x77, expires_at=after(60))
-    others = asked(
-        "crm", 0x88, expires_at=after(1), requester=Requester("kira", "kira", ("kira",), ("alice",))
+    much_later = build_namespace_deletion_request("shop", 0x77, expires_at=compute_expiry(60))
+    others = build_namespace_deletion_request(
+        "crm",
+        0x88,
+        expires_at=compute_expiry(1),
+        requester=Requester("kira", "kira", ("kira",), ("alice",)),
     )
-    shown = listed(Desk(much_later, *previews, others).harmless())
+    shown = listed(FakeReviewKubectl(much_later, *previews, others).mark_all_harmless())
     assert shown.count("together") == 1
     assert shown.endswith("together:\n  countersign approve 00000000 00000001 00000002 00000003\n")
 
@@ -197,11 +215,13 @@ def give_reason(desk, name, reason):
 
 
 def test_no_command_is_suggested_for_unrelated_or_risky_requests(listed):
-    desk = Desk(*(asked(f"app-{number}", number) for number in range(7))).harmless()
+    desk = FakeReviewKubectl(
+        *(build_namespace_deletion_request(f"app-{number}", number) for number in range(7))
+    ).mark_all_harmless()
     names = list(desk.requests)
-    desk.set_status(names[0], **looked_at("Running"))
-    desk.set_status(names[1], **looked_at(labels={"env": "prod"}))
-    desk.set_status(names[2], **looked_at(lost="load balancer app-2/web"))
+    desk.set_status(names[0], **build_reviewed_status("Running"))
+    desk.set_status(names[1], **build_reviewed_status(labels={"env": "prod"}))
+    desk.set_status(names[2], **build_reviewed_status(lost="load balancer app-2/web"))
     desk.set_status(names[3], impact={})
     desk.objects["changerequests", "", names[3]]["spec"]["losses"] = {}
     give_reason(desk, names[4], "another reason")
@@ -212,12 +232,14 @@ def test_no_command_is_suggested_for_unrelated_or_risky_requests(listed):
 def test_the_list_fits_the_terminal_and_keeps_every_fact(monkeypatch, width, is_table):
     monkeypatch.setenv("COLUMNS", str(width))
     monkeypatch.setenv("NO_COLOR", "1")
-    desk = Desk(change_request())
+    desk = FakeReviewKubectl(build_change_request())
     kept = "Kept for 7d after the deletion: 2 volumes, 500 GiB; every object in it."
-    desk.set_status(PAYMENTS, **looked_at("Mounted", labels={"env": "prod"}) | {"kept": kept})
+    desk.set_status(
+        PAYMENTS, **build_reviewed_status("Mounted", labels={"env": "prod"}) | {"kept": kept}
+    )
     give_reason(desk, PAYMENTS, "stale 世界\n" * 50)
     request = read_request(desk.objects["changerequests", "", PAYMENTS])
-    pending.show_pending([request], "bob", desk.typing(), NOW)
+    pending.print_pending_requests([request], "bob", desk.build_interactive_terminal(), NOW)
     lines = desk.shown.splitlines()
     assert max(len(line) + 2 * line.count("世") for line in lines) <= width
     assert lines[1].startswith("NAME") is is_table
@@ -234,36 +256,41 @@ def test_the_list_fits_the_terminal_and_keeps_every_fact(monkeypatch, width, is_
     assert all(fact in desk.shown for fact in ("0 of 1", "24h"))
 
 
-def test_one_namespace_is_one_piece_of_work(listed):
+def test_requests_in_one_namespace_are_grouped_for_approval(listed):
     claims = [
-        asked(
+        build_namespace_deletion_request(
             name,
             number,
-            expires_at=after(number * 60),
+            expires_at=compute_expiry(number * 60),
             target=Target("", "v1", "persistentvolumeclaims", name, "shop", uid=name),
         )
         for number, name in enumerate(("data-0", "data-1"))
     ]
-    assert "approve 00000000 00000001\n" in listed(Desk(*claims).harmless())
+    assert "approve 00000000 00000001\n" in listed(FakeReviewKubectl(*claims).mark_all_harmless())
 
 
-def test_a_change_of_protection_belongs_to_nothing(listed):
+def test_change_to_a_protected_environment_is_never_grouped(listed):
     setting = Target(
         "kube-countersign.dev", "v1alpha1", "protectedenvironments", "default", uid="7"
     )
     assert "together" not in listed(
-        Desk(asked("shop", 1), asked("default", 2, target=setting)).harmless()
+        FakeReviewKubectl(
+            build_namespace_deletion_request("shop", 1),
+            build_namespace_deletion_request("default", 2, target=setting),
+        ).mark_all_harmless()
     )
 
 
-def test_the_keys_of_forty_people_need_one_signature():
-    """Of those who confirm their own changes. A key that signs for others is read alone."""
+def test_confirming_key_registrations_can_be_approved_in_one_batch():
+    """This applies to keys with which humans confirm their own changes. A key that approves other
+    people's changes is reviewed separately.
+    """
     key = (
         "spec.confirmingKeys.yubikey: absent -> SHA256:D9T3DWeVKCd26brA0bfwsI6ywlgW+Yll1hXzDTzxi0c"
     )
     registered = 'spec.usernames: absent -> ["dave@example.com"]'
 
-    def fits(*lines, operation="CREATE"):
+    def can_be_batched(*lines, operation="CREATE"):
         target = {"group": "kube-countersign.dev", "resource": "reviewers", "name": "dave"}
         return is_batchable(
             read_request(
@@ -271,9 +298,9 @@ def test_the_keys_of_forty_people_need_one_signature():
             )
         )
 
-    assert fits(registered, key)
-    assert fits(key, operation="UPDATE")
-    assert not fits(registered)
-    assert not fits(registered, key, key.replace("confirmingKeys", "keys"))
-    assert not fits(key, 'spec.usernames: added "root"', operation="UPDATE")
-    assert not fits(key, "and 7 more lines")
+    assert can_be_batched(registered, key)
+    assert can_be_batched(key, operation="UPDATE")
+    assert not can_be_batched(registered)
+    assert not can_be_batched(registered, key, key.replace("confirmingKeys", "keys"))
+    assert not can_be_batched(key, 'spec.usernames: added "root"', operation="UPDATE")
+    assert not can_be_batched(key, "and 7 more lines")

@@ -1,5 +1,5 @@
-"""The decision log as people have it: `log verify`, `log show` and `report --log` read each form,
-and find a changed record in it.
+"""Tests that `log verify`, `log show` and `report --log` read the decision log in each format that
+log collectors produce, and detect a changed record in it.
 """
 
 import bz2
@@ -15,17 +15,17 @@ import pytest
 from countersign.cli.commands.log import log_command
 from countersign.cli.commands.report import report_command
 from countersign.decision_log import files
-from countersign.decision_log.record import Link, start
-from countersign.kube.times import rfc3339
+from countersign.decision_log.record import ChainHead, build_start_record
+from countersign.kube.times import render_time_microseconds
 
 NOW = datetime.now(UTC).replace(microsecond=120_000)
 LONG = ["e" * 60 + str(number) for number in range(600)]
-"""Names of environments that make a record longer than container runtimes leave a line."""
+"""Environment names that make a record so long that container runtimes split its line."""
 
 
-def decision(number):
+def build_decision(number):
     return {
-        "time": rfc3339(NOW - timedelta(minutes=9 - number)),
+        "time": render_time_microseconds(NOW - timedelta(minutes=9 - number)),
         "agents": ["kiro"],
         "sponsors": ["alice"],
         "user": 'oidc:"kiro", \\ {"x": 1} é\x1b[31m',
@@ -39,28 +39,28 @@ def decision(number):
     }
 
 
-def lines():
-    line, link = Link("webhook-a", "p1").append(
-        start(now=NOW - timedelta(minutes=10), version="0.1.0")
+def build_log_lines():
+    line, link = ChainHead("webhook-a", "p1").append(
+        build_start_record(now=NOW - timedelta(minutes=10), version="0.1.0")
     )
     found = [line]
     for number in range(1, 7):
-        line, link = link.append(decision(number))
+        line, link = link.append(build_decision(number))
         found.append(line)
     return found
 
 
-def text(lines, end="\n"):
+def join_lines(lines, end="\n"):
     return "".join(line + end for line in lines)
 
 
-def each(wrap):
-    """A form that has one line of JSON for each line."""
-    return lambda lines: text([json.dumps(wrap(line)) for line in lines]).encode()
+def make_json_lines_format(wrap):
+    """Returns a format that wraps each log line in one line of JSON."""
+    return lambda lines: join_lines([json.dumps(wrap(line)) for line in lines]).encode()
 
 
-def prefixed(prefix):
-    return lambda lines: text(
+def make_prefixed_format(prefix):
+    return lambda lines: join_lines(
         [
             prefix + line
             for line in ["2026-12-21 21:00:00,123 INFO    countersign: listening", *lines]
@@ -68,16 +68,20 @@ def prefixed(prefix):
     ).encode()
 
 
-def split(line):
+def split_long_line(line):
     return [line[start : start + 16_384] for start in range(0, len(line), 16_384)]
 
 
-def containerd(lines):
-    """/var/log/pods: lines of stderr may stand between the parts of one of stdout."""
+def format_as_containerd(lines):
+    """The format of /var/log/pods, in which stderr lines may appear between the parts of one stdout
+    line.
+    """
     parts = [
-        (part, "F" if part == split(line)[-1] else "P") for line in lines for part in split(line)
+        (part, "F" if part == split_long_line(line)[-1] else "P")
+        for line in lines
+        for part in split_long_line(line)
     ]
-    return text(
+    return join_lines(
         [
             f"{STAMP} stdout {tag} {part}\n{STAMP} stderr F 2026-12-21 INFO    x: y"
             for part, tag in parts
@@ -85,9 +89,9 @@ def containerd(lines):
     ).encode()
 
 
-def docker(lines):
-    parts = [part for line in lines for part in split(line + "\n")]
-    return text(
+def format_as_docker(lines):
+    parts = [part for line in lines for part in split_long_line(line + "\n")]
+    return join_lines(
         [
             json.dumps({"log": part, "stream": "stdout", "time": STAMP}, separators=(",", ":"))
             for part in parts
@@ -95,8 +99,8 @@ def docker(lines):
     ).encode()
 
 
-def google(line):
-    """Cloud Logging takes the time out, orders members anew, and writes 1.0 as 1."""
+def format_as_cloud_logging(line):
+    """Cloud Logging moves the time out of the payload, reorders the fields, and writes 1.0 as 1."""
     payload = {key: value for key, value in reversed(json.loads(line).items()) if key != "time"}
     if payload.get("milliseconds") == int(payload.get("milliseconds", 0.5)):
         payload["milliseconds"] = int(payload["milliseconds"])
@@ -110,15 +114,15 @@ def google(line):
     }
 
 
-def with_fractions(line):
-    """Scripts in Lua know no whole numbers."""
+def convert_integers_to_floats(line):
+    """Lua scripts in log collectors have no integer type."""
     return {
         key: float(value) if type(value) is int else value
         for key, value in json.loads(line).items()
     }
 
 
-def as_csv(lines):
+def format_as_csv(lines):
     file = io.StringIO()
     csv.writer(file).writerows(
         [["@timestamp", "@message", "labels"], *([STAMP, line, '{"a": "b"}'] for line in lines)]
@@ -126,7 +130,7 @@ def as_csv(lines):
     return file.getvalue().encode()
 
 
-def merged(line):
+def merge_with_collector_fields(line):
     return {
         "@timestamp": STAMP,
         "stream": "stdout",
@@ -136,7 +140,7 @@ def merged(line):
     }
 
 
-def loki(lines):
+def format_as_loki(lines):
     streams = [
         {
             "stream": {"app": "countersign"},
@@ -151,27 +155,31 @@ def loki(lines):
 
 STAMP = "2026-12-21T21:00:00.123456789Z"
 FORMS = {
-    "as written": lambda x: text(x).encode(),
-    "PowerShell 5": lambda x: text(x, "\r\n").encode("utf-16"),
-    "UTF-16 without a mark": lambda x: text(x, "\r\n").encode("utf-16-le"),
-    "PowerShell, UTF-8": lambda x: text(x, "\r\n").encode("utf-8-sig"),
+    "as written": lambda x: join_lines(x).encode(),
+    "PowerShell 5": lambda x: join_lines(x, "\r\n").encode("utf-16"),
+    "UTF-16 without a mark": lambda x: join_lines(x, "\r\n").encode("utf-16-le"),
+    "PowerShell, UTF-8": lambda x: join_lines(x, "\r\n").encode("utf-8-sig"),
     "two files with marks": lambda x: (
-        text(x[:3]).encode("utf-8-sig") + text(x[3:]).encode("utf-8-sig")
+        join_lines(x[:3]).encode("utf-8-sig") + join_lines(x[3:]).encode("utf-8-sig")
     ),
-    "kubectl logs --prefix": prefixed("[pod/countersign-webhook-5d8f-x2x9k/webhook] "),
-    "kubectl logs --timestamps": prefixed(f"{STAMP} "),
-    "kubectl logs with both": prefixed(f"[pod/countersign-webhook-5d8f-x2x9k/webhook] {STAMP} "),
-    "stern": prefixed("countersign-webhook-5d8f-x2x9k webhook "),
-    "journald": prefixed("Dec 21 21:00:00 node-7 webhook[812]: "),
-    "syslog": prefixed("<134>1 2026-12-21T21:00:00.003Z node-7 webhook 812 - - "),
-    "syslog with a level": prefixed("<134>1 2026-12-21T21:00:00.003Z node-7 webhook 812 INFO - "),
-    "syslog with structured data": prefixed(
+    "kubectl logs --prefix": make_prefixed_format("[pod/countersign-webhook-5d8f-x2x9k/webhook] "),
+    "kubectl logs --timestamps": make_prefixed_format(f"{STAMP} "),
+    "kubectl logs with both": make_prefixed_format(
+        f"[pod/countersign-webhook-5d8f-x2x9k/webhook] {STAMP} "
+    ),
+    "stern": make_prefixed_format("countersign-webhook-5d8f-x2x9k webhook "),
+    "journald": make_prefixed_format("Dec 21 21:00:00 node-7 webhook[812]: "),
+    "syslog": make_prefixed_format("<134>1 2026-12-21T21:00:00.003Z node-7 webhook 812 - - "),
+    "syslog with a level": make_prefixed_format(
+        "<134>1 2026-12-21T21:00:00.003Z node-7 webhook 812 INFO - "
+    ),
+    "syslog with structured data": make_prefixed_format(
         r'<134>1 2026-12-21T21:00:00.003Z node-7 webhook 812 ID47 [k8s@32473 pod="webhook-a" app="a\"b\]\\"][x@1 y="{" z="{\"seq\":1}"] '
         "\ufeff"
     ),
-    "a node's file": containerd,
-    "Docker": docker,
-    "Vector": each(
+    "a node's file": format_as_containerd,
+    "Docker": format_as_docker,
+    "Vector": make_json_lines_format(
         lambda line: {
             "file": "/var/log/pods/x/0.log",
             "kubernetes": {"pod_labels": {"a": "b"}},
@@ -183,72 +191,78 @@ FORMS = {
         "\n".join(x[:2]) + "\n".join(x[2:5]) + "\n".join(x[5:])
     ).encode(),
     "Kinesis Firehose": lambda x: "".join(x).encode(),
-    "Fluent Bit": each(
+    "Fluent Bit": make_json_lines_format(
         lambda line: {"date": 1766350000.1, "log": line, "stream": "stdout", "logtag": "F"}
     ),
-    "Fluent Bit, with a script": each(
-        lambda line: {"date": 1766350000.1, "parsed": with_fractions(line)}
+    "Fluent Bit, with a script": make_json_lines_format(
+        lambda line: {"date": 1766350000.1, "parsed": convert_integers_to_floats(line)}
     ),
-    "Fluent Bit, merged": each(merged),
-    "Fluent Bit, merged and kept": each(lambda line: {**merged(line), "log": line}),
-    "Fluent Bit for CloudWatch": each(
+    "Fluent Bit, merged": make_json_lines_format(merge_with_collector_fields),
+    "Fluent Bit, merged and kept": make_json_lines_format(
+        lambda line: {**merge_with_collector_fields(line), "log": line}
+    ),
+    "Fluent Bit for CloudWatch": make_json_lines_format(
         lambda line: {"log": line, "log_processed": json.loads(line)}
     ),
-    "logcli": lambda x: text(
+    "logcli": lambda x: join_lines(
         [f'2026-12-21T21:00:00Z {{app="countersign", pod="a"}} {line}' for line in x[::-1]]
     ).encode(),
-    "logcli, of labels with quotes": prefixed(
+    "logcli, of labels with quotes": make_prefixed_format(
         r'2026-12-21T21:00:00Z {app="counter\"sign\"", pod="{a}"} '
     ),
-    "logcli without labels": lambda x: text(
+    "logcli without labels": lambda x: join_lines(
         [f"2026-12-21T21:00:00+01:00 {{}} {line}" for line in x[::-1]]
     ).encode(),
-    "logcli -o jsonl": each(
+    "logcli -o jsonl": make_json_lines_format(
         lambda line: {"labels": {"app": "countersign"}, "line": line, "timestamp": STAMP}
     ),
     "Grafana": lambda x: json.dumps(
         [{"line": line, "timestamp": "1766350000000000000", "fields": {}} for line in x]
     ).encode(),
-    "Loki's API": loki,
+    "Loki's API": format_as_loki,
     "aws logs filter-log-events": lambda x: json.dumps(
         {"events": [{"timestamp": 1, "message": line} for line in x]}, indent=4
     ).encode(),
-    "aws logs tail": prefixed("2026-12-21T21:00:00.123000+00:00 countersign/webhook-a "),
-    "CloudWatch, exported to S3": lambda x: gzip.compress(
-        text([f"{STAMP} {line}" for line in x]).encode()
+    "aws logs tail": make_prefixed_format(
+        "2026-12-21T21:00:00.123000+00:00 countersign/webhook-a "
     ),
-    "CloudWatch Insights, CSV": as_csv,
+    "CloudWatch, exported to S3": lambda x: gzip.compress(
+        join_lines([f"{STAMP} {line}" for line in x]).encode()
+    ),
+    "CloudWatch Insights, CSV": format_as_csv,
     "gcloud logging read": lambda x: json.dumps(
-        [google(line) for line in x[::-1]], indent=2
+        [format_as_cloud_logging(line) for line in x[::-1]], indent=2
     ).encode(),
-    "Google Cloud, lines": each(google),
-    "Google Cloud, text": each(lambda line: {"textPayload": line, "timestamp": STAMP}),
+    "Google Cloud, lines": make_json_lines_format(format_as_cloud_logging),
+    "Google Cloud, text": make_json_lines_format(
+        lambda line: {"textPayload": line, "timestamp": STAMP}
+    ),
     "Elasticsearch": lambda x: json.dumps(
         {"hits": {"hits": [{"_id": "a", "_source": {"message": line}} for line in x]}}
     ).encode(),
-    "jq": lambda x: text([json.dumps(json.loads(line), indent=2) for line in x]).encode(),
+    "jq": lambda x: join_lines([json.dumps(json.loads(line), indent=2) for line in x]).encode(),
     "jq -s": lambda x: json.dumps(list(map(json.loads, x)), indent=2).encode(),
     "jq -cs": lambda x: json.dumps(list(map(json.loads, x))).encode(),
     "an array, one record a line": lambda x: ("[" + ",\n".join(x) + "]").encode(),
-    "gzip": lambda x: gzip.compress(text(x).encode()),
-    "several in gzip": lambda x: b"".join(gzip.compress(text([line]).encode()) for line in x),
-    "bzip2": lambda x: bz2.compress(text(x).encode()),
-    "xz, of UTF-16": lambda x: lzma.compress(text(x).encode("utf-16")),
-    "newest first": lambda x: text(x[::-1]).encode(),
+    "gzip": lambda x: gzip.compress(join_lines(x).encode()),
+    "several in gzip": lambda x: b"".join(gzip.compress(join_lines([line]).encode()) for line in x),
+    "bzip2": lambda x: bz2.compress(join_lines(x).encode()),
+    "xz, of UTF-16": lambda x: lzma.compress(join_lines(x).encode("utf-16")),
+    "newest first": lambda x: join_lines(x[::-1]).encode(),
 }
 
 
 @pytest.fixture(params=[1 << 21, 40_000], ids=["at once", "in pieces"])
 def piece(request, monkeypatch):
-    """Large JSON documents are read in pieces."""
-    monkeypatch.setattr(files, "_PIECE", request.param)
+    """Runs the test with two chunk sizes, because large JSON documents are read in chunks."""
+    monkeypatch.setattr(files, "_CHUNK_CHARS", request.param)
 
 
 @pytest.mark.usefixtures("piece")
 @pytest.mark.parametrize("form", FORMS)
 def test_each_form_is_read_by_each_command(form, tmp_path, capsys):
     file = tmp_path / "log"
-    file.write_bytes(FORMS[form](lines()))
+    file.write_bytes(FORMS[form](build_log_lines()))
     assert log_command(["verify", str(file)]) == 0, capsys.readouterr().err
     said = capsys.readouterr().out
     assert said.startswith(
@@ -267,8 +281,8 @@ def test_each_form_is_read_by_each_command(form, tmp_path, capsys):
 
 @pytest.mark.parametrize("number", [1, 3, 6])
 @pytest.mark.parametrize("form", FORMS)
-def test_a_changed_record_is_found_in_each_form(form, number, tmp_path, capsys):
-    file, changed = tmp_path / "log", lines()
+def test_verify_detects_a_changed_record_in_every_collector_format(form, number, tmp_path, capsys):
+    file, changed = tmp_path / "log", build_log_lines()
     changed[number] = changed[number].replace('"Refuse"', '"Allow"')
     file.write_bytes(FORMS[form](changed))
     assert log_command(["verify", str(file)]) == 1
@@ -279,9 +293,9 @@ def test_a_changed_record_is_found_in_each_form(form, number, tmp_path, capsys):
 
 
 @pytest.mark.parametrize("form", ["Fluent Bit, merged and kept", "Fluent Bit for CloudWatch"])
-def test_a_line_and_what_a_collector_made_of_it_may_not_differ(form, tmp_path, capsys):
-    """Other readers may take the other one."""
-    file, whole = tmp_path / "log", FORMS[form](lines())
+def test_verify_fails_if_raw_line_and_collectors_parsed_copy_differ(form, tmp_path, capsys):
+    """Other tools may read the copy that was changed."""
+    file, whole = tmp_path / "log", FORMS[form](build_log_lines())
     for written in ('"Refuse"', '\\"Refuse\\"'):
         assert whole.decode().count(written) >= 6
         file.write_text(whole.decode().replace(written, written.replace("Refuse", "Allow"), 1))
@@ -289,10 +303,10 @@ def test_a_line_and_what_a_collector_made_of_it_may_not_differ(form, tmp_path, c
         assert "Record 1 of webhook-a/p1 was changed" in capsys.readouterr().err
 
 
-def test_what_a_collector_added_is_named(tmp_path, capsys):
-    """Else somebody could add a word to a record, unnoticed."""
+def test_verify_names_the_fields_that_a_collector_added(tmp_path, capsys):
+    """Otherwise somebody could add a field to a record unnoticed."""
     file = tmp_path / "log"
-    file.write_bytes(FORMS["Fluent Bit, merged"](lines()))
+    file.write_bytes(FORMS["Fluent Bit, merged"](build_log_lines()))
     assert log_command(["verify", str(file)]) == 0
     assert (
         "These fields were added by a log collector, so they cannot be verified: @timestamp, _p, kubernetes, stream.\n"
@@ -326,12 +340,12 @@ OTHERS = {
 }
 
 
-@pytest.mark.timeout(20)  # the longest takes a fifth of a second
+@pytest.mark.timeout(20)  # The slowest case takes 0.2 seconds.
 @pytest.mark.parametrize(
     "command", [["log", "verify"], ["log", "show"], ["report", "--log"]], ids=" ".join
 )
 @pytest.mark.parametrize("what", OTHERS)
-def test_a_file_without_a_record_is_named(what, command, tmp_path, capsys):
+def test_file_without_decision_records_is_reported_in_one_line(what, command, tmp_path, capsys):
     content, words = OTHERS[what]
     file = tmp_path / "file"
     file.write_bytes(content)
@@ -343,9 +357,9 @@ def test_a_file_without_a_record_is_named(what, command, tmp_path, capsys):
     assert words in err
 
 
-def test_an_archive_that_was_cut_off_is_said(tmp_path, capsys):
+def test_truncated_gzip_log_is_reported(tmp_path, capsys):
     file = tmp_path / "log.gz"
-    file.write_bytes(gzip.compress(text(lines()).encode())[:-20])
+    file.write_bytes(gzip.compress(join_lines(build_log_lines()).encode())[:-20])
     assert log_command(["verify", str(file)]) == 2
     assert (
         "log.gz cannot be read to its end: Compressed file ended before" in capsys.readouterr().err

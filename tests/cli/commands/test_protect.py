@@ -1,5 +1,5 @@
-"""`kubectl countersign protect`: an environment for one namespace or for all with a label, and what
-is wrong with it before it is written.
+"""Tests for `kubectl countersign protect`, which creates an environment for one namespace or for a
+label selector, and validates it before writing it.
 """
 
 from datetime import timedelta
@@ -9,7 +9,13 @@ import yaml
 
 from countersign.__main__ import main
 from countersign.api.v1alpha1 import parse_environment
-from countersign.cli.commands.protect import check, coverage, environment, labels_in, live
+from countersign.cli.commands.protect import (
+    build_environment_manifest,
+    check_enough_reviewers,
+    describe_covered_namespaces,
+    get_existing_environment,
+    parse_label_selector,
+)
 from countersign.cli.kubectl import KubectlError
 from countersign.kube.errors import CountersignError
 from tests.support.fake_kubectl import FakeKubectl
@@ -17,7 +23,7 @@ from tests.support.fake_kubectl import FakeKubectl
 PAYMENTS = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "payments"}}
 
 
-def reviewer(name, *teams, keys=1):
+def build_reviewer(name, *teams, keys=1):
     return {
         "kind": "Reviewer",
         "metadata": {"name": name},
@@ -25,17 +31,17 @@ def reviewer(name, *teams, keys=1):
     }
 
 
-def test_it_covers_this_namespace_alone(capsys):
+def test_protect_covers_only_the_named_namespace(capsys):
     assert main(["protect", "payments", "--team", "sre", "--dry-run=client"]) == 0
     made = parse_environment(yaml.safe_load(capsys.readouterr().out))
     assert (made.approvals.required, made.approvals.teams) == (2, ("sre",))
-    assert made.covers("payments", {"kubernetes.io/metadata.name": "payments"})
-    assert not made.covers("shop", {"kubernetes.io/metadata.name": "shop"})
+    assert made.covers_namespace("payments", {"kubernetes.io/metadata.name": "payments"})
+    assert not made.covers_namespace("shop", {"kubernetes.io/metadata.name": "shop"})
 
 
-def test_each_namespace_has_an_environment_of_its_own():
-    """None has that of the whole cluster: applied by GitOps, it would leave every other namespace
-    unprotected.
+def test_environment_names_are_unique_per_namespace_and_never_default():
+    """None may be called `default`, like the cluster-wide environment. If GitOps applied it, every
+    other namespace would lose its protection.
     """
     namespaces = (
         "default",
@@ -44,18 +50,18 @@ def test_each_namespace_has_an_environment_of_its_own():
         "payments",
         "namespace-payments",
     )
-    names = {environment(namespace)["metadata"]["name"] for namespace in namespaces}
+    names = {build_environment_manifest(namespace)["metadata"]["name"] for namespace in namespaces}
     assert len(names) == len(namespaces)
     assert "default" not in names
 
 
-def test_a_misspelt_namespace_is_not_protected_in_silence():
+def test_protect_fails_for_a_namespace_that_does_not_exist():
     with pytest.raises(KubectlError, match='"paymnets" not found'):
-        live(FakeKubectl(PAYMENTS), "paymnets")
+        get_existing_environment(FakeKubectl(PAYMENTS), "paymnets")
 
 
-def test_run_again_it_changes_only_what_is_given():
-    old = environment("payments", 1, ["sre"])
+def test_repeated_protect_changes_only_the_given_options():
+    old = build_environment_manifest("payments", 1, ["sre"])
     old["spec"] = dict(
         sorted(
             {
@@ -65,41 +71,45 @@ def test_run_again_it_changes_only_what_is_given():
             }.items()
         )
     )
-    found = live(FakeKubectl(PAYMENTS, old), "payments")
-    assert environment("payments", old=found) == old
-    changed = environment("payments", 3, old=found)["spec"]
+    found = get_existing_environment(FakeKubectl(PAYMENTS, old), "payments")
+    assert build_environment_manifest("payments", old=found) == old
+    changed = build_environment_manifest("payments", 3, old=found)["spec"]
     assert changed == {
         **old["spec"],
         "approvals": {"required": 3, "teams": ["sre"], "useWithin": "1h"},
     }
     assert list(changed) == list(old["spec"]), "or the order would show as a change"
-    assert environment("payments", teams=["dba"], old=found)["spec"]["approvals"]["teams"] == [
-        "dba"
-    ]
-    assert environment("payments", protect_from="People", old=found)["spec"] == {
+    assert build_environment_manifest("payments", teams=["dba"], old=found)["spec"]["approvals"][
+        "teams"
+    ] == ["dba"]
+    assert build_environment_manifest("payments", protect_from="People", old=found)["spec"] == {
         **old["spec"],
         "protectFrom": "People",
     }
 
 
-def test_an_environment_for_other_namespaces_is_not_changed():
-    other = environment("payments", 1)
+def test_protect_does_not_change_an_environment_for_other_namespaces():
+    other = build_environment_manifest("payments", 1)
     other["spec"]["namespaces"] = {"selector": {"matchLabels": {"tier": "production"}}}
     with pytest.raises(
         CountersignError,
         match=r"kubectl edit protectedenvironments\.kube-countersign\.dev payments",
     ):
-        live(FakeKubectl(PAYMENTS, other), "payments")
+        get_existing_environment(FakeKubectl(PAYMENTS, other), "payments")
 
 
-def test_where_people_confirm_one_signature_is_enough_for_others():
-    assert environment("shop", confirm=True)["spec"]["approvals"] == {"required": 1}
-    assert environment("shop", confirm=True, old=environment("shop", 3))["spec"]["approvals"] == {
-        "required": 3
-    }
+def test_confirm_option_defaults_to_one_required_approval():
+    assert build_environment_manifest("shop", confirm=True)["spec"]["approvals"] == {"required": 1}
+    assert build_environment_manifest(
+        "shop", confirm=True, old=build_environment_manifest("shop", 3)
+    )["spec"]["approvals"] == {"required": 3}
 
 
-PEOPLE = (reviewer("bob", "sre"), reviewer("carol", "dba"), reviewer("alice", "sre", keys=0))
+PEOPLE = (
+    build_reviewer("bob", "sre"),
+    build_reviewer("carol", "dba"),
+    build_reviewer("alice", "sre", keys=0),
+)
 
 
 @pytest.mark.parametrize(
@@ -118,25 +128,32 @@ PEOPLE = (reviewer("bob", "sre"), reviewer("carol", "dba"), reviewer("alice", "s
         (1, ["web"], r"required: 1\. Eligible reviewers: none\."),
     ],
 )
-def test_too_few_reviewers_are_told_of_before_anybody_agrees(required, teams, says):
-    for enough in (environment("payments", 1), environment("payments", 1, ["sre"])):
-        check(FakeKubectl(*PEOPLE), enough)
+def test_protect_fails_if_too_few_reviewers_could_approve(required, teams, says):
+    for enough in (
+        build_environment_manifest("payments", 1),
+        build_environment_manifest("payments", 1, ["sre"]),
+    ):
+        check_enough_reviewers(FakeKubectl(*PEOPLE), enough)
     with pytest.raises(CountersignError, match=says):
-        check(FakeKubectl(*PEOPLE), environment("payments", required, teams))
+        check_enough_reviewers(
+            FakeKubectl(*PEOPLE), build_environment_manifest("payments", required, teams)
+        )
 
 
-def test_somebody_must_be_left_who_can_register_another():
-    """Nobody signs for their own change."""
-    both = environment("payments", 2)
-    check(FakeKubectl(*PEOPLE), both)
+def test_protect_requires_one_more_reviewer_than_the_quorum():
+    """Nobody may approve their own change, so registering another reviewer takes one person more
+    than the quorum.
+    """
+    both = build_environment_manifest("payments", 2)
+    check_enough_reviewers(FakeKubectl(*PEOPLE), both)
     with pytest.raises(CountersignError, match="One more is needed"):
-        check(FakeKubectl(*PEOPLE[:2]), both)
+        check_enough_reviewers(FakeKubectl(*PEOPLE[:2]), both)
 
 
 TIER = {"tier": "production"}
 
 
-def namespace(name, **labels):
+def build_namespace(name, **labels):
     return {
         "apiVersion": "v1",
         "kind": "Namespace",
@@ -144,7 +161,7 @@ def namespace(name, **labels):
     }
 
 
-def test_one_command_protects_production_from_people(capsys):
+def test_protect_with_selector_can_require_approval_from_humans(capsys):
     assert (
         main(
             [
@@ -165,36 +182,44 @@ def test_one_command_protects_production_from_people(capsys):
         "People",
         timedelta(days=1),
     )
-    assert made.covers("shop", TIER)
-    assert not made.covers("production", {"tier": "test"})
+    assert made.covers_namespace("shop", TIER)
+    assert not made.covers_namespace("production", {"tier": "test"})
 
 
-def test_it_says_what_a_selector_covers_and_what_it_may_have_forgotten():
+def test_selector_preview_lists_matched_and_possibly_missed_namespaces():
     cluster = FakeKubectl(
-        namespace("shop", tier="production"),
-        namespace("payments", tier="production"),
-        namespace("billing-prod"),
-        namespace("mail", env="Production"),
-        *map(namespace, ("products", "non-prod", "pre-prod", "nonprod", "test")),
+        build_namespace("shop", tier="production"),
+        build_namespace("payments", tier="production"),
+        build_namespace("billing-prod"),
+        build_namespace("mail", env="Production"),
+        *map(build_namespace, ("products", "non-prod", "pre-prod", "nonprod", "test")),
     )
-    covers, misses = coverage(cluster, environment("production", labels=TIER), TIER)
+    covers, misses = describe_covered_namespaces(
+        cluster, build_environment_manifest("production", labels=TIER), TIER
+    )
     assert covers == "Namespaces selected by tier=production: shop, payments"
     assert (
         "not selected: billing-prod, mail. To include one, run: kubectl label namespace NAME tier=production"
         in misses
     )
     assert list(
-        coverage(FakeKubectl(namespace("test")), environment("production", labels=TIER), TIER)
+        describe_covered_namespaces(
+            FakeKubectl(build_namespace("test")),
+            build_environment_manifest("production", labels=TIER),
+            TIER,
+        )
     ) == ["Namespaces selected by tier=production: none yet"]
 
 
-def test_a_selector_never_takes_over_another_environment():
+def test_selector_never_overwrites_another_environment():
     with pytest.raises(CountersignError, match="whole cluster"):
-        environment("default", labels=TIER)
+        build_environment_manifest("default", labels=TIER)
     with pytest.raises(CountersignError, match="Choose another name"):
-        live(FakeKubectl(environment("production")), "production", TIER)
-    known = environment("production", 1, labels=TIER)
-    assert live(FakeKubectl(known), "production", TIER) == known
+        get_existing_environment(
+            FakeKubectl(build_environment_manifest("production")), "production", TIER
+        )
+    known = build_environment_manifest("production", 1, labels=TIER)
+    assert get_existing_environment(FakeKubectl(known), "production", TIER) == known
 
 
 @pytest.mark.parametrize(
@@ -205,8 +230,8 @@ def test_a_selector_never_takes_over_another_environment():
         ("example.com/production=", {"example.com/production": ""}),
     ],
 )
-def test_selectors_are_written_as_for_kubectl(selector, labels):
-    assert labels_in(selector) == labels
+def test_selector_accepts_kubectl_label_syntax(selector, labels):
+    assert parse_label_selector(selector) == labels
 
 
 @pytest.mark.parametrize(
@@ -220,19 +245,19 @@ def test_selectors_are_written_as_for_kubectl(selector, labels):
         "tier=production,",
     ],
 )
-def test_another_selector_is_refused(selector):
-    """An empty one would protect the whole cluster."""
+def test_empty_or_unsupported_selector_is_rejected(selector):
+    """An empty selector would match the whole cluster."""
     with pytest.raises(CountersignError, match="such as tier=production"):
-        labels_in(selector)
+        parse_label_selector(selector)
 
 
-def test_people_confirm_only_where_they_are_held_back(capsys):
-    made = environment("shop", confirm=True)["spec"]
+def test_confirm_option_is_valid_only_if_humans_require_approval(capsys):
+    made = build_environment_manifest("shop", confirm=True)["spec"]
     assert (made["protectFrom"], made["peopleConfirm"]) == ("People", True)
     assert (
-        environment("shop", old={"spec": {**made, "protectFrom": "Everyone"}}, confirm=True)[
-            "spec"
-        ]["protectFrom"]
+        build_environment_manifest(
+            "shop", old={"spec": {**made, "protectFrom": "Everyone"}}, confirm=True
+        )["spec"]["protectFrom"]
         == "Everyone"
     )
     with pytest.raises(SystemExit):
@@ -242,7 +267,7 @@ def test_people_confirm_only_where_they_are_held_back(capsys):
 
 @pytest.mark.parametrize(("flags", "is_named"), [([], True), (["--required=2"], False)])
 def test_the_default_number_of_approvals_is_named(monkeypatch, capsys, flags, is_named):
-    cluster = FakeKubectl(PAYMENTS, *map(reviewer, ("alice", "bob", "carol")))
+    cluster = FakeKubectl(PAYMENTS, *map(build_reviewer, ("alice", "bob", "carol")))
     for module in ("commands.protect", "apply"):
         monkeypatch.setattr(f"countersign.cli.{module}.kubectl_of", lambda _: cluster)
     assert main(["protect", "payments", "--yes", *flags]) == 0

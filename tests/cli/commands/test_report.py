@@ -1,4 +1,6 @@
-"""`kubectl countersign report`: change requests and the decision log tell the same story."""
+"""Tests that `kubectl countersign report` gives the same figures from change requests and from the
+decision log.
+"""
 
 import json
 import tracemalloc
@@ -7,11 +9,17 @@ from datetime import UTC, datetime, timedelta
 import pytest
 import yaml
 
-from countersign.cli.commands.report import Row, case_of, cases_in_log, report_command, rows_of
-from countersign.decision_log.reader import records_in
-from countersign.decision_log.record import Link
+from countersign.cli.commands.report import (
+    ReportRow,
+    build_report_rows,
+    parse_reported_change,
+    read_changes_from_log,
+    report_command,
+)
+from countersign.decision_log.reader import read_records
+from countersign.decision_log.record import ChainHead
 from countersign.kube.errors import CountersignError
-from tests.support.fake_kubectl import install
+from tests.support.fake_kubectl import install_kubectl_script
 
 KIRO = {
     "agents": ["kiro"],
@@ -21,7 +29,7 @@ KIRO = {
 }
 
 
-def record(time, reason, request="", **more):
+def build_record(time, reason, request="", **more):
     day = f"2026-11-22T{time}:00.000001Z"
     return {
         "time": day,
@@ -34,11 +42,13 @@ def record(time, reason, request="", **more):
     }
 
 
-def signed(time, request, verdict="Approve", reason="Accepted"):
-    return record(time, reason, request, verdict=verdict, agents=[], user="bob", environments=[])
+def build_approval_record(time, request, verdict="Approve", reason="Accepted"):
+    return build_record(
+        time, reason, request, verdict=verdict, agents=[], user="bob", environments=[]
+    )
 
 
-def change_request(asked, outcome, *signatures):
+def build_change_request(asked, outcome, *signatures):
     return {
         "metadata": {"creationTimestamp": f"2026-11-22T{asked}:00Z"},
         "spec": {"requester": {"agents": ["kiro"], "username": "x"}, "environments": ["default"]},
@@ -49,75 +59,85 @@ def change_request(asked, outcome, *signatures):
     }
 
 
-ROW = Row("kiro", "default", held=4, audit=0, approved=2, rejected=1, median=900.0, longest=1200.0)
+ROW = ReportRow(
+    "kiro", "default", held=4, audit=0, approved=2, rejected=1, median=900.0, longest=1200.0
+)
 
 
-def test_from_change_requests():
+def test_report_counts_outcomes_and_wait_times_from_change_requests():
     requests = [
-        change_request("10:00", "Executed", "10:05", "10:10"),
-        change_request("11:00", "Approved", "11:20"),
-        change_request("12:00", "Rejected"),
-        change_request("13:00", "Pending", "13:30"),
+        build_change_request("10:00", "Executed", "10:05", "10:10"),
+        build_change_request("11:00", "Approved", "11:20"),
+        build_change_request("12:00", "Rejected"),
+        build_change_request("13:00", "Pending", "13:30"),
     ]
-    assert rows_of(map(case_of, requests)) == [ROW]
+    assert build_report_rows(map(parse_reported_change, requests)) == [ROW]
 
 
-def test_from_the_decision_log():
+def test_report_counts_outcomes_and_wait_times_from_the_decision_log():
     log = [
-        record("10:00", "Pending", "a"),
-        record("10:01", "Pending", "a"),
-        signed("10:05", "a"),
-        signed("10:07", "a", reason="Invalid"),
-        signed("10:10", "a"),
-        record("10:40", "Approved", "a"),
-        record("11:00", "Pending", "b"),
-        signed("11:20", "b"),
-        record("11:21", "Approved", "b"),
-        record("12:00", "Pending", "c"),
-        signed("12:01", "c", verdict="Reject"),
-        record("13:00", "Pending", "d"),
-        signed("13:30", "d"),
-        record("14:00", "DryRun", "e", dryRun=True),
-        record("14:00", "NotGuarded"),
+        build_record("10:00", "Pending", "a"),
+        build_record("10:01", "Pending", "a"),
+        build_approval_record("10:05", "a"),
+        build_approval_record("10:07", "a", reason="Invalid"),
+        build_approval_record("10:10", "a"),
+        build_record("10:40", "Approved", "a"),
+        build_record("11:00", "Pending", "b"),
+        build_approval_record("11:20", "b"),
+        build_record("11:21", "Approved", "b"),
+        build_record("12:00", "Pending", "c"),
+        build_approval_record("12:01", "c", verdict="Reject"),
+        build_record("13:00", "Pending", "d"),
+        build_approval_record("13:30", "d"),
+        build_record("14:00", "DryRun", "e", dryRun=True),
+        build_record("14:00", "NotGuarded"),
         {"time": "2026-11-22T09:00:00.5Z", "start": {"version": "0.1.0"}},
     ]
-    assert rows_of(cases_in_log(reversed(log))) == [ROW]
+    assert build_report_rows(read_changes_from_log(reversed(log))) == [ROW]
 
 
-def test_a_change_counts_when_it_was_first_asked_for():
-    """The records of replicas are mixed, or come newest first."""
+def test_report_dates_a_change_by_its_first_request():
+    """Records may be out of order, because replicas are interleaved or the log is sorted newest
+    first.
+    """
     log = [
-        record("11:00", "Pending", "old"),
-        record("11:01", "Pending", "new"),
-        record("09:00", "Pending", "old"),
-        signed("09:30", "old"),
+        build_record("11:00", "Pending", "old"),
+        build_record("11:01", "Pending", "new"),
+        build_record("09:00", "Pending", "old"),
+        build_approval_record("09:30", "old"),
     ]
     since = datetime(2026, 11, 22, 10, tzinfo=UTC)
     for records in (log, log[::-1]):
-        assert [case.asked.minute for case in cases_in_log(records, since)] == [1]
-        assert [row.held for row in rows_of(cases_in_log(records))] == [2]
+        assert [case.requested_at.minute for case in read_changes_from_log(records, since)] == [1]
+        assert [row.held for row in build_report_rows(read_changes_from_log(records))] == [2]
 
 
-def test_a_signature_from_before_the_first_record_tells_no_time():
-    """The log was rotated in between."""
-    [case] = cases_in_log([signed("09:00", "a"), record("10:00", "Approved", "a")])
-    assert (case.approved, case.signed) == (True, None)
+def test_approval_older_than_the_first_request_record_gives_no_wait_time():
+    """This happens if the log was rotated in between."""
+    [case] = read_changes_from_log(
+        [build_approval_record("09:00", "a"), build_record("10:00", "Approved", "a")]
+    )
+    assert (case.approved, case.signed_at) == (True, None)
 
 
 @pytest.mark.parametrize("request_of", ["", "delete-{}"], ids=["not held", "held long ago"])
-def test_a_long_log_takes_little_memory(request_of):
-    """What does not count is dropped while it is read."""
+def test_report_on_a_long_log_uses_little_memory(request_of):
+    """Irrelevant records are dropped while the log is read."""
 
     def log():
-        link = Link("webhook-a", "p1")
+        link = ChainHead("webhook-a", "p1")
         for number in range(5000):
             line, link = link.append(
-                record("10:00", "Pending" if request_of else "NotHeld", request_of.format(number))
+                build_record(
+                    "10:00", "Pending" if request_of else "NotHeld", request_of.format(number)
+                )
             )
             yield line
 
     tracemalloc.start()
-    cases = cases_in_log(records_in(log(), held=True), datetime(2026, 12, 1, tzinfo=UTC))
+    cases = read_changes_from_log(
+        read_records(log(), approval_related_only=True), datetime(2026, 12, 1, tzinfo=UTC)
+    )
     _, peak = tracemalloc.get_traced_memory()
     tracemalloc.stop()
     assert cases == []
@@ -125,15 +145,18 @@ def test_a_long_log_takes_little_memory(request_of):
 
 
 @pytest.mark.parametrize("time", ["later", "2026-11-22T10:00:00", ""])
-def test_a_changed_time_is_said(time):
+def test_invalid_record_time_raises_an_error_that_suggests_log_verify(time):
     with pytest.raises(CountersignError, match="log verify"):
-        cases_in_log([{**record("10:00", "Pending", "a"), "time": time}])
+        read_changes_from_log([{**build_record("10:00", "Pending", "a"), "time": time}])
 
 
-def test_audit_mode_counts_a_change_once_and_people_by_their_name():
+def test_audit_mode_counts_each_change_once_and_humans_by_username():
     alice = {"agents": [], "user": "alice", "environments": ["trial"]}
-    log = [record("10:00", "WouldRefuse", **alice), record("10:01", "WouldRefuse", **alice)]
-    expected = Row(
+    log = [
+        build_record("10:00", "WouldRefuse", **alice),
+        build_record("10:01", "WouldRefuse", **alice),
+    ]
+    expected = ReportRow(
         "alice",
         "trial",
         held=0,
@@ -144,7 +167,7 @@ def test_audit_mode_counts_a_change_once_and_people_by_their_name():
         longest=None,
         uncounted=1,
     )
-    assert rows_of(cases_in_log(log)) == [expected]
+    assert build_report_rows(read_changes_from_log(log)) == [expected]
 
 
 @pytest.mark.parametrize(
@@ -170,13 +193,13 @@ def test_audit_mode_counts_a_change_once_and_people_by_their_name():
     ],
     ids=["some", "all", "none", "older versions, and what is not counted"],
 )
-def test_a_trial_says_what_would_have_been_lost(tmp_path, capsys, losses, says):
+def test_report_shows_what_would_have_been_lost_in_audit_mode(tmp_path, capsys, losses, says):
     log = tmp_path / "log"
     dave = {"agents": [], "user": "dave@corp.example", "environments": ["trial"]}
     now = f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%S.5Z}"
     told = [
         {
-            **record("10:00", "WouldRefuse", str(number), **dave),
+            **build_record("10:00", "WouldRefuse", str(number), **dave),
             "changeRequest": "",
             "time": now,
             **({} if lost is None else {"losses": lost}),
@@ -188,13 +211,14 @@ def test_a_trial_says_what_would_have_been_lost(tmp_path, capsys, losses, says):
     assert capsys.readouterr().out.splitlines()[-1] == f"In Audit mode   dave@corp.example: {says}"
 
 
-def test_the_command_looks_back_so_far(tmp_path, capsys):
+def test_report_covers_only_the_requested_period(tmp_path, capsys):
     log = tmp_path / "log"
     now = datetime.now(UTC)
     times = [f"{now - timedelta(days=days):%Y-%m-%dT%H:%M:%S.5Z}" for days in (1, 8)]
     log.write_text(
         "".join(
-            json.dumps({**record("10:00", "Pending", time), "time": time}) + "\n" for time in times
+            json.dumps({**build_record("10:00", "Pending", time), "time": time}) + "\n"
+            for time in times
         )
     )
     assert report_command(["--log", str(log)]) == 0
@@ -217,8 +241,10 @@ def test_the_command_looks_back_so_far(tmp_path, capsys):
 @pytest.mark.parametrize(
     ("since", "told"), [((), False), (("--since=30d",), True)], ids=["a week", "a month"]
 )
-def test_the_cluster_says_how_long_it_keeps_requests(tmp_path, monkeypatch, capsys, since, told):
-    """Otherwise a week's numbers pass for a month's."""
-    install(tmp_path, monkeypatch, """echo '{"items": []}'""")
+def test_report_warns_if_period_exceeds_change_request_retention(
+    tmp_path, monkeypatch, capsys, since, told
+):
+    """Otherwise users would mistake one week's figures for a month's."""
+    install_kubectl_script(tmp_path, monkeypatch, """echo '{"items": []}'""")
     assert report_command(since) == 0
     assert ("keepEnded" in capsys.readouterr().out) is told

@@ -1,4 +1,4 @@
-"""`kubectl countersign run`: a real child process, and a kubectl that is a script."""
+"""Tests for `kubectl countersign run`, with a real child process and a shell script as kubectl."""
 
 import json
 import os
@@ -11,14 +11,14 @@ from unittest.mock import Mock
 
 import pytest
 
-from countersign.cli.agent_kubeconfig import kubeconfig_with_token
-from countersign.cli.agent_setup import agent_documents, marked_agents
+from countersign.cli.agent_kubeconfig import build_token_kubeconfig
+from countersign.cli.agent_setup import build_agent_manifests, build_group_agent_manifests
 from countersign.cli.commands.run import run_agent
 from countersign.cli.kubectl import KubectlError
 from countersign.kube.errors import CountersignError
 from tests.support.fake_kubectl import CONTEXT, FakeKubectl
 
-IDENTITY = agent_documents("kiro", ["alice@example.com"])[1]
+IDENTITY = build_agent_manifests("kiro", ["alice@example.com"])[1]
 CONFIG = {
     "clusters": [
         {
@@ -75,7 +75,7 @@ time.sleep(30)
 
 @pytest.fixture
 def home(tmp_path):
-    """The folder in which everything runs, with the fake kubectl."""
+    """The working directory for the command, which contains the fake kubectl."""
     (tmp_path / "kubectl").write_text(KUBECTL)
     (tmp_path / "kubectl").chmod(0o755)
     whoami = {"status": {"userInfo": {"username": "system:serviceaccount:agents:kiro"}}}
@@ -90,7 +90,7 @@ def home(tmp_path):
     return tmp_path
 
 
-def start(home, *arguments, **more):
+def start_plugin(home, *arguments, **more):
     inherited = {name: os.environ[name] for name in ("LANG", "PYTHONPATH") if name in os.environ}
     environment = {
         **inherited,
@@ -107,17 +107,17 @@ def start(home, *arguments, **more):
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,
         text=True,
-        # Without a terminal, so that a signal comes from `kill`, and not from its keyboard.
+        # Run without a terminal, so that signals come only from `kill`, and not from the keyboard.
         start_new_session=True,
     )
 
 
-def finish(process):
+def wait_for_exit(process):
     out, err = process.communicate(timeout=60)
     return process.returncode, out, err
 
 
-def test_the_child_has_the_agents_credentials_and_none_of_the_persons(home):
+def test_child_process_gets_the_agents_credentials_and_none_of_the_users(home):
     own = {
         "SSH_AUTH_SOCK": "/agent",
         "AWS_PROFILE": "prod",
@@ -131,7 +131,9 @@ def test_the_child_has_the_agents_credentials_and_none_of_the_persons(home):
         "EDITOR": "vi",
     }
     arguments = ("run", "--keep", "NPM_TOKEN", "kiro", "--", sys.executable, "-c", LOOK)
-    status, out, err = finish(start(home, *arguments, KUBECONFIG="/persons", **own, **kept))
+    status, out, err = wait_for_exit(
+        start_plugin(home, *arguments, KUBECONFIG="/persons", **own, **kept)
+    )
 
     assert (status, out) == (0, ""), err
     seen = json.loads((home / "seen.json").read_text())
@@ -149,7 +151,7 @@ def test_the_child_has_the_agents_credentials_and_none_of_the_persons(home):
     assert "AWS_PROFILE, DATABASE_URL, GH_TOKEN, SSH_AUTH_SOCK" in err
 
 
-def test_what_the_child_can_still_reach_is_said_once(home):
+def test_run_warns_once_about_credential_files_the_child_can_still_read(home):
     (home / ".kube").mkdir()
     (home / ".kube/config").touch()
     (home / "prod.yaml").touch()
@@ -157,7 +159,9 @@ def test_what_the_child_can_still_reach_is_said_once(home):
     kubeconfigs = os.pathsep.join(
         [str(home / "prod.yaml"), str(home / "gone.yaml"), str(home / ".kube/config")]
     )
-    _, _, err = finish(start(home, "run", "kiro", "--", "true", KUBECONFIG=kubeconfigs))
+    _, _, err = wait_for_exit(
+        start_plugin(home, "run", "kiro", "--", "true", KUBECONFIG=kubeconfigs)
+    )
     assert (
         err.count(
             "The agent can still read other cluster credentials: ~/.kube/config, ~/prod.yaml."
@@ -168,16 +172,19 @@ def test_what_the_child_can_still_reach_is_said_once(home):
     assert ".aws" not in err
 
 
-def test_exit_status_is_the_childs(home):
-    assert finish(start(home, "run", "kiro", "--", "sh", "-c", "exit 42"))[0] == 42
-    assert finish(start(home, "run", "kiro", "--", "sh", "-c", "kill -9 $$"))[0] == 128 + 9
+def test_run_exits_with_the_childs_exit_status(home):
+    assert wait_for_exit(start_plugin(home, "run", "kiro", "--", "sh", "-c", "exit 42"))[0] == 42
+    assert (
+        wait_for_exit(start_plugin(home, "run", "kiro", "--", "sh", "-c", "kill -9 $$"))[0]
+        == 128 + 9
+    )
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
-def test_a_signal_ends_the_child_first_and_leaves_nothing(home, number):
-    # A shell's background, in which these tests may run, ignores it.
+def test_signal_is_forwarded_to_the_child_and_temporary_files_are_removed(home, number):
+    # A shell's background jobs ignore SIGINT, and these tests may run as one.
     signal.signal(signal.SIGINT, signal.default_int_handler)
-    process = start(home, "run", "kiro", "--", sys.executable, "-c", WAIT)
+    process = start_plugin(home, "run", "kiro", "--", sys.executable, "-c", WAIT)
     until = time.monotonic() + 30
     while not (home / "folder").exists():
         assert time.monotonic() < until, "the child did not start"
@@ -186,16 +193,16 @@ def test_a_signal_ends_the_child_first_and_leaves_nothing(home, number):
     assert folder.exists()
     process.send_signal(number)
 
-    status, _, err = finish(process)
+    status, _, err = wait_for_exit(process)
     assert (status, (home / "heard").read_text()) == (7, str(int(number))), err
     assert not folder.exists()
 
 
 @pytest.mark.parametrize("arguments", [["run", "kiro", "--", "true"], ["kubeconfig", "kiro"]])
-def test_a_signal_while_kubectl_hangs_ends_it_at_once_and_leaves_no_token(home, arguments):
+def test_signal_while_kubectl_hangs_exits_at_once_and_leaves_no_token(home, arguments):
     (home / "whoami.json").unlink()
     os.mkfifo(home / "whoami.json")
-    process = start(home, *arguments)
+    process = start_plugin(home, *arguments)
     until = time.monotonic() + 30
     while "--kubeconfig=" not in (
         (home / "calls").read_text() if (home / "calls").exists() else ""
@@ -204,33 +211,34 @@ def test_a_signal_while_kubectl_hangs_ends_it_at_once_and_leaves_no_token(home, 
         time.sleep(0.02)
     process.terminate()
     try:
-        assert finish(process)[0] == 128 + signal.SIGTERM
+        assert wait_for_exit(process)[0] == 128 + signal.SIGTERM
     finally:
-        os.close(os.open(home / "whoami.json", os.O_RDWR))  # ends a `cat` that still waits
+        # Unblock a `cat` that is still waiting on the FIFO.
+        os.close(os.open(home / "whoami.json", os.O_RDWR))
     assert list((home / "tmp").iterdir()) == []
 
 
-def test_without_a_token_nothing_is_started_and_nothing_is_left(home):
+def test_failed_token_request_starts_nothing_and_leaves_no_files(home):
     (home / "token.json").unlink()
-    status, _, err = finish(start(home, "run", "kiro", "--", "touch", "started"))
+    status, _, err = wait_for_exit(start_plugin(home, "run", "kiro", "--", "touch", "started"))
     assert (status, err) == (1, "error: no tokens today\n")
     assert not (home / "started").exists()
     assert list((home / "tmp").iterdir()) == []
 
 
-def test_no_command_and_no_such_program(home):
-    status, _, err = finish(start(home, "run", "kiro"))
+def test_run_reports_a_missing_or_malformed_command_before_calling_kubectl(home):
+    status, _, err = wait_for_exit(start_plugin(home, "run", "kiro"))
     assert (status, "run kiro -- claude" in err) == (2, True)
-    status, _, err = finish(start(home, "run", "kiro", "claude", "-p", "two words"))
+    status, _, err = wait_for_exit(start_plugin(home, "run", "kiro", "claude", "-p", "two words"))
     assert (
         status,
         err.splitlines()[-1].endswith(
             "before the command: countersign run kiro -- claude -p 'two words'"
         ),
     ) == (2, True)
-    status, _, err = finish(start(home, "run", "kiro", "--nwe", "--", "true"))
+    status, _, err = wait_for_exit(start_plugin(home, "run", "kiro", "--nwe", "--", "true"))
     assert (status, "unrecognized arguments: --nwe" in err) == (2, True)
-    status, _, err = finish(start(home, "run", "kiro", "--", "no-such-agent"))
+    status, _, err = wait_for_exit(start_plugin(home, "run", "kiro", "--", "no-such-agent"))
     assert status == 1
     assert err.startswith(
         "error: There is no program 'no-such-agent' in the PATH. If it is an alias"
@@ -238,8 +246,10 @@ def test_no_command_and_no_such_program(home):
     assert not (home / "calls").exists()
 
 
-def test_a_kubeconfig_to_hand_on(home):
-    status, out, err = finish(start(home, "kubeconfig", "kiro", "--duration", "8h", "-n", "web"))
+def test_kubeconfig_command_prints_a_kubeconfig_with_the_agents_token(home):
+    status, out, err = wait_for_exit(
+        start_plugin(home, "kubeconfig", "kiro", "--duration", "8h", "-n", "web")
+    )
     assert (status, err) == (0, "The token expires at 2026-12-21T07:00:00Z.\n")
     made = json.loads(out)
     assert made["users"] == [{"name": "kiro@shop", "user": {"token": "the-agents-token"}}]
@@ -248,7 +258,7 @@ def test_a_kubeconfig_to_hand_on(home):
     assert "create token kiro --namespace=agents --duration=8h" in (home / "calls").read_text()
 
 
-def cluster(*objects, **answers):
+def build_cluster(*objects, **answers):
     return FakeKubectl(
         *objects,
         username="alice@example.com",
@@ -262,47 +272,64 @@ def cluster(*objects, **answers):
     )
 
 
-def test_a_closed_terminal_does_not_end_the_renewals(monkeypatch):
-    fake = cluster(IDENTITY)
-    terminal = fake.typing()
+def test_token_renewal_continues_after_the_terminal_is_closed(monkeypatch):
+    fake = build_cluster(IDENTITY)
+    terminal = fake.build_interactive_terminal()
 
     def run(_command, _environment, renew, _wait):
         fake.answers["create", "token", "kiro", "--namespace=agents", "--duration=1h"] = (
             KubectlError("no network")
         )
-        monkeypatch.setattr(terminal, "say", Mock(side_effect=BrokenPipeError))
+        monkeypatch.setattr(terminal, "print_line", Mock(side_effect=BrokenPipeError))
         assert renew() > 0
         return 0
 
-    monkeypatch.setattr("countersign.cli.child_process.run", run)
+    monkeypatch.setattr("countersign.cli.child_process.run_child_process", run)
     assert run_agent([fake], "kiro", ["true"], terminal=terminal) == 0
-    assert terminal.say.called
+    assert terminal.print_line.called
 
 
-def test_an_agent_that_is_not_there_can_be_made_with_the_line_in_the_error():
+def test_error_for_unknown_agent_shows_the_command_that_creates_it():
     with pytest.raises(
         CountersignError, match=r"\nTo create it, run: countersign run --new kiro -- COMMAND$"
     ):
-        run_agent([cluster()], "kiro", ["true"], terminal=cluster().typing())
+        run_agent(
+            [build_cluster()],
+            "kiro",
+            ["true"],
+            terminal=build_cluster().build_interactive_terminal(),
+        )
 
 
-def test_without_a_temporary_folder_it_says_what_to_do(monkeypatch):
+def test_missing_temporary_directory_error_suggests_setting_tmpdir(monkeypatch):
     monkeypatch.setattr(
         "tempfile.TemporaryDirectory",
         Mock(side_effect=FileNotFoundError(2, "No usable temporary directory found")),
     )
     with pytest.raises(CountersignError, match=r"No usable .* set TMPDIR"):
-        run_agent([cluster(IDENTITY)], "kiro", ["true"], terminal=cluster().typing())
+        run_agent(
+            [build_cluster(IDENTITY)],
+            "kiro",
+            ["true"],
+            terminal=build_cluster().build_interactive_terminal(),
+        )
 
 
-def test_a_new_agent_is_shown_and_asked_about_then_made():
-    fake = cluster()
+def test_run_new_shows_the_agent_and_asks_before_creating_it():
+    fake = build_cluster()
     assert (
-        run_agent([fake], "kiro", ["true"], terminal=fake.typing("y"), new=True, namespace="shop")
+        run_agent(
+            [fake],
+            "kiro",
+            ["true"],
+            terminal=fake.build_interactive_terminal("y"),
+            new=True,
+            namespace="shop",
+        )
         == 0
     )
     made = [document for _, document in fake.written]
-    assert made == agent_documents(
+    assert made == build_agent_manifests(
         "kiro", ["alice@example.com"], new_namespace=True, only_in=["shop"]
     )
     for shown in (
@@ -314,34 +341,44 @@ def test_a_new_agent_is_shown_and_asked_about_then_made():
         assert shown in fake.shown
 
 
-def test_made_in_part_is_finished():
-    everything = agent_documents("kiro", ["alice@example.com"], new_namespace=True)
-    fake = cluster(*everything[:-1])
-    assert run_agent([fake], "kiro", ["true"], terminal=fake.typing("yes"), new=True) == 0
+def test_run_new_completes_a_partially_created_agent():
+    everything = build_agent_manifests("kiro", ["alice@example.com"], new_namespace=True)
+    fake = build_cluster(*everything[:-1])
+    assert (
+        run_agent(
+            [fake], "kiro", ["true"], terminal=fake.build_interactive_terminal("yes"), new=True
+        )
+        == 0
+    )
     assert [document for _, document in fake.written] == everything[-1:]
 
 
-def test_another_agent_of_that_name_gets_no_rights():
-    [*_, theirs, _] = agent_documents("kiro", ["carol@example.com"], namespace="theirs")
-    fake = cluster(theirs)
+def test_run_new_grants_nothing_to_another_agent_with_the_same_name():
+    [*_, theirs, _] = build_agent_manifests("kiro", ["carol@example.com"], namespace="theirs")
+    fake = build_cluster(theirs)
     with pytest.raises(CountersignError, match="Remove --new"):
-        run_agent([fake], "kiro", ["true"], terminal=fake.typing("y"), new=True)
+        run_agent([fake], "kiro", ["true"], terminal=fake.build_interactive_terminal("y"), new=True)
     assert "ClusterRoleBinding" not in [document["kind"] for _, document in fake.written]
 
 
-def test_an_agent_that_is_not_there_and_one_without_an_account():
+def test_unknown_agent_and_agent_without_service_account_are_errors():
     with pytest.raises(CountersignError, match="run --new kiro"):
-        run_agent([cluster()], "kiro", ["true"], terminal=cluster().typing())
+        run_agent(
+            [build_cluster()],
+            "kiro",
+            ["true"],
+            terminal=build_cluster().build_interactive_terminal(),
+        )
     with pytest.raises(CountersignError, match="has no ServiceAccount, so no token"):
-        kubeconfig_with_token(cluster(ASSISTED), "assisted", "1h", "")
+        build_token_kubeconfig(build_cluster(ASSISTED), "assisted", "1h", "")
 
 
-ASSISTED = marked_agents("assisted", "via-agent")[0]
+ASSISTED = build_group_agent_manifests("assisted", "via-agent")[0]
 ASSISTED["metadata"] |= {"uid": "u", "resourceVersion": "1"}
 
 
-def marked(home, *groups):
-    """The person's context logs in as them, with these groups."""
+def set_up_group_identity(home, *groups):
+    """Makes the user's context authenticate as that user, with these groups."""
     (home / "identity.json").write_text(json.dumps(ASSISTED))
     whoami = {
         "status": {"userInfo": {"username": "frank@example.com", "groups": ["developers", *groups]}}
@@ -349,10 +386,12 @@ def marked(home, *groups):
     (home / "whoami.json").write_text(json.dumps(whoami))
 
 
-def test_a_login_that_marks_an_agent_is_used_as_it_is(home):
-    """So that the agent has its human's rights, and Helm works."""
-    marked(home, "via-agent")
-    status, _, err = finish(start(home, "run", "assisted", "--", sys.executable, "-c", COPY))
+def test_agent_identified_by_group_reuses_the_contexts_credentials(home):
+    """The agent then has its user's permissions, so Helm works."""
+    set_up_group_identity(home, "via-agent")
+    status, _, err = wait_for_exit(
+        start_plugin(home, "run", "assisted", "--", sys.executable, "-c", COPY)
+    )
     assert status == 0, err
     assert "assisted runs as frank@example.com, identified as an agent" in err
     seen = json.loads((home / "seen.json").read_text())
@@ -360,9 +399,9 @@ def test_a_login_that_marks_an_agent_is_used_as_it_is(home):
     assert "create token" not in (home / "calls").read_text()
 
 
-def test_a_persons_own_login_starts_no_agent(home):
-    marked(home)
-    status, _, err = finish(start(home, "run", "assisted", "--", "touch", "started"))
+def test_run_fails_if_the_users_credentials_lack_the_agent_group(home):
+    set_up_group_identity(home)
+    status, _, err = wait_for_exit(start_plugin(home, "run", "assisted", "--", "touch", "started"))
     assert status == 1
     assert (
         "authenticates as frank@example.com, which does not match AgentIdentity 'assisted'. That expects Group 'via-agent'"
@@ -372,18 +411,22 @@ def test_a_persons_own_login_starts_no_agent(home):
     assert not (home / "started").exists()
 
 
-def test_a_marked_login_is_proven_as_the_agent_will_use_it(home):
-    """Without the variables that are left out: a cloud's login program may need one."""
-    marked(home, "via-agent")
+def test_group_credentials_are_verified_in_the_agents_environment(home):
+    """The check runs without the removed environment variables, because a cloud's credential plugin
+    may need one of them.
+    """
+    set_up_group_identity(home, "via-agent")
     profile = 'test "$AWS_PROFILE" || { echo no profile >&2; exit 1; };'
     (home / "kubectl").write_text(
         KUBECTL.replace('"--kubeconfig="*" auth")', f'"--kubeconfig="*" auth") {profile}')
     )
-    status, _, err = finish(start(home, "run", "assisted", "--", "true", AWS_PROFILE="agent"))
+    status, _, err = wait_for_exit(
+        start_plugin(home, "run", "assisted", "--", "true", AWS_PROFILE="agent")
+    )
     assert (status, "no profile" in err, "--keep NAME" in err) == (1, True, True)
     assert (
-        finish(
-            start(
+        wait_for_exit(
+            start_plugin(
                 home, "run", "--keep", "AWS_PROFILE", "assisted", "--", "true", AWS_PROFILE="agent"
             )
         )[0]
@@ -391,9 +434,11 @@ def test_a_marked_login_is_proven_as_the_agent_will_use_it(home):
     )
 
 
-def test_the_usual_contexts_of_the_same_cluster_have_the_agents_login_too(home):
-    """The person chose the context of the agent's login, and their Makefile names another one."""
-    marked(home, "via-agent")
+def test_all_contexts_for_the_same_cluster_get_the_agents_credentials(home):
+    """The user chose the context with the agent's credentials, but their Makefile names another
+    context.
+    """
+    set_up_group_identity(home, "via-agent")
     shop = CONFIG["clusters"][0]["cluster"]
     places = {
         "shop": shop,
@@ -412,19 +457,19 @@ def test_the_usual_contexts_of_the_same_cluster_have_the_agents_login_too(home):
             ),
         ],
     }
-    assert contexts_seen(home, everything) == {
+    assert read_agent_contexts(home, everything) == {
         "mine": "assisted@shop",
         "usual": "assisted@shop",
         "alias": "assisted@shop",
     }
 
 
-def test_behind_teleport_the_login_program_chooses_the_cluster(home):
-    """All its clusters have one address.
+def test_teleport_clusters_are_told_apart_by_the_credential_plugin(home):
+    """All clusters behind Teleport share one address.
 
-    The name of another cluster must not lead the agent to this one.
+    Another cluster's context name must not lead the agent to this cluster.
     """
-    marked(home, "via-agent")
+    set_up_group_identity(home, "via-agent")
     chosen = {"mine": "shop", "usual": "shop", "prod": "prod"}
     everything = {
         "clusters": CONFIG["clusters"],
@@ -436,25 +481,30 @@ def test_behind_teleport_the_login_program_chooses_the_cluster(home):
             for name, place in chosen.items()
         ],
     }
-    assert contexts_seen(home, everything) == {"mine": "assisted@shop", "usual": "assisted@shop"}
+    assert read_agent_contexts(home, everything) == {
+        "mine": "assisted@shop",
+        "usual": "assisted@shop",
+    }
 
 
-def contexts_seen(home, everything):
-    """The agent's contexts with their users, if the person's kubeconfig has all this."""
-    (home / "all.json").write_text(json.dumps(everything))
+def read_agent_contexts(home, kubeconfig):
+    """Returns the agent's contexts with their users, given the user's complete kubeconfig."""
+    (home / "all.json").write_text(json.dumps(kubeconfig))
     (home / "kubectl").write_text(
         KUBECTL.replace(
             "cat config.json", 'if [ "$3" = --minify ]; then cat config.json; else cat all.json; fi'
         )
     )
-    status, _, err = finish(start(home, "run", "assisted", "--", sys.executable, "-c", COPY))
+    status, _, err = wait_for_exit(
+        start_plugin(home, "run", "assisted", "--", sys.executable, "-c", COPY)
+    )
     assert status == 0, err
     seen = json.loads((home / "seen.json").read_text())
     assert seen["current-context"] == "mine"
     return {each["name"]: each["context"]["user"] for each in seen["contexts"]}
 
 
-def test_several_clusters_keep_their_names(home):
+def test_run_on_several_clusters_keeps_their_context_names(home):
     there = {**CONFIG, "clusters": [{"name": "web", "cluster": {"server": "https://web"}}]}
     there["contexts"] = [{"name": "theirs", "context": {"cluster": "web", "user": "alice"}}]
     (home / "theirs.json").write_text(json.dumps(there))
@@ -464,8 +514,8 @@ def test_several_clusters_keep_their_names(home):
             "cat config.json", "cat $config"
         )
     )
-    status, _, err = finish(
-        start(
+    status, _, err = wait_for_exit(
+        start_plugin(
             home,
             "run",
             "--context=mine",
@@ -490,14 +540,14 @@ def test_several_clusters_keep_their_names(home):
     assert err.count("kiro runs as") == 1
 
 
-# As `kubectl create token` of 1.36 says it.
+# The error text of `kubectl create token` in version 1.36.
 NO_TOKEN = KubectlError(
     "…",
     'error: failed to create token: serviceaccounts "x" is forbidden: User "alice@example.com" cannot create resource "serviceaccounts/token"',
 )
 
 
-def forbidden(verb, resource):
+def build_forbidden_error(verb, resource):
     return KubectlError(
         "…",
         f'Error from server (Forbidden): it is forbidden: User "alice@example.com" cannot {verb} resource "{resource}"',
@@ -505,26 +555,32 @@ def forbidden(verb, resource):
 
 
 @pytest.mark.parametrize("lacks", ["the identity", "a token", "rights to make it"])
-def test_who_may_not_start_it_learns_what_to_ask_for(lacks):
-    fake = cluster(IDENTITY, token=NO_TOKEN)
+def test_user_without_permission_to_run_an_agent_is_told_what_to_ask_for(lacks):
+    fake = build_cluster(IDENTITY, token=NO_TOKEN)
     if lacks == "the identity":
-        fake.answers["get", "agentidentities.kube-countersign.dev", "kiro"] = forbidden(
+        fake.answers["get", "agentidentities.kube-countersign.dev", "kiro"] = build_forbidden_error(
             "get", "agentidentities"
         )
     if lacks == "rights to make it":
         fake.answers["get", "clusterrolebindings.rbac.authorization.k8s.io", "agent-kiro"] = (
-            forbidden("get", "clusterrolebindings")
+            build_forbidden_error("get", "clusterrolebindings")
         )
     with pytest.raises(
         KubectlError,
         match=r"(?s)cluster administrator.* add agent kiro --sponsor alice@example\.com$",
     ):
-        run_agent([fake], "kiro", ["true"], terminal=fake.typing(), new=lacks.startswith("rights"))
+        run_agent(
+            [fake],
+            "kiro",
+            ["true"],
+            terminal=fake.build_interactive_terminal(),
+            new=lacks.startswith("rights"),
+        )
 
 
-def test_an_account_of_somebody_elses_is_opened_by_its_name():
-    """`add agent` would make one of its own."""
-    fake = cluster(
+def test_token_permission_hint_names_a_preexisting_service_account():
+    """`add agent` is not the remedy here, because it would create another ServiceAccount."""
+    fake = build_cluster(
         {
             **IDENTITY,
             "spec": {
@@ -538,22 +594,22 @@ def test_an_account_of_somebody_elses_is_opened_by_its_name():
         KubectlError,
         match=r"(?s)--namespace=ci .*--resource-name=bot\n.*--role=run-bot --user=alice@example\.com",
     ):
-        run_agent([fake], "kiro", ["true"], terminal=fake.typing())
+        run_agent([fake], "kiro", ["true"], terminal=fake.build_interactive_terminal())
 
 
-def test_a_refusal_by_a_policy_stays_as_it_is():
-    """More rights would not help a reviewer to run an agent of somebody else's."""
+def test_admission_policy_denial_of_a_token_is_shown_unchanged():
+    """More RBAC permissions would not let a reviewer run somebody else's agent."""
     said = 'Error from server (Forbidden): serviceaccounts "kiro" is forbidden: ValidatingAdmissionPolicy denied: Reviewers may not get tokens of agents'
-    fake = cluster(IDENTITY, token=KubectlError("may not get tokens of agents", said))
+    fake = build_cluster(IDENTITY, token=KubectlError("may not get tokens of agents", said))
     with pytest.raises(KubectlError, match="may not get tokens of agents"):
-        run_agent([fake], "kiro", ["true"], terminal=fake.typing())
+        run_agent([fake], "kiro", ["true"], terminal=fake.build_interactive_terminal())
 
 
-def test_nothing_starts_where_the_agent_would_act_as_the_person(home):
-    """As behind Tailscale's proxy, which logs people in whatever token is sent."""
+def test_run_fails_if_the_agents_token_authenticates_as_the_user(home):
+    """This happens behind Tailscale's proxy, which authenticates the user whatever token is sent."""
     (home / "whoami.json").write_text('{"status": {"userInfo": {"username": "alice@example.com"}}}')
     for command in (("run", "kiro", "--", "touch", "started"), ("kubeconfig", "kiro")):
-        status, out, err = finish(start(home, *command))
+        status, out, err = wait_for_exit(start_plugin(home, *command))
         assert (status, out) == (1, "")
         assert "would act as alice@example.com" in err
     assert not (home / "started").exists()
@@ -561,15 +617,17 @@ def test_nothing_starts_where_the_agent_would_act_as_the_person(home):
 
 
 @pytest.mark.parametrize(("name", "warns"), [("tmux", True), ("claude", False)])
-def test_a_program_that_may_start_others_elsewhere_is_warned_of(home, name, warns):
+def test_run_warns_about_programs_like_tmux_that_may_act_as_the_user(home, name, warns):
     (home / name).write_text("#!/bin/sh\necho started >&2\n")
     (home / name).chmod(0o755)
-    _, _, err = finish(start(home, "run", "kiro", "--", str(home / name), "new-session"))
+    _, _, err = wait_for_exit(
+        start_plugin(home, "run", "kiro", "--", str(home / name), "new-session")
+    )
     before, _, _ = err.partition("started")
     assert ("may act as you" in before, "not as you." in before) == (warns, not warns)
 
 
-def reviewer(name, *usernames):
+def build_reviewer(name, *usernames):
     return {"kind": "Reviewer", "metadata": {"name": name}, "spec": {"usernames": list(usernames)}}
 
 
@@ -583,11 +641,11 @@ def reviewer(name, *usernames):
         ("bob", True),
     ],
 )
-def test_who_starts_somebody_elses_agent_is_told(sponsor, is_told):
+def test_run_warns_a_user_who_is_not_the_agents_sponsor(sponsor, is_told):
     people = (
-        reviewer("alice", "alice@example.com", "alice@corp"),
-        reviewer("bob", "bob@example.com"),
+        build_reviewer("alice", "alice@example.com", "alice@corp"),
+        build_reviewer("bob", "bob@example.com"),
     )
-    fake = cluster(agent_documents("kiro", [sponsor])[1], *people)
-    assert run_agent([fake], "kiro", ["true"], terminal=fake.typing()) == 0
+    fake = build_cluster(build_agent_manifests("kiro", [sponsor])[1], *people)
+    assert run_agent([fake], "kiro", ["true"], terminal=fake.build_interactive_terminal()) == 0
     assert (f"Its sponsor is {sponsor}, not you" in fake.shown) == is_told

@@ -1,4 +1,4 @@
-"""`kubectl countersign show`: what a reviewer reads before they sign."""
+"""Tests for `kubectl countersign show`, which displays what a reviewer reads before approving."""
 
 import json
 import re
@@ -7,16 +7,16 @@ import pytest
 import yaml
 
 from countersign.api.types import Change, Losses, Requester, Target
-from countersign.cli.commands.show import print_documents, show
-from countersign.signatures.statement import change_lines
-from tests.support.objects import NOW, change_request
-from tests.support.signing_desk import PAYMENTS, Desk, asked
+from countersign.cli.commands.show import print_documents, show_change_requests
+from countersign.signatures.statement import format_change_lines
+from tests.support.objects import NOW, build_change_request
+from tests.support.signing_desk import PAYMENTS, FakeReviewKubectl, build_namespace_deletion_request
 
 REASON = "kube-countersign.dev/reason"
 
 
-def test_all_that_a_reviewer_needs():
-    desk = Desk(change_request(), asked("old", 1))
+def test_show_prints_the_requests_facts_and_the_statement_to_sign():
+    desk = FakeReviewKubectl(build_change_request(), build_namespace_deletion_request("old", 1))
     desk.set_status(
         PAYMENTS,
         impact={"pods": 3, "services": 1, "persistentvolumeclaims": 2},
@@ -38,7 +38,7 @@ def test_all_that_a_reviewer_needs():
     desk.objects["changerequests", "", PAYMENTS]["metadata"]["annotations"] = {
         REASON: "the environment is stale"
     }
-    show(desk, desk.printing(), [PAYMENTS], NOW)
+    show_change_requests(desk, desk.build_redirected_terminal(), [PAYMENTS], NOW)
     facts, _, statement = desk.shown.partition("\n\n")
     assert facts.splitlines() == [
         "Delete namespace payments on prod-eu-1",
@@ -65,46 +65,50 @@ def test_all_that_a_reviewer_needs():
         "Can approve      bob, carol",
         f"Request          {PAYMENTS}",
     ]
-    assert statement == f"{change_request().statement}\n"
+    assert statement == f"{build_change_request().statement}\n"
 
 
-def test_each_request_is_shown_by_itself(capsys):
-    desk = Desk(change_request())
-    assert show(desk, desk.printing(), ["gone", "payments"], NOW) == 1
+def test_show_continues_after_a_name_that_matches_no_request(capsys):
+    desk = FakeReviewKubectl(build_change_request())
+    assert (
+        show_change_requests(desk, desk.build_redirected_terminal(), ["gone", "payments"], NOW) == 1
+    )
     assert "Delete namespace payments on prod-eu-1" in desk.shown
     assert "error: No change request has 'gone' in its name." in capsys.readouterr().err
 
 
-def test_a_username_with_signs_that_selectors_know():
+def test_show_escapes_the_username_in_its_field_selector():
     requester = Requester("CN=dave,O=a\\b", "CN=dave,O=a\\b")
-    desk = Desk(change_request(requester=requester))
+    desk = FakeReviewKubectl(build_change_request(requester=requester))
     earlier = {"metadata": {"name": "earlier"}, "status": {"outcome": "Rejected"}}
     selector = r"--field-selector=spec.requester.username=CN\=dave\,O\=a\\b"
     desk.answers["get", "changerequests.kube-countersign.dev", selector] = {"items": [earlier]}
-    assert show(desk, desk.printing(), ["payments"], NOW) == 0
+    assert show_change_requests(desk, desk.build_redirected_terminal(), ["payments"], NOW) == 0
     assert "Other requests   1 rejected" in desk.shown
 
 
-def test_a_change_shows_its_lines():
+def test_show_prints_the_changed_fields_of_a_request():
     change = Change("", f"sha256:{'1' * 64}", ('spec.usernames: absent -> ["erin@example.com"]',))
     target = Target("kube-countersign.dev", "v1alpha1", "reviewers", "erin")
-    desk = Desk(change_request(operation="CREATE", target=target, change=change, losses=Losses()))
-    show(desk, desk.printing(), ["payments"], NOW)
+    desk = FakeReviewKubectl(
+        build_change_request(operation="CREATE", target=target, change=change, losses=Losses())
+    )
+    show_change_requests(desk, desk.build_redirected_terminal(), ["payments"], NOW)
     assert "Create Reviewer erin on prod-eu-1" in desk.shown
     assert 'Changes       spec.usernames: absent -> ["erin@example.com"]\n' in desk.shown
     assert "Deletes" not in desk.shown
 
 
-def test_a_namespace_that_loses_protection_says_so_whatever_else_changes():
+def test_show_reports_lost_protection_even_if_the_diff_is_truncated():
     before = {"metadata": {"labels": {"tier": "prod"}}}
     after = {"metadata": {"labels": {f"a{number:02}": "tidy" for number in range(20)}}}
-    change = Change(f"sha256:{'1' * 64}", f"sha256:{'2' * 64}", change_lines(before, after))
-    desk = Desk(
-        change_request(
+    change = Change(f"sha256:{'1' * 64}", f"sha256:{'2' * 64}", format_change_lines(before, after))
+    desk = FakeReviewKubectl(
+        build_change_request(
             operation="UPDATE", environments=("payments-prod",), change=change, losses=Losses()
         )
     )
-    show(desk, desk.printing(), ["payments"], NOW)
+    show_change_requests(desk, desk.build_redirected_terminal(), ["payments"], NOW)
     facts = desk.shown.partition("\n\n")[0]
     assert "tier" not in facts
     assert facts.splitlines()[3:5] == [
@@ -114,17 +118,17 @@ def test_a_namespace_that_loses_protection_says_so_whatever_else_changes():
 
 
 def test_a_withdrawn_request_is_not_called_expired():
-    desk = Desk(change_request())
+    desk = FakeReviewKubectl(build_change_request())
     document = desk.objects["changerequests", "", PAYMENTS]
     document["metadata"]["annotations"] = {"kube-countersign.dev/withdrawn-by": "alice"}
     desk.set_status(PAYMENTS, outcome="Expired", message="It was withdrawn by alice.")
-    show(desk, desk.printing(), [PAYMENTS], NOW)
+    show_change_requests(desk, desk.build_redirected_terminal(), [PAYMENTS], NOW)
     assert desk.shown.splitlines()[1].split() == ["Status", "Withdrawn"]
 
 
 @pytest.mark.parametrize(("output", "parse"), [("json", json.loads), ("yaml", yaml.safe_load)])
 def test_output_is_the_object_for_one_name_and_a_list_for_several(capsys, output, parse):
-    desk = Desk(change_request(), asked("shop", 1))
+    desk = FakeReviewKubectl(build_change_request(), build_namespace_deletion_request("shop", 1))
     stored = desk.objects["changerequests", "", PAYMENTS]
     assert print_documents(desk, ["payments"], output) == 0
     assert parse(capsys.readouterr().out) == stored
@@ -140,11 +144,11 @@ def test_output_is_the_object_for_one_name_and_a_list_for_several(capsys, output
         f"ok {'世' * 60} Deletes nothing",
     ],
 )
-def test_a_reason_cannot_pass_for_a_fact(reason, monkeypatch):
+def test_requesters_reason_cannot_imitate_a_fact_line(reason, monkeypatch):
     monkeypatch.setenv("COLUMNS", "60")
-    desk = Desk(change_request())
+    desk = FakeReviewKubectl(build_change_request())
     desk.objects["changerequests", "", PAYMENTS]["metadata"]["annotations"] = {REASON: reason}
-    show(desk, desk.typing(), [PAYMENTS], NOW)
+    show_change_requests(desk, desk.build_interactive_terminal(), [PAYMENTS], NOW)
     facts = desk.shown.partition("\n\n")[0]
     [lost] = [line for line in facts.splitlines() if "Deletes" in line[:15]]
     assert "2 volumes" in lost

@@ -1,4 +1,6 @@
-"""`suspend` and `resume` against a cluster in memory, and what other commands say about them."""
+"""Tests for `suspend` and `resume` against an in-memory cluster, and for what other commands report
+about suspensions.
+"""
 
 import io
 import json
@@ -7,25 +9,27 @@ from datetime import timedelta
 
 import pytest
 
-from countersign.cli.commands.doctor_setup import State
-from countersign.cli.commands.resume import resume
-from countersign.cli.commands.suspend import suspend, suspend_command
+from countersign.cli.commands.doctor_setup import FindingState
+from countersign.cli.commands.resume import resume_agents
+from countersign.cli.commands.suspend import suspend_agents, suspend_command
 from countersign.cli.kubectl import KubectlError
-from countersign.cli.suspended_agents import active_agent_hints, check_suspensions
+from countersign.cli.suspended_agents import build_active_agent_warnings, check_suspensions
 from countersign.cli.terminal import Terminal
 from countersign.kube.errors import CountersignError
-from tests.support.world import HandClock, World
+from tests.support.world import InMemoryCluster, ManualClock
 
 KIRO = {"kind": "ServiceAccount", "namespace": "agents", "name": "kiro"}
 FORBIDDEN = 'Error from server (Forbidden): User "bob" cannot do that'
 POLICIES = "admissionregistration.k8s.io"
 
 
-class Cluster:
-    """It has no admission. `operator`: whether one runs; `loads`: whether its policy is loaded."""
+class FakeSuspensionCluster:
+    """A fake cluster without admission control. `operator` says whether an operator runs, and
+    `loads` whether the API server has loaded its policy.
+    """
 
     def __init__(self):
-        self.clock, self.screen = HandClock(World()), io.StringIO()
+        self.clock, self.screen = ManualClock(InMemoryCluster()), io.StringIO()
         self.operator, self.loads, self.patch_error = True, True, ""
         self.unreadable, self.authorized = "", True
         spec = {"sponsors": ["alice"], "subjects": [KIRO]}
@@ -40,10 +44,10 @@ class Cluster:
             {"metadata": metadata, "roleRef": role, "subjects": list(subjects)}
         )
 
-    def read(self, *_):
+    def run_json(self, *_):
         return {"status": {"userInfo": {"username": "bob"}}}
 
-    def raw(self, verb, path, _=None):
+    def send_raw_request(self, verb, path, _=None):
         last = path.rpartition("/")[2]
         if verb == "create":
             return {"status": {"allowed": self.authorized}}
@@ -53,7 +57,7 @@ class Cluster:
             return {"spec": {"renewTime": str(self.operator and self.clock.monotonic())}}
         return {"items": deepcopy(self.lists.get(last, []))}
 
-    def text(self, *arguments):
+    def run_text(self, *arguments):
         if self.patch_error:
             raise KubectlError(self.patch_error, self.patch_error)
         [patch] = [json.loads(each[8:]) for each in arguments if each.startswith("--patch=")]
@@ -83,36 +87,36 @@ class Cluster:
 
 @pytest.fixture
 def cluster():
-    return Cluster()
+    return FakeSuspensionCluster()
 
 
 def test_suspending_twice_keeps_the_first_suspension(cluster):
-    assert cluster.run(suspend) == 0
+    assert cluster.run(suspend_agents) == 0
     first = dict(cluster.kiro["status"]["suspension"])
-    assert cluster.run(suspend, "kiro") == 0
+    assert cluster.run(suspend_agents, "kiro") == 0
     assert "Already suspended: kiro, by bob" in cluster.shown
     assert cluster.kiro["status"]["suspension"] == first
 
 
-def test_a_misspelt_name_does_not_keep_the_others_running(cluster, capsys):
-    assert cluster.run(suspend, "kira", "kiro") == 1
+def test_suspend_continues_with_other_agents_after_a_misspelt_name(cluster, capsys):
+    assert cluster.run(suspend_agents, "kira", "kiro") == 1
     assert "Did you mean kiro?" in capsys.readouterr().err
     assert "Suspended: kiro." in cluster.shown
 
 
 @pytest.mark.parametrize("arguments", [[], ["kiro", "--all"]])
-def test_it_takes_names_or_all(arguments):
+def test_suspend_requires_either_names_or_all(arguments):
     with pytest.raises(SystemExit, match="2"):
         suspend_command(arguments)
 
 
-def test_without_an_operator_only_the_agents_own_bindings_are_to_be_deleted(cluster):
+def test_suspend_without_operator_suggests_deleting_the_agents_own_bindings(cluster):
     cluster.operator = False
     cluster.grant("own; reboot", "delete", "pods")
     cluster.grant("enters", "get", "pods/exec")
     cluster.grant("reads", "get", "pods")
     cluster.grant("team", "create", "pods", subjects=(KIRO, {"kind": "User", "name": "dora"}))
-    assert cluster.run(suspend, "kiro") == 1
+    assert cluster.run(suspend_agents, "kiro") == 1
     assert "NOT IN FORCE: kiro can still write. No operator is running" in cluster.shown
     assert [line.strip() for line in cluster.shown.splitlines() if "kubectl delete" in line] == [
         "kubectl delete clusterrolebinding enters",
@@ -122,23 +126,23 @@ def test_without_an_operator_only_the_agents_own_bindings_are_to_be_deleted(clus
     assert "reads" not in cluster.shown
 
 
-def test_an_operator_that_runs_is_no_proof(cluster):
+def test_suspend_succeeds_only_after_a_dry_run_proves_it(cluster):
     cluster.loads = False
-    assert cluster.run(suspend, "kiro") == 1
+    assert cluster.run(suspend_agents, "kiro") == 1
     assert "a dry run could not verify it within 30 s" in cluster.shown
     assert "Suspended: " not in cluster.shown
 
 
-def test_an_older_installation_is_named(cluster):
+def test_suspend_tells_the_user_to_upgrade_an_older_installation(cluster):
     cluster.patch_error = "Only Countersign's operator writes the status of its objects."
-    assert cluster.run(suspend, "kiro") == 1
+    assert cluster.run(suspend_agents, "kiro") == 1
     assert "cannot suspend agents. Upgrade it" in cluster.shown
 
 
-def test_without_the_permission_it_names_the_role(cluster):
+def test_suspend_without_permission_names_the_required_role(cluster):
     cluster.patch_error = FORBIDDEN
     with pytest.raises(CountersignError, match="countersign-undo"):
-        cluster.run(suspend, "kiro")
+        cluster.run(suspend_agents, "kiro")
 
 
 @pytest.mark.parametrize(
@@ -151,55 +155,55 @@ def test_without_the_permission_it_names_the_role(cluster):
         (("create", "serviceaccounts/token"), 0),
     ],
 )
-def test_only_what_admission_does_not_see_is_a_bypass(cluster, grant, status):
+def test_suspend_reports_only_permissions_that_bypass_admission(cluster, grant, status):
     cluster.grant("wide", *grant)
-    assert cluster.run(suspend, "kiro") == status
+    assert cluster.run(suspend_agents, "kiro") == status
     assert ("Granted by ClusterRoleBinding/wide" in cluster.shown) == bool(status)
     assert ("Remedy: remove" in cluster.shown) == bool(status)
 
 
-def test_other_authorizers_count_both_ways(cluster):
+def test_suspend_bypass_check_takes_other_authorizers_into_account(cluster):
     cluster.grant("wide", "impersonate", "users")
     cluster.authorized = False
-    assert cluster.run(suspend, "kiro") == 0
+    assert cluster.run(suspend_agents, "kiro") == 0
     cluster.kiro["status"]["bypasses"] = [
         "CanImpersonate everywhere: it may act. Granted by another authorizer than RBAC."
     ]
-    assert cluster.run(suspend, "kiro") == 1
+    assert cluster.run(suspend_agents, "kiro") == 1
 
 
-def test_bindings_that_cannot_be_listed_are_no_assurance(cluster):
+def test_suspend_reports_not_checked_if_bindings_cannot_be_listed(cluster):
     cluster.unreadable = "rolebindings"
-    assert cluster.run(suspend, "kiro") == 1
+    assert cluster.run(suspend_agents, "kiro") == 1
     assert "NOT CHECKED" in cluster.shown
 
 
 def test_resume_waits_for_the_operator(cluster):
-    cluster.run(suspend, "kiro")
+    cluster.run(suspend_agents, "kiro")
     cluster.operator = False
     with pytest.raises(CountersignError, match="cannot write yet"):
-        cluster.run(resume, "kiro")
+        cluster.run(resume_agents, "kiro")
     assert "Resumed" not in cluster.shown
 
 
-def test_undo_names_the_command_only_for_an_active_agent(cluster):
+def test_undo_suggests_suspend_only_for_an_active_agent(cluster):
     for by in ("kiro", "Kiro", "system:serviceaccount:agents:kiro"):
-        assert active_agent_hints(cluster, by)[0].endswith(" suspend kiro")
-    assert active_agent_hints(cluster, "dora@example.com") == []
-    cluster.run(suspend, "kiro")
-    assert active_agent_hints(cluster, "kiro") == []
-    assert cluster.run(resume) == 0
-    assert "still active" in active_agent_hints(cluster, "kiro")[0]
+        assert build_active_agent_warnings(cluster, by)[0].endswith(" suspend kiro")
+    assert build_active_agent_warnings(cluster, "dora@example.com") == []
+    cluster.run(suspend_agents, "kiro")
+    assert build_active_agent_warnings(cluster, "kiro") == []
+    assert cluster.run(resume_agents) == 0
+    assert "still active" in build_active_agent_warnings(cluster, "kiro")[0]
 
 
-def test_doctor_fails_until_the_operator_has_proven_this_suspension(cluster):
+def test_doctor_fails_until_the_operator_confirms_the_current_suspension(cluster):
     def states(message):
         condition = {"type": "Suspended", "status": "True", "message": message}
         cluster.kiro["status"]["conditions"] = [condition]
         return [each.state for each in check_suspensions([cluster.kiro])]
 
     assert states("") == []
-    cluster.run(suspend, "kiro")
-    assert states("Suspended by dora at 2020-01-01T00:00:00Z.") == [State.FAILED]
+    cluster.run(suspend_agents, "kiro")
+    assert states("Suspended by dora at 2020-01-01T00:00:00Z.") == [FindingState.FAILED]
     since = cluster.kiro["status"]["suspension"]["since"]
-    assert states(f"Suspended by bob at {since}.") == [State.CHECK]
+    assert states(f"Suspended by bob at {since}.") == [FindingState.CHECK]

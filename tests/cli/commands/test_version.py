@@ -9,7 +9,7 @@ import yaml
 from countersign.__main__ import main
 from countersign.cli.commands import version as command
 from countersign.cli.kubectl import KubectlError
-from tests.support.fake_kubectl import FakeKubectl, install
+from tests.support.fake_kubectl import FakeKubectl, install_kubectl_script
 
 CLIENT = version("kubectl-countersign")
 FORBIDDEN = KubectlError("forbidden", "Error from server (Forbidden)")
@@ -37,7 +37,7 @@ def cluster(monkeypatch):
             "subjects": [{"namespace": "guards"}],
         },
     )
-    monkeypatch.setattr(command, "kubectl_of", lambda _: fake)
+    monkeypatch.setattr(command, "build_kubectl", lambda _: fake)
     return fake
 
 
@@ -70,7 +70,9 @@ def test_an_unknown_server_version_is_an_error(cluster, capsys):
 def test_the_client_version_is_printed_without_a_cluster(
     tmp_path, monkeypatch, capsys, flags, status
 ):
-    install(tmp_path, monkeypatch, "echo 'Unable to connect to the server' >&2; exit 1")
+    install_kubectl_script(
+        tmp_path, monkeypatch, "echo 'Unable to connect to the server' >&2; exit 1"
+    )
     assert main(["version", *flags]) == status
     out, err = capsys.readouterr()
     assert (out, "Unable to connect" in err) == (f"Client Version: {CLIENT}\n", bool(status))

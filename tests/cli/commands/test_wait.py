@@ -1,4 +1,6 @@
-"""`kubectl countersign wait`: people decide, then the command is sent once."""
+"""Tests for `kubectl countersign wait`, which waits for the reviewers' decision and then runs the
+command once.
+"""
 
 import io
 
@@ -6,32 +8,33 @@ import pytest
 
 from countersign.api.outcomes import ReviewerVerdict
 from countersign.cli.commands import wait as module
-from countersign.cli.commands.wait import EXPIRED, REJECTED, wait, wait_command
+from countersign.cli.commands.wait import EXIT_EXPIRED, EXIT_REJECTED, wait_and_run, wait_command
 from countersign.cli.kubectl import KubectlError
 from countersign.cli.terminal import Terminal
 from countersign.kube.errors import CountersignError
-from tests.support.objects import HOUR, NOW, approval, change_request
-from tests.support.signing_desk import PAYMENTS, Desk, asked
-from tests.support.world import HandClock, World
+from tests.support.objects import HOUR, NOW, build_approval, build_change_request
+from tests.support.signing_desk import PAYMENTS, FakeReviewKubectl, build_namespace_deletion_request
+from tests.support.world import InMemoryCluster, ManualClock
 
-SHOP = asked("shop", 1)
+SHOP = build_namespace_deletion_request("shop", 1)
 
 
-def away(*_):
+def raise_connection_error(*_):
     raise KubectlError("The connection was refused.")
 
 
-class Agents:
-    """An agent at its desk.
+class WaitingAgent:
+    """Simulates an agent that runs `wait`.
 
-    `then` says what happens in each pause; after the last the test fails.
+    `then` lists what happens during each sleep. If the command sleeps after the last entry, the
+    test fails.
     """
 
     def __init__(self, folder, monkeypatch, *requests):
-        self.desk = Desk(
-            *(requests or (change_request(),)), username="system:serviceaccount:agents:kiro"
+        self.desk = FakeReviewKubectl(
+            *(requests or (build_change_request(),)), username="system:serviceaccount:agents:kiro"
         )
-        self.world = World(NOW)
+        self.world = InMemoryCluster(NOW)
         self.told = io.StringIO()
         self.sent = folder / "sent"
         self.then = []
@@ -41,17 +44,17 @@ class Agents:
     def wait(self, *names, progress=False, command=True, status=7):
         script = f"echo sent >> {self.sent}; exit {status}"
         sent = ["sh", "-c", script] if command else []
-        return wait(
+        return wait_and_run(
             self.desk,
             names or (PAYMENTS,),
             sent,
             Terminal(self.told),
-            HandClock(self.world),
+            ManualClock(self.world),
             progress=progress,
         )
 
     def decide(self, verdict=ReviewerVerdict.APPROVE, request=PAYMENTS):
-        self.desk.approvals.append(approval(self.desk.requests[request], verdict=verdict))
+        self.desk.approvals.append(build_approval(self.desk.requests[request], verdict=verdict))
         self.desk.write_status()
 
     @property
@@ -61,10 +64,10 @@ class Agents:
 
 @pytest.fixture
 def agent(tmp_path, monkeypatch):
-    return Agents(tmp_path, monkeypatch)
+    return WaitingAgent(tmp_path, monkeypatch)
 
 
-def test_it_waits_then_sends_the_command_once_with_its_exit_status(agent):
+def test_wait_runs_the_command_once_after_approval_and_returns_its_status(agent):
     agent.then = [lambda: None, lambda: None, agent.decide]
     assert agent.wait() == 7
     assert agent.times_sent == 1
@@ -75,9 +78,9 @@ def test_it_waits_then_sends_the_command_once_with_its_exit_status(agent):
     )
 
 
-def test_a_rejection_is_told_with_its_reason(agent):
+def test_wait_reports_a_rejection_with_its_reason(agent):
     agent.then = [lambda: agent.decide(ReviewerVerdict.REJECT)]
-    assert agent.wait() == REJECTED
+    assert agent.wait() == EXIT_REJECTED
     assert agent.times_sent == 0
     assert (
         f"{PAYMENTS}: bob rejected it: no comment\nThe command was not run, because the request was not approved."
@@ -85,14 +88,14 @@ def test_a_rejection_is_told_with_its_reason(agent):
     )
 
 
-def test_an_expiry_is_told(agent):
+def test_wait_reports_an_expired_request(agent):
     agent.desk.set_status(PAYMENTS, outcome="Expired", message="It expired at noon.")
-    assert agent.wait() == EXPIRED
+    assert agent.wait() == EXIT_EXPIRED
     assert agent.times_sent == 0
     assert "It expired at noon." in agent.told.getvalue()
 
 
-def test_started_again_it_goes_on(agent):
+def test_interrupted_wait_can_be_restarted_and_runs_the_command_once(agent):
     def interrupted():
         raise KeyboardInterrupt
 
@@ -108,52 +111,52 @@ def test_started_again_it_goes_on(agent):
     assert agent.times_sent == 1
 
 
-def test_a_command_that_is_not_sent_is_no_success(agent):
-    """As when a denial names the request for another change."""
+def test_wait_fails_if_it_does_not_run_the_given_command(agent):
+    """This happens if a denial names the change request of another change."""
     agent.desk.set_status(PAYMENTS, outcome="Executed", message="Approved and executed.")
     assert (agent.wait(status=0), agent.times_sent) == (1, 0)
     assert "The command was not run" in agent.told.getvalue()
     assert agent.wait(command=False) == 0
 
 
-def _with_new_uid(agent, monkeypatch):
-    read = agent.desk.read
+def _replace_request_uid(agent, monkeypatch):
+    read = agent.desk.run_json
 
     def replaced(*arguments):
         found = read(*arguments)
         return found | {"metadata": found["metadata"] | {"uid": "a week later"}}
 
-    monkeypatch.setattr(agent.desk, "read", replaced)
+    monkeypatch.setattr(agent.desk, "run_json", replaced)
 
 
-def test_a_successful_command_is_sent_once_for_each_uid(agent, monkeypatch):
+def test_successful_command_runs_once_per_change_request_uid(agent, monkeypatch):
     agent.decide()
     assert [agent.wait(status=0), agent.wait(status=0), agent.times_sent] == [0, 1, 1]
     assert "already succeeded for this change request" in agent.told.getvalue()
-    _with_new_uid(agent, monkeypatch)
+    _replace_request_uid(agent, monkeypatch)
     assert (agent.wait(status=0), agent.times_sent) == (0, 2)
 
 
-def test_a_request_that_is_replaced_during_the_wait_ends_it(agent, monkeypatch):
-    agent.then = [lambda: agent.decide() or _with_new_uid(agent, monkeypatch)]
+def test_wait_fails_if_the_request_is_replaced_meanwhile(agent, monkeypatch):
+    agent.then = [lambda: agent.decide() or _replace_request_uid(agent, monkeypatch)]
     with pytest.raises(CountersignError, match="a new change request has its name"):
         agent.wait()
     assert agent.times_sent == 0
 
 
-def test_an_outage_of_the_cluster_does_not_end_it(agent, monkeypatch):
-    read = agent.desk.read
+def test_wait_keeps_retrying_during_a_cluster_outage(agent, monkeypatch):
+    read = agent.desk.run_json
 
     agent.then = [
-        lambda: monkeypatch.setattr(agent.desk, "read", away),
-        lambda: monkeypatch.setattr(agent.desk, "read", read),
+        lambda: monkeypatch.setattr(agent.desk, "run_json", raise_connection_error),
+        lambda: monkeypatch.setattr(agent.desk, "run_json", read),
         agent.decide,
     ]
     assert agent.wait(progress=True) == 7
     assert "retrying automatically: The connection was refused." in agent.told.getvalue()
 
 
-def test_it_does_not_outlive_the_request(agent, monkeypatch):
+def test_wait_gives_up_after_the_requests_expiry_time(agent, monkeypatch):
     def a_day_passes():
         agent.world.now += 25 * HOUR
 
@@ -161,35 +164,38 @@ def test_it_does_not_outlive_the_request(agent, monkeypatch):
     with pytest.raises(KubectlError, match="operator has not updated its status"):
         agent.wait()
     agent.world.now = NOW
-    agent.then = [lambda: monkeypatch.setattr(agent.desk, "read", away), a_day_passes]
+    agent.then = [
+        lambda: monkeypatch.setattr(agent.desk, "run_json", raise_connection_error),
+        a_day_passes,
+    ]
     with pytest.raises(KubectlError, match="refused"):
         agent.wait()
 
 
-def test_for_several_it_waits_for_all(tmp_path, monkeypatch):
-    agent = Agents(tmp_path, monkeypatch, change_request(), SHOP)
+def test_wait_for_several_requests_waits_for_all_of_them(tmp_path, monkeypatch):
+    agent = WaitingAgent(tmp_path, monkeypatch, build_change_request(), SHOP)
     agent.then = [agent.decide, lambda: agent.decide(request=SHOP.meta.name)]
     assert agent.wait(PAYMENTS, SHOP.meta.name) == 7
     assert not agent.then
 
 
-def test_one_rejection_of_several_ends_it(tmp_path, monkeypatch):
-    agent = Agents(tmp_path, monkeypatch, change_request(), SHOP)
+def test_wait_for_several_requests_ends_at_the_first_rejection(tmp_path, monkeypatch):
+    agent = WaitingAgent(tmp_path, monkeypatch, build_change_request(), SHOP)
     agent.then = [lambda: agent.decide(ReviewerVerdict.REJECT, SHOP.meta.name)]
-    assert agent.wait(PAYMENTS, SHOP.meta.name) == REJECTED
+    assert agent.wait(PAYMENTS, SHOP.meta.name) == EXIT_REJECTED
     assert agent.times_sent == 0
 
 
 @pytest.mark.parametrize("reason", ["NotNeeded", "TargetChanged"])
-def test_where_nobody_can_sign_any_more_it_says_to_send_the_command_again(agent, reason):
+def test_wait_says_to_resend_the_command_if_the_request_is_obsolete(agent, reason):
     agent.desk.set_status(
         PAYMENTS, outcome="Expired", conditions=[{"type": "Settled", "reason": reason}]
     )
-    assert (agent.wait(), agent.times_sent) == (EXPIRED, 0)
+    assert (agent.wait(), agent.times_sent) == (EXIT_EXPIRED, 0)
     assert "run your original command again" in agent.told.getvalue()
 
 
-def test_progress_is_for_a_terminal_and_says_each_thing_once(agent):
+def test_wait_prints_each_progress_message_once(agent):
     agent.then = [lambda: None, lambda: None, agent.decide]
     assert agent.wait(progress=True, command=False) == 0
     shown = agent.told.getvalue()
@@ -198,20 +204,20 @@ def test_progress_is_for_a_terminal_and_says_each_thing_once(agent):
     assert agent.times_sent == 0
 
 
-def test_a_command_that_does_not_exist_is_told_before_anybody_waits(agent):
+def test_wait_reports_a_nonexistent_program_before_waiting(agent):
     with pytest.raises(CountersignError, match="There is no program 'COMMAND'"):
-        wait(
+        wait_and_run(
             agent.desk,
             [PAYMENTS],
             ["COMMAND"],
             Terminal(agent.told),
-            HandClock(agent.world),
+            ManualClock(agent.world),
             progress=False,
         )
 
 
 @pytest.mark.parametrize("flags", [[], ["-n", "shop"]])
-def test_two_dashes_that_are_missing_are_shown_in_their_place(capsys, flags):
+def test_wait_shows_where_the_missing_double_dash_belongs(capsys, flags):
     with pytest.raises(SystemExit):
         wait_command([PAYMENTS, "kubectl", "delete", "deployment", "web", *flags])
     line = " ".join(["wait", PAYMENTS, "-- kubectl delete deployment web", *flags])
@@ -221,7 +227,7 @@ def test_two_dashes_that_are_missing_are_shown_in_their_place(capsys, flags):
 
 
 @pytest.mark.parametrize("words", [["kubectl", "delete", "namespace", "shop"], ["3f9a"]])
-def test_what_cannot_be_the_name_of_a_request_is_told_at_once(words):
+def test_wait_rejects_an_invalid_request_name_immediately(words):
     with pytest.raises(
         CountersignError,
         match=f"'{words[0]}' is not the full name of a change request. Copy the whole name",

@@ -36,7 +36,7 @@ class Cluster(FakeKubectl):
             }
         )
 
-    def text(self, *arguments):
+    def run_text(self, *arguments):
         verb, target, annotation, *flags = arguments
         assert (verb, annotation) == ("annotate", f"{ANNOTATION_WITHDRAWN}={self.username}")
         if self.denial:
@@ -50,7 +50,7 @@ def cluster(monkeypatch):
     fake = Cluster()
     fake.add(SHOP)
     fake.add(BILLING)
-    monkeypatch.setattr(withdraw, "kubectl_of", lambda _: fake)
+    monkeypatch.setattr(withdraw, "build_kubectl", lambda _: fake)
     return fake
 
 

@@ -1,5 +1,5 @@
-"""SubjectAccessReview v1 both ways, and the rule in CEL: what it lets through to us is what the
-domain may deny, and nothing else.
+"""Tests decoding and encoding SubjectAccessReview v1, and that the CEL match condition selects
+exactly the requests that the authorizer may deny.
 """
 
 import json
@@ -9,24 +9,24 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from countersign.decision.identify import matches
+from countersign.decision.identify import subject_matches_user
 from countersign.decision.request import UserInfo
-from countersign.features.authorizer.access_review import decode, encode
+from countersign.features.authorizer.access_review import decode_access_review, encode_access_review
 from countersign.features.authorizer.rule import (
-    Access,
-    Deny,
+    DenyOpinion,
     NoOpinion,
+    ResourceAttributes,
     authorize,
-    match_condition,
+    build_match_condition,
 )
-from countersign.http.admission_review import ReviewRefused
-from countersign.policies.matching import ACCESS
-from countersign.policies.shards import deal
-from countersign.rbac.bypasses import Ground
+from countersign.http.admission_review import InvalidReviewError
+from countersign.policies.matching import ACCESS_REVIEW_REQUESTER
+from countersign.policies.shards import assign_to_shards
+from countersign.rbac.bypasses import AuthorizerReason
 from tests.decision._subject_cases import MATCHES
 from tests.features.authorizer._access_cases import DENIED, KIRO, ORDINARY
 from tests.support.cel import evaluate
-from tests.support.objects import identity
+from tests.support.objects import build_identity
 
 REVIEW = {
     "kind": "SubjectAccessReview",
@@ -49,39 +49,39 @@ REVIEW = {
 }
 
 
-def review(**spec):
-    """The review with other members of its spec; None takes one away."""
+def build_review_body(**spec):
+    """Returns the review with the given spec fields replaced. None removes a field."""
     changed = {**REVIEW["spec"], **spec}
     return json.dumps(
         {**REVIEW, "spec": {key: value for key, value in changed.items() if value is not None}}
     ).encode()
 
 
-def test_a_review_as_the_api_server_sends_it():
-    assert decode(review()) == (
+def test_access_review_from_the_api_server_is_decoded():
+    assert decode_access_review(build_review_body()) == (
         UserInfo(
             "system:serviceaccount:agents:kiro",
             "the-uid",
             frozenset({"system:serviceaccounts", "system:authenticated"}),
             {"authentication.kubernetes.io/pod-name": ("kiro-0",)},
         ),
-        Access("list", "apps", "deployments", "v1", "", "payments", ""),
+        ResourceAttributes("list", "apps", "deployments", "v1", "", "payments", ""),
     )
 
 
-def test_what_the_api_server_leaves_out_is_empty():
+def test_omitted_access_review_fields_decode_as_empty():
     spec = {"user": "kiro", "resourceAttributes": {"verb": "impersonate", "resource": "users"}}
-    assert decode(json.dumps({**REVIEW, "spec": spec}).encode()) == (
+    assert decode_access_review(json.dumps({**REVIEW, "spec": spec}).encode()) == (
         UserInfo("kiro"),
-        Access("impersonate", "", "users"),
+        ResourceAttributes("impersonate", "", "users"),
     )
 
 
-def test_a_path_is_no_resource():
-    asked = review(
+def test_non_resource_request_decodes_without_a_resource():
+    asked = build_review_body(
         resourceAttributes=None, nonResourceAttributes={"path": "/metrics", "verb": "get"}
     )
-    assert decode(asked)[1] == Access("get")
+    assert decode_access_review(asked)[1] == ResourceAttributes("get")
     assert (
         evaluate(
             CONDITION,
@@ -95,15 +95,15 @@ BAD = {
     "no JSON": (b"impersonate", "malformed"),
     "deep": (b"[" * 1_000_000, "array|nested"),
     "no spec": (json.dumps({**REVIEW, "spec": None}).encode(), "spec"),
-    "no user": (review(user=None), "`user`"),
-    "an empty user": (review(user=""), "user"),
-    "a misspelt user": (review(user=None, username="kiro"), "`user`"),
-    "groups that are a text": (review(groups="system:masters"), "groups"),
-    "extra with a text": (review(extra={"k": "v"}), "extra"),
-    "no verb": (review(resourceAttributes={"resource": "users"}), "`verb`"),
-    "neither attributes": (review(resourceAttributes=None), "spec.resourceAttributes"),
+    "no user": (build_review_body(user=None), "`user`"),
+    "an empty user": (build_review_body(user=""), "user"),
+    "a misspelt user": (build_review_body(user=None, username="kiro"), "`user`"),
+    "groups that are a text": (build_review_body(groups="system:masters"), "groups"),
+    "extra with a text": (build_review_body(extra={"k": "v"}), "extra"),
+    "no verb": (build_review_body(resourceAttributes={"resource": "users"}), "`verb`"),
+    "neither attributes": (build_review_body(resourceAttributes=None), "spec.resourceAttributes"),
     "both attributes": (
-        review(nonResourceAttributes={"path": "/", "verb": "get"}),
+        build_review_body(nonResourceAttributes={"path": "/", "verb": "get"}),
         "must have either",
     ),
     "another version": (
@@ -114,57 +114,59 @@ BAD = {
         json.dumps({**REVIEW, "kind": "AdmissionReview"}).encode(),
         "AdmissionReview",
     ),
-    "two reviews": (review() + review(), "trailing"),
-    "half a character": (review(user="x").replace(b'"x"', b'"\xff"'), "utf-8|UTF-8"),
+    "two reviews": (build_review_body() + build_review_body(), "trailing"),
+    "half a character": (build_review_body(user="x").replace(b'"x"', b'"\xff"'), "utf-8|UTF-8"),
 }
 
 
 @pytest.mark.parametrize("what", BAD)
-def test_what_is_no_review_is_an_error_with_a_sentence(what):
+def test_malformed_access_review_gets_a_400_with_a_readable_message(what):
     body, words = BAD[what]
-    with pytest.raises(ReviewRefused) as refused:
-        decode(body)
+    with pytest.raises(InvalidReviewError) as refused:
+        decode_access_review(body)
     assert refused.value.status == 400
     assert re.search(words, str(refused.value))
     assert re.fullmatch(r"[A-Z][^\n]*\.", str(refused.value))
 
 
-def test_a_denial():
-    assert json.loads(encode(Deny(Ground.IMPERSONATION, 'it says "no"'))) == {
+def test_denial_is_encoded_with_its_reason():
+    assert json.loads(
+        encode_access_review(DenyOpinion(AuthorizerReason.IMPERSONATION, 'it says "no"'))
+    ) == {
         "apiVersion": "authorization.k8s.io/v1",
         "kind": "SubjectAccessReview",
         "status": {"allowed": False, "denied": True, "reason": 'it says "no"'},
     }
 
 
-@pytest.mark.parametrize("ground", [Ground.ORDINARY, Ground.NO_AGENT])
-def test_no_opinion(ground):
-    assert json.loads(encode(NoOpinion(ground)))["status"] == {"allowed": False}
+@pytest.mark.parametrize("ground", [AuthorizerReason.ORDINARY, AuthorizerReason.NO_AGENT])
+def test_no_opinion_is_encoded_as_neither_allowed_nor_denied(ground):
+    assert json.loads(encode_access_review(NoOpinion(ground)))["status"] == {"allowed": False}
 
 
-# --- the same in CEL ------------------------------------------------------------------------------
+# --- the CEL match condition ---
 
-CONDITION = match_condition("countersign")
+CONDITION = build_match_condition("countersign")
 
 
-def asked_about(access):
-    """`request` as the API server gives it to an expression: every text is there (apiserver
-    pkg/authorization/cel/compile.go).
+def build_cel_request(access):
+    """Returns `request` as the API server passes it to an expression: every string field is present
+    (apiserver pkg/authorization/cel/compile.go).
     """
     names = ("verb", "group", "version", "resource", "subresource", "namespace", "name")
     return {"user": "x", "resourceAttributes": {name: getattr(access, name) for name in names}}
 
 
-def test_what_may_be_denied_reaches_us_and_ordinary_work_does_not():
+def test_match_condition_selects_deniable_requests_and_skips_ordinary_ones():
     for _, access in DENIED:
-        assert evaluate(CONDITION, request=asked_about(access)) is True, access
+        assert evaluate(CONDITION, request=build_cel_request(access)) is True, access
     for ordinary in ORDINARY:
-        assert evaluate(CONDITION, request=asked_about(ordinary)) is False, ordinary
+        assert evaluate(CONDITION, request=build_cel_request(ordinary)) is False, ordinary
 
 
 some = st.sampled_from
 accesses = st.builds(
-    Access,
+    ResourceAttributes,
     verb=some(
         [
             "get",
@@ -200,27 +202,29 @@ accesses = st.builds(
 
 
 @given(accesses)
-def test_exactly_what_is_denied_reaches_us(access):
-    assert evaluate(CONDITION, request=asked_about(access)) is isinstance(
-        authorize(access, KIRO, "countersign"), Deny
+def test_match_condition_agrees_with_the_authorizer_on_random_requests(access):
+    assert evaluate(CONDITION, request=build_cel_request(access)) is isinstance(
+        authorize(access, KIRO, "countersign"), DenyOpinion
     )
 
 
 @pytest.mark.parametrize("where", ["countersign", "o'brien", 'a"b'])
-def test_our_namespace_is_a_literal(where):
-    access = Access("get", "", "secrets", namespace=where, name="x")
-    assert evaluate(match_condition(where), request=asked_about(access)) is True
-    assert evaluate(match_condition("elsewhere"), request=asked_about(access)) is False
+def test_match_condition_quotes_our_namespace_as_a_literal(where):
+    access = ResourceAttributes("get", "", "secrets", namespace=where, name="x")
+    assert evaluate(build_match_condition(where), request=build_cel_request(access)) is True
+    assert evaluate(build_match_condition("elsewhere"), request=build_cel_request(access)) is False
 
 
 @pytest.mark.parametrize(
     ("subject", "who", "expected"), [pytest.param(*row[1:], id=row[0]) for row in MATCHES]
 )
-def test_agents_are_known_in_a_subject_access_review(subject, who, expected):
-    [shard] = deal([identity("kiro", subject)], ACCESS).shards
+def test_match_condition_recognises_agents_in_a_subject_access_review(subject, who, expected):
+    [shard] = assign_to_shards([build_identity("kiro", subject)], ACCESS_REVIEW_REQUESTER).shards
     request = {
         "user": who.username,
         "groups": sorted(who.groups),
         "extra": {key: list(values) for key, values in who.extra.items()},
     }
-    assert evaluate(shard.matches, request=request) is expected is matches(subject, who)
+    assert (
+        evaluate(shard.match_cel, request=request) is expected is subject_matches_user(subject, who)
+    )

@@ -1,5 +1,5 @@
-"""The API server's two files: what it reads strictly, within its bounds, and anew when either has
-changed.
+"""Checks the API server's two authorizer files: they pass its strict parser, stay within its
+limits, and are reloaded when either changes.
 """
 
 import base64
@@ -12,24 +12,24 @@ from countersign.api.types import Subject, SubjectKind
 from countersign.features.authorizer.configuration import (
     CONFIGURATION_FILE,
     KUBECONFIG_FILE,
-    AuthorizerSite,
-    Endpoint,
-    files,
+    AuthorizerEndpoint,
+    AuthorizerInstallation,
+    render_authorizer_files,
 )
 from countersign.policies.shards import MAX_SHARDS
-from tests.policies._cluster import crowd
+from tests.policies._cluster import build_many_agents
 from tests.support.cel import evaluate
-from tests.support.objects import identity
+from tests.support.objects import build_identity
 
-SITE = AuthorizerSite(
+SITE = AuthorizerInstallation(
     "countersign",
     "/etc/kubernetes/countersign",
-    Endpoint.of_service("10.96.7.7", "countersign"),
+    AuthorizerEndpoint.from_service("10.96.7.7", "countersign"),
     b"PEM",
 )
 
-# Of WebhookConfiguration, what Kubernetes 1.33 has (apiserver.config.k8s.io/v1): it refuses the
-# whole file for a field that it does not know.
+# The fields of WebhookConfiguration in Kubernetes 1.33 (apiserver.config.k8s.io/v1). The API server
+# rejects the whole file if it has an unknown field.
 FIELDS = {
     "subjectAccessReviewVersion",
     "matchConditionSubjectAccessReviewVersion",
@@ -42,20 +42,22 @@ FIELDS = {
 }
 
 
-def configuration(*identities, site=SITE):
-    return yaml.load(files(site, identities)[CONFIGURATION_FILE], yaml.CSafeLoader)
+def load_authorization_config(*identities, site=SITE):
+    return yaml.load(
+        render_authorizer_files(site, identities)[CONFIGURATION_FILE], yaml.CSafeLoader
+    )
 
 
-def webhooks(*identities, site=SITE):
+def list_webhook_authorizers(*identities, site=SITE):
     return [
         each
-        for each in configuration(*identities, site=site)["authorizers"]
+        for each in load_authorization_config(*identities, site=site)["authorizers"]
         if each["type"] == "Webhook"
     ]
 
 
-def test_ours_stands_before_rbac_and_denies_when_it_fails():
-    read = configuration(identity("kiro"))
+def test_our_authorizer_precedes_rbac_and_fails_closed():
+    read = load_authorization_config(build_identity("kiro"))
     assert (read["apiVersion"], read["kind"]) == (
         "apiserver.config.k8s.io/v1",
         "AuthorizationConfiguration",
@@ -65,7 +67,7 @@ def test_ours_stands_before_rbac_and_denies_when_it_fails():
         ("Webhook", "countersign"),
         ("RBAC", "rbac"),
     ]
-    [ours] = webhooks(identity("kiro"))
+    [ours] = list_webhook_authorizers(build_identity("kiro"))
     assert ours["webhook"].keys() == FIELDS
     assert ours["webhook"]["failurePolicy"] == "Deny"
     assert ours["webhook"]["connectionInfo"] == {
@@ -75,11 +77,11 @@ def test_ours_stands_before_rbac_and_denies_when_it_fails():
     assert {ours["webhook"][each] for each in ("authorizedTTL", "unauthorizedTTL")} == {"1s"}
 
 
-def test_nobody_is_asked_about_while_there_is_no_agent():
-    assert [each["type"] for each in configuration()["authorizers"]] == ["Node", "RBAC"]
+def test_no_webhook_authorizer_is_configured_without_agents():
+    assert [each["type"] for each in load_authorization_config()["authorizers"]] == ["Node", "RBAC"]
 
 
-def matches(webhook, user, verb):
+def matches_conditions(webhook, user, verb):
     attributes = {
         "verb": verb,
         "group": "",
@@ -96,55 +98,61 @@ def matches(webhook, user, verb):
     )
 
 
-def test_only_agents_and_only_what_may_be_denied():
-    [ours] = webhooks(identity("kiro"))
-    assert matches(ours, "system:serviceaccount:agents:kiro", "impersonate")
-    assert not matches(ours, "system:serviceaccount:agents:kiro", "get")
-    assert not matches(ours, "alice@example.com", "impersonate")
+def test_match_conditions_select_only_deniable_requests_of_agents():
+    [ours] = list_webhook_authorizers(build_identity("kiro"))
+    assert matches_conditions(ours, "system:serviceaccount:agents:kiro", "impersonate")
+    assert not matches_conditions(ours, "system:serviceaccount:agents:kiro", "get")
+    assert not matches_conditions(ours, "alice@example.com", "impersonate")
 
 
-def test_what_is_most_often_false_is_asked_first():
-    """The API server stops at the first false one (matcher.go): a cluster's ordinary requests never
-    come to the names.
+def test_most_selective_match_condition_comes_first():
+    """The API server stops at the first false condition (matcher.go), so ordinary requests never
+    reach the comparison of agent names.
     """
-    [ours] = webhooks(identity("kiro"))
+    [ours] = list_webhook_authorizers(build_identity("kiro"))
     first, second, _ = (each["expression"] for each in ours["webhook"]["matchConditions"])
     assert "kiro" not in first
     assert "kiro" in second
 
 
-def test_a_new_kubeconfig_changes_the_configuration_so_that_it_is_read():
+def test_new_kubeconfig_changes_the_authorization_config_to_force_a_reload():
     before, after = (
-        webhooks(identity("kiro")),
-        webhooks(identity("kiro"), site=replace(SITE, ca_bundle=b"NEW")),
+        list_webhook_authorizers(build_identity("kiro")),
+        list_webhook_authorizers(build_identity("kiro"), site=replace(SITE, ca_bundle=b"NEW")),
     )
     assert before != after
-    assert matches(after[0], "system:serviceaccount:agents:kiro", "impersonate")
+    assert matches_conditions(after[0], "system:serviceaccount:agents:kiro", "impersonate")
 
 
 @pytest.mark.parametrize(
     ("endpoint", "server", "name"),
     [
         (
-            Endpoint.of_service("10.96.7.7", "countersign"),
+            AuthorizerEndpoint.from_service("10.96.7.7", "countersign"),
             "https://10.96.7.7/authorize",
             "countersign-webhook.countersign.svc",
         ),
         (
-            Endpoint.of_service("fd00::7", "guards"),
+            AuthorizerEndpoint.from_service("fd00::7", "guards"),
             "https://[fd00::7]/authorize",
             "countersign-webhook.guards.svc",
         ),
         (
-            Endpoint.beside("https://127.0.0.1:8443/validate"),
+            AuthorizerEndpoint.from_webhook_url("https://127.0.0.1:8443/validate"),
             "https://127.0.0.1:8443/authorize",
             None,
         ),
-        (Endpoint.beside("https://[::1]:8443/validate"), "https://[::1]:8443/authorize", None),
+        (
+            AuthorizerEndpoint.from_webhook_url("https://[::1]:8443/validate"),
+            "https://[::1]:8443/authorize",
+            None,
+        ),
     ],
 )
-def test_the_kubeconfig(endpoint, server, name):
-    read = yaml.safe_load(files(replace(SITE, endpoint=endpoint), [])[KUBECONFIG_FILE])
+def test_kubeconfig_has_the_server_url_tls_name_and_ca(endpoint, server, name):
+    read = yaml.safe_load(
+        render_authorizer_files(replace(SITE, endpoint=endpoint), [])[KUBECONFIG_FILE]
+    )
     [cluster] = read["clusters"]
     assert cluster["cluster"]["server"] == server
     assert cluster["cluster"].get("tls-server-name") == name
@@ -154,8 +162,10 @@ def test_the_kubeconfig(endpoint, server, name):
     assert context["context"] == {"cluster": cluster["name"], "user": read["users"][0]["name"]}
 
 
-def test_the_kubeconfig_where_a_client_certificate_is_asked_for():
-    read = yaml.safe_load(files(replace(SITE, shows_certificate=True), [])[KUBECONFIG_FILE])
+def test_kubeconfig_references_the_client_certificate_when_required():
+    read = yaml.safe_load(
+        render_authorizer_files(replace(SITE, shows_certificate=True), [])[KUBECONFIG_FILE]
+    )
     assert read["users"] == [
         {
             "name": "kube-apiserver",
@@ -186,20 +196,20 @@ NASTY = [
 
 
 @pytest.mark.parametrize("name", NASTY, ids=ascii)
-def test_no_name_breaks_out_of_the_file(name):
-    [ours] = webhooks(identity("odd", Subject(SubjectKind.USER, name)))
+def test_special_characters_in_usernames_are_escaped(name):
+    [ours] = list_webhook_authorizers(build_identity("odd", Subject(SubjectKind.USER, name)))
     assert ours["webhook"].keys() == FIELDS
-    assert matches(ours, name, "impersonate")
-    assert not matches(ours, name + "x", "impersonate")
-    assert files(SITE, [])[CONFIGURATION_FILE].isascii()
+    assert matches_conditions(ours, name, "impersonate")
+    assert not matches_conditions(ours, name + "x", "impersonate")
+    assert render_authorizer_files(SITE, [])[CONFIGURATION_FILE].isascii()
 
 
-def test_many_agents_are_dealt_over_entries_that_the_api_server_takes():
-    """An expression has 100,000 code points (cel-go), a webhook 64 conditions, a ConfigMap 1
-    MiB.
+def test_many_agents_are_sharded_within_the_api_server_limits():
+    """The limits are 100,000 code points per expression (cel-go), 64 conditions per webhook, and 1
+    MiB per ConfigMap.
     """
-    identities = crowd(6500, length=24)
-    found = webhooks(*identities)
+    identities = build_many_agents(6500, length=24)
+    found = list_webhook_authorizers(*identities)
     assert [each["name"] for each in found] == [
         "countersign",
         *(f"countersign-{index}" for index in range(1, MAX_SHARDS)),
@@ -209,25 +219,27 @@ def test_many_agents_are_dealt_over_entries_that_the_api_server_takes():
         for hook in found
         for each in hook["webhook"]["matchConditions"]
     )
-    assert sum(len(text) for text in files(SITE, identities).values()) < 1024 * 1024
+    assert (
+        sum(len(text) for text in render_authorizer_files(SITE, identities).values()) < 1024 * 1024
+    )
     last = f"system:serviceaccount:ns:{6499:024}"
-    assert [matches(hook, last, "impersonate") for hook in found] == [False] * (MAX_SHARDS - 1) + [
-        True
-    ]
+    assert [matches_conditions(hook, last, "impersonate") for hook in found] == [False] * (
+        MAX_SHARDS - 1
+    ) + [True]
 
 
-def test_the_worst_names_fit_a_config_map_too():
-    """Quotes double when they stand in CEL in YAML; so much as the shards take of them still
-    fits.
+def test_heavily_escaped_usernames_still_fit_in_a_configmap():
+    """Escaping for CEL and then YAML multiplies the size. The most that the shards accept must
+    still fit.
     """
     worst = [
-        identity(f"w{number}", Subject(SubjectKind.USER, f"{number}{chr(92) * 900}"))
+        build_identity(f"w{number}", Subject(SubjectKind.USER, f"{number}{chr(92) * 900}"))
         for number in range(400)
     ]
-    assert sum(len(text) for text in files(SITE, worst).values()) < 1024 * 1024
+    assert sum(len(text) for text in render_authorizer_files(SITE, worst).values()) < 1024 * 1024
 
 
-def test_both_are_written_for_people_too():
-    for text in files(SITE, [identity("kiro")]).values():
+def test_both_authorizer_files_start_with_a_comment():
+    for text in render_authorizer_files(SITE, [build_identity("kiro")]).values():
         assert text.startswith("# ")
         assert text.endswith("\n")

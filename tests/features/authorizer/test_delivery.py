@@ -1,5 +1,5 @@
-"""deploy/authorizer-files on a host, with a stand-in for kubectl: a new kubeconfig always changes
-what the API server looks at.
+"""Runs deploy/authorizer-files with a fake kubectl. A new kubeconfig must always change the file
+that the API server watches.
 """
 
 import hashlib
@@ -11,12 +11,12 @@ import pytest
 from countersign.features.authorizer.configuration import (
     CONFIGURATION_FILE,
     KUBECONFIG_FILE,
-    AuthorizerSite,
-    Endpoint,
-    files,
+    AuthorizerEndpoint,
+    AuthorizerInstallation,
+    render_authorizer_files,
 )
 from tests.controlplane.paths import ROOT
-from tests.support.objects import identity
+from tests.support.objects import build_identity
 
 KUBECTL = """#!/bin/sh
 case "$*" in
@@ -27,8 +27,8 @@ esac
 """
 
 
-class Host:
-    """`folder` lies on the API server's host, `cluster` is the ConfigMap."""
+class ApiServerHost:
+    """`folder` represents the API server's host, and `cluster` the ConfigMap."""
 
     def __init__(self, root):
         self.folder, self.cluster, self._bin = (root / name for name in ("host", "cluster", "bin"))
@@ -38,14 +38,14 @@ class Host:
         (self._bin / "kubectl").chmod(0o755)
 
     def authority(self, ca_bundle):
-        """The operator writes its files with this authority."""
-        site = AuthorizerSite(
+        """Simulates the operator writing its files with this CA bundle."""
+        site = AuthorizerInstallation(
             "countersign",
             "/etc/kubernetes/countersign",
-            Endpoint.of_service("10.96.7.7", "countersign"),
+            AuthorizerEndpoint.from_service("10.96.7.7", "countersign"),
             ca_bundle,
         )
-        for name, text in files(site, [identity("kiro")]).items():
+        for name, text in render_authorizer_files(site, [build_identity("kiro")]).items():
             (self.cluster / name).write_text(text)
 
     def timer(self):
@@ -67,22 +67,22 @@ class Host:
 
 @pytest.fixture
 def host(tmp_path):
-    made = Host(tmp_path)
+    made = ApiServerHost(tmp_path)
     made.authority(b"OLD")
     made.timer()
     return made
 
 
-def test_what_the_operator_wrote_arrives_unchanged(host):
+def test_script_copies_the_operators_files_unchanged(host):
     for name in (CONFIGURATION_FILE, KUBECONFIG_FILE):
         assert (host.folder / name).read_bytes() == (host.cluster / name).read_bytes()
     again = host.timer()
     assert (again.stdout, again.stderr) == ("", "")
 
 
-def test_after_a_new_authority_the_documented_repair_changes_the_configuration(host):
-    """The API server reads the kubeconfig again only when authorization.yaml changes, and the timer
-    has run in between.
+def test_documented_repair_after_a_ca_change_updates_the_authorization_config(host):
+    """The API server rereads the kubeconfig only when authorization.yaml changes. Here the timer
+    has also run before the repair.
     """
     host.authority(b"NEW")
     told = host.timer()

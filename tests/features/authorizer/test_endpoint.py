@@ -1,5 +1,5 @@
-"""/authorize on the webhook's server: whatever is asked, there is a denial, no opinion, or an error
-that the API server denies for.
+"""Tests /authorize on the webhook's server. Every request gets a denial, no opinion, or an error
+that the API server treats as a denial.
 """
 
 import json
@@ -7,10 +7,10 @@ import re
 
 import pytest
 
-from tests.support.webhook import review, webhook
+from tests.support.webhook import build_admission_review, run_webhook_server
 
 
-def asked(user="kiro", verb="impersonate"):
+def build_access_review(user="kiro", verb="impersonate"):
     spec = {
         "user": user,
         "resourceAttributes": {"verb": verb, "resource": "users", "name": "alice"},
@@ -22,45 +22,49 @@ def asked(user="kiro", verb="impersonate"):
 
 @pytest.fixture(scope="module")
 def served():
-    with webhook(access=True) as started:
+    with run_webhook_server(access=True) as started:
         yield started
 
 
-def count(served, what):
+def read_counter(served, what):
     found = re.search(
         rf"^countersign_authorizer_{re.escape(what)} (\S+)$",
-        served.ask("GET", "/metrics")[1],
+        served.send_http_request("GET", "/metrics")[1],
         re.MULTILINE,
     )
     return float(found[1]) if found else 0.0
 
 
-def test_a_denial_and_no_opinion(served):
-    before = count(served, "requests_total")
-    status, text = served.ask("POST", "/authorize", asked())
+def test_authorize_endpoint_returns_a_denial_or_no_opinion(served):
+    before = read_counter(served, "requests_total")
+    status, text = served.send_http_request("POST", "/authorize", build_access_review())
     assert (status, json.loads(text)["status"]) == (
         200,
         {"allowed": False, "denied": True, "reason": "no"},
     )
-    status, text = served.ask("POST", "/authorize", asked(verb="get"))
+    status, text = served.send_http_request("POST", "/authorize", build_access_review(verb="get"))
     assert (status, json.loads(text)["status"]) == (200, {"allowed": False})
-    assert count(served, "requests_total") == before + 2
-    assert served.answer("allow")["allowed"] is True, "/validate is there beside it"
+    assert read_counter(served, "requests_total") == before + 2
+    assert served.get_admission_response("allow")["allowed"] is True, "/validate is there beside it"
 
 
 @pytest.mark.parametrize(
     ("user", "cause", "words"),
     [("unable", "unable", "not synced yet"), ("broken", "error", "an internal error")],
 )
-def test_what_cannot_be_judged_is_an_error_that_is_not_asked_again(served, user, cause, words):
-    """A 500 would be sent five times over four seconds, a 503 is not."""
-    status, text = served.ask("POST", "/authorize", asked(user, verb="get"))
+def test_undecidable_review_gets_a_503_that_is_not_retried(served, user, cause, words):
+    """The API server sends a request five times over four seconds after a 500, but does not retry a
+    503.
+    """
+    status, text = served.send_http_request(
+        "POST", "/authorize", build_access_review(user, verb="get")
+    )
     assert (status, words in text, "a bug" in text) == (503, True, False)
-    assert count(served, f'undecided_total{{cause="{cause}"}}') == 1
+    assert read_counter(served, f'undecided_total{{cause="{cause}"}}') == 1
 
 
-@pytest.mark.parametrize("body", [b"", b"{}", review(), asked("")])
-def test_what_is_no_review_is_an_error(served, body):
-    before = count(served, 'unreadable_total{code="400"}')
-    assert served.ask("POST", "/authorize", body)[0] == 400
-    assert count(served, 'unreadable_total{code="400"}') == before + 1
+@pytest.mark.parametrize("body", [b"", b"{}", build_admission_review(), build_access_review("")])
+def test_malformed_review_gets_a_400_and_is_counted(served, body):
+    before = read_counter(served, 'unreadable_total{code="400"}')
+    assert served.send_http_request("POST", "/authorize", body)[0] == 400
+    assert read_counter(served, 'unreadable_total{code="400"}') == before + 1

@@ -1,5 +1,5 @@
-"""What agents are denied before RBAC is asked, and above all what nobody else is, nor an agent's
-ordinary work.
+"""Tests what the authorizer denies to agents before RBAC, and above all that it denies neither
+other users nor an agent's ordinary work.
 """
 
 from typing import get_args
@@ -7,14 +7,14 @@ from typing import get_args
 import pytest
 
 from countersign.decision.identify import Human, Machine
-from countersign.features.authorizer.rule import Deny, NoOpinion, Opinion, authorize
-from countersign.rbac.bypasses import Ground
+from countersign.features.authorizer.rule import DenyOpinion, NoOpinion, Opinion, authorize
+from countersign.rbac.bypasses import AuthorizerReason
 from tests.features.authorizer._access_cases import (
     DENIED,
     KIRO,
     ORDINARY,
     OURS,
-    on,
+    build_access,
 )
 
 OTHERS = [
@@ -24,46 +24,49 @@ OTHERS = [
 ]
 
 
-def name_of(access):
+def format_access(access):
     return " ".join(
         str(getattr(access, part)) for part in access.__slots__ if getattr(access, part)
     )
 
 
 @pytest.mark.parametrize(
-    ("ground", "access"), DENIED, ids=[name_of(access) for _, access in DENIED]
+    ("ground", "access"), DENIED, ids=[format_access(access) for _, access in DENIED]
 )
-def test_an_agent_is_denied(ground, access):
+def test_authorizer_denies_an_agent_with_a_one_line_reason(ground, access):
     opinion = authorize(access, KIRO, OURS)
-    assert isinstance(opinion, Deny)
+    assert isinstance(opinion, DenyOpinion)
     assert opinion.ground is ground
     assert opinion.sentence.startswith("countersign authorizer: agents ")
     assert opinion.sentence.endswith("Ask the person you work for to do it.")
     assert "\n" not in opinion.sentence
 
 
-def test_a_denial_that_depends_on_the_namespace_says_so():
-    said = authorize(on("list", "secrets"), KIRO, OURS).sentence
+def test_secret_denial_names_the_restricted_namespaces():
+    said = authorize(build_access("list", "secrets"), KIRO, OURS).sentence
     assert (
         "may not access Secrets in all namespaces at once or in countersign or in countersign-history or in kube-system."
         in said
     )
 
 
-@pytest.mark.parametrize("access", ORDINARY, ids=name_of)
-def test_ordinary_work_is_nobody_elses_business(access):
-    assert authorize(access, KIRO, OURS) == NoOpinion(Ground.ORDINARY)
+@pytest.mark.parametrize("access", ORDINARY, ids=format_access)
+def test_agents_ordinary_work_gets_no_opinion(access):
+    assert authorize(access, KIRO, OURS) == NoOpinion(AuthorizerReason.ORDINARY)
 
 
 @pytest.mark.parametrize("who", OTHERS, ids=lambda who: type(who).__name__)
-def test_nobody_else_is_denied_anything(who):
+def test_non_agents_always_get_no_opinion(who):
     for access in (*(access for _, access in DENIED), *ORDINARY):
-        assert authorize(access, who, OURS) == NoOpinion(Ground.NO_AGENT), access
+        assert authorize(access, who, OURS) == NoOpinion(AuthorizerReason.NO_AGENT), access
 
 
-def test_every_ground_of_a_denial_has_a_row():
-    assert {ground for ground, _ in DENIED} == set(Ground) - {Ground.ORDINARY, Ground.NO_AGENT}
+def test_every_denial_reason_has_a_test_case():
+    assert {ground for ground, _ in DENIED} == set(AuthorizerReason) - {
+        AuthorizerReason.ORDINARY,
+        AuthorizerReason.NO_AGENT,
+    }
 
 
-def test_there_is_no_way_to_say_yes():
-    assert get_args(Opinion) == (Deny, NoOpinion)
+def test_authorizer_result_type_cannot_express_an_allow():
+    assert get_args(Opinion) == (DenyOpinion, NoOpinion)

@@ -2,23 +2,23 @@
 
 from countersign.features.autorun import tool_config
 from countersign.features.autorun import tool_identities as coverage
-from countersign.features.autorun.paths import KUBECONFIG, RECORD, own_folder
-from countersign.features.autorun.plan import Plan, Record
+from countersign.features.autorun.paths import KUBECONFIG, RECORD, get_autorun_dir
+from countersign.features.autorun.plan import AutorunRecord, FileChangePlan
 
 
-def write(file, text):
+def write_file(file, text):
     file.parent.mkdir(parents=True, exist_ok=True)
     file.write_text(text)
 
 
-def planned(*tools):
-    plan, record = Plan(), Record("kiro", "kiro")
+def plan_autorun(*tools):
+    plan, record = FileChangePlan(), AutorunRecord("kiro", "kiro")
     for tool in tools:
-        tool_config.put_in(plan, record, tool)
-    plan.write(own_folder() / KUBECONFIG, "{}", [])
-    plan.write(own_folder() / RECORD, record.text(), [])
+        tool_config.add_kubeconfig_to_tool(plan, record, tool)
+    plan.stage_write(get_autorun_dir() / KUBECONFIG, "{}", [])
+    plan.stage_write(get_autorun_dir() / RECORD, record.to_json(), [])
     return plan
 
 
-def said():
-    return " ".join(each.message for each in coverage.coverage())
+def get_coverage_report():
+    return " ".join(each.message for each in coverage.check_tool_coverage())

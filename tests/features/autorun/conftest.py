@@ -9,8 +9,8 @@ from countersign.features.autorun import tool_identities as coverage
 
 @pytest.fixture(autouse=True)
 def home(tmp_path, monkeypatch):
-    """Nothing of the machine that runs the tests: no home, no variable, no tool, no company's
-    settings.
+    """Isolates the tests from the host's home folder, environment variables, coding tools and
+    company-managed settings.
     """
     for name in [name for name in os.environ if not name.startswith("PYTEST")]:
         monkeypatch.delenv(name)
@@ -20,7 +20,9 @@ def home(tmp_path, monkeypatch):
     monkeypatch.setenv("PATH", str(tmp_path))
     monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
     for module in (coverage, paths):
-        monkeypatch.setattr(module, "MANAGED", tmp_path / "company")
+        monkeypatch.setattr(module, "MANAGED_DIR", tmp_path / "company")
     monkeypatch.chdir(folder)
-    monkeypatch.setattr(coverage, "try_login", lambda _: "system:serviceaccount:agents:kiro")
+    monkeypatch.setattr(
+        coverage, "probe_kubeconfig_username", lambda _: "system:serviceaccount:agents:kiro"
+    )
     return folder

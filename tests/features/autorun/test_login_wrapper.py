@@ -1,30 +1,32 @@
-"""The script before a person's login, in a real shell without any other program."""
+"""Runs the wrapper script around a person's credential plugin in a real shell, with no other
+programs available.
+"""
 
 import subprocess
 
 import pytest
 
-from countersign.cli.agent_kubeconfig import Context
+from countersign.cli.agent_kubeconfig import AgentContext
 from countersign.features.autorun import login_wrapper
-from countersign.features.autorun.paths import SCRIPT, own_folder
-from countersign.features.autorun.plan import Plan, Record
-from countersign.features.autorun.tool_detection import tool_in
+from countersign.features.autorun.paths import SCRIPT, get_autorun_dir
+from countersign.features.autorun.plan import AutorunRecord, FileChangePlan
+from countersign.features.autorun.tool_detection import detect_coding_tool
 from countersign.kube.errors import CountersignError
 
 
 @pytest.fixture
 def log_in(home, monkeypatch):
-    monkeypatch.setattr(login_wrapper, "plugin", lambda: "/bin/echo")
-    own_folder().mkdir(parents=True)
-    (own_folder() / SCRIPT).write_text(login_wrapper.script("kiro", ["/a $b"]))
+    monkeypatch.setattr(login_wrapper, "get_plugin_path", lambda: "/bin/echo")
+    get_autorun_dir().mkdir(parents=True)
+    (get_autorun_dir() / SCRIPT).write_text(login_wrapper.render_wrapper_script("kiro", ["/a $b"]))
 
     def log_in(variables, old=("/bin/echo", "hers"), script=None):
-        source = Context("prod;x", {"cluster": {"server": "https://one"}}, "", {})
-        entry = login_wrapper.wrapper(
+        source = AgentContext("prod;x", {"cluster": {"server": "https://one"}}, "", {})
+        entry = login_wrapper.build_wrapper_user(
             "sso",
             {"exec": {"command": old[0], "args": list(old[1:])}},
             source,
-            script or own_folder() / SCRIPT,
+            script or get_autorun_dir() / SCRIPT,
         )
         environment = {"PATH": "", "HOME": str(home), **variables}
         done = subprocess.run(
@@ -73,15 +75,15 @@ AGENTS = ("agent-login kiro --from=/a $b --context=prod;x --server=https://one",
         ({"AI_AGENT": "new@1"}, "an AI tool"),
     ],
 )
-def test_the_script_and_the_plugin_agree_on_who_types(log_in, variables, tool):
-    assert tool_in(variables) == tool
+def test_wrapper_script_and_plugin_agree_on_whether_an_agent_is_calling(log_in, variables, tool):
+    assert detect_coding_tool(variables) == tool
     assert log_in(variables) == (AGENTS if tool else ("hers", 0))
 
 
 @pytest.mark.parametrize("with_script", [True, False])
-def test_the_old_login_keeps_arguments_variables_input_and_status(log_in, with_script):
+def test_wrapped_credential_plugin_keeps_its_arguments_env_stdin_and_exit_code(log_in, with_script):
     if not with_script:
-        (own_folder() / SCRIPT).unlink()
+        (get_autorun_dir() / SCRIPT).unlink()
     old = (
         "/bin/sh",
         "-c",
@@ -93,7 +95,7 @@ def test_the_old_login_keeps_arguments_variables_input_and_status(log_in, with_s
     assert log_in({"script": "hers"}, old) == ("|a 'b' $c *|typed|hers|", 7)
 
 
-def test_the_script_is_found_where_a_container_mounts_it(log_in, tmp_path):
+def test_wrapper_script_is_found_at_its_mount_path_in_a_container(log_in, tmp_path):
     assert log_in({"CURSOR_AGENT": "1"}, script=tmp_path / "on the host") == AGENTS
 
 
@@ -107,18 +109,20 @@ def test_the_script_is_found_where_a_container_mounts_it(log_in, tmp_path):
         ({"exec": {"command": "aws", "interactiveMode": "Always"}}, "terminal"),
     ],
 )
-def test_logins_that_are_left_alone(user, why):
-    assert why in login_wrapper.obstacle(user)
+def test_unsupported_kubeconfig_users_are_not_wrapped(user, why):
+    assert why in login_wrapper.explain_why_unwrappable(user)
 
 
-def test_a_kuberc_that_limits_login_programs(home):
+def test_wrapping_fails_if_kuberc_restricts_credential_plugins(home):
     (home / ".kube").mkdir()
     (home / ".kube/kuberc").write_text("credentialPluginPolicy: Allowlist  # not AllowAll\n")
     with pytest.raises(CountersignError, match="Your kuberc restricts"):
-        login_wrapper.wrap(Plan(), Record(), {})
+        login_wrapper.wrap_exec_plugins(FileChangePlan(), AutorunRecord(), {})
 
 
-def test_a_script_of_another_version_is_named(log_in):
-    assert not list(login_wrapper.faults(Record(wrapped=["prod"])))
-    (own_folder() / SCRIPT).write_text("is_agent() { false; }")
-    assert "another version" in next(login_wrapper.faults(Record(wrapped=["prod"])))
+def test_wrapper_script_of_another_version_is_reported(log_in):
+    assert not list(login_wrapper.find_wrapper_problems(AutorunRecord(wrapped=["prod"])))
+    (get_autorun_dir() / SCRIPT).write_text("is_agent() { false; }")
+    assert "another version" in next(
+        login_wrapper.find_wrapper_problems(AutorunRecord(wrapped=["prod"]))
+    )

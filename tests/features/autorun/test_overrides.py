@@ -1,4 +1,4 @@
-"""A tool is called covered only if nothing in its settings leads to other credentials."""
+"""A coding tool is reported as covered only if nothing in its settings points to other credentials."""
 
 import json
 
@@ -6,23 +6,23 @@ import pytest
 
 from countersign.cli.kubectl import KubectlError
 from countersign.features.autorun import tool_identities
-from countersign.features.autorun.dependencies import check_lasting
-from countersign.features.autorun.paths import KUBECONFIG, own_folder
+from countersign.features.autorun.dependencies import check_files_are_permanent
+from countersign.features.autorun.paths import KUBECONFIG, get_autorun_dir
 from countersign.features.autorun.tools import CLAUDE, CODEX, GEMINI
 from countersign.kube.errors import CountersignError
-from tests.features.autorun._config_files import planned, said, write
+from tests.features.autorun._config_files import get_coverage_report, plan_autorun, write_file
 
-HERS = {"command": "k", "env": {"KUBECONFIG": "/hers"}}
+SERVER_WITH_USER_KUBECONFIG = {"command": "k", "env": {"KUBECONFIG": "/hers"}}
 
 
-def servers(server):
+def build_mcp_settings(server):
     return json.dumps({"mcpServers": {"kube": server}})
 
 
 @pytest.mark.parametrize(
     ("server", "is_covered"),
     [
-        (HERS, False),
+        (SERVER_WITH_USER_KUBECONFIG, False),
         ({"command": "k", "env": {"K8S_TOKEN": "t"}}, False),
         ({"command": "k", "args": ["--kubeconfig", "/hers"]}, False),
         ({"command": "sh", "args": ["-c", "KUBECONFIG=/hers k"]}, False),
@@ -34,69 +34,84 @@ def servers(server):
         ({"command": "k", "args": ["--kubeconfig", "OURS"]}, True),
     ],
 )
-def test_an_mcp_server_with_its_own_credentials(home, server, is_covered):
-    write(home / ".claude.json", servers(server).replace("OURS", str(own_folder() / KUBECONFIG)))
-    planned(CLAUDE).apply()
-    assert ("Claude Code: covered" in said()) is is_covered
-    assert ("its MCP server kube" in said()) is not is_covered
+def test_mcp_server_with_its_own_credentials_makes_the_tool_not_covered(home, server, is_covered):
+    write_file(
+        home / ".claude.json",
+        build_mcp_settings(server).replace("OURS", str(get_autorun_dir() / KUBECONFIG)),
+    )
+    plan_autorun(CLAUDE).apply_changes()
+    assert ("Claude Code: covered" in get_coverage_report()) is is_covered
+    assert ("its MCP server kube" in get_coverage_report()) is not is_covered
 
 
 @pytest.mark.parametrize(
     ("tool", "file", "written"),
     [
-        (CLAUDE, "shop/.mcp.json", servers(HERS)),
+        (CLAUDE, "shop/.mcp.json", build_mcp_settings(SERVER_WITH_USER_KUBECONFIG)),
         (CLAUDE, "shop/.mcp.json", "{broken"),
-        (CLAUDE, "shop/.claude/settings.local.json", json.dumps(HERS)),
-        (CLAUDE, ".claude.json", json.dumps({"projects": {"/x": {"mcpServers": {"k": HERS}}}})),
-        (CLAUDE, ".claude/plugins/cache/m/p/1/.mcp.json", json.dumps({"kube": HERS})),
+        (CLAUDE, "shop/.claude/settings.local.json", json.dumps(SERVER_WITH_USER_KUBECONFIG)),
+        (
+            CLAUDE,
+            ".claude.json",
+            json.dumps({"projects": {"/x": {"mcpServers": {"k": SERVER_WITH_USER_KUBECONFIG}}}}),
+        ),
+        (
+            CLAUDE,
+            ".claude/plugins/cache/m/p/1/.mcp.json",
+            json.dumps({"kube": SERVER_WITH_USER_KUBECONFIG}),
+        ),
         (CODEX, "shop/.codex/config.toml", '[mcp_servers.k]\ncommand = "k"'),
         (CODEX, "shop/.codex/config.toml", 'shell_environment_policy.set.KUBECONFIG = "/hers"'),
-        (GEMINI, ".gemini/settings.json", servers(HERS)),
+        (GEMINI, ".gemini/settings.json", build_mcp_settings(SERVER_WITH_USER_KUBECONFIG)),
     ],
 )
-def test_each_place_is_read(home, tool, file, written):
-    write(home / ".claude.json", json.dumps({"projects": {str(home / "shop"): {}}}))
-    write(CODEX.file(), f'[projects."{home}/shop"]\n')
-    planned(tool).apply()
-    write(home / file, written)
-    assert f"{tool.name}: covered" not in said()
-    assert f"~/{file}" in said()
+def test_credential_override_is_found_in_every_settings_file(home, tool, file, written):
+    write_file(home / ".claude.json", json.dumps({"projects": {str(home / "shop"): {}}}))
+    write_file(CODEX.file(), f'[projects."{home}/shop"]\n')
+    plan_autorun(tool).apply_changes()
+    write_file(home / file, written)
+    assert f"{tool.name}: covered" not in get_coverage_report()
+    assert f"~/{file}" in get_coverage_report()
 
 
-def test_credentials_that_do_not_work_are_not_called_covered(monkeypatch):
-    def denied(_):
+def test_tool_with_failing_agent_credentials_is_not_reported_as_covered(monkeypatch):
+    def raise_credential_error(_):
         raise KubectlError(
             "exec failed", "No login for kiro. Ask the person to log in.\nexec failed"
         )
 
-    planned(CLAUDE).apply()
-    monkeypatch.setattr(tool_identities, "try_login", denied)
-    assert said().endswith("does not work: No login for kiro. Ask the person to log in.")
+    plan_autorun(CLAUDE).apply_changes()
+    monkeypatch.setattr(tool_identities, "probe_kubeconfig_username", raise_credential_error)
+    assert get_coverage_report().endswith(
+        "does not work: No login for kiro. Ask the person to log in."
+    )
 
 
-def test_gemini_keeps_reading_the_persons_own_variables(home):
-    write(home / ".env", "GEMINI_API_KEY=k\n")
+def test_autorun_does_not_shadow_the_users_env_file_for_gemini(home):
+    write_file(home / ".env", "GEMINI_API_KEY=k\n")
     GEMINI.file().parent.mkdir()
-    planned(GEMINI).apply()
+    plan_autorun(GEMINI).apply_changes()
     assert not GEMINI.file().exists()
-    assert "would hide ~/.env" in said()
-    write(GEMINI.file(), "GEMINI_API_KEY=k\n")
-    planned(GEMINI).apply()
+    assert "would hide ~/.env" in get_coverage_report()
+    write_file(GEMINI.file(), "GEMINI_API_KEY=k\n")
+    plan_autorun(GEMINI).apply_changes()
     assert "KUBECONFIG" in GEMINI.file().read_text()
-    assert "hide" not in said()
+    assert "hide" not in get_coverage_report()
 
 
-def test_a_file_of_variables_that_came_later_is_reported(home):
-    planned(GEMINI).apply()
-    write(home / ".env", "GEMINI_API_KEY=k\n")
-    assert "hides ~/.env" in said()
+def test_env_file_created_later_and_shadowed_by_ours_is_reported(home):
+    plan_autorun(GEMINI).apply_changes()
+    write_file(home / ".env", "GEMINI_API_KEY=k\n")
+    assert "hides ~/.env" in get_coverage_report()
 
 
-def test_what_a_login_needs_must_still_be_there_tomorrow(home, tmp_path):
+def test_autorun_detects_a_plugin_or_kubeconfig_in_a_temporary_location(home, tmp_path):
     plugin, config = f"{home}/.local/bin/kubectl-countersign", f"{home}/.kube/config"
-    assert check_lasting(plugin, [config]) == []
-    assert "temporary folder" in check_lasting(plugin, [f"{tmp_path}/config"])[0]
+    assert check_files_are_permanent(plugin, [config]) == []
+    assert "temporary folder" in check_files_are_permanent(plugin, [f"{tmp_path}/config"])[0]
     with pytest.raises(CountersignError, match="Install the plugin"):
-        check_lasting(f"{home}/.cache/uv/archive-v0/x/bin/kubectl-countersign", [config])
+        check_files_are_permanent(
+            f"{home}/.cache/uv/archive-v0/x/bin/kubectl-countersign", [config]
+        )
     with pytest.raises(CountersignError, match="--kubeconfig"):
-        check_lasting(plugin, [f"{tmp_path}/kubie-configAb12.yaml"])
+        check_files_are_permanent(plugin, [f"{tmp_path}/kubie-configAb12.yaml"])

@@ -1,4 +1,4 @@
-"""Settings as people write them: one value changes, and all else stays."""
+"""Editing hand-written settings files: one value changes, and everything else is preserved."""
 
 import json
 from pathlib import Path
@@ -7,12 +7,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from countersign.features.autorun.settings import Settings
+from countersign.features.autorun.settings import ToolSettings
 from countersign.kube.errors import CountersignError
 
 KEYS = {"s.json": ("env", "K"), "c.toml": ("policy", "set", "K"), ".env": ("K",)}
 VALUE = "/home/Zoë's #1 folder/config"
-WRITTEN = [
+SAMPLE_FILES = [
     ("s.json", '{\n    "model": "a // b",\n    "n": 1.50\n}\n'),
     ("s.json", '// mine {\n{\n\t"env": { // why\n\t\t"A": "\\"}", /* so */\n\t},\n}'),
     ("s.json", '{"hooks":{"env":{"K":"other"}},"env":{"A":"1"}}'),
@@ -32,16 +32,16 @@ WRITTEN = [
 
 
 @pytest.mark.parametrize("windows", [False, True])
-@pytest.mark.parametrize(("name", "text"), WRITTEN)
-def test_a_value_comes_and_goes(name, text, windows):
-    before = Settings(Path(name), "\ufeff" + text.replace("\n", "\r\n") if windows else text)
+@pytest.mark.parametrize(("name", "text"), SAMPLE_FILES)
+def test_adding_and_removing_a_setting_preserves_comments_and_line_endings(name, text, windows):
+    before = ToolSettings(Path(name), "\ufeff" + text.replace("\n", "\r\n") if windows else text)
     both = (KEYS[name], (*KEYS[name][:-1], "L"))
-    after = before.put(dict.fromkeys(both, VALUE))
+    after = before.with_values(dict.fromkeys(both, VALUE))
     assert after.get(KEYS[name]) == VALUE
     rest = iter(after.text)
     assert all(character in rest for character in before.text), "nothing was taken out or moved"
     assert "\r" not in before.text or after.text.count("\n") == after.text.count("\r\n")
-    back = after.put(dict.fromkeys(both))
+    back = after.with_values(dict.fromkeys(both))
     assert back.get(()) == before.get(())
     assert [back.text.count(mark) for mark in "#/"] == [text.count(mark) for mark in "#/"]
 
@@ -54,20 +54,22 @@ def test_a_value_comes_and_goes(name, text, windows):
         (".env", "export K='old' # why"),
     ],
 )
-def test_a_value_is_replaced_in_its_place(name, text):
-    assert Settings(Path(name), text).put({KEYS[name]: "new"}).text == text.replace("old", "new")
+def test_existing_setting_is_replaced_in_place(name, text):
+    assert ToolSettings(Path(name), text).with_values({KEYS[name]: "new"}).text == text.replace(
+        "old", "new"
+    )
 
 
 @given(
     st.dictionaries(st.text('a/*",}\\'), st.text('a/*",]\\\n'), min_size=1),
     st.sampled_from([None, 2, "\t"]),
 )
-def test_strict_json_stays_strict_wherever_the_tool_has_moved_our_value(others, indent):
+def test_strict_json_stays_valid_wherever_the_tool_has_moved_our_setting(others, indent):
     text = json.dumps({**others, "env": others}, indent=indent)
-    after = json.loads(Settings(Path("s.json"), text).put({("env", "K"): VALUE}).text)
+    after = json.loads(ToolSettings(Path("s.json"), text).with_values({("env", "K"): VALUE}).text)
     assert after == {**others, "env": {**others, "K": VALUE}}
-    moved = Settings(Path("s.json"), json.dumps(after, indent=indent, sort_keys=True))
-    assert json.loads(moved.put({("env", "K"): None}).text) == json.loads(text)
+    moved = ToolSettings(Path("s.json"), json.dumps(after, indent=indent, sort_keys=True))
+    assert json.loads(moved.with_values({("env", "K"): None}).text) == json.loads(text)
 
 
 @pytest.mark.parametrize(
@@ -81,6 +83,6 @@ def test_strict_json_stays_strict_wherever_the_tool_has_moved_our_value(others, 
         (".env", "K=1\nK=2\n", "written twice"),
     ],
 )
-def test_what_cannot_be_changed_is_named(name, text, why):
+def test_uneditable_settings_file_raises_an_error_that_names_it(name, text, why):
     with pytest.raises(CountersignError, match=f"{name}: .*{why}.*Correct the file"):
-        Settings(Path(name), text).put({KEYS[name]: None})
+        ToolSettings(Path(name), text).with_values({KEYS[name]: None})

@@ -1,4 +1,4 @@
-"""How an agent's credential is fetched and remembered."""
+"""How an agent's credential is fetched and cached."""
 
 import fcntl
 import json
@@ -10,65 +10,71 @@ import pytest
 
 from countersign.__main__ import main
 from countersign.features.autorun import credential, token_cache
-from countersign.features.autorun.credential import NoLoginError, Wanted
-from tests.support.fake_kubectl import install
+from countersign.features.autorun.credential import CredentialRequest, NoCredentialError
+from tests.support.fake_kubectl import install_kubectl_script
 
-WANTED = Wanted("kiro", "https://one", "prod", ("/hers",))
+WANTED = CredentialRequest("kiro", "https://one", "prod", ("/hers",))
 CODE = "Open https://login.example.com and enter WDJB"
 
 
-class Server:
-    """Its tokens are numbered, and end ten minutes after the clock's start."""
+class FakeTokenServer:
+    """Issues numbered tokens that expire ten minutes after the test clock's start."""
 
     def __init__(self):
         self.asked, self.failure = 0, ""
 
-    def fetch(self, wanted):
+    def issue_token(self, wanted):
         self.asked += 1
         if self.failure:
-            raise NoLoginError(self.failure)
+            raise NoCredentialError(self.failure)
         return wanted.agent, {"token": self.asked, "expirationTimestamp": "1970-01-01T00:10:00Z"}
 
-    def ask(self, process, at=1, wanted=WANTED):
-        got, is_repeated = token_cache.answer(wanted, str(process), self.fetch, lambda: at)
+    def request_cached_token(self, process, at=1, wanted=WANTED):
+        got, is_repeated = token_cache.get_cached_credential(
+            wanted, str(process), self.issue_token, lambda: at
+        )
         return got.status.get("token", got.failure), is_repeated
 
 
-def test_twenty_commands_at_once_ask_for_one_token():
+def test_twenty_concurrent_commands_fetch_only_one_token():
     with ThreadPoolExecutor(20) as pool:
-        assert set(pool.map(Server().ask, range(20))) == {(1, False)}
+        assert set(pool.map(FakeTokenServer().request_cached_token, range(20))) == {(1, False)}
 
 
-def test_a_token_is_renewed_before_it_ends_and_belongs_to_one_server():
-    server = Server()
-    assert [server.ask(at, at)[0] for at in (1, 400, 500, 2)] == [1, 1, 2, 3]
-    assert server.ask("other", 3, replace(WANTED, server="https://two"))[0] == 4
+def test_cached_token_is_renewed_before_expiry_and_is_specific_to_one_server():
+    server = FakeTokenServer()
+    assert [server.request_cached_token(at, at)[0] for at in (1, 400, 500, 2)] == [1, 1, 2, 3]
+    assert server.request_cached_token("other", 3, replace(WANTED, server="https://two"))[0] == 4
 
 
-def test_a_client_that_asks_again_gets_one_new_token():
-    server = Server()
-    server.ask("first")
-    assert [server.ask("second", 60) for _ in range(3)] == [(1, False), (2, True), (2, True)]
+def test_client_that_asks_repeatedly_gets_only_one_new_token():
+    server = FakeTokenServer()
+    server.request_cached_token("first")
+    assert [server.request_cached_token("second", 60) for _ in range(3)] == [
+        (1, False),
+        (2, True),
+        (2, True),
+    ]
 
 
-def test_a_failure_is_told_once_to_each_and_tried_again_after_a_moment():
-    server = Server()
+def test_token_failure_is_reported_once_per_process_and_retried_after_a_delay():
+    server = FakeTokenServer()
     server.failure = "no"
-    assert [server.ask(process) for process in "aab"] == [
+    assert [server.request_cached_token(process) for process in "aab"] == [
         ("no", False),
         ("no", True),
         ("no", False),
     ]
     server.failure = ""
-    assert server.ask("c", 12) == (2, False)
+    assert server.request_cached_token("c", 12) == (2, False)
 
 
 @pytest.mark.parametrize("is_link", [False, True])
-def test_no_token_is_put_where_others_could_read_it(tmp_path, home, is_link):
+def test_token_is_not_cached_in_a_symlinked_or_world_readable_folder(tmp_path, home, is_link):
     folder = tmp_path / f"countersign-tokens-{os.getuid()}"
     folder.symlink_to(home) if is_link else folder.mkdir()
     folder.chmod(0o700 if is_link else 0o755)
-    assert Server().ask("a") == (1, False)
+    assert FakeTokenServer().request_cached_token("a") == (1, False)
     assert not list(folder.iterdir())
 
 
@@ -101,25 +107,28 @@ def kubectl(tmp_path, monkeypatch):
         cases = "".join(
             f"*{word}*) echo '{json.dumps(answer)}' ;; " for word, answer in answers.items()
         )
-        install(tmp_path, monkeypatch, f'case "$*" in {cases} *) {token} ;; esac')
+        install_kubectl_script(tmp_path, monkeypatch, f'case "$*" in {cases} *) {token} ;; esac')
 
     return kubectl
 
 
-def test_the_token_comes_from_the_server_that_will_get_it(kubectl):
+def test_token_is_requested_from_a_context_for_the_same_server(kubectl):
     kubectl()
-    assert credential.fetch(WANTED)[1]["token"] == "--context=daily /hers", (
+    assert credential.fetch_agent_credential(WANTED)[1]["token"] == "--context=daily /hers", (
         "prod leads elsewhere by now"
     )
-    assert credential.fetch(replace(WANTED, context="admin"))[1]["token"] == "--context=admin /hers"
-    with pytest.raises(NoLoginError, match="No context for this cluster"):
-        credential.fetch(replace(WANTED, server="https://three"))
+    assert (
+        credential.fetch_agent_credential(replace(WANTED, context="admin"))[1]["token"]
+        == "--context=admin /hers"
+    )
+    with pytest.raises(NoCredentialError, match="No context for this cluster"):
+        credential.fetch_agent_credential(replace(WANTED, server="https://three"))
 
 
-def test_it_does_not_start_itself(kubectl):
+def test_credential_plugin_does_not_call_itself_recursively(kubectl):
     kubectl(user={"exec": {"command": "kubectl-countersign", "args": ["agent-login"]}})
-    with pytest.raises(NoLoginError, match="No context for this cluster"):
-        credential.fetch(WANTED)
+    with pytest.raises(NoCredentialError, match="No context for this cluster"):
+        credential.fetch_agent_credential(WANTED)
 
 
 @pytest.mark.parametrize(
@@ -134,7 +143,9 @@ def test_it_does_not_start_itself(kubectl):
         (f"echo '{CODE} Unable to connect' >&2; exit 1", "cannot be reached"),
     ],
 )
-def test_an_agent_reads_one_line_and_nothing_of_the_login(kubectl, capfd, monkeypatch, token, told):
+def test_credential_error_is_one_line_and_hides_the_persons_login_prompt(
+    kubectl, capfd, monkeypatch, token, told
+):
     kubectl(token)
     assert main(["agent-login", "kiro", "--server=https://one"]) == 1
     printed, said = capfd.readouterr()
@@ -147,24 +158,24 @@ def test_an_agent_reads_one_line_and_nothing_of_the_login(kubectl, capfd, monkey
     )
 
 
-def test_a_login_that_waits_for_the_person_is_ended(tmp_path, monkeypatch):
-    install(tmp_path, monkeypatch, f"flock {tmp_path}/port sleep 1000; true")
-    monkeypatch.setattr(credential, "PATIENCE", 0.5)
-    with pytest.raises(NoLoginError, match="Ask the person you work for to log in"):
-        credential.fetch(WANTED)
+def test_interactive_login_that_waits_for_the_person_is_killed(tmp_path, monkeypatch):
+    install_kubectl_script(tmp_path, monkeypatch, f"flock {tmp_path}/port sleep 1000; true")
+    monkeypatch.setattr(credential, "LOGIN_TIMEOUT", 0.5)
+    with pytest.raises(NoCredentialError, match="Ask the person you work for to log in"):
+        credential.fetch_agent_credential(WANTED)
     with (tmp_path / "port").open("w") as port:
-        fcntl.flock(port, fcntl.LOCK_EX)  # it would wait for a login that still runs
+        fcntl.flock(port, fcntl.LOCK_EX)  # this would block if the login program were still running
 
 
-def test_a_login_is_handed_on_only_if_the_credential_itself_has_the_mark(kubectl):
+def test_credential_is_passed_to_the_agent_only_if_it_carries_the_agent_group_itself(kubectl):
     kubectl(user={"token": "second"}, subject={"kind": "Group", "name": "marked"})
-    assert credential.fetch(WANTED) == ("kiro", {"token": "second"})
+    assert credential.fetch_agent_credential(WANTED) == ("kiro", {"token": "second"})
     kubectl(subject={"kind": "Group", "name": "another"})
-    with pytest.raises(NoLoginError, match="no longer match its AgentIdentity"):
-        credential.fetch(WANTED)
+    with pytest.raises(NoCredentialError, match="no longer match its AgentIdentity"):
+        credential.fetch_agent_credential(WANTED)
     kubectl(
         user={"token": "hers", "as": "erin", "as-groups": ["marked"]},
         subject={"kind": "Group", "name": "marked"},
     )
-    with pytest.raises(NoLoginError, match="cannot be passed to an agent"):
-        credential.fetch(WANTED)
+    with pytest.raises(NoCredentialError, match="cannot be passed to an agent"):
+        credential.fetch_agent_credential(WANTED)

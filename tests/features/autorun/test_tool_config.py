@@ -1,4 +1,6 @@
-"""The tools' settings through `autorun` and `--off`, and what `doctor` says of them."""
+"""How `autorun` and `autorun --off` change the coding tools' settings, and what `doctor` reports
+about them.
+"""
 
 import json
 import sys
@@ -9,41 +11,42 @@ import pytest
 
 from countersign.__main__ import main
 from countersign.features.autorun import tool_identities as coverage
-from countersign.features.autorun.paths import KUBECONFIG, RECORD, own_folder
+from countersign.features.autorun.paths import KUBECONFIG, RECORD, get_autorun_dir
 from countersign.features.autorun.tools import CLAUDE, CODEX, GEMINI, TOOLS
 from countersign.kube.errors import CountersignError
-from tests.features.autorun._config_files import planned, said, write
+from tests.features.autorun._config_files import get_coverage_report, plan_autorun, write_file
 
 OFF = ["autorun", "--off", "--yes"]
-HERS = '{"env": {"KUBECONFIG": "/hers", "API_KEY": "secret"}}'
+USER_SETTINGS = '{"env": {"KUBECONFIG": "/hers", "API_KEY": "secret"}}'
 
 
-def test_a_linked_file_keeps_link_and_mode_and_comes_back_byte_for_byte(home):
-    write(home / "dotfiles/claude", HERS)
+def test_symlinked_settings_keep_link_and_mode_and_are_restored_exactly(home):
+    write_file(home / "dotfiles/claude", USER_SETTINGS)
     (home / "dotfiles/claude").chmod(0o640)
     (home / ".claude").mkdir()
     CLAUDE.file().symlink_to(home / "dotfiles/claude")
-    plan = planned(*TOOLS)
-    assert "- env.KUBECONFIG = /hers" in plan.changes()[CLAUDE.file()]
-    assert "secret" not in str(plan.changes())
-    plan.apply()
+    plan = plan_autorun(*TOOLS)
+    assert "- env.KUBECONFIG = /hers" in plan.list_changes()[CLAUDE.file()]
+    assert "secret" not in str(plan.list_changes())
+    plan.apply_changes()
     assert json.loads((home / "dotfiles/claude").read_text())["env"]["KUBE_CONFIG_PATH"] == str(
-        own_folder() / KUBECONFIG
+        get_autorun_dir() / KUBECONFIG
     )
     assert [
-        file.stat().st_mode & 0o777 for file in (CLAUDE.file(), own_folder(), own_folder() / RECORD)
+        file.stat().st_mode & 0o777
+        for file in (CLAUDE.file(), get_autorun_dir(), get_autorun_dir() / RECORD)
     ] == [0o640, 0o700, 0o600]
     assert main(OFF) == 0
-    assert CLAUDE.file().read_text() == HERS
-    assert not any(each.exists() for each in (CODEX.file(), GEMINI.file(), own_folder()))
+    assert CLAUDE.file().read_text() == USER_SETTINGS
+    assert not any(each.exists() for each in (CODEX.file(), GEMINI.file(), get_autorun_dir()))
 
 
-def test_off_keeps_what_was_changed_since_also_in_another_folder(home, monkeypatch):
+def test_autorun_off_keeps_later_edits_even_in_a_custom_config_folder(home, monkeypatch):
     monkeypatch.setenv("CLAUDE_CONFIG_DIR", str(home / "work"))
     file = home / "work/settings.json"
-    write(file, HERS)
-    planned(CLAUDE).apply()
-    write(
+    write_file(file, USER_SETTINGS)
+    plan_autorun(CLAUDE).apply_changes()
+    write_file(
         file,
         json.dumps(
             {
@@ -56,16 +59,16 @@ def test_off_keeps_what_was_changed_since_also_in_another_folder(home, monkeypat
     assert main(OFF) == 0
     assert json.loads(file.read_text()) == {
         "model": "new",
-        "env": json.loads(HERS)["env"] | {"KUBE_CONFIG_PATH": "/own"},
+        "env": json.loads(USER_SETTINGS)["env"] | {"KUBE_CONFIG_PATH": "/own"},
     }
 
 
-def test_off_needs_no_record(capsys):
-    planned(*TOOLS).apply()
-    write(own_folder() / RECORD, "[")
+def test_autorun_off_works_without_its_record_file(capsys):
+    plan_autorun(*TOOLS).apply_changes()
+    write_file(get_autorun_dir() / RECORD, "[")
     assert main(OFF) == 1
     assert "Delete it" in capsys.readouterr().err
-    (own_folder() / RECORD).unlink()
+    (get_autorun_dir() / RECORD).unlink()
     assert main(OFF) == 0
     assert ["".join(tool.file().read_text().split()) for tool in TOOLS] == ["{}", "", ""]
 
@@ -73,26 +76,26 @@ def test_off_needs_no_record(capsys):
 @pytest.mark.parametrize(
     ("file", "why"), [(".codex", "cannot be written"), (".codex/config.toml", "has just changed")]
 )
-def test_all_files_are_written_or_none(home, file, why):
-    write(CLAUDE.file(), HERS)
-    plan = planned(CLAUDE, CODEX)
-    write(home / file, "# new")
+def test_autorun_writes_all_settings_files_or_none(home, file, why):
+    write_file(CLAUDE.file(), USER_SETTINGS)
+    plan = plan_autorun(CLAUDE, CODEX)
+    write_file(home / file, "# new")
     with pytest.raises(CountersignError, match=why):
-        plan.apply()
-    assert (CLAUDE.file().read_text(), list(own_folder().iterdir())) == (HERS, [])
+        plan.apply_changes()
+    assert (CLAUDE.file().read_text(), list(get_autorun_dir().iterdir())) == (USER_SETTINGS, [])
 
 
-def test_codex_needs_it_for_each_mcp_server_that_it_starts():
-    write(CODEX.file(), '[mcp_servers.kube]\ncommand = "k"\n[mcp_servers.web]\nurl = "u"\n')
-    planned(CODEX).apply()
+def test_codex_gets_the_kubeconfig_for_each_mcp_server_that_it_starts():
+    write_file(CODEX.file(), '[mcp_servers.kube]\ncommand = "k"\n[mcp_servers.web]\nurl = "u"\n')
+    plan_autorun(CODEX).apply_changes()
     servers = tomllib.loads(CODEX.file().read_text())["mcp_servers"]
     assert (servers["kube"]["env"]["KUBECONFIG"], servers["web"]) == (
-        str(own_folder() / KUBECONFIG),
+        str(get_autorun_dir() / KUBECONFIG),
         {"url": "u"},
     )
-    assert "Codex: covered" in said()
-    write(CODEX.file(), CODEX.file().read_text() + '[mcp_servers.later]\ncommand = "k"\n')
-    assert "its MCP server later uses your credentials" in said()
+    assert "Codex: covered" in get_coverage_report()
+    write_file(CODEX.file(), CODEX.file().read_text() + '[mcp_servers.later]\ncommand = "k"\n')
+    assert "its MCP server later uses your credentials" in get_coverage_report()
 
 
 @pytest.mark.parametrize(
@@ -106,29 +109,29 @@ def test_codex_needs_it_for_each_mcp_server_that_it_starts():
         (GEMINI, "", "projects with their own .env"),
     ],
 )
-def test_only_what_holds_is_called_covered(tool, text, told):
-    assert said() == ""
-    write(tool.file(), text)
-    assert f"{tool.name}: not covered" in said()
-    assert not coverage.overrules_run(tool.program)
-    planned(tool).apply()
-    assert told in said()
-    assert coverage.overrules_run(f"/bin/{tool.program}") is (tool is not GEMINI)
-    (own_folder() / KUBECONFIG).unlink()
-    assert "cannot authenticate" in said()
+def test_tool_is_reported_as_covered_only_if_its_settings_are_effective(tool, text, told):
+    assert get_coverage_report() == ""
+    write_file(tool.file(), text)
+    assert f"{tool.name}: not covered" in get_coverage_report()
+    assert not coverage.overrides_run_kubeconfig(tool.program)
+    plan_autorun(tool).apply_changes()
+    assert told in get_coverage_report()
+    assert coverage.overrides_run_kubeconfig(f"/bin/{tool.program}") is (tool is not GEMINI)
+    (get_autorun_dir() / KUBECONFIG).unlink()
+    assert "cannot authenticate" in get_coverage_report()
 
 
 @pytest.mark.parametrize("file", ["managed.d/ours.json", "managed.json"])
-def test_a_companys_settings_count_first(tmp_path, monkeypatch, file):
+def test_company_managed_settings_take_precedence(tmp_path, monkeypatch, file):
     company = tmp_path / "company"
     monkeypatch.setattr(
         coverage,
         "TOOLS",
         [replace(CLAUDE, managed={sys.platform: tmp_path / "managed.d/countersign.json"})],
     )
-    write(CLAUDE.file(), HERS)
-    write(company / KUBECONFIG, "{}")
-    write(
+    write_file(CLAUDE.file(), USER_SETTINGS)
+    write_file(company / KUBECONFIG, "{}")
+    write_file(
         tmp_path / file,
         json.dumps(
             {
@@ -139,13 +142,15 @@ def test_a_companys_settings_count_first(tmp_path, monkeypatch, file):
             }
         ),
     )
-    assert "Claude Code: covered" in said()
+    assert "Claude Code: covered" in get_coverage_report()
 
 
 @pytest.mark.parametrize("variable", ["CURSOR_AGENT", "KUBECONFIG"])
-def test_a_tool_does_not_switch_it_off_and_reads_no_way_out(monkeypatch, capsys, variable):
-    planned(CLAUDE).apply()
-    monkeypatch.setenv(variable, str(own_folder() / KUBECONFIG))
+def test_coding_tool_cannot_run_autorun_off_and_is_shown_no_workaround(
+    monkeypatch, capsys, variable
+):
+    plan_autorun(CLAUDE).apply_changes()
+    monkeypatch.setenv(variable, str(get_autorun_dir() / KUBECONFIG))
     assert main(OFF) == 1
     told = capsys.readouterr().err
     assert "Only a person may change autorun" in told
@@ -153,15 +158,15 @@ def test_a_tool_does_not_switch_it_off_and_reads_no_way_out(monkeypatch, capsys,
     assert CLAUDE.file().exists()
 
 
-def test_a_persons_own_file_of_variables_stays_and_may_read_ours(home, monkeypatch):
-    write(home / "variables", ". ~/.kube/countersign/exports.sh\n")
+def test_users_own_claude_env_file_is_kept_and_may_source_ours(home, monkeypatch):
+    write_file(home / "variables", ". ~/.kube/countersign/exports.sh\n")
     monkeypatch.setenv("CLAUDE_ENV_FILE", str(home / "variables"))
-    planned(CLAUDE).apply()
+    plan_autorun(CLAUDE).apply_changes()
     assert "CLAUDE_ENV_FILE" not in CLAUDE.file().read_text()
-    assert "Claude Code: covered" in said()
+    assert "Claude Code: covered" in get_coverage_report()
 
 
-def test_without_a_tool_there_is_nothing_to_set(capsys):
+def test_autorun_fails_when_no_coding_tool_is_installed(capsys):
     assert main(["autorun", "kiro"]) == 1
     assert "No supported coding tool was found" in capsys.readouterr().err
 
@@ -169,6 +174,6 @@ def test_without_a_tool_there_is_nothing_to_set(capsys):
 @pytest.mark.parametrize(
     "words", ["", "--managed", "kiro --off --new", "kiro --managed --wrap-login", "kiro --as bob"]
 )
-def test_unusable_lines(words):
+def test_invalid_autorun_arguments_exit_with_a_usage_error(words):
     with pytest.raises(SystemExit, match="2"):
         main(["autorun", *words.split()])

@@ -1,5 +1,5 @@
-"""`cloud` against the real webhook in memory; `add cloud-account`; and what `doctor` says about
-cloud accounts.
+"""Tests for `cloud` against the real webhook in memory, for `add cloud-account`, and for what
+`doctor` reports about cloud accounts.
 """
 
 import io
@@ -17,62 +17,76 @@ import yaml
 from countersign.__main__ import main
 from countersign.cli.kubectl import KubectlError
 from countersign.cli.terminal import Terminal
-from countersign.features.cloud.aws import endpoint
-from countersign.features.cloud.checks import open_doors
-from countersign.features.cloud.command import Tokens, run
-from countersign.features.cloud.environment import login_variables
-from countersign.features.cloud.intent import intent_of
+from countersign.features.cloud.aws import resolve_sts_endpoint
+from countersign.features.cloud.checks import find_cloud_account_gaps
+from countersign.features.cloud.command import CloudTokenRefresher, run_with_cloud_credentials
+from countersign.features.cloud.environment import build_cloud_token_variables
+from countersign.features.cloud.intent import derive_command_intent
 from countersign.kube.errors import CountersignError
-from tests.agent_rules._cloud_steps import STEPS, asked, send
+from tests.agent_rules._cloud_steps import STEPS, build_request, send_to_webhook
 from tests.controlplane import waiting
-from tests.support.cloud import DEPLOYER, ENTRY, ROLE, SECRET, TokenService, saved_plan, terraform
+from tests.support.cloud import (
+    DEPLOYER,
+    ENTRY,
+    ROLE,
+    SECRET,
+    FakeAwsSts,
+    build_terraform_plan,
+    install_fake_terraform,
+)
 from tests.support.objects import HOUR, KIRO
-from tests.support.replicas import Story
+from tests.support.replicas import WebhookScenario
 
 GUID = "00000000-0000-0000-0000-00000000000"
 
 
-class Desk:
-    """An agent's machine, and its cluster behind a proxy. Its tokens are numbers."""
+class AgentWorkstation:
+    """Simulates an agent's workstation, and its cluster behind a proxy. The tokens that it issues
+    are numbers.
+    """
 
     def __init__(self, folder):
         self.story, self.folder, self.output, self.aws = (
-            Story(),
+            WebhookScenario(),
             folder,
             io.StringIO(),
-            TokenService(),
+            FakeAwsSts(),
         )
-        self.story.environment(
+        self.story.add_environment(
             "cloud", cloudAccounts=[ENTRY, ENTRY | {"name": "planner", "unsigned": True}]
         )
-        self.aws.fault = lambda *_: ""
+        self.aws.find_token_error = lambda *_: ""
         self.issued, self.outage = 0, None
-        self.program = terraform(folder)
+        self.program = install_fake_terraform(folder)
         self.plan(STEPS)
 
     def plan(self, *content):
-        (self.folder / "plan.out").write_text(json.dumps(saved_plan(*content)))
+        (self.folder / "plan.out").write_text(json.dumps(build_terraform_plan(*content)))
 
     def apply(self, wait=None, account="deployer"):
         command = [self.program, f"-chdir={self.folder}", "apply", "-parallelism", "2", "plan.out"]
-        return run(self, account, command, self.folder, Terminal(self.output), wait or self.sign)
+        return run_with_cloud_credentials(
+            self, account, command, self.folder, Terminal(self.output), wait or self.sign
+        )
 
     def sign(self, name):
         assert self.story.sign(name).allowed
         return 0
 
-    def unattended(self):
+    def without_stdin(self):
         return self
 
-    def read(self, verb, kind, name=""):
+    def run_json(self, verb, kind, name=""):
         if verb == "auth":
             return {"status": {"userInfo": {"username": KIRO}}}
         kind = kind.partition(".")[0]
         return (
-            self.story.world.get(kind, name) if name else {"items": self.story.world.listed(kind)}
+            self.story.world.get(kind, name)
+            if name
+            else {"items": self.story.world.list_objects(kind)}
         )
 
-    def text(self, verb, url, file, *_):
+    def run_text(self, verb, url, file, *_):
         if verb == "config":
             return "https://proxy.example/k8s/one/"
         if verb == "version":
@@ -82,9 +96,9 @@ class Desk:
         assert url.startswith("--raw=/k8s/one/api/v1/")
         body = Path(file.partition("=")[2]).read_text()
         assert SECRET not in body
-        answer = send(
+        answer = send_to_webhook(
             self.story,
-            asked(
+            build_request(
                 "serviceaccounts/token",
                 json.loads(body),
                 name=url.split("/")[-2],
@@ -99,8 +113,8 @@ class Desk:
 
 @pytest.fixture
 def desk(tmp_path, monkeypatch):
-    made = Desk(tmp_path)
-    with made.aws.serving() as url:
+    made = AgentWorkstation(tmp_path)
+    with made.aws.serve_on_loopback() as url:
         for name, value in {
             "AWS_ENDPOINT_URL_STS": url,
             "HOME": str(tmp_path),
@@ -110,7 +124,7 @@ def desk(tmp_path, monkeypatch):
         yield made
 
 
-def test_the_command_gets_the_token_and_no_other_login(desk, tmp_path, monkeypatch):
+def test_cloud_command_gets_the_token_and_no_other_credentials(desk, tmp_path, monkeypatch):
     for name in (
         "AWS_ACCESS_KEY_ID",
         "AWS_PROFILE",
@@ -139,7 +153,7 @@ def test_the_command_gets_the_token_and_no_other_login(desk, tmp_path, monkeypat
     )
 
 
-def test_only_another_list_needs_another_signature(desk):
+def test_new_approval_is_needed_only_if_the_plans_list_of_changes_differs(desk):
     assert desk.apply(pytest.fail, "payments/Planner") == desk.apply() == 0
     desk.plan(STEPS | {"a.b": "no-op", "data.c": "read"}, "other values")
     assert desk.apply(pytest.fail) == 0
@@ -155,9 +169,12 @@ def test_only_another_list_needs_another_signature(desk):
     ("spoil", "words"),
     [
         (lambda desk: setattr(desk.aws, "longest", 7200), "longer sessions than the 1h"),
-        (lambda desk: setattr(desk.aws, "fault", lambda *_: "AccessDenied"), "AccessDenied"),
         (
-            lambda desk: setattr(desk.aws, "answer", lambda _: (502, "Bad gateway")),
+            lambda desk: setattr(desk.aws, "find_token_error", lambda *_: "AccessDenied"),
+            "AccessDenied",
+        ),
+        (
+            lambda desk: setattr(desk.aws, "answer_assume_role", lambda _: (502, "Bad gateway")),
             "no usable response",
         ),
         (lambda desk: (desk.folder / "plan.out").unlink(), "cannot be read"),
@@ -168,11 +185,13 @@ def test_only_another_list_needs_another_signature(desk):
             "not a complete plan",
         ),
         (
-            lambda desk: desk.story.environment("two", cloudAccounts=[ENTRY | {"namespace": "b"}]),
+            lambda desk: desk.story.add_environment(
+                "two", cloudAccounts=[ENTRY | {"namespace": "b"}]
+            ),
             "b/deployer",
         ),
         (
-            lambda desk: desk.story.change("protectedenvironments", "cloud", cloudAccounts=[]),
+            lambda desk: desk.story.update_spec("protectedenvironments", "cloud", cloudAccounts=[]),
             "add cloud-account",
         ),
         (
@@ -183,15 +202,15 @@ def test_only_another_list_needs_another_signature(desk):
         ),
     ],
 )
-def test_what_keeps_it_from_starting(desk, spoil, words):
+def test_cloud_command_is_not_started_if_a_precondition_fails(desk, spoil, words):
     spoil(desk)
     with pytest.raises(CountersignError, match=words):
         desk.apply()
     assert not (desk.folder / "applied").exists()
 
 
-def test_a_line_that_waits_twice_starts_once(desk):
-    def twice(name):
+def test_same_cloud_command_waiting_twice_is_started_only_once(desk):
+    def start_second_command(name):
         second.append(pool.submit(desk.apply, pytest.fail))
         waiting.until(
             lambda: second[0].done() or "already running" in desk.output.getvalue(),
@@ -201,30 +220,32 @@ def test_a_line_that_waits_twice_starts_once(desk):
 
     second = []
     with ThreadPoolExecutor(1) as pool:
-        assert desk.apply(twice) == second[0].result() == 0
+        assert desk.apply(start_second_command) == second[0].result() == 0
     assert desk.issued == 1
 
 
-def test_a_running_command_finds_new_tokens(desk, monkeypatch):
-    monkeypatch.setattr("countersign.features.cloud.command._RENEW", 0.01)
+def test_token_file_is_renewed_while_the_command_runs(desk, monkeypatch):
+    monkeypatch.setattr("countersign.features.cloud.command._RENEW_SECONDS", 0.01)
     waits = 'for _ in $(seq 1200); do [ "$(cat "$AWS_WEB_IDENTITY_TOKEN_FILE")" -gt 2 ] && exit 0; sleep 0.05; done; exit 1'
     assert (
-        run(desk, "deployer", ["sh", "-c", waits], desk.folder, Terminal(desk.output), desk.sign)
+        run_with_cloud_credentials(
+            desk, "deployer", ["sh", "-c", waits], desk.folder, Terminal(desk.output), desk.sign
+        )
         == 0
     )
 
 
-def test_renewal_outlasts_an_outage_and_ends_with_the_signature_without_asking_again(desk):
+def test_token_renewal_survives_an_outage_and_stops_when_approval_expires(desk):
     desk.apply()
-    tokens = Tokens(desk, DEPLOYER, desk.folder, Terminal(desk.output))
+    tokens = CloudTokenRefresher(desk, DEPLOYER, desk.folder, Terminal(desk.output))
     desk.outage = KubectlError("down", "connection refused")
-    assert tokens.renew() < 60
+    assert tokens.renew_token() < 60
     desk.outage = None
-    assert tokens.renew() < 300
+    assert tokens.renew_token() < 300
     desk.story.wait(HOUR)
-    assert tokens.renew() == math.inf
+    assert tokens.renew_token() == math.inf
     assert (desk.folder / "token").read_text() == "2"
-    assert len(desk.story.world.requests()) == 1
+    assert len(desk.story.world.list_change_requests()) == 1
 
 
 @pytest.mark.parametrize(
@@ -241,12 +262,12 @@ def test_renewal_outlasts_an_outage_and_ends_with_the_signature_without_asking_a
         ("env API_KEY=x terraform destroy", "env API_KEY=HIDDEN terraform destroy"),
     ],
 )
-def test_without_a_plan_reviewers_read_the_command(command, shown):
-    assert intent_of(command.split(), {}).command == shown
+def test_reviewers_see_the_command_line_when_there_is_no_plan(command, shown):
+    assert derive_command_intent(command.split(), {}).command == shown
 
 
 @pytest.mark.parametrize("name", ["terraform", "tofu"])
-def test_a_real_plan(name, tmp_path):
+def test_real_terraform_plan_is_summarized_without_secret_values(name, tmp_path):
     program = [shutil.which(name) or pytest.skip(f"{name} is not installed"), f"-chdir={tmp_path}"]
     environment = {"HOME": str(tmp_path), "CHECKPOINT_DISABLE": "1"}
     first = {"gone": {}, "anew": {"triggers_replace": 1}, "edited": {"input": "a"}, "same": {}}
@@ -259,7 +280,7 @@ def test_a_real_plan(name, tmp_path):
             json.dumps({"resource": {"terraform_data": resources}})
         )
         subprocess.run([*program, *step], env=environment, check=True, capture_output=True)
-    intent = intent_of([*program, "apply", "plan.out"], environment)
+    intent = derive_command_intent([*program, "apply", "plan.out"], environment)
     assert intent.plan.listed == (
         ("destroy", "terraform_data.gone"),
         ("replace", "terraform_data.anew"),
@@ -268,13 +289,13 @@ def test_a_real_plan(name, tmp_path):
     assert SECRET not in intent.annotation
 
 
-def test_the_variables_of_google_and_azure_lead_to_the_token(tmp_path):
-    azure = login_variables(replace(DEPLOYER, role=f"{GUID}1/{GUID}2"), tmp_path, KIRO)
+def test_google_and_azure_variables_point_to_the_token_file(tmp_path):
+    azure = build_cloud_token_variables(replace(DEPLOYER, role=f"{GUID}1/{GUID}2"), tmp_path, KIRO)
     assert (azure["ARM_CLIENT_ID"], azure["AZURE_FEDERATED_TOKEN_FILE"]) == (
         f"{GUID}2",
         str(tmp_path / "token"),
     )
-    google = login_variables(
+    google = build_cloud_token_variables(
         replace(DEPLOYER, role="a@b.iam.gserviceaccount.com", audience="https://pool"),
         tmp_path,
         KIRO,
@@ -286,7 +307,7 @@ def test_the_variables_of_google_and_azure_lead_to_the_token(tmp_path):
     )
 
 
-def test_an_account_is_registered_before_anybody_may_ask_for_it(capsys):
+def test_add_cloud_account_registers_it_before_granting_token_access(capsys):
     assert (
         main(
             [
@@ -317,7 +338,7 @@ def test_an_account_is_registered_before_anybody_may_ask_for_it(capsys):
         (f"--role {GUID}1/{GUID}2", "--session"),
     ],
 )
-def test_a_wrong_registration_names_its_remedy(capsys, flags, remedy):
+def test_invalid_cloud_account_flags_are_reported_with_a_remedy(capsys, flags, remedy):
     assert main(["add", "cloud-account", "deployer", *flags.split(), "-o", "yaml"]) == 1
     assert remedy in capsys.readouterr().err
 
@@ -330,24 +351,30 @@ def test_a_wrong_registration_names_its_remedy(capsys, flags, remedy):
         "azure.workload.identity/client-id",
     ],
 )
-def test_doctor_finds_open_doors(desk, annotation):
-    def found(name, notes):
+def test_doctor_reports_unregistered_or_mismatched_cloud_accounts(desk, annotation):
+    def get_findings(name, notes):
         account = {"metadata": {"namespace": "payments", "name": name, "annotations": notes}}
         return " ".join(
             said
-            for said, _ in open_doors(
-                [account], desk.story.world.listed("protectedenvironments"), []
+            for said, _ in find_cloud_account_gaps(
+                [account], desk.story.world.list_objects("protectedenvironments"), []
             )
         )
 
-    assert found("app", {}) == found("planner", {"eks.amazonaws.com/role-arn": ROLE}) == ""
-    assert "not registered as cloud accounts: payments/app" in found("app", {annotation: "x"})
-    assert "a different role" in found("planner", {annotation: "x"})
-    desk.story.change("protectedenvironments", "default", protectFrom="People")
-    assert "some of its cloud accounts without it" in found("app", {})
+    assert (
+        get_findings("app", {})
+        == get_findings("planner", {"eks.amazonaws.com/role-arn": ROLE})
+        == ""
+    )
+    assert "not registered as cloud accounts: payments/app" in get_findings(
+        "app", {annotation: "x"}
+    )
+    assert "a different role" in get_findings("planner", {annotation: "x"})
+    desk.story.update_spec("protectedenvironments", "default", protectFrom="People")
+    assert "some of its cloud accounts without it" in get_findings("app", {})
 
 
-def test_an_approval_is_for_one_workspace_folder_and_region(desk, monkeypatch):
+def test_approval_covers_only_one_workspace_folder_and_region(desk, monkeypatch):
     assert desk.apply() == 0
     for name, value in (("TF_WORKSPACE", "production"), ("AWS_REGION", "eu-north-1")):
         monkeypatch.setenv(name, value)
@@ -360,18 +387,18 @@ def test_an_approval_is_for_one_workspace_folder_and_region(desk, monkeypatch):
     assert desk.apply(lambda _: 77) == 77
 
 
-def test_a_plan_whose_key_is_in_the_cloud_is_read_as_the_planner(desk):
+def test_encrypted_plan_is_read_with_the_planner_accounts_token(desk):
     program = Path(desk.program)
     needs_key = '[ -s "$AWS_WEB_IDENTITY_TOKEN_FILE" ] || { echo "Error: no key" >&2; exit 1; }'
     program.write_text(program.read_text().replace("\n", f"\n{needs_key}\n", 1))
     assert desk.apply() == 0
     assert "destroy aws_db_instance.orders" in desk.output.getvalue()
-    desk.story.change("protectedenvironments", "cloud", cloudAccounts=[ENTRY])
+    desk.story.update_spec("protectedenvironments", "cloud", cloudAccounts=[ENTRY])
     with pytest.raises(CountersignError, match=r"Error: no key(?s:.*)#encrypted-plans"):
         desk.apply()
 
 
-def test_only_the_commands_own_session_leaves_the_cache_of_the_aws_cli(desk, tmp_path):
+def test_only_the_commands_own_session_is_removed_from_the_aws_cli_cache(desk, tmp_path):
     cache = tmp_path / ".aws/cli/cache"
     cache.mkdir(parents=True)
     for name in ("agents.kiro", "alice"):
@@ -389,5 +416,8 @@ def test_only_the_commands_own_session_leaves_the_cache_of_the_aws_cli(desk, tmp
         ("aws-eusc", "eusc-de-east-1.amazonaws.eu"),
     ],
 )
-def test_each_partition_has_its_token_service(partition, host):
-    assert endpoint({"AWS_ROLE_ARN": f"arn:{partition}:iam::1:role/a"}) == f"https://sts.{host}"
+def test_sts_endpoint_matches_the_aws_partition(partition, host):
+    assert (
+        resolve_sts_endpoint({"AWS_ROLE_ARN": f"arn:{partition}:iam::1:role/a"})
+        == f"https://sts.{host}"
+    )

@@ -1,4 +1,4 @@
-"""Which state an approval for the cloud names."""
+"""Which Terraform state an approval for cloud access refers to."""
 
 import json
 import shutil
@@ -7,10 +7,13 @@ from zipfile import ZipFile
 
 import pytest
 
-from countersign.features.cloud.intent import intent_of
-from countersign.features.cloud.plan_file import state_in_folder, state_in_plan
+from countersign.features.cloud.intent import derive_command_intent
+from countersign.features.cloud.plan_file import (
+    read_state_location_from_dir,
+    read_state_location_from_plan,
+)
 
-# As Terraform 1.15.5 wrote it, without the resource changes.
+# A plan as Terraform 1.15.5 wrote it, without the resource changes.
 TFPLAN = (
     b"\x08\x03j9\n\x05local\x12'\n%\x82\xa4path\xafx/state.tfstate\xadworkspace_dir\xc0"
     b"\x1a\x07stagingr\x061.15.5\x88\x01\x01\xaa\x01\x142026-12-26T00:38:04Z\xc8\x01\x01"
@@ -29,8 +32,8 @@ def _in_a_scratch_folder(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
 
 
-def test_the_plan_names_its_state(tmp_path):
-    assert state_in_plan(save_plan(tmp_path / "p")) == {
+def test_workspace_backend_and_lineage_are_read_from_a_saved_plan(tmp_path):
+    assert read_state_location_from_plan(save_plan(tmp_path / "p")) == {
         "workspace": "staging",
         "backend": "local path=x/state.tfstate",
         "lineage": "e5bb42a3",
@@ -38,18 +41,18 @@ def test_the_plan_names_its_state(tmp_path):
 
 
 @pytest.mark.parametrize("tfplan", [b"", TFPLAN[:20], b"\xff" * 9, b"\x0d\x00"])
-def test_a_plan_in_an_unknown_format_names_none(tmp_path, tfplan):
-    assert state_in_plan(save_plan(tmp_path / "p", tfplan)) == {}
+def test_plan_in_an_unknown_format_yields_no_state_details(tmp_path, tfplan):
+    assert read_state_location_from_plan(save_plan(tmp_path / "p", tfplan)) == {}
 
 
-def test_a_backends_credentials_are_not_shown(tmp_path):
+def test_terraform_backend_credentials_are_not_shown(tmp_path):
     config = {"address": "https://me:hunter2@git.example/prod?token=hunter2", "password": "hunter2"}
     (tmp_path / "data").mkdir()
     (tmp_path / "data/terraform.tfstate").write_text(
         json.dumps({"backend": {"type": "http", "config": config}})
     )
     (tmp_path / "data/environment").write_text("blue")
-    assert state_in_folder(tmp_path, {"TF_DATA_DIR": "data"}) == {
+    assert read_state_location_from_dir(tmp_path, {"TF_DATA_DIR": "data"}) == {
         "workspace": "blue",
         "backend": "http address=https://git.example/prod",
     }
@@ -64,33 +67,38 @@ def test_a_backends_credentials_are_not_shown(tmp_path):
         ["make", "apply", "PLAN=plan.out"],
     ],
 )
-def test_a_wrapper_is_bound_to_the_plan_that_it_names(tmp_path, command):
+def test_wrapper_commands_intent_is_bound_to_the_plan_file_in_its_arguments(tmp_path, command):
     save_plan(tmp_path / "plan.out")
-    first = intent_of(command, {})
+    first = derive_command_intent(command, {})
     assert first.scope["plan files"].startswith("plan.out (sha256:")
     save_plan(tmp_path / "plan.out", lineage="another")
-    assert intent_of(command, {}) != first
+    assert derive_command_intent(command, {}) != first
 
 
-def test_a_wrapper_may_select_another_workspace():
+def test_intent_notes_that_a_wrapper_may_select_another_workspace():
     environment = {"TF_WORKSPACE": "staging"}
-    assert intent_of(["terraform", "destroy"], environment).scope["workspace"] == "staging"
-    assert "may select another" in intent_of(["make", "destroy"], environment).scope["workspace"]
+    assert (
+        derive_command_intent(["terraform", "destroy"], environment).scope["workspace"] == "staging"
+    )
+    assert (
+        "may select another"
+        in derive_command_intent(["make", "destroy"], environment).scope["workspace"]
+    )
 
 
-def real(name, tmp_path):
+def prepare_real_terraform(name, tmp_path):
     program = shutil.which(name) or pytest.skip(f"{name} is not installed")
     environment = {"HOME": str(tmp_path), "CHECKPOINT_DISABLE": "1"}
 
     def run(words):
         subprocess.run([program, *words.split()], env=environment, check=True, capture_output=True)
 
-    return run, lambda words: intent_of([program, *words.split()], environment)
+    return run, lambda words: derive_command_intent([program, *words.split()], environment)
 
 
 @pytest.mark.parametrize("name", ["terraform", "tofu"])
-def test_a_real_plan_names_its_own_state_whatever_the_folder_selects_now(name, tmp_path):
-    run, intent = real(name, tmp_path)
+def test_real_plan_names_its_own_state_not_the_one_that_the_folder_now_selects(name, tmp_path):
+    run, intent = prepare_real_terraform(name, tmp_path)
     (tmp_path / "main.tf").write_text(
         'terraform {\nbackend "local" {}\n}\nresource "terraform_data" "db" {}'
     )
@@ -106,8 +114,8 @@ def test_a_real_plan_names_its_own_state_whatever_the_folder_selects_now(name, t
     assert intent("apply again.out") == staging
 
 
-def test_a_real_encrypted_plan_is_read_with_the_commands_variables(tmp_path):
-    run, intent = real("tofu", tmp_path)
+def test_encrypted_opentofu_plan_is_read_with_the_commands_variables(tmp_path):
+    run, intent = prepare_real_terraform("tofu", tmp_path)
     (tmp_path / "main.tf").write_text("""
         variable "pass" {}
         terraform {
@@ -125,4 +133,4 @@ def test_a_real_encrypted_plan_is_read_with_the_commands_variables(tmp_path):
         found = intent(f"apply {flags} plan.out")
         assert found.plan.counts == {"create": 1}
         assert "horse" not in found.annotation
-    assert "plan files" in intent_of(["wrapper", "plan.out"], {}).scope
+    assert "plan files" in derive_command_intent(["wrapper", "plan.out"], {}).scope

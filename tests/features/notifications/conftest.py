@@ -1,14 +1,14 @@
 import pytest
 
-from tests.support.operator import Operator
-from tests.support.replicas import Story
+from tests.support.operator import OperatorHarness
+from tests.support.replicas import WebhookScenario
 
 
 @pytest.fixture
 def story():
-    return Story()
+    return WebhookScenario()
 
 
 @pytest.fixture
 def operator(story):
-    return Operator(story.world)
+    return OperatorHarness(story.world)

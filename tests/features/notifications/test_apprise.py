@@ -1,28 +1,28 @@
-"""Messages go out over real connections, to servers on loopback."""
+"""Tests that send notifications through apprise over real connections, to servers on loopback."""
 
 import subprocess
 import sys
 
 import pytest
 
-from countersign.features.notifications.apprise import ApprisePost
-from countersign.operator.reports import News
-from tests.support.notifications import http_server, mail_server
+from countersign.features.notifications.apprise import AppriseSender
+from countersign.operator.reports import Notification
+from tests.support.notifications import run_http_server, run_mail_server
 
-# apprise imports it where there still is one.
+# apprise imports imghdr on Python versions that still have it.
 pytestmark = pytest.mark.filterwarnings("ignore:'imghdr' is deprecated:DeprecationWarning")
 
 COMMAND = "kubectl countersign approve delete-namespace-payments-3f9a1c2e"
-NEWS = News(
+NEWS = Notification(
     "Approval needed: delete namespace payments on prod-eu-1",
     f"Lost for good: claim payments/data-0, 10Gi\n{COMMAND}",
-    waits=True,
+    needs_action=True,
 )
 
 
-def test_a_webhook_gets_json():
-    with http_server() as (port, received):
-        assert ApprisePost().send(f"json://127.0.0.1:{port}/hook", NEWS) == ""
+def test_json_webhook_receives_title_message_and_type():
+    with run_http_server() as (port, received):
+        assert AppriseSender().send(f"json://127.0.0.1:{port}/hook", NEWS) == ""
     [(path, message)] = received
     assert path.rstrip("/") == "/hook"
     assert (message["title"], message["message"], message["type"]) == (
@@ -32,15 +32,15 @@ def test_a_webhook_gets_json():
     )
 
 
-def test_a_proxy_is_used_where_one_is_configured(monkeypatch):
-    """The chart's operator.extraEnv."""
+def test_notifications_use_the_configured_http_proxy(monkeypatch):
+    """Users set the proxy variables with the chart value operator.extraEnv."""
     for name in ("NO_PROXY", "no_proxy", "http_proxy", "https_proxy"):
         monkeypatch.delenv(name, raising=False)
-    with http_server() as (port, received):
+    with run_http_server() as (port, received):
         monkeypatch.setenv("HTTP_PROXY", f"http://127.0.0.1:{port}")
         monkeypatch.setenv("HTTPS_PROXY", f"http://127.0.0.1:{port}")
-        assert ApprisePost().send("json://hooks.example.com/ours", NEWS) == ""
-        assert ApprisePost().send("jsons://hooks.example.com/ours", NEWS) != "", (
+        assert AppriseSender().send("json://hooks.example.com/ours", NEWS) == ""
+        assert AppriseSender().send("jsons://hooks.example.com/ours", NEWS) != "", (
             "this proxy refuses tunnels"
         )
     (path, message), (tunnel, _) = received
@@ -48,10 +48,10 @@ def test_a_proxy_is_used_where_one_is_configured(monkeypatch):
     assert tunnel == "hooks.example.com:443"
 
 
-def test_mail_has_the_title_as_its_subject_and_the_command_on_a_line_of_its_own():
-    with mail_server() as (port, received):
+def test_mail_has_title_as_subject_and_command_on_its_own_line():
+    with run_mail_server() as (port, received):
         assert (
-            ApprisePost().send(
+            AppriseSender().send(
                 f"mailto://127.0.0.1:{port}?from=countersign@example.com&to=bob@example.com&format=text",
                 NEWS,
             )
@@ -62,26 +62,26 @@ def test_mail_has_the_title_as_its_subject_and_the_command_on_a_line_of_its_own(
     assert COMMAND in mail.get_body(("plain",)).get_content().splitlines()
 
 
-def test_a_refusal_is_told_without_the_secrets_of_the_url():
-    with http_server(status=500) as (port, _):
-        why = ApprisePost().send(
+def test_http_error_is_reported_without_the_urls_credentials():
+    with run_http_server(status=500) as (port, _):
+        why = AppriseSender().send(
             f"json://bob:s3cret%21pass@127.0.0.1:{port}/t0ken-in-the-path", NEWS
         )
     assert "500" in why
     assert not [secret for secret in ("s3cret", "t0ken") if secret in why]
 
 
-def test_a_server_that_is_not_there():
-    with http_server() as (port, _):
+def test_unreachable_server_is_named_in_the_error():
+    with run_http_server() as (port, _):
         pass
-    assert "127.0.0.1" in ApprisePost().send(f"json://127.0.0.1:{port}", NEWS)
+    assert "127.0.0.1" in AppriseSender().send(f"json://127.0.0.1:{port}", NEWS)
 
 
-def test_what_is_no_address_is_said_before_anything_is_sent():
-    post = ApprisePost()
-    assert "not a URL that apprise supports" in post.fault("bob@example.com")
-    assert "not a URL that apprise supports" in post.fault("slak://a/b/c")
-    assert post.fault("mailto://user:password@example.com") == ""
+def test_url_unknown_to_apprise_is_reported_before_sending():
+    post = AppriseSender()
+    assert "not a URL that apprise supports" in post.check_url("bob@example.com")
+    assert "not a URL that apprise supports" in post.check_url("slak://a/b/c")
+    assert post.check_url("mailto://user:password@example.com") == ""
 
 
 MAIL = "smtp.example.com?from=countersign@example.com&to=bob@example.com"
@@ -100,13 +100,13 @@ MAIL = "smtp.example.com?from=countersign@example.com&to=bob@example.com"
         "ntfys://user:p/s@ntfy.example.com/topic",
     ],
 )
-def test_a_password_that_would_go_to_another_server_is_refused_with_the_remedy(url):
-    post = ApprisePost()
-    assert "write @ as %40" in post.fault(url)
-    assert post.send(url, NEWS) == post.fault(url), (
+def test_unescaped_password_in_url_is_rejected_with_escaping_hint(url):
+    post = AppriseSender()
+    assert "write @ as %40" in post.check_url(url)
+    assert post.send(url, NEWS) == post.check_url(url), (
         "also the farewell to an address that an earlier version took"
     )
-    assert "p@ss" not in post.fault(url)
+    assert "p@ss" not in post.check_url(url)
 
 
 @pytest.mark.parametrize(
@@ -122,12 +122,12 @@ def test_a_password_that_would_go_to_another_server_is_refused_with_the_remedy(u
         "json://hooks.example.com:8080/@team",
     ],
 )
-def test_these_are_read_as_they_are_meant(url):
-    assert ApprisePost().fault(url) == ""
+def test_unambiguous_notification_urls_are_accepted(url):
+    assert AppriseSender().check_url(url) == ""
 
 
-def test_a_mail_login_arrives_as_it_is():
-    service = ApprisePost()._service(
+def test_percent_encoded_mail_credentials_are_decoded_correctly():
+    service = AppriseSender()._build_apprise_service(
         f"mailtos://countersign%40example.com:a%3Ab%40c%2Fd%23e%3Ff%25g+h@{MAIL}"
     )
     assert (service.user, service.password, service.host) == (
@@ -137,7 +137,7 @@ def test_a_mail_login_arrives_as_it_is():
     )
 
 
-def test_nobody_who_configures_nothing_pays_for_apprise():
+def test_apprise_is_not_imported_until_it_is_used():
     script = "import sys, countersign.app.operator; from countersign.features.notifications.apprise import ApprisePost; ApprisePost()"
     subprocess.run(
         [sys.executable, "-c", f"{script}; assert 'apprise' not in sys.modules"], check=True

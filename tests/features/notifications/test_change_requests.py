@@ -1,4 +1,4 @@
-"""Who hears of a change request, and when."""
+"""Who is notified about a change request, and when."""
 
 import pytest
 
@@ -6,40 +6,40 @@ from countersign.api.names import ANNOTATION_REASON, GROUP, VERSION
 from countersign.features.notifications import change_requests as telling
 from countersign.kube.api import ApiError
 from tests.support.authenticator import SoftwareAuthenticator
-from tests.support.notifications import MemoryPost, Notifying
-from tests.support.objects import user
-from tests.support.replicas import request_in, reviewer_spec
+from tests.support.notifications import FakeNotificationSender, NotificationHarness
+from tests.support.objects import build_user_info
+from tests.support.replicas import build_reviewer_spec, get_change_request_name
 
 
 @pytest.fixture
 def notifying(story, tmp_path):
-    """bob and carol may sign; alice runs the agent. All three know of their addresses."""
-    notifying = Notifying(story.world, tmp_path, MemoryPost())
-    notifying.write(alice="a://alice", bob="a://bob", carol="a://carol")
+    """Bob and Carol can approve, and Alice sponsors the agent. All three have already received the
+    first message at their address.
+    """
+    notifying = NotificationHarness(story.world, tmp_path, FakeNotificationSender())
+    notifying.write_addresses(alice="a://alice", bob="a://bob", carol="a://carol")
     assert notifying.run().keys() == {"a://alice", "a://bob", "a://carol"}
     return notifying
 
 
-def told(story, request):
+def get_told_condition(story, request):
     status = (story.world.get("changerequests", request) or {})["status"]
     return next(
         (condition for condition in status["conditions"] if condition["type"] == "Told"), None
     )
 
 
-def test_while_it_waits_those_who_can_sign_hear_of_it_once_and_the_sponsor_does_not(
-    story, notifying
-):
-    request = request_in(story.delete())
+def test_pending_request_notifies_eligible_reviewers_once_but_not_the_sponsor(story, notifying):
+    request = get_change_request_name(story.delete())
     sent = notifying.run()
     assert sent.keys() == {"a://bob", "a://carol"}
     assert sent["a://bob"].count(f"kubectl countersign approve {request}\n") == 1
-    assert (told(story, request) or {})["message"] == "Notified: bob, carol."
+    assert (get_told_condition(story, request) or {})["message"] == "Notified: bob, carol."
     assert notifying.run() == {}
 
 
-def test_once_it_is_decided_the_sponsor_hears_too(story, notifying):
-    request = request_in(story.delete())
+def test_decided_request_also_notifies_the_sponsor(story, notifying):
+    request = get_change_request_name(story.delete())
     notifying.run()
     assert story.sign(request).allowed
     sent = notifying.run()
@@ -56,37 +56,37 @@ def test_once_it_is_decided_the_sponsor_hears_too(story, notifying):
     assert notifying.run() == {}
 
 
-def test_an_upgrade_does_not_tell_of_old_deletions(story, notifying):
-    request = request_in(story.delete())
+def test_upgrade_sends_no_notifications_about_old_deletions(story, notifying):
+    request = get_change_request_name(story.delete())
     assert story.sign(request).allowed
     notifying.run(900)
 
-    def as_before(document):
+    def downgrade_status_format(document):
         del document["status"]["review"]
         document["status"]["outcome"] = "Executed"
 
-    story.world.update("changerequests", request, as_before)
-    assert Notifying(story.world, notifying.folder, notifying.post).run() == {}
+    story.world.update("changerequests", request, downgrade_status_format)
+    assert NotificationHarness(story.world, notifying.folder, notifying.post).run() == {}
 
 
-def test_a_reviewers_address_may_stand_under_their_username(story, tmp_path):
-    notifying = Notifying(story.world, tmp_path, MemoryPost())
-    notifying.write(**{"bob_example.com": "a://bob"})
+def test_reviewers_address_can_be_configured_under_their_username(story, tmp_path):
+    notifying = NotificationHarness(story.world, tmp_path, FakeNotificationSender())
+    notifying.write_addresses(**{"bob_example.com": "a://bob"})
     notifying.run()
-    request = request_in(story.delete())
+    request = get_change_request_name(story.delete())
     assert "Approval needed" in notifying.run()["a://bob"]
     assert story.sign(request).allowed
     assert "You approved this" in notifying.run()["a://bob"]
 
 
-def test_a_new_leader_repeats_nothing(story, notifying):
+def test_new_leader_does_not_repeat_notifications(story, notifying):
     story.delete()
     notifying.run()
-    assert Notifying(story.world, notifying.folder, notifying.post).run() == {}
+    assert NotificationHarness(story.world, notifying.folder, notifying.post).run() == {}
 
 
-def test_the_agents_reason_is_in_time_if_it_comes_within_seconds(story, notifying):
-    request = request_in(story.delete())
+def test_notification_includes_a_reason_that_the_agent_adds_within_seconds(story, notifying):
+    request = get_change_request_name(story.delete())
     notifying.run(5)
     story.world.update(
         "changerequests",
@@ -96,13 +96,13 @@ def test_the_agents_reason_is_in_time_if_it_comes_within_seconds(story, notifyin
     assert '"stack is wedged"' in notifying.run()["a://bob"]
 
 
-def test_who_was_not_told_is_named_on_the_request(story, notifying):
-    notifying.write(carol="")
+def test_request_status_names_the_reviewers_who_were_not_notified(story, notifying):
+    notifying.write_addresses(carol="")
     notifying.run()
     notifying.post.broken = {"a://bob"}
-    request = request_in(story.delete())
+    request = get_change_request_name(story.delete())
     notifying.run(4000, every=200)
-    condition = told(story, request) or {}
+    condition = get_told_condition(story, request) or {}
     assert condition["status"] == "False"
     assert (
         condition["message"]
@@ -110,27 +110,27 @@ def test_who_was_not_told_is_named_on_the_request(story, notifying):
     )
     notifying.post.broken = set()
     assert "a://bob" in notifying.run(600, every=200), "it still waits, so the news is still some"
-    assert (told(story, request) or {})[
+    assert (get_told_condition(story, request) or {})[
         "message"
     ] == "Notified: bob. Not notified, because they have no notification address: carol."
 
 
-def test_without_addresses_nothing_is_written_and_nothing_sent(story, tmp_path):
-    notifying = Notifying(story.world, tmp_path, MemoryPost())
-    request = request_in(story.delete())
+def test_without_addresses_nothing_is_sent_and_no_condition_is_written(story, tmp_path):
+    notifying = NotificationHarness(story.world, tmp_path, FakeNotificationSender())
+    request = get_change_request_name(story.delete())
     assert notifying.run() == {}
-    assert told(story, request) is None
-    assert not story.world.listed("secrets")
+    assert get_told_condition(story, request) is None
+    assert not story.world.list_objects("secrets")
 
 
-def test_nobody_hears_the_end_of_what_they_never_heard_of(story, notifying):
+def test_request_that_expires_before_its_first_notification_notifies_nobody(story, notifying):
     story.delete()
     notifying.run(5)
     story.world.delete("namespaces", "payments")
     assert notifying.run() == {}
 
 
-def test_who_heard_that_it_waits_hears_that_it_is_over(story, notifying):
+def test_notified_reviewers_are_also_notified_when_the_request_expires(story, notifying):
     story.delete()
     notifying.run()
     story.world.delete("namespaces", "payments")
@@ -139,9 +139,9 @@ def test_who_heard_that_it_waits_hears_that_it_is_over(story, notifying):
     )
 
 
-def test_a_decision_within_seconds_is_told_all_the_same(story, notifying):
-    """Two people who agree cannot keep it from the others by being quick."""
-    request = request_in(story.delete())
+def test_request_approved_within_seconds_still_notifies_the_other_reviewers(story, notifying):
+    """Two colluding people cannot hide a deletion from the others by being quick."""
+    request = get_change_request_name(story.delete())
     notifying.run(5)
     assert story.sign(request).allowed
     story.world.delete("namespaces", "payments")
@@ -150,39 +150,39 @@ def test_a_decision_within_seconds_is_told_all_the_same(story, notifying):
     )
 
 
-def test_the_first_address_hears_what_waits_and_not_what_is_over(story, tmp_path):
-    notifying = Notifying(story.world, tmp_path, MemoryPost())
-    story.namespace("shop")
-    story.namespace("billing")
+def test_first_configured_address_is_notified_only_of_pending_requests(story, tmp_path):
+    notifying = NotificationHarness(story.world, tmp_path, FakeNotificationSender())
+    story.add_namespace("shop")
+    story.add_namespace("billing")
     for name in ("payments", "billing"):
         story.delete(name)
-    assert story.sign(request_in(story.delete("shop"))).allowed
+    assert story.sign(get_change_request_name(story.delete("shop"))).allowed
     notifying.run()
     for name in ("payments", "shop"):
         story.world.delete("namespaces", name)
     notifying.run(600)
-    notifying.write(bob="a://bob")
+    notifying.write_addresses(bob="a://bob")
     told = notifying.run()["a://bob"]
     assert "delete namespace billing" in told
     assert not [word for word in ("payments", "shop") if f"delete namespace {word}" in told]
 
 
-def test_who_is_not_named_in_a_long_list_is_told_too(story, notifying):
+def test_reviewer_beyond_the_truncated_eligible_list_is_also_notified(story, notifying):
     for number in range(1100):
         story.world.create(
             "reviewers",
             f"r{number:04}",
-            spec=reviewer_spec("carol", usernames=[f"r{number}@example.com"]),
+            spec=build_reviewer_spec("carol", usernames=[f"r{number}@example.com"]),
         )
-    story.world.create("reviewers", "zoe", spec=reviewer_spec("zoe"))
-    notifying.write(zoe="a://zoe")
+    story.world.create("reviewers", "zoe", spec=build_reviewer_spec("zoe"))
+    notifying.write_addresses(zoe="a://zoe")
     notifying.run(40, every=10)
-    request = request_in(story.delete())
+    request = get_change_request_name(story.delete())
     assert f"approve {request}\n" in notifying.run(40, every=10)["a://zoe"]
 
 
-def test_each_reviewer_hears_of_each_signature_in_their_name(story, notifying):
-    request = request_in(story.delete())
+def test_reviewer_is_notified_of_each_approval_in_their_name(story, notifying):
+    request = get_change_request_name(story.delete())
     notifying.run()
     assert story.sign(request).allowed
     sent = notifying.run()
@@ -200,19 +200,21 @@ def test_each_reviewer_hears_of_each_signature_in_their_name(story, notifying):
     assert "countersign reject" not in mine, "that would be refused"
 
 
-def test_what_ended_long_ago_takes_no_time(story, tmp_path, monkeypatch):
-    """The cluster may keep 50,000 such requests, and guards are repaired by the same process."""
-    notifying = Notifying(story.world, tmp_path, MemoryPost())
+def test_notifier_skips_requests_that_ended_long_ago(story, tmp_path, monkeypatch):
+    """The cluster may hold 50,000 ended requests, and the same process must also repair the
+    admission policies.
+    """
+    notifying = NotificationHarness(story.world, tmp_path, FakeNotificationSender())
     story.delete()
     story.world.delete("namespaces", "payments")
     notifying.run(600, every=100)
-    monkeypatch.setattr(telling, "tally", None)
-    notifying.write(bob="a://bob")
+    monkeypatch.setattr(telling, "count_approvals", None)
+    notifying.write_addresses(bob="a://bob")
     assert notifying.run().keys() == {"a://bob"}
 
 
-def test_a_status_that_cannot_be_written_keeps_no_warning_from_a_reviewer(story, notifying):
-    request = request_in(story.delete())
+def test_failed_status_write_does_not_block_the_notification_of_a_signature(story, notifying):
+    request = get_change_request_name(story.delete())
     notifying.run()
     assert story.sign(request).allowed
     assert story.sign(request, "carol", verdict="Reject").allowed
@@ -226,7 +228,9 @@ def test_a_status_that_cannot_be_written_keeps_no_warning_from_a_reviewer(story,
     assert "You rejected this" in sent["a://carol"]
 
 
-def test_a_persons_own_change_disturbs_nobody_until_nobody_confirms_it(story, notifying):
+def test_self_confirmable_request_notifies_only_its_requester_when_left_unconfirmed(
+    story, notifying
+):
     key = {"name": "yubikey", "publicKey": SoftwareAuthenticator("ed25519").public_key.strip()}
     story.world.create(
         "reviewers", "dave", spec={"usernames": ["dave@example.com"], "confirmingKeys": [key]}
@@ -236,11 +240,11 @@ def test_a_persons_own_change_disturbs_nobody_until_nobody_confirms_it(story, no
         "default",
         lambda it: it["spec"].update(protectFrom="People", peopleConfirm=True),
     )
-    notifying.write(dave="a://dave")
+    notifying.write_addresses(dave="a://dave")
     notifying.run()
-    request = request_in(story.delete(by=user("dave@example.com")))
+    request = get_change_request_name(story.delete(by=build_user_info("dave@example.com")))
     assert notifying.run(300) == {}
     sent = notifying.run(600)
     assert sent.keys() == {"a://dave"}
     assert sent["a://dave"].startswith("Not confirmed: delete namespace payments on prod-eu-1\n")
-    assert (told(story, request) or {})["message"] == "Notified: dave."
+    assert (get_told_condition(story, request) or {})["message"] == "Notified: dave."

@@ -1,23 +1,28 @@
-"""What people read, also when an agent wants them to read something else."""
+"""Tests for the text of notifications, also when an agent tries to inject its own text."""
 
 from dataclasses import replace
 
 import pytest
 
 from countersign.api.types import Change, Losses
-from countersign.features.notifications.messages import news_of, together
-from countersign.operator.reports import News
-from countersign.presentation.markup import harmless
-from tests.support.objects import NOW, change_request
-from tests.support.signing_desk import looked_at
+from countersign.features.notifications.messages import (
+    build_request_notification,
+    combine_notifications,
+)
+from countersign.operator.reports import Notification
+from countersign.presentation.markup import escape_markup
+from tests.support.objects import NOW, build_change_request
+from tests.support.signing_desk import build_reviewed_status
 
-REQUEST = change_request()
+REQUEST = build_change_request()
 WAITS = {"outcome": "Pending"}
 
 
-def test_what_waits_says_all_that_one_needs_to_act():
-    status = looked_at("Running", "3 of 3 pods ready", lost="load balancer payments/web")
-    news = news_of(REQUEST, {**WAITS, **status}, 'the "stack" is wedged', NOW)
+def test_pending_request_notification_has_all_a_reviewer_needs_to_act():
+    status = build_reviewed_status(
+        "Running", "3 of 3 pods ready", lost="load balancer payments/web"
+    )
+    news = build_request_notification(REQUEST, {**WAITS, **status}, 'the "stack" is wedged', NOW)
     assert news.title == "Approval needed: delete namespace payments on prod-eu-1"
     assert news.text.splitlines() == [
         "Environment: default",
@@ -28,7 +33,7 @@ def test_what_waits_says_all_that_one_needs_to_act():
         f"kubectl countersign approve {REQUEST.meta.name}",
         "Reason given by the requester (not verified): \"the 'stack' is wedged\"",
     ]
-    assert news.waits
+    assert news.needs_action
 
 
 @pytest.mark.parametrize(
@@ -42,11 +47,16 @@ def test_what_waits_says_all_that_one_needs_to_act():
         (Losses(), "Deletes: Not counted yet: assume that it cannot be restored."),
     ],
 )
-def test_losses_without_names_are_counted_and_never_played_down(losses, sentence):
-    assert sentence in news_of(replace(REQUEST, losses=losses), WAITS, "", NOW).text.splitlines()
+def test_notification_counts_unnamed_losses_and_never_understates_them(losses, sentence):
+    assert (
+        sentence
+        in build_request_notification(
+            replace(REQUEST, losses=losses), WAITS, "", NOW
+        ).text.splitlines()
+    )
 
 
-def test_a_change_is_shown_by_its_lines():
+def test_update_notification_lists_the_changed_lines():
     change = replace(
         REQUEST,
         operation="UPDATE",
@@ -54,11 +64,11 @@ def test_a_change_is_shown_by_its_lines():
     )
     assert (
         "What changes: line 0; line 1; line 2; line 3; line 4; and 2 more"
-        in news_of(change, WAITS, "", NOW).text
+        in build_request_notification(change, WAITS, "", NOW).text
     )
 
 
-def test_that_a_namespace_loses_protection_comes_before_what_else_changes():
+def test_notification_lists_lost_namespace_protection_before_other_changes():
     change = replace(
         REQUEST,
         operation="UPDATE",
@@ -66,7 +76,7 @@ def test_that_a_namespace_loses_protection_comes_before_what_else_changes():
         change=Change(lines=("line " * 100,) * 7),
     )
     told = "The namespace leaves payments-prod, which no longer protects it. What changes: line"
-    assert told in news_of(change, WAITS, "", NOW).text
+    assert told in build_request_notification(change, WAITS, "", NOW).text
 
 
 @pytest.mark.parametrize(
@@ -82,38 +92,44 @@ def test_that_a_namespace_loses_protection_comes_before_what_else_changes():
         ":rotating_light:",
     ],
 )
-def test_an_agents_words_are_never_a_mention_a_link_or_markup(attack):
-    shown = harmless(attack)
+def test_agent_text_cannot_inject_mentions_links_or_markup(attack):
+    shown = escape_markup(attack)
     assert not set("<>@[]*`_~") & set(shown)
     assert "://" not in shown
     assert "evil.example" not in shown
     assert ":r" not in shown
 
 
-def test_nor_lines_of_their_own():
+def test_agent_text_cannot_add_lines_to_a_notification():
     lie = 'x"\nkubectl delete namespace payments\r\n\u202e'
-    lines = news_of(REQUEST, WAITS, lie, NOW).text.splitlines()
+    lines = build_request_notification(REQUEST, WAITS, lie, NOW).text.splitlines()
     assert [line for line in lines if line.startswith("kubectl")] == [
         f"kubectl countersign approve {REQUEST.meta.name}"
     ]
     assert lines[-1].endswith('"x\' kubectl delete namespace payments"')
-    assert len(harmless("a" * 10_000)) == 500
+    assert len(escape_markup("a" * 10_000)) == 500
 
 
-def test_one_that_waits_is_no_list():
+def test_batch_with_one_pending_request_does_not_suggest_a_list():
     assert (
         "one list"
-        not in together(
-            [News("Approved: a", "done"), News("Approval needed: b", "sign", waits=True)]
+        not in combine_notifications(
+            [
+                Notification("Approved: a", "done"),
+                Notification("Approval needed: b", "sign", needs_action=True),
+            ]
         ).text
     )
 
 
-def test_several_begin_with_what_waits_and_a_flood_stays_readable():
-    flood = together(
+def test_large_batch_lists_pending_requests_first_and_is_truncated():
+    flood = combine_notifications(
         [
-            News("Approved: a", "done"),
-            *(News(f"Approval needed: {number}", "sign", waits=True) for number in range(30)),
+            Notification("Approved: a", "done"),
+            *(
+                Notification(f"Approval needed: {number}", "sign", needs_action=True)
+                for number in range(30)
+            ),
         ]
     )
     assert flood.title == "Approval needed: 0, and 30 more"
@@ -124,12 +140,17 @@ def test_several_begin_with_what_waits_and_a_flood_stays_readable():
     )
 
 
-def test_with_a_page_messages_link_to_their_request():
+def test_notification_links_to_the_request_when_web_ui_is_enabled():
     link = f"https://countersign.example.com/requests/{REQUEST.meta.name}"
-    assert link in news_of(REQUEST, WAITS, "", NOW, "countersign.example.com").text.splitlines()
     assert (
         link
-        in news_of(
+        in build_request_notification(
+            REQUEST, WAITS, "", NOW, "countersign.example.com"
+        ).text.splitlines()
+    )
+    assert (
+        link
+        in build_request_notification(
             REQUEST,
             {"outcome": "Rejected", "message": "bob rejected it."},
             "",

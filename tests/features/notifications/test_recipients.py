@@ -1,78 +1,90 @@
-"""The Secret of addresses, as the kubelet mounts it."""
+"""Tests for reading the Secret of notification addresses, as the kubelet mounts it."""
 
-from countersign.features.notifications.recipients import AddressBook, parse_book, read_folder
-from tests.support.notifications import MemoryPost
-from tests.support.objects import person
+from countersign.features.notifications.recipients import (
+    Recipients,
+    parse_recipients,
+    read_mounted_secret,
+)
+from tests.support.notifications import FakeNotificationSender
+from tests.support.objects import build_person
 
-BOOK = parse_book(
+BOOK = parse_recipients(
     {
         "bob": "a://bob\na://phone\n",
         "team_sre": "a://sre",
         "everyone": "a://all",
         "dora_example.com": "a://dora",
     },
-    MemoryPost().fault,
+    FakeNotificationSender().check_url,
 )
 
 
-def urls(addresses):
+def collect_urls(addresses):
     return {address.url.removeprefix("a://") for address in addresses}
 
 
-def test_the_kubelets_own_folders_are_no_entries(tmp_path):
-    """It links each key to a file behind `..data`, which it exchanges at once."""
+def test_read_folder_ignores_the_kubelets_internal_directories(tmp_path):
+    """The kubelet links each key to a file under `..data`, a symlink that it swaps atomically."""
     (tmp_path / "..1").mkdir()
     (tmp_path / "..1" / "bob").write_text("a://bob")
     (tmp_path / "..data").symlink_to("..1")
     (tmp_path / "bob").symlink_to("..data/bob")
-    assert read_folder(tmp_path) == {"bob": "a://bob"}
-    assert read_folder(tmp_path / "none") == {}
+    assert read_mounted_secret(tmp_path) == {"bob": "a://bob"}
+    assert read_mounted_secret(tmp_path / "none") == {}
 
 
-def test_a_reviewer_is_reached_by_name_by_team_and_with_everyone():
-    assert urls(BOOK.of_reviewer(person("bob", teams=("sre", "dba")))) == {
+def test_reviewer_is_notified_at_own_team_and_everyone_addresses():
+    assert collect_urls(
+        BOOK.find_reviewer_addresses(build_person("bob", teams=("sre", "dba")))
+    ) == {
         "bob",
         "phone",
         "sre",
         "all",
     }
-    assert urls(BOOK.of_reviewer(person("carol"))) == {"all"}
+    assert collect_urls(BOOK.find_reviewer_addresses(build_person("carol"))) == {"all"}
 
 
-def test_a_user_is_reached_at_their_own_addresses_alone():
-    reviewers = [person("bob", teams=("sre",)), person("carol")]
-    assert urls(BOOK.of_users(["bob@example.com"], reviewers)) == {"bob", "phone"}
-    assert urls(BOOK.of_users(["dora@example.com"], reviewers)) == {"dora"}, (
+def test_user_is_notified_only_at_their_own_addresses():
+    reviewers = [build_person("bob", teams=("sre",)), build_person("carol")]
+    assert collect_urls(BOOK.find_user_addresses(["bob@example.com"], reviewers)) == {
+        "bob",
+        "phone",
+    }
+    assert collect_urls(BOOK.find_user_addresses(["dora@example.com"], reviewers)) == {"dora"}, (
         "who is no Reviewer, by username"
     )
 
 
-def test_a_line_that_is_no_address_is_named_without_being_shown():
-    book = parse_book({"bob": "\nhunter2\na://bob"}, MemoryPost().fault)
-    assert book.faults == ("line 2 of bob is no address",)
-    assert urls(book.all()) == {"bob"}
+def test_invalid_address_is_reported_by_line_number_without_its_content():
+    book = parse_recipients({"bob": "\nhunter2\na://bob"}, FakeNotificationSender().check_url)
+    assert book.errors == ("line 2 of bob is no address",)
+    assert collect_urls(book.list_all_addresses()) == {"bob"}
 
 
-def test_nothing_prints_an_address():
+def test_repr_does_not_reveal_addresses():
     assert "a://" not in repr(BOOK)
-    assert AddressBook().all() == frozenset()
+    assert Recipients().list_all_addresses() == frozenset()
 
 
-def test_a_mail_to_several_people_is_one_to_each():
-    """So bob, who stands under his own name too, gets one."""
+def test_mail_url_with_several_recipients_is_split_per_recipient():
+    """Bob is also listed under his own name, and must get only one mail."""
     server = "mailtos://countersign:secret@smtp.example.com?from=countersign@example.com"
-    book = parse_book(
+    book = parse_recipients(
         {
             "everyone": f"{server}&to=bob@example.com,carol@example.com&mode=ssl",
             "bob": f"{server}&to=bob@example.com&mode=ssl",
             "team_sre": f"{server}&to=dora@example.com,erin@example.com&cc=boss@example.com",
         },
-        MemoryPost().fault,
+        FakeNotificationSender().check_url,
     )
     both = {f"{server}&to={person}@example.com&mode=ssl" for person in ("bob", "carol")}
-    assert {address.url for address in book.of_reviewer(person("bob"))} == both
+    assert {address.url for address in book.find_reviewer_addresses(build_person("bob"))} == both
     assert len(book.entries["team_sre"]) == 1, "or the boss would get two"
 
 
-def test_a_login_in_other_letters_is_the_same_person():
-    assert urls(BOOK.of_users(["Bob@Example.com"], [person("bob")])) == {"bob", "phone"}
+def test_recipient_lookup_ignores_username_case():
+    assert collect_urls(BOOK.find_user_addresses(["Bob@Example.com"], [build_person("bob")])) == {
+        "bob",
+        "phone",
+    }

@@ -1,5 +1,5 @@
-"""`countersign posture [FILE]`: the bypasses that roles and bindings leave open, from a file as
-kubectl writes it or from the cluster.
+"""Tests for `countersign posture [FILE]`, which reports the bypasses that RBAC leaves open. It
+reads kubectl's output from a file, or reads the cluster.
 """
 
 import json
@@ -8,13 +8,13 @@ import pytest
 import yaml
 
 from countersign.features.posture.command import posture_command
-from tests.support.fake_kubectl import Screen, install
+from tests.support.fake_kubectl import FakeTty, install_kubectl_script
 
 RBAC = "rbac.authorization.k8s.io/v1"
 KIRO = {"kind": "ServiceAccount", "namespace": "agents", "name": "kiro"}
 
 
-def agent(name, *subjects):
+def build_agent(name, *subjects):
     spec = {"sponsors": ["alice"], "subjects": list(subjects)}
     return {
         "apiVersion": "kube-countersign.dev/v1alpha1",
@@ -24,12 +24,12 @@ def agent(name, *subjects):
     }
 
 
-def role(name, verb, group, resource):
+def build_cluster_role(name, verb, group, resource):
     rules = [{"apiGroups": [group], "resources": [resource], "verbs": [verb]}]
     return {"apiVersion": RBAC, "kind": "ClusterRole", "metadata": {"name": name}, "rules": rules}
 
 
-def binding(name, to, subject):
+def build_binding(name, to, subject):
     who = {"roleRef": {"kind": "ClusterRole", "name": to}, "subjects": [subject]}
     return {"apiVersion": RBAC, "kind": "ClusterRoleBinding", "metadata": {"name": name}, **who}
 
@@ -37,13 +37,13 @@ def binding(name, to, subject):
 POLICY = "validatingadmissionpolicies"
 CODEX = {"kind": "ServiceAccount", "namespace": "agents", "name": "codex"}
 LISTED = [
-    agent("kiro", KIRO),
-    agent("codex", CODEX),
-    role("writer", "create", "admissionregistration.k8s.io", POLICY),
-    role("reader", "get", "", "pods"),
-    binding("kiro", "writer", KIRO),
-    binding("codex", "reader", CODEX),
-    binding(
+    build_agent("kiro", KIRO),
+    build_agent("codex", CODEX),
+    build_cluster_role("writer", "create", "admissionregistration.k8s.io", POLICY),
+    build_cluster_role("reader", "get", "", "pods"),
+    build_binding("kiro", "writer", KIRO),
+    build_binding("codex", "reader", CODEX),
+    build_binding(
         "countersign-operator",
         "reader",
         {"kind": "ServiceAccount", "namespace": "guards", "name": "countersign-operator"},
@@ -51,15 +51,15 @@ LISTED = [
 ]
 
 
-def written(folder, *more, without="", encoding="utf-8"):
+def write_rbac_file(folder, *more, without="", encoding="utf-8"):
     listed = [each for each in [*LISTED, *more] if each["kind"] != without]
     file = folder / "rights.json"
     file.write_text(json.dumps({"kind": "List", "items": listed}), encoding=encoding)
     return str(file)
 
 
-def test_who_is_not_held_is_named_with_the_binding_and_the_remedy(tmp_path, capsys):
-    assert posture_command([written(tmp_path)]) == 1
+def test_agent_with_a_bypass_is_reported_with_its_binding_and_remedy(tmp_path, capsys):
+    assert posture_command([write_rbac_file(tmp_path)]) == 1
     said = capsys.readouterr().out
     assert "**These agents can bypass Countersign: kiro.**" in said
     assert "CanWritePolicies everywhere: it may write admission policies" in said
@@ -67,16 +67,16 @@ def test_who_is_not_held_is_named_with_the_binding_and_the_remedy(tmp_path, caps
     assert "## codex\n\nIts permissions allow no known bypass." in said
 
 
-def test_one_agent_alone(tmp_path, capsys):
-    assert posture_command([written(tmp_path), "--agent", "codex"]) == 0
+def test_agent_flag_limits_the_report_to_one_agent(tmp_path, capsys):
+    assert posture_command([write_rbac_file(tmp_path), "--agent", "codex"]) == 0
     assert "kiro" not in capsys.readouterr().out
-    assert posture_command([written(tmp_path), "--agent", "nobody"]) == 2
+    assert posture_command([write_rbac_file(tmp_path), "--agent", "nobody"]) == 2
     assert "There is no AgentIdentity 'nobody'" in capsys.readouterr().err
 
 
-def test_scripts_read_the_fields_that_they_know(tmp_path, capsys):
-    # As Windows PowerShell redirects it.
-    assert posture_command(["--output", "json", written(tmp_path, encoding="utf-16")]) == 1
+def test_json_output_keeps_its_field_names(tmp_path, capsys):
+    # Windows PowerShell writes UTF-16 when it redirects output.
+    assert posture_command(["--output", "json", write_rbac_file(tmp_path, encoding="utf-16")]) == 1
     report = json.loads(capsys.readouterr().out)
     assert (report["held"], report["authorizersAsked"]) == (False, False)
     codex, kiro = report["agents"]
@@ -92,20 +92,24 @@ def test_scripts_read_the_fields_that_they_know(tmp_path, capsys):
     }
 
 
-def test_the_policy_jail_closes_what_it_closes(tmp_path):
+def test_policy_jail_closes_the_write_policies_bypass(tmp_path):
     assert (
         posture_command(
-            [written(tmp_path, {"kind": "FlowSchema", "metadata": {"name": "countersign-jail"}})]
+            [
+                write_rbac_file(
+                    tmp_path, {"kind": "FlowSchema", "metadata": {"name": "countersign-jail"}}
+                )
+            ]
         )
         == 0
     )
 
 
-def test_our_own_namespace_is_the_operators(tmp_path, capsys):
-    """Agents write nothing there, so rights on its tokens are no bypass."""
-    minting = role("minting", "create", "", "serviceaccounts/token")
+def test_token_permission_in_the_operators_namespace_is_no_bypass(tmp_path, capsys):
+    """Agents cannot write in that namespace, so permission to create tokens there is no bypass."""
+    minting = build_cluster_role("minting", "create", "", "serviceaccounts/token")
     for namespace, opened in (("guards", False), ("shop", True)):
-        bound = binding("codex-mints", "minting", CODEX) | {
+        bound = build_binding("codex-mints", "minting", CODEX) | {
             "kind": "RoleBinding",
             "metadata": {"name": "mints", "namespace": namespace},
         }
@@ -114,7 +118,7 @@ def test_our_own_namespace_is_the_operators(tmp_path, capsys):
             "metadata": {"name": "default"},
             "spec": {"mode": "Audit"},
         }
-        posture_command([written(tmp_path, minting, bound, audit), "--agent", "codex"])
+        posture_command([write_rbac_file(tmp_path, minting, bound, audit), "--agent", "codex"])
         assert ("CanMintTokens" in capsys.readouterr().out) is opened
 
 
@@ -132,7 +136,7 @@ def test_our_own_namespace_is_the_operators(tmp_path, capsys):
         ),
     ],
 )
-def test_a_wrong_file_is_named_with_the_right_command(tmp_path, capsys, content, said):
+def test_invalid_input_file_is_reported_with_the_right_command(tmp_path, capsys, content, said):
     file = tmp_path / "x.json"
     if content is not None:
         file.write_text(content)
@@ -140,8 +144,10 @@ def test_a_wrong_file_is_named_with_the_right_command(tmp_path, capsys, content,
     assert said in capsys.readouterr().err
 
 
-def test_a_cluster_without_agents_is_no_error(tmp_path, monkeypatch, capsys):
-    install(tmp_path, monkeypatch, f"cat {written(tmp_path, without='AgentIdentity')}")
+def test_posture_succeeds_on_a_cluster_without_agents(tmp_path, monkeypatch, capsys):
+    install_kubectl_script(
+        tmp_path, monkeypatch, f"cat {write_rbac_file(tmp_path, without='AgentIdentity')}"
+    )
     assert posture_command([]) == 0
     assert (
         "No agent is registered, so no agent needs approval.** Register one with `countersign add agent NAME`."
@@ -149,8 +155,10 @@ def test_a_cluster_without_agents_is_no_error(tmp_path, monkeypatch, capsys):
     )
 
 
-def test_without_a_file_the_cluster_is_read(tmp_path, monkeypatch, capsys):
-    install(tmp_path, monkeypatch, f'echo "$@" > {tmp_path}/asked\ncat {written(tmp_path)}')
+def test_posture_reads_the_cluster_when_no_file_is_given(tmp_path, monkeypatch, capsys):
+    install_kubectl_script(
+        tmp_path, monkeypatch, f'echo "$@" > {tmp_path}/asked\ncat {write_rbac_file(tmp_path)}'
+    )
     assert posture_command(["--context", "prod"]) == 1
     assert "can bypass Countersign: kiro" in capsys.readouterr().out
     asked = (tmp_path / "asked").read_text()
@@ -160,19 +168,19 @@ def test_without_a_file_the_cluster_is_read(tmp_path, monkeypatch, capsys):
 
 def test_a_terminal_gets_formatted_text_unless_markdown_is_requested(tmp_path, monkeypatch):
     monkeypatch.setenv("NO_COLOR", "1")
-    monkeypatch.setattr("sys.stdout", screen := Screen())
-    assert posture_command([written(tmp_path)]) == 1
+    monkeypatch.setattr("sys.stdout", screen := FakeTty())
+    assert posture_command([write_rbac_file(tmp_path)]) == 1
     shown = screen.getvalue()
     assert "Agent kiro\n  CanWritePolicies (direct bypass)\n" in shown
     assert "ClusterRoleBinding/kiro" in shown
     assert not {"#", "*"} & set(shown)
-    posture_command([written(tmp_path), "--output=markdown"])
+    posture_command([write_rbac_file(tmp_path), "--output=markdown"])
     assert screen.getvalue().removeprefix(shown).startswith("# What agents could do\n")
 
 
 def test_yaml_output_contains_the_same_data_as_json(tmp_path, capsys):
-    assert posture_command([written(tmp_path), "-o", "json"]) == 1
+    assert posture_command([write_rbac_file(tmp_path), "-o", "json"]) == 1
     as_json = json.loads(capsys.readouterr().out)
-    assert posture_command([written(tmp_path), "-o", "yaml"]) == 1
+    assert posture_command([write_rbac_file(tmp_path), "-o", "yaml"]) == 1
     as_yaml = capsys.readouterr().out
     assert (as_yaml.splitlines()[0], yaml.safe_load(as_yaml)) == ("held: false", as_json)

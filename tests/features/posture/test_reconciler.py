@@ -1,4 +1,4 @@
-"""The postures of all agents: assessed, written, told."""
+"""Tests how the operator assesses each agent's posture, writes it to the status, and reports it."""
 
 import asyncio
 from dataclasses import replace
@@ -8,33 +8,33 @@ from types import SimpleNamespace
 import pytest
 
 from countersign.features.posture import reconciler
-from countersign.features.posture.reconciler import APART, PERIOD
+from countersign.features.posture.reconciler import DEBOUNCE, PERIOD
 from countersign.kube.api import ApiError, ConflictError
-from countersign.kube.errors import UnableError
+from countersign.kube.errors import CannotDecideError
 from countersign.rbac.evaluate import Rbac, RbacRequest
-from countersign.rbac.objects import path_of as rbac_path
-from tests.support.metrics import shown
+from countersign.rbac.objects import build_rbac_path as rbac_path
+from tests.support.metrics import read_metric_samples
 from tests.support.objects import KIRO
-from tests.support.operator import Operator
-from tests.support.permissions import allows
-from tests.support.replicas import Story, at_once
-from tests.support.world import path_of
+from tests.support.operator import OperatorHarness
+from tests.support.permissions import is_allowed_by_rbac
+from tests.support.replicas import WebhookScenario, run_sync
+from tests.support.world import build_api_path
 
 MINT = {"verbs": ["create"], "apiGroups": [""], "resources": ["serviceaccounts/token"]}
 READ = {"verbs": ["get"], "apiGroups": [""], "resources": ["secrets"]}
 
 
-class Cluster:
-    """What kiro may do everywhere, by RBAC; and an authorizer which refuses or grants more than
-    that.
+class FakePostureCluster:
+    """Holds kiro's cluster-wide RBAC permissions, and an authorizer that can deny them or grant
+    more.
     """
 
     def __init__(self):
-        self.story = Story()
+        self.story = WebhookScenario()
         self.world = self.story.world
         # In Enforce mode, the agent rules would close the bypasses that these tests report.
-        self.story.change("protectedenvironments", "default", mode="Audit")
-        self.operator = Operator(self.world)
+        self.story.update_spec("protectedenvironments", "default", mode="Audit")
+        self.operator = OperatorHarness(self.world)
         self.operator.api.answers["subjectaccessreviews"] = self.authorize
         self.refused, self.granted, self.broken = set[str](), set[str](), False
         self.asked = []
@@ -62,8 +62,10 @@ class Cluster:
         self.asked.append((spec["user"], request))
         if self.broken:
             raise ApiError(403, "not yours to ask")
-        by_rbac = allows(
-            Rbac(*self.operator.rights.known()).grants((spec["user"],), frozenset(spec["groups"])),
+        by_rbac = is_allowed_by_rbac(
+            Rbac(*self.operator.rights.get_roles_and_bindings()).list_grants(
+                (spec["user"],), frozenset(spec["groups"])
+            ),
             request,
         )
         return {
@@ -74,8 +76,8 @@ class Cluster:
 
     def assess(self, *, after=0.0):
         self.operator.clock.forward(timedelta(seconds=after))
-        self.operator.watches.tell_all()
-        at_once(self.operator.postures.round())
+        self.operator.watches.deliver_pending_events()
+        run_sync(self.operator.postures.reconcile())
 
     def status(self, name="kiro"):
         return (self.world.get("agentidentities", name) or {}).get("status", {})
@@ -87,18 +89,20 @@ class Cluster:
 
 @pytest.fixture
 def cluster():
-    return Cluster()
+    return FakePostureCluster()
 
 
-def test_an_agent_without_a_bypass_is_held(cluster):
+def test_held_condition_is_true_for_an_agent_without_bypasses(cluster):
     cluster.assess()
     assert cluster.held() == ("True", "NoBypass")
     assert cluster.status()["bypasses"] == []
-    assert shown(cluster.operator.metrics)['countersign_agent_held{agent="kiro"}'] == 1
-    assert cluster.operator.told() == []
+    assert (
+        read_metric_samples(cluster.operator.metrics)['countersign_agent_held{agent="kiro"}'] == 1
+    )
+    assert cluster.operator.take_new_events() == []
 
 
-def test_one_that_can_mint_tokens_is_not_and_everybody_hears_of_it_each_time(cluster):
+def test_token_permission_makes_held_false_and_emits_an_event_each_time(cluster):
     for rule, expected in (
         (MINT, ("False", "CanMintTokens")),
         (READ, ("True", "OnlyIndirect")),
@@ -110,56 +114,58 @@ def test_one_that_can_mint_tokens_is_not_and_everybody_hears_of_it_each_time(clu
         assert cluster.held() == expected
         assert len(cluster.status()["bypasses"]) == 1
     assert "Remedy" in cluster.status()["bypasses"][0]
-    assert shown(cluster.operator.metrics)['countersign_agent_held{agent="kiro"}'] == 0
+    assert (
+        read_metric_samples(cluster.operator.metrics)['countersign_agent_held{agent="kiro"}'] == 0
+    )
     told = [
         (event["reason"], event["involvedObject"]["name"], event["type"])
-        for event in cluster.operator.told()
+        for event in cluster.operator.take_new_events()
     ]
     assert told == [("NotHeld", "kiro", "Warning")] * 2
 
 
-def test_what_an_authorizer_refuses_is_closed_and_asked_again_at_once(cluster):
-    """It may still speak of the rights of before."""
+def test_authorizer_denial_closes_a_bypass_and_is_rechecked_promptly(cluster):
+    """The authorizer's first answer may still reflect the old permissions."""
     cluster.may(MINT)
     cluster.refused.add("serviceaccounts/token")
     cluster.assess()
     assert cluster.held() == ("True", "NoBypass")
-    assert cluster.operator.told() == []
+    assert cluster.operator.take_new_events() == []
     assert (KIRO, RbacRequest("create", "", "serviceaccounts/token")) in cluster.asked
     assert cluster.operator.postures._woken.is_set()
     cluster.refused.clear()
-    cluster.assess(after=APART)
+    cluster.assess(after=DEBOUNCE)
     assert cluster.held() == ("False", "CanMintTokens")
 
 
-def test_what_another_authorizer_allows_is_open(cluster):
+def test_permission_from_another_authorizer_is_reported_as_a_bypass(cluster):
     cluster.granted.add("serviceaccounts/token")
     cluster.assess()
     assert cluster.held() == ("False", "CanMintTokens")
     assert "another authorizer than RBAC" in cluster.status()["bypasses"][0]
 
 
-def test_authorizers_that_do_not_answer_leave_rbac(cluster):
+def test_posture_falls_back_to_rbac_when_access_reviews_fail(cluster):
     cluster.may(MINT)
     cluster.broken = True
     cluster.assess()
     assert cluster.held() == ("False", "CanMintTokens")
 
 
-def test_authorizers_are_asked_again_only_now_and_then(cluster):
+def test_authorizers_are_queried_twice_after_a_change_then_once_a_minute(cluster):
     cluster.may(READ)
     cluster.assess()
     once = len(cluster.asked)
-    for after, times in ((APART, 2), (APART, 2), (PERIOD, 3)):
+    for after, times in ((DEBOUNCE, 2), (DEBOUNCE, 2), (PERIOD, 3)):
         cluster.may(READ)
         cluster.assess(after=after)
         assert len(cluster.asked) == times * once, "twice after a change, then once a minute"
 
 
-def test_of_many_agents_some_are_asked_about_again_in_each_round(cluster, monkeypatch):
-    monkeypatch.setattr(reconciler, "_AGAIN", 2)
+def test_each_cycle_rechecks_only_a_batch_of_agents(cluster, monkeypatch):
+    monkeypatch.setattr(reconciler, "_MAX_RECHECKS_PER_PASS", 2)
     for name in ("a", "b", "c"):
-        cluster.story.agent(name)
+        cluster.story.add_agent(name)
     cluster.assess()
     rounds = []
     for _ in range(2):
@@ -170,7 +176,7 @@ def test_of_many_agents_some_are_asked_about_again_in_each_round(cluster, monkey
     assert rounds[0] | rounds[1] == {"kiro", "a", "b", "c"}
 
 
-def test_what_agents_share_is_asked_once(cluster):
+def test_access_reviews_shared_by_agents_are_sent_once(cluster):
     cluster.world.create(
         "agentidentities",
         "another",
@@ -181,7 +187,7 @@ def test_what_agents_share_is_asked_once(cluster):
     assert len(set(cluster.asked)) == len(cluster.asked)
 
 
-def test_rights_that_cannot_be_read_are_unknown_but_not_while_they_are_only_being_listed(cluster):
+def test_held_is_unknown_if_rbac_is_unreadable_but_not_while_syncing(cluster):
     cluster.operator.watches.unheard = "roles are not synced yet."
     cluster.assess()
     assert cluster.operator.api.writes() == []
@@ -193,42 +199,42 @@ def test_rights_that_cannot_be_read_are_unknown_but_not_while_they_are_only_bein
     assert cluster.held() == ("True", "NoBypass")
 
 
-def test_who_is_gone_is_gone_from_the_metrics(cluster):
-    def agents():
+def test_deleted_agent_is_removed_from_the_metrics(cluster):
+    def list_agent_series():
         return {
             name
-            for name in shown(cluster.operator.metrics)
+            for name in read_metric_samples(cluster.operator.metrics)
             if name.startswith("countersign_agent_held")
         }
 
-    cluster.story.agent("lint")
+    cluster.story.add_agent("lint")
     cluster.assess()
-    assert agents() == {
+    assert list_agent_series() == {
         'countersign_agent_held{agent="kiro"}',
         'countersign_agent_held{agent="lint"}',
     }
     cluster.world.delete("agentidentities", "kiro")
     cluster.assess()
-    assert agents() == {'countersign_agent_held{agent="lint"}'}
+    assert list_agent_series() == {'countersign_agent_held{agent="lint"}'}
 
 
-def test_a_view_that_cannot_be_trusted_raises(cluster):
+def test_assessment_raises_if_the_cache_is_not_synced(cluster):
     cluster.operator.memory.unable = "not synced"
-    with pytest.raises(UnableError):
+    with pytest.raises(CannotDecideError):
         cluster.assess()
 
 
-def test_one_that_cannot_be_written_does_not_keep_the_others_back(cluster):
-    cluster.story.agent("lint")
-    cluster.operator.api.failing["PATCH", path_of("agentidentities", "kiro/status")] = ApiError(
-        500, "no"
+def test_failed_status_write_does_not_block_other_agents(cluster):
+    cluster.story.add_agent("lint")
+    cluster.operator.api.failing["PATCH", build_api_path("agentidentities", "kiro/status")] = (
+        ApiError(500, "no")
     )
     cluster.assess()
     assert cluster.held("lint")[0] == "True"
 
 
-def test_what_was_lost_in_a_conflict_is_written_later(cluster):
-    url = path_of("agentidentities", "kiro/status")
+def test_status_write_is_retried_after_a_conflict(cluster):
+    url = build_api_path("agentidentities", "kiro/status")
     cluster.operator.api.failing["PATCH", url] = ConflictError(409, "modified")
     cluster.assess()
     assert "conditions" not in cluster.status()
@@ -237,8 +243,8 @@ def test_what_was_lost_in_a_conflict_is_written_later(cluster):
     assert cluster.held() == ("True", "NoBypass")
 
 
-def test_an_agent_that_is_registered_during_a_round_does_not_disturb_it(cluster, monkeypatch):
-    """The operator's snapshot shows the cluster as it goes on; a World's does not."""
+def test_agent_registered_during_an_assessment_does_not_break_it(cluster, monkeypatch):
+    """The operator's snapshot changes as the cluster does, whereas a World's snapshot is frozen."""
     snapshot = cluster.world.snapshot()
     live = dict(snapshot.identities)
     monkeypatch.setattr(
@@ -257,22 +263,22 @@ def test_an_agent_that_is_registered_during_a_round_does_not_disturb_it(cluster,
     assert cluster.held() == ("False", "CanMintTokens")
 
 
-async def test_a_new_agent_is_assessed_together_with_its_rights(cluster, monkeypatch):
-    """They are granted after it is registered. Until then it would look harmless."""
+async def test_assessment_of_a_new_agent_waits_for_its_permissions(cluster, monkeypatch):
+    """Permissions are granted after the agent is registered. Until then it would look harmless."""
 
     async def pause(_):
         if cluster.world.get("agentidentities", "kiro"):
             cluster.may(MINT)
-            cluster.operator.watches.tell_all()
+            cluster.operator.watches.deliver_pending_events()
 
     monkeypatch.setattr(reconciler, "asyncio", SimpleNamespace(**{**vars(asyncio), "sleep": pause}))
     cluster.world.delete("agentidentities", "kiro")
     running = asyncio.create_task(cluster.operator.postures.run())
-    await asyncio.sleep(0.2)  # the first round is over
-    cluster.story.agent("kiro")
+    await asyncio.sleep(0.2)  # The first assessment has finished by now.
+    cluster.story.add_agent("kiro")
     cluster.operator.postures.wake()
     async with asyncio.timeout(10):
-        while not cluster.status():  # noqa: ASYNC110  # a status tells nobody that it was written
+        while not cluster.status():  # noqa: ASYNC110  # There is no event to await for a status write.
             await asyncio.sleep(0.01)
     running.cancel()
     assert cluster.held() == ("False", "CanMintTokens")
@@ -290,11 +296,13 @@ async def test_a_new_agent_is_assessed_together_with_its_rights(cluster, monkeyp
         ({"kind": "Group", "name": "system:serviceaccounts:agents"}, ("True", "NoBypass")),
     ],
 )
-def test_nobody_vouches_for_a_login_with_a_persons_rights(cluster, subject, held):
-    cluster.story.change("agentidentities", "kiro", subjects=[subject])
+def test_held_is_not_confirmed_for_an_agent_with_a_humans_permissions(cluster, subject, held):
+    cluster.story.update_spec("agentidentities", "kiro", subjects=[subject])
     cluster.assess()
     assert cluster.held() == held
-    assert shown(cluster.operator.metrics)['countersign_agent_held{agent="kiro"}'] == 1
+    assert (
+        read_metric_samples(cluster.operator.metrics)['countersign_agent_held{agent="kiro"}'] == 1
+    )
     cluster.granted.add("users")
     cluster.assess(after=PERIOD)
     assert cluster.held() == ("False", "CanImpersonate")

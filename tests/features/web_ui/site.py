@@ -1,6 +1,4 @@
-"""The page as a process serves it, over a few change requests in memory, and people who use it in a
-browser.
-"""
+"""Serves the real web UI over a few in-memory change requests, for tests that use it in a browser."""
 
 import asyncio
 import socket
@@ -15,44 +13,49 @@ from typing import Any
 from countersign.api.names import ANNOTATION_REASON
 from countersign.api.types import Target
 from countersign.api.v1alpha1 import render_change_request
-from countersign.features.web_ui.app import application
-from countersign.features.web_ui.cache import Book
-from countersign.features.web_ui.signing import Desk
-from countersign.http.server import Server
+from countersign.features.web_ui.app import create_web_ui_app
+from countersign.features.web_ui.cache import WebUiCache
+from countersign.features.web_ui.signing import ApprovalSubmitter
+from countersign.http.server import HttpServer
 from countersign.kube.api import NotFoundError
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import Json, JsonObject
 from countersign.kube.times import render_time
 from tests.browser.people import HOST, Person
-from tests.support.objects import change_request
-from tests.support.signing_desk import looked_at
+from tests.support.objects import build_change_request
+from tests.support.signing_desk import build_reviewed_status
 
 REVIEWERS = ["dora", "erin"]
 URL = f"https://{HOST}"
 STATUS = "main .said[role=status]"
 
 
-class Site:
-    """Differs from a cluster: whatever a passkey has signed counts, and at once.
+class WebUiSite:
+    """Unlike in a cluster, every passkey signature counts, and does so immediately.
 
-    `local`: the port at which people only look.
+    `local` is the port of the read-only UI.
     """
 
     def __init__(self) -> None:
         self.requests: dict[str, Json] = {}
         self.comments: list[str] = []
-        self.book = Book(HOST)
+        self.book = WebUiCache(HOST)
         self.listening = [socket.create_server(("127.0.0.1", 0)) for _ in range(2)]
         self.port, self.local = (each.getsockname()[1] for each in self.listening)
         clock = SystemClock()
-        app = application(
-            self.book, Desk(self, self.book, clock), clock, host=HOST, local=self.local, ready=str
+        app = create_web_ui_app(
+            self.book,
+            ApprovalSubmitter(self, self.book, clock),
+            clock,
+            host=HOST,
+            local=self.local,
+            ready=str,
         )
-        self.web = Server(app, None)
+        self.web = HttpServer(app, None)
         self.loop = asyncio.new_event_loop()
 
     @contextmanager
-    def running(self) -> Iterator["Site"]:
+    def running(self) -> Iterator["WebUiSite"]:
         thread = Thread(
             target=self.loop.run_until_complete, args=(self.web.serve(sockets=self.listening),)
         )
@@ -64,12 +67,12 @@ class Site:
             thread.join()
             self.loop.close()
 
-    def ask(
+    def add_deletion_request(
         self, name: str, *, status: JsonObject | None = None, reason: str = "", **fields: Any
     ) -> str:
-        """An agent asks to delete this namespace. Returns the request's name."""
+        """Adds an agent's change request to delete this namespace, and returns the request's name."""
         now = SystemClock().now()
-        request = change_request(
+        request = build_change_request(
             **{
                 "target": Target("", "v1", "namespaces", name, uid=name),
                 "expires_at": now + timedelta(hours=24),
@@ -88,15 +91,15 @@ class Site:
                     "outcome": "Pending",
                     "message": "",
                     "eligibleReviewers": REVIEWERS,
-                    **looked_at(),
+                    **build_reviewed_status(),
                     **(status or {}),
                 },
             }
         )
         return f"delete-{name}"
 
-    def register(self, name: str, *lines: str, last_signed: str = "") -> None:
-        """A Reviewer with these passkeys."""
+    def register_reviewer(self, name: str, *lines: str, last_signed: str = "") -> None:
+        """Registers a Reviewer with these passkeys."""
         until = render_time(SystemClock().now() + timedelta(days=30))
         keys = [
             {"name": f"phone-{number}", "publicKey": line, "notAfter": until}
@@ -106,8 +109,9 @@ class Site:
             {"usernames": [f"{name}@example.com"], "keys": keys},
             {"lastSigned": last_signed},
         )
-        self._tell(
-            self.book.take_reviewer, {"metadata": {"name": name}, "spec": spec, "status": status}
+        self._notify_listener(
+            self.book.handle_reviewer_event,
+            {"metadata": {"name": name}, "spec": spec, "status": status},
         )
 
     def set_status(self, name: str, **fields: Any) -> None:
@@ -120,10 +124,10 @@ class Site:
             int(document["metadata"].get("resourceVersion", 0)) + 1
         )
         self.requests[document["metadata"]["name"]] = document
-        self._tell(self.book.take_request, document)
+        self._notify_listener(self.book.handle_request_event, document)
 
-    def _tell(self, listener: Any, document: Json) -> None:
-        """The book belongs to the server's thread."""
+    def _notify_listener(self, listener: Any, document: Json) -> None:
+        """The web UI's cache may be changed only from the server's thread."""
         self.loop.call_soon_threadsafe(listener, "MODIFIED", document)
 
     async def get(self, path: str) -> Json:
@@ -144,7 +148,7 @@ class Site:
         )
 
 
-def sign_in(site: Site, person: Person, name: str = "dora") -> Person:
+def sign_in(site: WebUiSite, person: Person, name: str = "dora") -> Person:
     """Create a passkey in the person's browser, register it, and sign in with it."""
     page = person.page
     page.goto(f"{URL}/register")
@@ -152,7 +156,7 @@ def sign_in(site: Site, person: Person, name: str = "dora") -> Person:
     page.get_by_role("button", name="Create a passkey").click()
     page.locator(".made pre").wait_for()
     assert "ready" in page.evaluate("document.activeElement.textContent"), "for screen readers"
-    site.register(name, page.locator(".made pre").text_content())
+    site.register_reviewer(name, page.locator(".made pre").text_content())
     page.goto(URL)
     page.get_by_role("button", name="Sign in with your passkey").click()
     page.get_by_role("button", name="Sign out").wait_for()

@@ -1,4 +1,4 @@
-"""What the page knows of change requests, and who may sign in."""
+"""The web UI's cache of change requests, and who may sign in."""
 
 from datetime import timedelta
 from itertools import starmap
@@ -8,53 +8,67 @@ from cryptography.hazmat.primitives.asymmetric.utils import encode_dss_signature
 
 from countersign.api.types import Change, Target
 from countersign.features.web_ui import session
-from countersign.features.web_ui.cache import Book, Filter
-from countersign.features.web_ui.session import STAYS, begin, challenge, sign_in_text, who
+from countersign.features.web_ui.cache import RequestFilter, WebUiCache
+from countersign.features.web_ui.session import (
+    SESSION_LIFETIME,
+    authenticate_cookie,
+    build_sign_in_challenge,
+    build_sign_in_text,
+    create_session_cookie,
+)
 from countersign.kube.times import render_time
 from countersign.presentation.batches import group_into_batches
-from countersign.signatures.passkey import Answer
-from countersign.signatures.ssh_signature import APPROVE, verify, wrap
-from tests.features.web_ui._documents import HOST, PHONE, document, reviewer
+from countersign.signatures.passkey import PasskeyAssertion
+from countersign.signatures.ssh_signature import APPROVE, build_sshsig_payload, verify_signature
+from tests.features.web_ui._documents import (
+    HOST,
+    PHONE,
+    build_request_document,
+    build_reviewer_document,
+)
 from tests.support.authenticator import SoftwareAuthenticator
 from tests.support.objects import HOUR, NOW
 
 
 @pytest.fixture
 def book():
-    book = Book(HOST)
-    book.take_reviewer("MODIFIED", reviewer())
+    book = WebUiCache(HOST)
+    book.handle_reviewer_event("MODIFIED", build_reviewer_document())
     return book
 
 
-def test_what_waits_and_what_happened(book):
+def test_cache_separates_pending_from_ended_requests(book):
     signed = [{"reviewer": "bob.smith", "at": "2026-11-22T12:01:00Z"}]
-    book.take_request("MODIFIED", document("a"))
-    book.take_request("MODIFIED", document("b", "Executed", approvals=signed))
-    assert [each.name for each in book.waiting()] == ["a"]
-    assert [entry.name for entry in book.ended(Filter())] == ["b"]
-    book.take_request("MODIFIED", document("a", "Rejected"))
-    assert book.waiting() == []
+    book.handle_request_event("MODIFIED", build_request_document("a"))
+    book.handle_request_event("MODIFIED", build_request_document("b", "Executed", approvals=signed))
+    assert [each.name for each in book.list_pending_requests()] == ["a"]
+    assert [entry.name for entry in book.list_ended_requests(RequestFilter())] == ["b"]
+    book.handle_request_event("MODIFIED", build_request_document("a", "Rejected"))
+    assert book.list_pending_requests() == []
     wanted = {
-        Filter(): "ab",
-        Filter(agent="KIRO"): "ab",
-        Filter(person="bob"): "b",
-        Filter(person="alice"): "ab",
+        RequestFilter(): "ab",
+        RequestFilter(agent="KIRO"): "ab",
+        RequestFilter(person="bob"): "b",
+        RequestFilter(person="alice"): "ab",
     }
     wanted |= {
-        Filter(namespace="payments"): "ab",
-        Filter(namespace="shop"): "",
-        Filter(day="2026-11-22"): "ab",
-        Filter(day="2026-11-23"): "",
+        RequestFilter(namespace="payments"): "ab",
+        RequestFilter(namespace="shop"): "",
+        RequestFilter(day="2026-11-22"): "ab",
+        RequestFilter(day="2026-11-23"): "",
     }
     assert {
-        each: "".join(sorted(entry.name for entry in book.ended(each))) for each in wanted
+        each: "".join(sorted(entry.name for entry in book.list_ended_requests(each)))
+        for each in wanted
     } == wanted
-    book.take_request("DELETED", {"metadata": {"name": "a"}})
-    assert [entry.name for entry in book.ended(Filter())] == ["b"]
+    book.handle_request_event("DELETED", {"metadata": {"name": "a"}})
+    assert [entry.name for entry in book.list_ended_requests(RequestFilter())] == ["b"]
 
 
-def test_a_key_that_signs_for_others_is_not_hidden_among_those_that_only_confirm(book):
-    """A list has no room for it, so people read such a registration alone."""
+def test_signing_key_registration_is_not_batched_with_confirming_key_registrations(book):
+    """A batch list has no space for the details, so reviewers must read such a registration on its
+    own.
+    """
     confirms = (
         'spec.usernames: absent -> ["eve@example.com"]',
         'spec.confirmingKeys.sk: absent -> "SHA256:abc"',
@@ -69,40 +83,55 @@ def test_a_key_that_signs_for_others_is_not_hidden_among_those_that_only_confirm
             "target": Target("kube-countersign.dev", "v1alpha1", "reviewers", name),
             "change": Change(new=f"sha256:{'1' * 64}", lines=lines),
         }
-        book.take_request("MODIFIED", document(name, **registration))
-    assert [[each.name for each in group] for group in group_into_batches(book.waiting())] == [
-        ["dave", "erin"]
-    ]
+        book.handle_request_event("MODIFIED", build_request_document(name, **registration))
+    assert [
+        [each.name for each in group] for group in group_into_batches(book.list_pending_requests())
+    ] == [["dave", "erin"]]
 
 
-def test_a_cookie_lasts_as_long_as_the_key_and_a_month(book):
+def test_session_cookie_expires_after_a_month_or_when_the_passkey_is_replaced(book):
     at = render_time(NOW)
-    answer = Answer(*PHONE.answer(challenge(HOST, at)))
-    cookie = begin(book, HOST, at, answer, NOW)
-    assert who(book, HOST, cookie, NOW + HOUR) == "bob.smith"
-    assert who(book, HOST, cookie.replace("bob~smith", "carol"), NOW) == ""
-    assert who(book, HOST, cookie, NOW + STAYS + HOUR) == ""
+    answer = PasskeyAssertion(*PHONE.build_webauthn_assertion(build_sign_in_challenge(HOST, at)))
+    cookie = create_session_cookie(book, HOST, at, answer, NOW)
+    assert authenticate_cookie(book, HOST, cookie, NOW + HOUR) == "bob.smith"
+    assert authenticate_cookie(book, HOST, cookie.replace("bob~smith", "carol"), NOW) == ""
+    assert authenticate_cookie(book, HOST, cookie, NOW + SESSION_LIFETIME + HOUR) == ""
     for broken in ("", "a.b.c.d.e", cookie[:-9], cookie.replace(at, "2026-11-22T13:00:00Z")):
-        assert who(book, HOST, broken, NOW) == ""
-    book.take_reviewer("MODIFIED", reviewer(until=NOW + HOUR))
-    assert who(book, HOST, cookie, NOW + 2 * HOUR) == "", "the key has expired"
-    book.take_reviewer("MODIFIED", reviewer(phone=SoftwareAuthenticator("ecdsa", HOST)))
-    assert who(book, HOST, cookie, NOW) == "", "the key was replaced"
+        assert authenticate_cookie(book, HOST, broken, NOW) == ""
+    book.handle_reviewer_event("MODIFIED", build_reviewer_document(until=NOW + HOUR))
+    assert authenticate_cookie(book, HOST, cookie, NOW + 2 * HOUR) == "", "the key has expired"
+    book.handle_reviewer_event(
+        "MODIFIED", build_reviewer_document(phone=SoftwareAuthenticator("ecdsa", HOST))
+    )
+    assert authenticate_cookie(book, HOST, cookie, NOW) == "", "the key was replaced"
 
 
 @pytest.mark.parametrize("late", [timedelta(minutes=6), -timedelta(minutes=6)])
-def test_an_old_sign_in_or_one_for_later_is_refused(book, late):
+def test_sign_in_with_a_stale_or_future_timestamp_is_rejected(book, late):
     at = render_time(NOW)
-    assert begin(book, HOST, at, Answer(*PHONE.answer(challenge(HOST, at))), NOW + late) == ""
+    assert (
+        create_session_cookie(
+            book,
+            HOST,
+            at,
+            PasskeyAssertion(*PHONE.build_webauthn_assertion(build_sign_in_challenge(HOST, at))),
+            NOW + late,
+        )
+        == ""
+    )
 
 
-def test_a_sign_in_checks_one_passkey_however_many_there_are(book, monkeypatch):
-    """Else strangers could keep the page busy."""
+def test_sign_in_verifies_only_one_passkey_however_many_are_registered(book, monkeypatch):
+    """Otherwise unauthenticated clients could overload the web UI."""
     for number in range(50):
-        other = reviewer(phone=SoftwareAuthenticator("ecdsa", HOST))
-        book.take_reviewer("MODIFIED", {**other, "metadata": {"name": f"other-{number}"}})
+        other = build_reviewer_document(phone=SoftwareAuthenticator("ecdsa", HOST))
+        book.handle_reviewer_event("MODIFIED", {**other, "metadata": {"name": f"other-{number}"}})
     checked = []
-    monkeypatch.setattr(session, "verify", lambda *parts: checked.append(parts) or verify(*parts))
+    monkeypatch.setattr(
+        session,
+        "verify_signature",
+        lambda *parts: checked.append(parts) or verify_signature(*parts),
+    )
     at = render_time(NOW)
     for phone, name, most in (
         (PHONE, "bob~smith", 1),
@@ -110,7 +139,15 @@ def test_a_sign_in_checks_one_passkey_however_many_there_are(book, monkeypatch):
     ):
         checked.clear()
         assert (
-            begin(book, HOST, at, Answer(*phone.answer(challenge(HOST, at))), NOW).partition(".")[0]
+            create_session_cookie(
+                book,
+                HOST,
+                at,
+                PasskeyAssertion(
+                    *phone.build_webauthn_assertion(build_sign_in_challenge(HOST, at))
+                ),
+                NOW,
+            ).partition(".")[0]
             == name
         )
         assert len(checked) == most
@@ -124,13 +161,15 @@ def test_a_sign_in_checks_one_passkey_however_many_there_are(book, monkeypatch):
         b"",
     ],
 )
-def test_a_signature_by_no_key_is_no_sign_in(book, signature):
+def test_sign_in_with_an_invalid_signature_is_rejected(book, signature):
     at = render_time(NOW)
-    answer = Answer(*PHONE.answer(challenge(HOST, at)))
-    assert begin(book, HOST, at, answer._replace(signature=signature), NOW) == ""
+    answer = PasskeyAssertion(*PHONE.build_webauthn_assertion(build_sign_in_challenge(HOST, at)))
+    assert create_session_cookie(book, HOST, at, answer._replace(signature=signature), NOW) == ""
 
 
-def test_an_approval_is_no_sign_in(book):
+def test_approval_signature_cannot_be_used_to_sign_in(book):
     at = render_time(NOW)
-    approved = PHONE.answer(wrap(sign_in_text(HOST, at), APPROVE))
-    assert begin(book, HOST, at, Answer(*approved), NOW) == ""
+    approved = PHONE.build_webauthn_assertion(
+        build_sshsig_payload(build_sign_in_text(HOST, at), APPROVE)
+    )
+    assert create_session_cookie(book, HOST, at, PasskeyAssertion(*approved), NOW) == ""

@@ -1,4 +1,4 @@
-"""One screen of a phone is enough to decide, and a slip can be taken back."""
+"""A reviewer can decide from one phone screen, and can undo an accidental tap."""
 
 from unittest.mock import AsyncMock
 
@@ -7,44 +7,44 @@ from playwright.sync_api import expect
 
 from countersign.api.types import Change, Losses, Target
 from countersign.kube.api import ApiError
-from tests.browser.measuring import violations
+from tests.browser.measuring import find_accessibility_violations
 from tests.browser.people import DESK, PHONE
 from tests.features.web_ui.site import STATUS, URL, sign_in
-from tests.support.signing_desk import looked_at
+from tests.support.signing_desk import build_reviewed_status
 
-PRODUCTION = looked_at(
+PRODUCTION = build_reviewed_status(
     "Mounted",
     "4 of 4 pods ready; behind Service api; serves pay.example.com; data mounted by pod ledger-0",
     lost="load balancer payments/api",
     protectedFromPeople=True,
     madeAt="2025-01-01T00:00:00Z",
 )
-# The five seconds end when a test says so.
-BY_HAND = """const later = setTimeout;
+# Lets the test decide when the five-second undo window ends.
+MANUAL_TIMER_SCRIPT = """const later = setTimeout;
 window.setTimeout = (call, time, ...rest) => time === 5000 ? (window.elapse = () => call(...rest)) : later(call, time, ...rest);"""
 
 
 @pytest.fixture
 def page(site, person):
     page = sign_in(site, person(PHONE)).page
-    page.add_init_script(BY_HAND)
+    page.add_init_script(MANUAL_TIMER_SCRIPT)
     return page
 
 
-def button(page, name):
+def find_button(page, name):
     return page.get_by_role("button", name=name, exact=True)
 
 
-def says(page, words):
+def wait_for_status_text(page, words):
     page.locator(STATUS).get_by_text(words).wait_for()
 
 
-def let_it_stand(page):
-    button(page, "Undo").wait_for()
+def finish_undo_window(page):
+    find_button(page, "Undo").wait_for()
     page.evaluate("elapse()")
 
 
-def is_on_the_first_screen(page, words):
+def is_visible_without_scrolling(page, words):
     box = page.locator("main").get_by_text(words).first.bounding_box()
     return (
         box["y"] >= 0
@@ -52,12 +52,14 @@ def is_on_the_first_screen(page, words):
     )
 
 
-def test_neither_a_long_name_nor_a_long_reason_nor_many_claims_push_anything_away(site, page):
+def test_key_facts_stay_on_first_screen_despite_long_name_reason_and_many_pvcs(site, page):
     status = {
         **PRODUCTION,
         "losses": [f"claim payments/data-{number}, 1Gi" for number in range(40)],
     }
-    page.goto(f"{URL}/requests/{site.ask('p' * 63, status=status, reason='WOW ' * 125)}")
+    page.goto(
+        f"{URL}/requests/{site.add_deletion_request('p' * 63, status=status, reason='WOW ' * 125)}"
+    )
     for words in (
         "prod-eu-1",
         "Also protected from people",
@@ -66,17 +68,17 @@ def test_neither_a_long_name_nor_a_long_reason_nor_many_claims_push_anything_awa
         "load balancer payments/api",
         "Restorable until",
     ):
-        assert is_on_the_first_screen(page, words), words
-    assert violations(page) == []
+        assert is_visible_without_scrolling(page, words), words
+    assert find_accessibility_violations(page) == []
 
 
-def test_what_is_no_deletion_shows_its_lines_first(site, page):
+def test_request_other_than_a_deletion_shows_its_change_lines_first(site, page):
     line = "With it, the agent can read every Secret of the namespace shop for an hour."
     change, target = (
         Change(new=f"sha256:{7:064x}", lines=(line, *["audiences: vault"] * 15)),
         Target("", "v1", "serviceaccounts/token", "deployer", "shop"),
     )
-    name = site.ask(
+    name = site.add_deletion_request(
         "token",
         operation="CREATE",
         target=target,
@@ -88,46 +90,46 @@ def test_what_is_no_deletion_shows_its_lines_first(site, page):
     assert line in page.locator(".inbox").text_content()
     page.goto(f"{URL}/requests/{name}")
     for words in (line, "sponsored by alice", "audiences: vault"):
-        assert is_on_the_first_screen(page, words), words
+        assert is_visible_without_scrolling(page, words), words
     assert "Deletes" not in page.locator("main").text_content()
 
 
-def test_the_name_then_undo_then_reject_then_the_way_back(site, page):
-    name = site.ask("pay-prod", status=PRODUCTION)
+def test_approval_needs_the_typed_name_and_can_be_undone_and_then_rejected(site, page):
+    name = site.add_deletion_request("pay-prod", status=PRODUCTION)
     page.goto(f"{URL}/requests/{name}")
-    button(page, "Approve").click()
-    says(page, "type the name")
+    find_button(page, "Approve").click()
+    wait_for_status_text(page, "type the name")
     for typed, answer in (("pay-prd", "not the target's name"), ("pay-prod ", "Approved.")):
         page.get_by_label("type the target's name").fill(typed)
         page.keyboard.press("Enter")
-        says(page, answer)
-    button(page, "Undo").click()
+        wait_for_status_text(page, answer)
+    find_button(page, "Undo").click()
     page.evaluate("elapse()")
-    says(page, "Nothing was sent")
+    wait_for_status_text(page, "Nothing was sent")
     assert site.comments == []
-    button(page, "Approve").click()
-    let_it_stand(page)
-    says(page, "Approved by dora.")
-    button(page, "Reject").wait_for()
-    assert (button(page, "Approve").count(), len(site.comments)) == (0, 1)
+    find_button(page, "Approve").click()
+    finish_undo_window(page)
+    wait_for_status_text(page, "Approved by dora.")
+    find_button(page, "Reject").wait_for()
+    assert (find_button(page, "Approve").count(), len(site.comments)) == (0, 1)
     site.set_status(name, outcome="Executed", kept="Kept until 2026-11-29: every object in it.")
     page.get_by_text(f"kubectl countersign undo {name}").wait_for()
-    assert button(page, "Reject").count() == 0
+    assert find_button(page, "Reject").count() == 0
 
 
-def test_who_reads_approved_and_leaves_has_approved(site, page):
-    address = f"{URL}/requests/{site.ask('preview')}"
+def test_approval_is_submitted_if_the_reviewer_leaves_during_the_undo_window(site, page):
+    address = f"{URL}/requests/{site.add_deletion_request('preview')}"
     page.goto(address)
-    place = button(page, "Approve").bounding_box()
-    page.touchscreen.tap(place["x"] + 20, place["y"] + 20)  # `click` would scroll
-    button(page, "Undo").wait_for()
+    place = find_button(page, "Approve").bounding_box()
+    page.touchscreen.tap(place["x"] + 20, place["y"] + 20)  # `click` would scroll the page
+    find_button(page, "Undo").wait_for()
     assert page.evaluate("scrollY") == 0, "the name stays in sight while people can undo"
     page.goto(address)
-    says(page, "Approved by dora.")
+    wait_for_status_text(page, "Approved by dora.")
 
 
-def test_a_colleagues_decision_shows_and_what_was_typed_stays_until_then(site, page):
-    name = site.ask("orders", status=PRODUCTION)
+def test_typed_input_survives_refreshes_until_a_colleagues_decision_appears(site, page):
+    name = site.add_deletion_request("orders", status=PRODUCTION)
     page.goto(f"{URL}/requests/{name}")
     for label in ("type the target's name", "Comment"):
         page.get_by_label(label).fill("ord")
@@ -140,77 +142,81 @@ def test_a_colleagues_decision_shows_and_what_was_typed_stays_until_then(site, p
         "ord",
     ]
     site.set_status(name, outcome="Rejected", message='erin rejected it: "orders is live"')
-    says(page, "orders is live")
-    assert button(page, "Approve").count() == 0
+    wait_for_status_text(page, "orders is live")
+    assert find_button(page, "Approve").count() == 0
 
 
-def test_a_colleagues_reason_that_comes_within_the_five_seconds_is_not_lost(site, page):
-    name = site.ask("orders")
+def test_colleagues_comment_arriving_during_the_undo_window_is_shown(site, page):
+    name = site.add_deletion_request("orders")
     page.goto(f"{URL}/requests/{name}")
-    button(page, "Approve").click()
-    button(page, "Undo").wait_for()
+    find_button(page, "Approve").click()
+    find_button(page, "Undo").wait_for()
     site.set_status(name, outcome="Rejected", message='erin rejected it: "orders is live"')
     page.locator(".state-badge.rejected").wait_for()
-    button(page, "Undo").click()
-    says(page, "orders is live")
+    find_button(page, "Undo").click()
+    wait_for_status_text(page, "orders is live")
 
 
 def test_a_batch_starts_unselected_and_a_target_in_use_comes_first(site, page):
-    previews = [site.ask(f"preview-{number}") for number in range(59)]
-    live = site.ask("payments", status=PRODUCTION)
+    previews = [site.add_deletion_request(f"preview-{number}") for number in range(59)]
+    live = site.add_deletion_request("payments", status=PRODUCTION)
     page.goto(URL)
     assert page.locator(".inbox li").count() == 60
     page.get_by_role("link", name="60 requests by kiro").click()
-    assert is_on_the_first_screen(page, "Delete namespace payments")
+    assert is_visible_without_scrolling(page, "Delete namespace payments")
     assert page.locator("input:checked").count() == 0
-    button(page, "Approve").click()
-    says(page, "Select at least one request.")
-    button(page, "Select the 59 without a warning").click()
+    find_button(page, "Approve").click()
+    wait_for_status_text(page, "Select at least one request.")
+    find_button(page, "Select the 59 without a warning").click()
     page.get_by_role("checkbox", name="payments").check()
-    button(page, "Approve 60").click()
-    says(page, "or deselect it")
-    assert violations(page) == []
+    find_button(page, "Approve 60").click()
+    wait_for_status_text(page, "or deselect it")
+    assert find_accessibility_violations(page) == []
     page.get_by_role("checkbox", name="payments").uncheck()
     assert live not in page.locator(".exact").text_content()
-    site.ask("slipped-in")
+    site.add_deletion_request("slipped-in")
     site.set_status(previews.pop(), outcome="Rejected", message="erin needs it.")
     page.get_by_text("erin needs it.").wait_for()
-    button(page, "Approve 58").click()
-    let_it_stand(page)
-    says(page, "Approved by dora.")
+    find_button(page, "Approve 58").click()
+    finish_undo_window(page)
+    wait_for_status_text(page, "Approved by dora.")
     page.get_by_role("checkbox", name="payments").check()
-    button(page, "Reject 1").click()
-    says(page, "Rejected by dora.")
+    find_button(page, "Reject 1").click()
+    wait_for_status_text(page, "Rejected by dora.")
     assert [
         name for name, each in site.requests.items() if each["status"]["outcome"] == "Approved"
     ] == previews
 
 
 def test_production_is_never_part_of_a_batch(site, page):
-    site.ask("payments-prod")
-    site.ask("preview-api", status=looked_at(labels={"env": "production"}))
+    site.add_deletion_request("payments-prod")
+    site.add_deletion_request(
+        "preview-api", status=build_reviewed_status(labels={"env": "production"})
+    )
     kept = "Kept for 7d after the deletion: 1 volume, 500 GiB; every object in it."
-    late, *others = [site.ask(f"preview-{number}", status={"kept": kept}) for number in range(3)]
+    late, *others = [
+        site.add_deletion_request(f"preview-{number}", status={"kept": kept}) for number in range(3)
+    ]
     page.goto(URL)
     assert page.get_by_text("Looks like production").count() == 2
     page.get_by_role("link", name="3 requests by kiro").click()
     assert page.locator(".targets").get_by_text("500 GiB on 1 volume").count() == 3
-    button(page, "Select the 3 without a warning").click()
-    site.set_status(late, **looked_at(labels={"env": "production"}))
-    button(page, "Approve 3").click()
-    let_it_stand(page)
-    says(page, "preview-0 looks like production")
+    find_button(page, "Select the 3 without a warning").click()
+    site.set_status(late, **build_reviewed_status(labels={"env": "production"}))
+    find_button(page, "Approve 3").click()
+    finish_undo_window(page)
+    wait_for_status_text(page, "preview-0 looks like production")
     assert site.comments == []
     page.goto(f"{URL}/together/{others[0]}")
     assert page.get_by_role("checkbox").count() == 2
 
 
 def test_a_namespace_that_only_looks_empty_takes_more_than_one_tap(site, page):
-    name = site.ask("pki-old", status={"impact": {}}, losses=Losses(0, 0))
+    name = site.add_deletion_request("pki-old", status={"impact": {}}, losses=Losses(0, 0))
     page.goto(f"{URL}/requests/{name}")
-    assert is_on_the_first_screen(page, "Secrets: cannot be listed")
-    button(page, "Approve").click()
-    says(page, "type the name")
+    assert is_visible_without_scrolling(page, "Secrets: cannot be listed")
+    find_button(page, "Approve").click()
+    wait_for_status_text(page, "type the name")
 
 
 def test_hostile_labels_stay_text_and_push_nothing_off_the_first_screen(site, page):
@@ -218,17 +224,17 @@ def test_hostile_labels_stay_text_and_push_nothing_off_the_first_screen(site, pa
     hostile = "<b id=injected>SAFE\N{RIGHT-TO-LEFT OVERRIDE}\n" + "W" * 40
     labels = {f"prod.{'W' * 248}/{'W' * 60}{number}": hostile for number in range(15)}
     change = {"agent": "kiro", "at": "2026-11-22T12:00:00Z", "key": "W" * 317, "old": hostile}
-    status = looked_at(
+    status = build_reviewed_status(
         labels={"prod": hostile, **labels}, labelChanges=[{**change, "new": "W" * 63}] * 8
     )
-    name = site.ask("preview", status=status)
+    name = site.add_deletion_request("preview", status=status)
     for address in ("", f"requests/{name}"):
         page.goto(f"{URL}/{address}")
         assert page.locator("#injected").count() == 0
         assert "\N{RIGHT-TO-LEFT OVERRIDE}" not in page.content()
         assert page.evaluate("document.documentElement.scrollWidth") == 390
     for words in ("Looks like production", "Labels changed", "Restorable until", "sponsored by"):
-        assert is_on_the_first_screen(page, words), words
+        assert is_visible_without_scrolling(page, words), words
     assert "SAFE" not in page.locator(".badges").text_content()
 
 
@@ -238,17 +244,17 @@ def test_a_difference_is_coloured_and_accessible(site, page, screen, scheme):
     change = Change(
         f"sha256:{1:064x}", f"sha256:{2:064x}", ('metadata.labels.env: "prod" -> "dev"',)
     )
-    name = site.ask("shop", operation="UPDATE", change=change, losses=Losses())
+    name = site.add_deletion_request("shop", operation="UPDATE", change=change, losses=Losses())
     page.set_viewport_size(screen["viewport"])
     page.emulate_media(color_scheme=scheme)
     page.goto(f"{URL}/requests/{name}")
     assert page.locator("del, ins").all_text_contents() == ['Removed: "prod"', 'Added: "dev"']
-    assert violations(page) == []
+    assert find_accessibility_violations(page) == []
 
 
-def test_a_search_narrows_what_is_signed(site, page):
+def test_search_narrows_the_batch_to_approve(site, page):
     for name in ("preview-1", "preview-2", "shop"):
-        site.ask(name)
+        site.add_deletion_request(name)
     page.get_by_role("searchbox").fill("KIRO Preview")
     page.keyboard.press("Enter")
     page.get_by_role("link", name="2 requests by kiro").click()
@@ -256,22 +262,22 @@ def test_a_search_narrows_what_is_signed(site, page):
     assert "shop" not in page.locator("main").text_content()
 
 
-def test_large_text_on_a_small_phone_breaks_no_button_and_covers_nothing(site, page):
+def test_large_text_on_a_small_phone_causes_no_overflow_or_overlap(site, page):
     page.set_viewport_size({"width": 320, "height": 568})
-    names = [site.ask(letter * 63, status=PRODUCTION) for letter in "ab"]
+    names = [site.add_deletion_request(letter * 63, status=PRODUCTION) for letter in "ab"]
     for address in ("", f"together/{names[0]}", f"requests/{names[0]}"):
         page.goto(f"{URL}/{address}")
         page.evaluate("document.documentElement.style.fontSize = '200%'")
         assert page.evaluate("document.documentElement.scrollWidth") == 320, address
-    approve = button(page, "Approve").bounding_box()
+    approve = find_button(page, "Approve").bounding_box()
     assert max(approve["height"], page.locator("header").bounding_box()["height"]) < 2 * 48, (
         "one line each"
     )
     assert approve["y"] > page.locator("dl").last.bounding_box()["y"]
 
 
-def test_no_error_of_a_machine_is_shown(site, page):
-    page.goto(f"{URL}/requests/{site.ask('shop')}")
+def test_raw_api_errors_are_replaced_by_readable_messages(site, page):
+    page.goto(f"{URL}/requests/{site.add_deletion_request('shop')}")
     for method, words in (
         ("create", "cannot accept approvals or rejections"),
         ("get", "cannot read the cluster now"),
@@ -279,8 +285,8 @@ def test_no_error_of_a_machine_is_shown(site, page):
         setattr(
             site, method, AsyncMock(side_effect=ApiError(500, "failed calling webhook: dial tcp"))
         )
-        button(page, "Reject").click()
-        says(page, words)
+        find_button(page, "Reject").click()
+        wait_for_status_text(page, words)
         assert "dial" not in page.content()
     for fault, words in (
         ("navigator.credentials.get = async () => null", "could not use a passkey"),
@@ -291,25 +297,25 @@ def test_no_error_of_a_machine_is_shown(site, page):
         ("delete Navigator.prototype.credentials", "does not support passkeys"),
     ):
         page.evaluate(f"() => {{ {fault} }}")
-        button(page, "Reject").click()
-        says(page, words)
+        find_button(page, "Reject").click()
+        wait_for_status_text(page, words)
 
 
-def test_a_first_passkey_from_a_password_manager_that_hands_over_no_key(site, person):
+def test_passkey_can_be_registered_when_the_browser_lacks_get_public_key(site, person):
     page = person(PHONE, synced=True).page
     page.add_init_script("delete AuthenticatorAttestationResponse.prototype.getPublicKey")
     page.goto(f"{URL}/register")
     page.get_by_label("Your username").fill("Dora Müller")
-    button(page, "Create a passkey").click()
+    find_button(page, "Create a passkey").click()
     line = page.get_by_text("passkey-Dora-Muller").text_content()
     page.goto(URL)
-    button(page, "Sign in with your passkey").click()
-    says(page, "has not registered your new passkey yet")
+    find_button(page, "Sign in with your passkey").click()
+    wait_for_status_text(page, "has not registered your new passkey yet")
     page.goto(f"{URL}/register")
     assert page.locator(".made pre").text_content() == line
-    expect(button(page, "Create a passkey")).to_be_hidden()
-    site.register("dora", line)
+    expect(find_button(page, "Create a passkey")).to_be_hidden()
+    site.register_reviewer("dora", line)
     page.get_by_text("Your team has registered it").wait_for()
     page.goto(URL)
-    button(page, "Sign in with your passkey").click()
-    button(page, "Sign out").wait_for()
+    find_button(page, "Sign in with your passkey").click()
+    find_button(page, "Sign out").wait_for()

@@ -1,12 +1,12 @@
-"""The page in the hands of reviewers: with a phone, with a keyboard alone, and with a screen
-reader.
+"""Browser tests of the web UI as reviewers use it: on a phone, with only a keyboard, and with a
+screen reader.
 """
 
 import pytest
 from playwright.sync_api import expect
 
 from countersign.api.types import Requester
-from tests.browser.measuring import violations
+from tests.browser.measuring import find_accessibility_violations
 from tests.browser.people import PHONE
 from tests.features.web_ui.site import STATUS, URL, sign_in
 
@@ -15,39 +15,39 @@ FOCUSED = "document.activeElement"
 
 @pytest.fixture
 def dora(site, person):
-    """Somebody with a small phone, who has signed in."""
+    """A signed-in reviewer with a small phone."""
     return sign_in(site, person({**PHONE, "viewport": {"width": 320, "height": 568}}))
 
 
-def test_what_a_signature_did_is_in_sight_and_in_focus(site, dora):
+def test_result_of_an_approval_is_visible_and_receives_focus(site, dora):
     page = dora.page
-    page.goto(f"{URL}/requests/{site.ask('payments')}")
-    dora.authenticator.verify(False)
+    page.goto(f"{URL}/requests/{site.add_deletion_request('payments')}")
+    dora.authenticator.set_user_verified(False)
     page.get_by_role("button", name="Approve").press("Enter")
     page.get_by_text("no passkey was used").wait_for()
     assert page.locator(STATUS).evaluate(IN_SIGHT), (
         "with the buttons at the lower edge, at the top of the page"
     )
     assert page.evaluate(f"{FOCUSED}.textContent") == "Approve"
-    dora.authenticator.verify(True)
+    dora.authenticator.set_user_verified(True)
     page.keyboard.press("Enter")
     page.get_by_text("Approved by dora.").wait_for()
     page.wait_for_function(f"{FOCUSED}.textContent === 'Approved by dora.'")
     assert page.locator(STATUS).evaluate(IN_SIGHT)
     assert "Pending" not in page.locator(".heading").text_content()
-    assert violations(page) == []
+    assert find_accessibility_violations(page) == []
 
 
-# Whether nothing covers the middle of an element.
+# JavaScript that checks that no other element covers the centre of an element.
 IN_SIGHT = """element => {
     const { x, y, width, height } = element.getBoundingClientRect();
     return document.elementFromPoint(x + width / 2, y + height / 2) === element;
 }"""
 
 
-def test_who_is_signed_out_in_the_middle_loses_no_word(site, dora):
+def test_typed_comment_survives_an_expired_session(site, dora):
     page = dora.page
-    page.goto(f"{URL}/requests/{site.ask('payments')}")
+    page.goto(f"{URL}/requests/{site.add_deletion_request('payments')}")
     page.get_by_label("Comment").fill("Billing is live.")
     cookies = page.context.cookies()
     page.context.clear_cookies()
@@ -59,23 +59,23 @@ def test_who_is_signed_out_in_the_middle_loses_no_word(site, dora):
     assert site.comments == ["Billing is live."]
 
 
-def test_a_list_that_changes_leaves_people_where_they_are(site, dora):
+def test_list_refresh_preserves_focus_and_scroll_position(site, dora):
     page = dora.page
     name = "a-name-as-long-as-kubernetes-takes-it-" + "x" * 25
-    site.ask(name, status={"eligibleReviewers": ["erin"]})
+    site.add_deletion_request(name, status={"eligibleReviewers": ["erin"]})
     page.goto(URL)
     link = page.get_by_role("link", name=name)
     link.focus()
-    site.ask("payments")
+    site.add_deletion_request("payments")
     page.get_by_role("link", name="Delete namespace payments").wait_for(timeout=10_000)
     assert link.evaluate(f"link => link === {FOCUSED}")
     assert page.locator("main > [role=status]").text_content().startswith("1 waiting")
 
 
-def test_whoever_signs_for_several_still_reads_what_they_signed(site, dora):
-    # An identity may name its users by a glob: they are one requester.
+def test_approved_batch_stays_visible_after_approval(site, dora):
+    # An AgentIdentity may match its usernames with a glob. They then count as one requester.
     for user, name in {"kiro-1": "orders", "kiro-2": "payments", "kiro-3": "shop"}.items():
-        site.ask(name, requester=Requester(user, "kiro", ("kiro",), ("alice",)))
+        site.add_deletion_request(name, requester=Requester(user, "kiro", ("kiro",), ("alice",)))
     page = dora.page
     page.goto(URL)
     assert page.locator(".inbox li").count() == 3
@@ -88,8 +88,8 @@ def test_whoever_signs_for_several_still_reads_what_they_signed(site, dora):
     page.get_by_role("heading", name="Nothing is waiting for you").wait_for()
 
 
-def test_whoever_is_not_signed_out_is_told(dora):
-    """Somebody else may use this device next."""
+def test_failed_sign_out_shows_an_alert(dora):
+    """Somebody else may use this device next, so the user must know that they are still signed in."""
     page = dora.page
     page.route("**/sign-out", lambda route: route.abort())
     with page.expect_event("dialog") as shown:
@@ -102,7 +102,7 @@ def test_whoever_is_not_signed_out_is_told(dora):
     ("allowed", "told"),
     [([], "Selected. Copy it manually"), (["clipboard-read", "clipboard-write"], "Copied")],
 )
-def test_the_line_to_register_can_be_copied(site, person, allowed, told):
+def test_registration_command_can_be_copied(site, person, allowed, told):
     page = person().page
     page.context.grant_permissions(allowed)
     page.goto(f"{URL}/register")
@@ -113,13 +113,15 @@ def test_the_line_to_register_can_be_copied(site, person, allowed, told):
     assert page.evaluate("getSelection().toString()") == page.locator(".made pre").text_content()
 
 
-def test_on_a_small_phone_no_word_is_broken_and_the_result_is_in_sight(site, dora):
+def test_small_phone_wraps_no_navigation_link_and_shows_the_outcome(site, dora):
     heights = dora.page.locator("nav a").evaluate_all(
         "links => links.map(link => link.clientHeight)"
     )
     assert heights == [40, 40, 40], "a line each"
     assert dora.page.evaluate("document.documentElement.scrollWidth") == 320
-    site.ask("payments", status={"outcome": "Rejected", "message": "Rejected by erin."})
+    site.add_deletion_request(
+        "payments", status={"outcome": "Rejected", "message": "Rejected by erin."}
+    )
     dora.page.goto(f"{URL}/happened")
     dora.page.get_by_role("link", name="Delete namespace payments").scroll_into_view_if_needed()
     expect(dora.page.get_by_text("Rejected", exact=True)).to_be_in_viewport(ratio=1)

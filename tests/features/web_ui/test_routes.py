@@ -1,4 +1,4 @@
-"""What the page answers at its addresses, and at those that it does not have."""
+"""How the web UI responds to its own URLs and to unknown ones."""
 
 import re
 
@@ -7,13 +7,13 @@ import pytest
 
 from tests.browser.people import HOST
 from tests.controlplane import waiting
-from tests.features.web_ui.site import Site
+from tests.features.web_ui.site import WebUiSite
 from tests.support.authenticator import SoftwareAuthenticator
 
 
 @pytest.fixture(scope="module")
 def site():
-    with Site().running() as running:
+    with WebUiSite().running() as running:
         yield running
 
 
@@ -21,13 +21,15 @@ def site():
     ("address", "status"),
     [("/nothing", 404), ("/requests", 404), ("/requests/a/b", 404), ("/sign", 405)],
 )
-def test_a_person_reads_a_page_and_a_program_json(site, address, status):
-    def get(accept):
+def test_error_response_is_html_for_browsers_and_json_for_other_clients(site, address, status):
+    def get_with_accept_header(accept):
         return httpx.get(
             f"http://127.0.0.1:{site.port}{address}", headers={"host": HOST, "accept": accept}
         )
 
-    shown = get("text/html,application/xhtml+xml,application/xml;q=0.9,*/*;q=0.8")
+    shown = get_with_accept_header(
+        "text/html,application/xhtml+xml,application/xml;q=0.9,*/*;q=0.8"
+    )
     assert (shown.status_code, shown.headers["content-type"]) == (
         status,
         "text/html; charset=utf-8",
@@ -35,11 +37,14 @@ def test_a_person_reads_a_page_and_a_program_json(site, address, status):
     assert "There is no such page." in shown.text
     assert 'href="/">Go to the inbox' in shown.text
     for accept in ("application/json", "*/*"):
-        assert (get(accept).status_code, list(get(accept).json())) == (status, ["detail"])
+        assert (
+            get_with_accept_header(accept).status_code,
+            list(get_with_accept_header(accept).json()),
+        ) == (status, ["detail"])
 
 
 @pytest.mark.parametrize("host", ["192.0.2.7", "192.0.2.7:8080", "[2001:db8::7]:8080"])
-def test_a_health_check_passes_and_reads_nothing(site, host):
+def test_health_check_by_ip_address_succeeds_but_cannot_read_other_paths(site, host):
     root, other = (
         httpx.get(f"http://127.0.0.1:{site.port}{address}", headers={"host": host})
         for address in ("/", "/happened")
@@ -51,13 +56,14 @@ def test_a_health_check_passes_and_reads_nothing(site, host):
     ("host", "cause"),
     [(f"{HOST}:8443", "port 443"), ("countersign-page.countersign.svc", "Host header")],
 )
-def test_a_wrong_way_in_is_named(site, host, cause):
+def test_error_for_a_wrong_host_header_names_the_likely_cause(site, host, cause):
     assert cause in httpx.get(f"http://127.0.0.1:{site.port}/", headers={"host": host}).text
 
 
-def test_strangers_read_no_state_and_proxies_change_nothing(site):
+def test_unauthenticated_state_request_gets_401_with_no_store_no_transform(site):
     answer = httpx.get(
-        f"http://127.0.0.1:{site.port}/states?name={site.ask('shop')}", headers={"host": HOST}
+        f"http://127.0.0.1:{site.port}/states?name={site.add_deletion_request('shop')}",
+        headers={"host": HOST},
     )
     assert (answer.status_code, answer.json(), answer.headers["cache-control"]) == (
         401,
@@ -66,9 +72,9 @@ def test_strangers_read_no_state_and_proxies_change_nothing(site):
     )
 
 
-def test_people_are_found_by_their_username_and_see_what_can_come_back(site):
-    site.register("erin")
-    site.ask(
+def test_ended_requests_are_found_by_reviewer_username_and_show_restore_deadline(site):
+    site.register_reviewer("erin")
+    site.add_deletion_request(
         "crm",
         status={
             "outcome": "Executed",
@@ -81,10 +87,10 @@ def test_people_are_found_by_their_username_and_see_what_can_come_back(site):
     assert "Restorable until 29 November" in shown
 
 
-def test_the_last_signature_is_the_persons_and_not_the_passkeys(site):
-    """Whoever renews a passkey wants to know whether the colleague is still there."""
+def test_passkey_list_shows_each_reviewers_last_signature_with_any_key(site):
+    """Whoever renews a colleague's passkey wants to know whether that colleague is still active."""
     phones = [SoftwareAuthenticator("ecdsa", HOST).public_key.strip() for _ in range(2)]
-    site.register("dora", *phones, last_signed="2026-11-22T12:01:00Z")
+    site.register_reviewer("dora", *phones, last_signed="2026-11-22T12:01:00Z")
     shown = httpx.get(f"http://127.0.0.1:{site.local}/passkeys", headers={"host": "localhost"}).text
     titles = re.findall(r"<th>([^<]*)", shown)
     assert titles[:3] == ["Reviewer", "Last review, with any key", "Passkey"]
@@ -92,7 +98,7 @@ def test_the_last_signature_is_the_persons_and_not_the_passkeys(site):
 
 
 def test_strangers_do_not_learn_the_name_of_the_cluster(site):
-    site.ask("shop")
+    site.add_deletion_request("shop")
     waiting.until(lambda: site.book.cluster, "the cache was to see the request")
     assert "prod-eu-1" in httpx.get(f"http://127.0.0.1:{site.local}/passkeys").text
     for address in ("/", "/register", "/nothing"):

@@ -1,5 +1,5 @@
-"""`python -m tests.fuzz.readers TARGET [libFuzzer's arguments]`: atheris over one reader, with the
-package's branches counted.
+"""`python -m tests.fuzz.readers TARGET [libFuzzer's arguments]` runs atheris on one target, with
+branch coverage of the package.
 """
 
 import sys
@@ -11,7 +11,7 @@ from tests.fuzz.readers import TARGETS, trees
 
 
 def _mutate(data: bytes, max_size: int, seed: int) -> bytes:
-    """Mostly as a tree; bytes as such often enough that what is no JSON is tried, too."""
+    """Mostly mutates the JSON tree, but mutates raw bytes often enough to try invalid JSON too."""
     tree = trees.mutate(data, max_size, seed) if seed % 4 else None
     mutated: bytes = atheris.Mutate(data, max_size) if tree is None else tree
     return mutated

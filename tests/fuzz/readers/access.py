@@ -1,18 +1,18 @@
-"""A SubjectAccessReview, read, judged and answered.
+"""Fuzzes decoding, deciding and answering a SubjectAccessReview.
 
-No answer allows anything, and an agent's impersonation is always denied.
+No answer may allow anything, and an agent's impersonation must always be denied.
 """
 
 import json
 from typing import Final
 
-from countersign.features.authorizer.access_review import decode, encode
-from countersign.http.admission_review import ReviewRefused
+from countersign.features.authorizer.access_review import decode_access_review, encode_access_review
+from countersign.http.admission_review import InvalidReviewError
 from tests.fuzz.readers import Finding
 from tests.support.objects import KIRO
-from tests.support.replicas import Story
+from tests.support.replicas import WebhookScenario
 
-_STORY: Final = Story()
+_STORY: Final = WebhookScenario()
 _STORY.world.create(
     "agentidentities",
     "bots",
@@ -26,18 +26,18 @@ _STORY.world.create(
 def one(data: bytes) -> str:
     before = len(_STORY.main.log.lines)
     try:
-        user, access = decode(data)
-    except ReviewRefused as refused:
+        user, access = decode_access_review(data)
+    except InvalidReviewError as refused:
         if refused.status not in (400, 413, 415):
             raise Finding(f"status {refused.status}") from refused
         return f"refused {refused}"
     opinion = _STORY.main.authorizing.authorize(user, access)
-    answer = json.loads(encode(opinion))
+    answer = json.loads(encode_access_review(opinion))
     status = answer["status"]
     if status["allowed"] is not False:
         raise Finding(f"an allow: {status}")
     denied = status.get("denied", False)
-    # A user is the same agent in other letters; a ServiceAccount's name has only one form.
+    # Usernames match an agent case-insensitively, but a ServiceAccount's name must match exactly.
     is_agent = (
         user.username == KIRO
         or user.username.casefold().startswith("bot-")

@@ -1,8 +1,9 @@
-"""An AdmissionReview, read, judged by the real service over a world in memory, and answered.
+"""Fuzzes decoding, deciding and answering an AdmissionReview, with the real service and an
+in-memory cluster.
 
-In this world everything is protected from everybody but the cluster's own controllers, nothing is
-signed for, and one Approval could be created. So there is hardly anything to allow, and `_may`
-names it, from the JSON as Python reads it.
+Everything there is protected from everybody except built-in controllers, nothing is approved, and
+one Approval could be created. So very little may be allowed, and `_may` determines it independently
+from the JSON.
 """
 
 import copy
@@ -13,41 +14,47 @@ from typing import Any, Final
 
 from countersign.api.data_owners import DATA_OWNERS
 from countersign.decision.request import Operation, Request, UserInfo
-from countersign.decision.response import Answer, Reason
-from countersign.http.admission_review import ReviewRefused, decode, encode
-from tests.fuzz.asking import Alarm
+from countersign.decision.response import AdmissionAnswer, Reason
+from countersign.http.admission_review import (
+    InvalidReviewError,
+    decode_admission_review,
+    encode_admission_response,
+)
+from tests.fuzz.asking import ErrorLogCollector
 from tests.fuzz.documents import BUILTIN
 from tests.fuzz.oracle import Oracle
 from tests.fuzz.readers import Finding
 from tests.support.kinds import GROUP
-from tests.support.objects import KIRO, key_of, user
-from tests.support.replicas import Replica, Story, request_in
+from tests.support.objects import KIRO, build_user_info, get_software_key
+from tests.support.replicas import WebhookReplica, WebhookScenario, get_change_request_name
 
 EXCUSE: Final = "is not in the webhook's cache yet"
 
 
-def _story() -> Story:
-    story = Story()
+def _story() -> WebhookScenario:
+    story = WebhookScenario()
     everyone = {"protectFrom": "Everyone", "approvals": {"required": 2}}
-    story.change("protectedenvironments", "default", **everyone, registration="Closed")
+    story.update_spec("protectedenvironments", "default", **everyone, registration="Closed")
     selector = {"matchLabels": {"team": "orders"}}
-    story.environment(
+    story.add_environment(
         "orders",
         **everyone,
         namespaces={"selector": selector},
         resources=[{"group": "example.com", "resource": "things"}],
     )
-    story.namespace("orders", labels={"team": "orders"}, claims=1)
+    story.add_namespace("orders", labels={"team": "orders"}, claims=1)
     return story
 
 
 STORY: Final = _story()
-REQUEST: Final = request_in(
-    STORY.delete("payments", by=user(KIRO, "system:serviceaccounts", "system:authenticated"))
+REQUEST: Final = get_change_request_name(
+    STORY.delete(
+        "payments", by=build_user_info(KIRO, "system:serviceaccounts", "system:authenticated")
+    )
 )
 _STATEMENT: Final = str((STORY.world.get("changerequests", REQUEST) or {})["spec"]["statement"])
 SIGNED: Final = {
-    verdict: key_of("bob").sign(_STATEMENT.encode(), f"{verdict.lower()}@{GROUP}")
+    verdict: get_software_key("bob").sign(_STATEMENT.encode(), f"{verdict.lower()}@{GROUP}")
     for verdict in ("Approve", "Reject")
 }
 _DOCUMENTS: Final = copy.deepcopy(STORY.world.objects)
@@ -59,25 +66,25 @@ _GUARDED: Final = {
     ("example.com", "things"),
     *((kind.group, kind.resource) for kind in DATA_OWNERS),
 }
-"""Of other kinds nothing here owns a claim."""
-_ALARM: Final = Alarm()
+"""No other kind owns a PVC in this cluster."""
+_ALARM: Final = ErrorLogCollector()
 logging.getLogger("countersign").addHandler(_ALARM)
 logging.getLogger("countersign").propagate = False
 
 
 def one(data: bytes) -> str:
     try:
-        request = decode(data)
-    except ReviewRefused as refused:
+        request = decode_admission_review(data)
+    except InvalidReviewError as refused:
         if refused.status not in (400, 413, 415):
             raise Finding(f"status {refused.status}") from refused
         return f"refused {refused}"
     STORY.world.objects = dict(_DOCUMENTS)
     _ALARM.heard.clear()
-    answer = Replica(STORY.world, max_open_requests=5).ask(request)
+    answer = WebhookReplica(STORY.world, max_open_requests=5).ask(request)
     if _ALARM.heard:
         raise Finding(f"an error inside: {_ALARM.heard[0].exc_info}")
-    told = json.loads(encode(request.uid, answer))["response"]
+    told = json.loads(encode_admission_response(request.uid, answer))["response"]
     if told["uid"] != request.uid or told["allowed"] is not answer.allowed:
         raise Finding(f"the answer is to another review: {told}")
     if answer.reason is Reason.UNABLE and EXCUSE not in answer.message:
@@ -87,12 +94,12 @@ def one(data: bytes) -> str:
     return f"{'allowed' if answer.allowed else 'held'} {answer.reason} {request.operation} {request.resource}"
 
 
-def _may(asked: Mapping[str, Any], answer: Answer) -> bool:
+def _may(asked: Mapping[str, Any], answer: AdmissionAnswer) -> bool:
     kind = (asked["resource"]["group"], asked["resource"]["resource"])
     operation, username = asked["operation"], asked["userInfo"]["username"]
     if asked.get("subResource"):
         enters = kind == ("", "pods") and asked["subResource"] in ("attach", "exec")
-        # Here is no pod, so the API server refuses it.
+        # No pod exists here, so the API server rejects the request itself.
         return enters and answer.reason is Reason.NOT_GUARDED
     old, new = asked.get("oldObject") or {}, asked.get("object") or {}
     if kind == ("", "namespaces") and operation == "UPDATE":
@@ -118,17 +125,17 @@ def _may(asked: Mapping[str, Any], answer: Answer) -> bool:
     if answer.reason is not Reason.NOT_HELD:
         return False
     if kind[0] == GROUP:
-        return bool(Oracle(STORY.world).grounds(_plain(asked), STORY.world.now))
-    name = asked.get("name") or _member(old, "metadata", "name")
+        return bool(Oracle(STORY.world).grounds(_build_request_from_json(asked), STORY.world.now))
+    name = asked.get("name") or _get_string_at(old, "metadata", "name")
     home = asked.get("namespace") if kind[1] != "namespaces" else name
-    # Of updates we are sent those after which a controller deletes the object: judged like its
-    # deletion.
+    # The webhook receives only those updates after which a controller deletes the object, and
+    # treats them as deletions.
     return operation in ("DELETE", "UPDATE") and (
         username in BUILTIN or home == "kube-system" or kind not in _GUARDED
     )
 
 
-def _plain(asked: Mapping[str, Any]) -> Request:
+def _build_request_from_json(asked: Mapping[str, Any]) -> Request:
     who = asked["userInfo"]
     extra = {key: tuple(values or ()) for key, values in (who.get("extra") or {}).items()}
     return Request(
@@ -140,7 +147,7 @@ def _plain(asked: Mapping[str, Any]) -> Request:
         subresource="",
         namespace=asked.get("namespace") or "",
         name=asked.get("name")
-        or _member(asked.get("oldObject") or asked.get("object"), "metadata", "name"),
+        or _get_string_at(asked.get("oldObject") or asked.get("object"), "metadata", "name"),
         user=UserInfo(who["username"], groups=frozenset(who.get("groups") or ()), extra=extra),
         object=asked.get("object"),
         old_object=asked.get("oldObject"),
@@ -161,7 +168,7 @@ def _labels(document: Mapping[str, Any]) -> dict[str, str]:
     )
 
 
-def _member(document: Any, *path: str) -> str:
+def _get_string_at(document: Any, *path: str) -> str:
     for step in path:
         document = document.get(step) if isinstance(document, dict) else None
     return document if isinstance(document, str) else ""

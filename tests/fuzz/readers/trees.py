@@ -1,4 +1,4 @@
-"""Mutations that keep JSON what it is, so that they reach behind its reader."""
+"""Mutations that keep the input valid JSON, so that they reach the code behind the JSON parser."""
 
 import copy
 import json
@@ -21,22 +21,24 @@ _ODD: Final[tuple[Any, ...]] = (
 
 
 def mutate(data: bytes, limit: int, seed: int) -> bytes | None:
-    """One to three changes to the tree; None where the bytes hold none, or it grew too large."""
+    """Makes one to three changes to the JSON tree. Returns None if the input is not JSON, or the
+    result is too large.
+    """
     try:
         tree = json.loads(data)
     except (ValueError, RecursionError):
         return None
     chance = random.Random(seed)
     for _ in range(chance.randint(1, 3)):
-        tree = _changed(tree, chance)
+        tree = _mutate_subtree(tree, chance)
     changed = json.dumps(tree, ensure_ascii=chance.random() < 0.5).encode("utf-8", "surrogatepass")
     return changed if len(changed) <= limit else None
 
 
-def _changed(tree: Any, chance: random.Random) -> Any:
-    """Somewhere in the tree, the deeper the rarer."""
+def _mutate_subtree(tree: Any, chance: random.Random) -> Any:
+    """Changes one node of the tree. Deeper nodes are chosen less often."""
     if isinstance(tree, dict) and tree and chance.random() < 0.85:
-        return _in_object(dict(tree), chance)
+        return _mutate_object(dict(tree), chance)
     if isinstance(tree, list) and tree and chance.random() < 0.85:
         items = list(tree)
         place = chance.randrange(len(items))
@@ -46,12 +48,12 @@ def _changed(tree: Any, chance: random.Random) -> Any:
             case 1:
                 items.insert(place, copy.deepcopy(items[place]))
             case _:
-                items[place] = _changed(items[place], chance)
+                items[place] = _mutate_subtree(items[place], chance)
         return items
-    return _value(chance)
+    return _pick_random_value(chance)
 
 
-def _in_object(members: dict[str, Any], chance: random.Random) -> dict[str, Any]:
+def _mutate_object(members: dict[str, Any], chance: random.Random) -> dict[str, Any]:
     key = chance.choice(list(members))
     match chance.randint(0, 9):
         case 0:
@@ -59,13 +61,13 @@ def _in_object(members: dict[str, Any], chance: random.Random) -> dict[str, Any]
         case 1:
             members[chance.choice(_WORDS)] = members[key]
         case 2:
-            members[chance.choice(_WORDS)] = _value(chance)
+            members[chance.choice(_WORDS)] = _pick_random_value(chance)
         case _:
-            members[key] = _changed(members[key], chance)
+            members[key] = _mutate_subtree(members[key], chance)
     return members
 
 
-def _value(chance: random.Random) -> Any:
+def _pick_random_value(chance: random.Random) -> Any:
     match chance.randint(0, 3):
         case 0:
             return chance.choice(_ODD)

@@ -1,4 +1,4 @@
-"""How a change request ends, and what is cleaned up after it."""
+"""How a change request ends, and how the operator garbage-collects it afterwards."""
 
 from dataclasses import replace
 from datetime import timedelta
@@ -8,32 +8,41 @@ import pytest
 
 from countersign.kube.api import ApiError
 from countersign.operator.change_request import reconciler
-from tests.operator._rounds import ADMIN, DAY, SECOND, holds, reasons, see
+from tests.operator._rounds import (
+    ADMIN,
+    DAY,
+    SECOND,
+    get_condition_statuses,
+    list_event_reasons,
+    reconcile_requests,
+)
 from tests.support.objects import HOUR, MINUTE
-from tests.support.operator import Operator
-from tests.support.replicas import KIRO_USER, request_in, reviewer_spec
-from tests.support.world import path_of
-from tests.webhook._reviews import approved
+from tests.support.operator import OperatorHarness
+from tests.support.replicas import KIRO_USER, build_reviewer_spec, get_change_request_name
+from tests.support.world import build_api_path
+from tests.webhook._reviews import request_and_approve_deletion
 
 
-def test_a_rejection_with_its_comment_is_an_end(story, operator):
-    request = approved(story)
+def test_rejection_ends_the_request_and_its_comment_appears_in_the_status(story, operator):
+    request = request_and_approve_deletion(story)
     story.sign(request, "carol", verdict="Reject", comment="still in use")
-    status = see(operator)
+    status = reconcile_requests(operator)
     assert (status["outcome"], status["message"]) == (
         "Rejected",
         'carol rejected it: "still in use"',
     )
-    assert holds(status) == {"Approved": "False", "Settled": "True"}
-    assert [event["type"] for event in operator.told()] == ["Warning"]
-    story.world.delete("approvals", story.world.listed("approvals")[-1]["metadata"]["name"])
-    assert see(operator)["outcome"] == "Rejected", "also when the Approval that says so is gone"
+    assert get_condition_statuses(status) == {"Approved": "False", "Settled": "True"}
+    assert [event["type"] for event in operator.take_new_events()] == ["Warning"]
+    story.world.delete("approvals", story.world.list_objects("approvals")[-1]["metadata"]["name"])
+    assert reconcile_requests(operator)["outcome"] == "Rejected", (
+        "also when the Approval that says so is gone"
+    )
 
 
 @pytest.mark.parametrize("how", ["gone", "terminating", "another of its name"])
-def test_executed_once_the_target_is_seen_to_go(story, operator, how):
-    approved(story)
-    see(operator)
+def test_approved_request_becomes_executed_once_its_target_is_deleted(story, operator, how):
+    request_and_approve_deletion(story)
+    reconcile_requests(operator)
     if how == "terminating":
         ends = {"deletionTimestamp": "2026-11-22T12:03:00Z"}
         story.world.update(
@@ -42,56 +51,58 @@ def test_executed_once_the_target_is_seen_to_go(story, operator, how):
     else:
         story.world.delete("namespaces", "payments")
     if how == "another of its name":
-        story.namespace("payments")
-    status = see(operator)
+        story.add_namespace("payments")
+    status = reconcile_requests(operator)
     assert (status["outcome"], status["message"]) == (
         "Executed",
         "Approved by bob, and executed.",
     )
-    assert holds(status) == {"Approved": "True", "Settled": "True"}
-    assert reasons(operator)[-1] == "Executed"
+    assert get_condition_statuses(status) == {"Approved": "True", "Settled": "True"}
+    assert list_event_reasons(operator)[-1] == "Executed"
 
 
-def test_gone_without_a_quorum_is_expired(story, operator):
+def test_request_expires_if_its_target_is_deleted_without_a_quorum(story, operator):
     story.delete()
     story.world.delete("namespaces", "payments")
-    status = see(operator)
+    status = reconcile_requests(operator)
     assert (status["outcome"], status["message"]) == (
         "Expired",
         "The target was deleted: there is nothing left to approve.",
     )
 
 
-def test_the_memory_alone_never_says_gone(story, operator):
+def test_target_missing_only_from_the_cache_does_not_end_the_request(story, operator):
     story.delete()
     memory = story.world.snapshot()
     del memory.namespaces["payments"]
-    for fault in ({}, {("GET", path_of("namespaces", "payments")): ApiError(500, "no")}):
+    for fault in ({}, {("GET", build_api_path("namespaces", "payments")): ApiError(500, "no")}):
         operator.api.failing = fault
-        operator.look(operator.lifecycle, memory)
-        assert story.world.listed("changerequests")[0]["status"]["outcome"] == "Pending"
+        operator.reconcile_once(operator.lifecycle, memory)
+        assert story.world.list_objects("changerequests")[0]["status"]["outcome"] == "Pending"
 
 
-def test_who_looks_late_sees_what_was_done(story):
-    """The operator was down while the approved change was made, and the window is over."""
-    approved(story)
+def test_request_becomes_executed_if_the_deletion_happened_while_operator_was_down(story):
+    """The operator was down while the approved change was made, and the approval has expired since."""
+    request_and_approve_deletion(story)
     story.world.delete("namespaces", "payments")
-    assert see(Operator(story.world), after=30 * HOUR)["outcome"] == "Executed"
+    assert (
+        reconcile_requests(OperatorHarness(story.world), after=30 * HOUR)["outcome"] == "Executed"
+    )
 
 
-# ── what nobody has to sign any more ──────────────────────────────────────────────────────────────
+# ── requests that no longer need approval ─────────────────────────────────────────────────────────
 
 
-def protect_from(story, whom):
-    story.change("protectedenvironments", "default", protectFrom=whom)
+def set_protect_from(story, level):
+    story.update_spec("protectedenvironments", "default", protectFrom=level)
 
 
-def test_a_request_that_nobody_has_to_sign_is_over_until_somebody_has_to(story, operator):
-    protect_from(story, "People")
+def test_request_is_expired_while_its_change_no_longer_needs_approval(story, operator):
+    set_protect_from(story, "People")
     story.delete(by=ADMIN)
-    assert see(operator, after=16 * SECOND)["outcome"] == "Pending"
-    protect_from(story, "Agents")
-    status = see(operator)
+    assert reconcile_requests(operator, after=16 * SECOND)["outcome"] == "Pending"
+    set_protect_from(story, "Agents")
+    status = reconcile_requests(operator)
     assert status["outcome"] == "Expired"
     assert (
         status["message"]
@@ -99,30 +110,32 @@ def test_a_request_that_nobody_has_to_sign_is_over_until_somebody_has_to(story, 
     )
     assert {each["reason"] for each in status["conditions"]} == {"NotNeeded"}
     looks = len(operator.api.calls)
-    see(operator, after=HOUR)
+    reconcile_requests(operator, after=HOUR)
     assert len(operator.api.calls) == looks, "it costs the API server nothing"
-    protect_from(story, "People")
-    assert see(operator)["outcome"] == "Pending", "the webhook names the same request again"
-    protect_from(story, "Agents")
-    see(operator)
+    set_protect_from(story, "People")
+    assert reconcile_requests(operator)["outcome"] == "Pending", (
+        "the webhook names the same request again"
+    )
+    set_protect_from(story, "Agents")
+    reconcile_requests(operator)
     operator.clock.forward(8 * DAY)
-    operator.look(operator.lifecycle)
-    assert not story.world.listed("changerequests"), "cleaned up as any other"
+    operator.reconcile_once(operator.lifecycle)
+    assert not story.world.list_objects("changerequests"), "cleaned up as any other"
 
 
-def test_a_request_to_change_what_was_changed_since_is_over(story, operator):
-    protect_from(story, "People")
+def test_update_request_expires_when_its_target_has_changed_since(story, operator):
+    set_protect_from(story, "People")
     story.write(
         "protectedenvironments",
         "default",
         lambda document: document["spec"].update(mode="Audit"),
         by=ADMIN,
     )
-    operator.watches.tell_all()
-    assert see(operator, after=16 * SECOND)["outcome"] == "Pending"
-    story.change("protectedenvironments", "default", namespaces={"exclude": ["scratch"]})
-    operator.watches.tell_all()
-    status = see(operator)
+    operator.watches.deliver_pending_events()
+    assert reconcile_requests(operator, after=16 * SECOND)["outcome"] == "Pending"
+    story.update_spec("protectedenvironments", "default", namespaces={"exclude": ["scratch"]})
+    operator.watches.deliver_pending_events()
+    status = reconcile_requests(operator)
     assert status["outcome"] == "Expired"
     assert (
         "default has changed since the request, so running the command again creates a new change request"
@@ -130,91 +143,95 @@ def test_a_request_to_change_what_was_changed_since_is_over(story, operator):
     )
 
 
-def test_a_new_request_is_never_over_by_what_the_operator_has_not_heard_yet(story, operator):
+def test_stale_operator_cache_never_expires_a_new_request(story, operator):
     memory = story.world.snapshot()
-    protect_from(story, "People")
+    set_protect_from(story, "People")
     story.delete(by=ADMIN)
-    operator.look(
+    operator.reconcile_once(
         operator.lifecycle, replace(story.world.snapshot(), environments=memory.environments)
     )
-    assert story.world.listed("changerequests")[0]["status"]["outcome"] == "Pending"
+    assert story.world.list_objects("changerequests")[0]["status"]["outcome"] == "Pending"
 
 
-# ── other changes than the deletion of a namespace ────────────────────────────────────────────────
+# ── changes other than deleting a namespace ───────────────────────────────────────────────────────
 
 
-def leave(document):
+def clear_labels(document):
     document["metadata"]["labels"] = {}
 
 
 @pytest.fixture
 def leaving(story):
-    """An agent wants to take a namespace out of its environment."""
-    story.environment("prod", namespaces={"selector": {"matchLabels": {"tier": "prod"}}})
-    story.namespace("shop", labels={"tier": "prod"})
-    return request_in(story.write("namespaces", "shop", leave, by=KIRO_USER))
+    """An agent's change request to remove the labels that put a namespace in its environment."""
+    story.add_environment("prod", namespaces={"selector": {"matchLabels": {"tier": "prod"}}})
+    story.add_namespace("shop", labels={"tier": "prod"})
+    return get_change_request_name(story.write("namespaces", "shop", clear_labels, by=KIRO_USER))
 
 
-def test_an_update_is_done_when_the_live_object_is_what_was_signed(story, operator, leaving):
+def test_update_request_becomes_executed_when_the_live_object_matches_the_approval(
+    story, operator, leaving
+):
     story.sign(leaving)
-    assert see(operator)["outcome"] == "Approved"
-    story.world.update("namespaces", "shop", leave)
-    assert see(operator, after=SECOND)["outcome"] == "Executed"
+    assert reconcile_requests(operator)["outcome"] == "Approved"
+    story.world.update("namespaces", "shop", clear_labels)
+    assert reconcile_requests(operator, after=SECOND)["outcome"] == "Executed"
 
 
-def test_environments_that_the_namespace_would_not_leave_wait_for_nobody(story, operator, leaving):
-    story.change("protectedenvironments", "default", approvals={"required": 2})
+def test_relabel_needs_no_quorum_of_environments_that_the_namespace_stays_in(
+    story, operator, leaving
+):
+    story.update_spec("protectedenvironments", "default", approvals={"required": 2})
     assert story.sign(leaving).allowed
-    assert see(operator)["outcome"] == "Approved"
-    assert story.write("namespaces", "shop", leave, by=KIRO_USER).allowed
+    assert reconcile_requests(operator)["outcome"] == "Approved"
+    assert story.write("namespaces", "shop", clear_labels, by=KIRO_USER).allowed
 
 
-def test_an_environment_that_came_later_and_that_the_namespace_would_leave(
+def test_relabel_needs_the_quorum_of_a_later_environment_that_it_would_leave(
     story, operator, leaving
 ):
     story.wait(MINUTE)
-    story.environment(
+    story.add_environment(
         "gold",
         namespaces={"selector": {"matchLabels": {"tier": "prod"}}},
         approvals={"required": 2},
     )
     assert story.sign(leaving).allowed
-    assert see(operator)["outcome"] == "Pending"
-    assert not story.write("namespaces", "shop", leave, by=KIRO_USER).allowed
+    assert reconcile_requests(operator)["outcome"] == "Pending"
+    assert not story.write("namespaces", "shop", clear_labels, by=KIRO_USER).allowed
 
 
-def test_an_update_that_was_undone_at_once_was_done(story, operator, leaving):
+def test_approved_update_becomes_executed_even_if_reverted_immediately(story, operator, leaving):
     story.sign(leaving)
-    assert see(operator)["outcome"] == "Approved"
-    story.world.update("namespaces", "shop", leave)
-    operator.watches.tell_all()
+    assert reconcile_requests(operator)["outcome"] == "Approved"
+    story.world.update("namespaces", "shop", clear_labels)
+    operator.watches.deliver_pending_events()
     story.world.update(
         "namespaces", "shop", lambda document: document["metadata"].update(labels={"tier": "prod"})
     )
-    assert see(operator)["outcome"] == "Executed"
+    assert reconcile_requests(operator)["outcome"] == "Executed"
 
 
-def test_also_if_that_was_before_the_first_round_saw_the_request(story, operator, leaving):
-    operator.lifecycle._asked = ()
+def test_update_reverted_before_the_first_reconcile_becomes_executed(story, operator, leaving):
+    operator.lifecycle._requested_namespace_updates = ()
     story.sign(leaving)
-    story.world.update("namespaces", "shop", leave)
-    operator.watches.tell_all()
+    story.world.update("namespaces", "shop", clear_labels)
+    operator.watches.deliver_pending_events()
     story.world.update(
         "namespaces", "shop", lambda document: document["metadata"].update(labels={"tier": "prod"})
     )
-    assert see(operator)["outcome"] == "Executed"
+    assert reconcile_requests(operator)["outcome"] == "Executed"
 
 
-def test_not_before_the_quorum(story, operator, leaving):
+def test_update_made_before_the_quorum_leaves_the_request_pending(story, operator, leaving):
     assert leaving
-    story.world.update("namespaces", "shop", leave)
-    assert see(operator)["outcome"] == "Pending"
+    story.world.update("namespaces", "shop", clear_labels)
+    assert reconcile_requests(operator)["outcome"] == "Pending"
 
 
-def test_an_update_of_what_is_gone_is_over(story, operator, leaving):
+def test_update_request_expires_when_its_target_is_deleted(story, operator, leaving):
     assert leaving
     story.world.delete("namespaces", "shop")
-    assert see(operator)["outcome"] == "Expired"
+    assert reconcile_requests(operator)["outcome"] == "Expired"
 
 
 @pytest.mark.parametrize(
@@ -252,31 +269,35 @@ def test_an_update_of_what_is_gone_is_over(story, operator, leaving):
         ),
     ],
 )
-def test_an_update_that_counts_as_the_deletion_uses_the_approval(
+def test_update_that_is_equivalent_to_the_deletion_consumes_the_approval(
     story, operator, plural, before, after, outcome
 ):
     story.world.create(plural, "web", namespace="payments", spec=before)
     story.sign(
-        request_in(
-            story.main.ask(story.world.deletion(KIRO_USER, plural, "web", namespace="payments"))
+        get_change_request_name(
+            story.main.ask(
+                story.world.build_deletion_request(KIRO_USER, plural, "web", namespace="payments")
+            )
         )
     )
-    assert see(operator)["outcome"] == "Approved"
+    assert reconcile_requests(operator)["outcome"] == "Approved"
     story.world.update(
         plural, "web", lambda document: document["spec"].update(after), namespace="payments"
     )
-    assert see(operator, after=SECOND)["outcome"] == outcome
+    assert reconcile_requests(operator, after=SECOND)["outcome"] == outcome
 
 
-def test_a_creation_waits_for_what_is_not_there_yet(story, operator):
-    story.change("protectedenvironments", "default", registration="Closed")
-    request = request_in(story.write("reviewers", "dave", reviewer_spec("dave"), by=ADMIN))
-    assert see(operator)["outcome"] == "Pending"
+def test_creation_request_becomes_executed_only_once_the_object_exists(story, operator):
+    story.update_spec("protectedenvironments", "default", registration="Closed")
+    request = get_change_request_name(
+        story.write("reviewers", "dave", build_reviewer_spec("dave"), by=ADMIN)
+    )
+    assert reconcile_requests(operator)["outcome"] == "Pending"
     for person in ("bob", "carol"):
         assert story.sign(request, person).allowed
-    assert see(operator)["outcome"] == "Approved"
-    assert story.write("reviewers", "dave", reviewer_spec("dave"), by=ADMIN).allowed
-    assert see(operator, after=SECOND)["outcome"] == "Executed"
+    assert reconcile_requests(operator)["outcome"] == "Approved"
+    assert story.write("reviewers", "dave", build_reviewer_spec("dave"), by=ADMIN).allowed
+    assert reconcile_requests(operator, after=SECOND)["outcome"] == "Executed"
 
 
 @pytest.mark.parametrize(
@@ -294,49 +315,51 @@ def test_a_creation_waits_for_what_is_not_there_yet(story, operator):
         pytest.param(True, False, 20, 1, 2 + 2, id="what may not be read: as what waits"),
     ],
 )
-def test_how_often_a_target_is_looked_at_that_nobody_watches(
+def test_unwatched_target_is_polled_a_bounded_number_of_times(
     story, operator, signed, readable, rounds, apart, looks
 ):
     story.world.create("persistentvolumes", "pv", spec={})
-    request = request_in(story.main.ask(story.world.deletion(KIRO_USER, "persistentvolumes", "pv")))
+    request = get_change_request_name(
+        story.main.ask(story.world.build_deletion_request(KIRO_USER, "persistentvolumes", "pv"))
+    )
     if signed:
         story.sign(request)
-    look = ("GET", path_of("persistentvolumes", "pv"))
+    look = ("GET", build_api_path("persistentvolumes", "pv"))
     operator.api.failing = {} if readable else {look: ApiError(403, "no")}
     for _ in range(rounds):
-        see(operator, after=timedelta(seconds=apart))
+        reconcile_requests(operator, after=timedelta(seconds=apart))
     assert operator.api.calls.count(look) == looks, (
         "to see what became of it, and to name its losses and its use: until that has worked once"
     )
 
 
-# ── cleaning up ───────────────────────────────────────────────────────────────────────────────────
+# ── garbage collection ────────────────────────────────────────────────────────────────────────────
 
 
-def deleted(operator):
+def list_deleted_names(operator):
     return [path.rpartition("/")[2] for verb, path in operator.api.calls if verb == "DELETE"]
 
 
-def test_the_request_goes_after_its_approvals_and_not_too_soon(story, operator):
-    request = request_in(story.delete())
+def test_ended_request_is_deleted_after_keep_ended_and_after_its_approvals(story, operator):
+    request = get_change_request_name(story.delete())
     story.sign(request, "carol", verdict="Reject")
-    see(operator)
-    see(operator, after=8 * DAY - SECOND)
-    assert deleted(operator) == []
+    reconcile_requests(operator)
+    reconcile_requests(operator, after=8 * DAY - SECOND)
+    assert list_deleted_names(operator) == []
     operator.clock.forward(SECOND)
-    operator.look(operator.lifecycle)
-    assert deleted(operator) == [f"{request}-carol-0", request]
+    operator.reconcile_once(operator.lifecycle)
+    assert list_deleted_names(operator) == [f"{request}-carol-0", request]
 
 
-def test_a_rejection_goes_after_what_was_signed_before_it(story, operator):
-    """Else the request would count as approved for a moment, or for longer where the operator ends
-    just then.
+def test_cleanup_deletes_a_rejection_after_the_earlier_approvals(story, operator):
+    """Otherwise the request would count as approved for a moment, or for longer if the operator
+    stopped between the deletions.
     """
-    story.change("protectedenvironments", "default", registration="Closed")
-    request = request_in(story.delete())
+    story.update_spec("protectedenvironments", "default", registration="Closed")
+    request = get_change_request_name(story.delete())
     story.sign(request, "bob")
     story.sign(request, "carol", verdict="Reject")
-    see(operator)
+    reconcile_requests(operator)
     story.wait(9 * DAY)
     snapshot = story.world.snapshot()
     listed = {
@@ -344,83 +367,88 @@ def test_a_rejection_goes_after_what_was_signed_before_it(story, operator):
             sorted(snapshot.approvals[request], key=lambda each: each.reviewer, reverse=True)
         )
     }
-    operator.look(operator.lifecycle, replace(snapshot, approvals=listed))
-    assert [name.split("-")[-2:-1] for name in deleted(operator)[:2]] == [["bob"], ["carol"]]
+    operator.reconcile_once(operator.lifecycle, replace(snapshot, approvals=listed))
+    assert [name.split("-")[-2:-1] for name in list_deleted_names(operator)[:2]] == [
+        ["bob"],
+        ["carol"],
+    ]
 
 
-def test_a_late_rejection_keeps_it_for_its_pause(story, operator):
-    request = request_in(story.delete())
+def test_late_rejection_delays_cleanup_by_its_cool_off(story, operator):
+    request = get_change_request_name(story.delete())
     story.wait(DAY - MINUTE)
     story.sign(request, "carol", verdict="Reject")
-    see(operator, after=MINUTE)
-    see(operator, after=7 * DAY + HOUR - 2 * MINUTE)
-    assert deleted(operator) == []
+    reconcile_requests(operator, after=MINUTE)
+    reconcile_requests(operator, after=7 * DAY + HOUR - 2 * MINUTE)
+    assert list_deleted_names(operator) == []
     operator.clock.forward(MINUTE)
-    operator.look(operator.lifecycle)
-    assert len(deleted(operator)) == 2
+    operator.reconcile_once(operator.lifecycle)
+    assert len(list_deleted_names(operator)) == 2
 
 
-def test_the_record_that_keeps_registration_closed_stays_while_nothing_else_does(story, operator):
-    """Registration counts as closed while an approved request is there; cleaned up before the field
-    is written, it would open again.
+def test_cleanup_spares_one_approved_request_until_registration_is_set_to_closed(story, operator):
+    """Registration counts as closed while an approved request exists. Deleting the last one before
+    `registration: Closed` is written would reopen registration.
     """
-    story.namespace("shop")
-    first, second = sorted(approved(story, name) for name in ("payments", "shop"))
-    see(operator, after=30 * DAY)  # both have ended
-    operator.look(operator.lifecycle)
-    assert deleted(operator) == [f"{second}-bob-{1 if 'shop' in second else 0}", second]
-    story.change("protectedenvironments", "default", registration="Closed")
-    operator.look(operator.lifecycle)
-    assert deleted(operator)[-1] == first
+    story.add_namespace("shop")
+    first, second = sorted(
+        request_and_approve_deletion(story, name) for name in ("payments", "shop")
+    )
+    reconcile_requests(operator, after=30 * DAY)  # both requests have ended
+    operator.reconcile_once(operator.lifecycle)
+    assert list_deleted_names(operator) == [f"{second}-bob-{1 if 'shop' in second else 0}", second]
+    story.update_spec("protectedenvironments", "default", registration="Closed")
+    operator.reconcile_once(operator.lifecycle)
+    assert list_deleted_names(operator)[-1] == first
 
 
-def test_another_object_of_its_name_is_not_deleted(story, operator):
-    request = request_in(story.delete())
-    see(operator, after=DAY)
-    memory, spec = story.world.snapshot(), story.world.listed("changerequests")[0]["spec"]
+def test_cleanup_does_not_delete_a_recreated_request_with_the_same_name(story, operator):
+    request = get_change_request_name(story.delete())
+    reconcile_requests(operator, after=DAY)
+    memory, spec = story.world.snapshot(), story.world.list_objects("changerequests")[0]["spec"]
     story.world.delete("changerequests", request)
     story.world.create("changerequests", request, spec=spec)
     story.wait(8 * DAY)
     with pytest.raises(ApiError, match="UID"):
-        operator.look(operator.lifecycle, memory)
+        operator.reconcile_once(operator.lifecycle, memory)
 
 
-def test_a_cleaning_that_was_cut_short_is_taken_up_again(story, operator):
-    request = approved(story)
-    story.change("protectedenvironments", "default", registration="Closed")
-    see(operator, after=DAY)
+def test_interrupted_cleanup_is_resumed(story, operator):
+    request = request_and_approve_deletion(story)
+    story.update_spec("protectedenvironments", "default", registration="Closed")
+    reconcile_requests(operator, after=DAY)
     story.wait(8 * DAY)
-    operator.api.failing["DELETE", path_of("changerequests", request)] = ApiError(500, "no")
+    operator.api.failing["DELETE", build_api_path("changerequests", request)] = ApiError(500, "no")
     with pytest.raises(ApiError):
-        operator.look(operator.lifecycle)
+        operator.reconcile_once(operator.lifecycle)
     operator.api.failing.clear()
-    operator.look(operator.lifecycle)
-    assert story.world.listed("changerequests") == story.world.listed("approvals") == []
+    operator.reconcile_once(operator.lifecycle)
+    assert story.world.list_objects("changerequests") == story.world.list_objects("approvals") == []
 
 
-def test_it_wants_to_be_woken_when_the_next_request_ends(story, operator):
-    assert operator.look(operator.lifecycle) is None
+def test_reconciler_requeues_for_the_time_when_the_next_request_expires(story, operator):
+    assert operator.reconcile_once(operator.lifecycle) is None
     begun = story.world.now
-    request_in(story.delete())
+    get_change_request_name(story.delete())
     story.wait(DAY - timedelta(seconds=10))
-    assert operator.look(operator.lifecycle) == begun + DAY
+    assert operator.reconcile_once(operator.lifecycle) == begun + DAY
 
 
-def test_a_request_about_which_nothing_changes_is_left_alone(story, operator, monkeypatch):
-    """Thousands may wait, and each event begins a round."""
-    request = request_in(story.delete())
-    see(operator)
+def test_unchanged_request_is_not_evaluated_again(story, operator, monkeypatch):
+    """Thousands of requests may be pending, and each watch event starts a reconcile."""
+    request = get_change_request_name(story.delete())
+    reconcile_requests(operator)
     story.wait(MINUTE)
     view = story.world.snapshot()
-    judged = mock.Mock(wraps=reconciler.standing)
-    monkeypatch.setattr(reconciler, "standing", judged)
+    judged = mock.Mock(wraps=reconciler.evaluate_change_request)
+    monkeypatch.setattr(reconciler, "evaluate_change_request", judged)
     for _ in range(3):
-        operator.look(operator.lifecycle, view)
+        operator.reconcile_once(operator.lifecycle, view)
     assert judged.call_count == 1
     story.sign(request)
     view.approvals.update(story.world.snapshot().approvals)
-    operator.look(operator.lifecycle, view)
+    operator.reconcile_once(operator.lifecycle, view)
     assert judged.call_count == 2
     assert (story.world.get("changerequests", request) or {})["status"]["outcome"] == "Approved"
-    operator.look(operator.lifecycle, story.world.snapshot())
+    operator.reconcile_once(operator.lifecycle, story.world.snapshot())
     assert judged.call_count == 3, "settings may have changed"

@@ -1,4 +1,6 @@
-"""What a reviewer reads of what goes with a target, without any right in its namespace."""
+"""The summary of what a deletion would destroy, which a reviewer can read without any permission in
+the target's namespace.
+"""
 
 from functools import partial
 
@@ -7,48 +9,56 @@ import pytest
 from countersign.api.sentences import render_losses
 from countersign.api.status_types import LossList
 from countersign.api.types import Target
-from countersign.cache.live_read import ApiLiveLook
-from countersign.operator.change_request.impact import ApiImpact
-from tests.support.world import MemoryApi, World
+from countersign.cache.live_read import ApiLiveReader
+from countersign.operator.change_request.impact import ImpactAnalyzer
+from tests.support.world import InMemoryCluster, MemoryApi
 
 PAYMENTS = Target("", "v1", "namespaces", "payments")
 
 
 @pytest.fixture
 def world():
-    return World()
+    return InMemoryCluster()
 
 
-def impact(world):
+def build_impact_analyzer(world):
     api = MemoryApi(world=world)
-    return ApiImpact(api, ApiLiveLook(api, world.snapshot))
+    return ImpactAnalyzer(api, ApiLiveReader(api, world.snapshot))
 
 
-def claim(world, name, size="", namespace="payments", volume="", **marks):
+def create_pvc(world, name, size="", namespace="payments", volume="", **metadata):
     status = {"phase": "Bound", "capacity": {"storage": size}} if size else {"phase": "Pending"}
     spec = {"resources": {"requests": {"storage": size or "999Ti"}}, "volumeName": volume}
     world.create(
-        "persistentvolumeclaims", name, namespace=namespace, spec=spec, status=status, **marks
+        "persistentvolumeclaims", name, namespace=namespace, spec=spec, status=status, **metadata
     )
 
 
 async def loss_lines(world, target):
-    return tuple(render_losses(await impact(world).losses(target)))
+    return tuple(render_losses(await build_impact_analyzer(world).describe_losses(target)))
 
 
-async def test_what_can_be_rebuilt_is_counted_by_the_api_server(world):
+async def test_impact_counts_the_recreatable_objects_of_a_namespace(world):
     for number in range(41):
         world.create("pods", f"web-{number}", namespace="payments")
     world.put("/apis/apps/v1/namespaces/payments/deployments/web", {"metadata": {}})
-    assert await impact(world).count(PAYMENTS) == {"pods": 41, "deployments": 1}
-    assert await impact(world).count(Target("", "v1", "persistentvolumes", "pv")) == {}
+    assert await build_impact_analyzer(world).count_contained_objects(PAYMENTS) == {
+        "pods": 41,
+        "deployments": 1,
+    }
+    assert (
+        await build_impact_analyzer(world).count_contained_objects(
+            Target("", "v1", "persistentvolumes", "pv")
+        )
+        == {}
+    )
 
 
-async def test_what_is_lost_with_a_namespace_is_named(world):
-    claim(world, "cache", "500M")
-    claim(world, "data", "10Gi")
-    claim(world, "new")
-    claim(world, "data", "9Ti", namespace="shop")
+async def test_namespace_losses_list_its_pvcs_and_load_balancers(world):
+    create_pvc(world, "cache", "500M")
+    create_pvc(world, "data", "10Gi")
+    create_pvc(world, "new")
+    create_pvc(world, "data", "9Ti", namespace="shop")
     world.create("services", "inside", namespace="payments", spec={"type": "ClusterIP"})
     for name, ingress in {
         "api": [{"hostname": "a.example.com"}],
@@ -69,7 +79,7 @@ async def test_what_is_lost_with_a_namespace_is_named(world):
     )
 
 
-async def test_a_service_names_its_load_balancer(world):
+async def test_service_losses_list_its_load_balancer(world):
     status = {"loadBalancer": {"ingress": [{"ip": "203.0.113.7"}]}}
     world.create(
         "services", "web", namespace="payments", spec={"type": "LoadBalancer"}, status=status
@@ -80,17 +90,19 @@ async def test_a_service_names_its_load_balancer(world):
     )
     assert await loss_lines(world, web) == ("load balancer payments/web, 203.0.113.7",)
     assert await loss_lines(world, inside) == await loss_lines(world, gone) == ()
-    live = ApiLiveLook(MemoryApi(world=world), world.snapshot)
-    assert [(await live.losses(each, timeout=5)).load_balancers for each in (web, inside)] == [
+    live = ApiLiveReader(MemoryApi(world=world), world.snapshot)
+    assert [
+        (await live.count_losses(each, timeout=5)).load_balancers for each in (web, inside)
+    ] == [
         1,
         None,
     ]
 
 
-async def test_many_claims_hide_neither_the_largest_nor_a_load_balancer(world):
+async def test_truncated_losses_still_list_the_largest_pvc_and_load_balancers(world):
     for number in range(16):
-        claim(world, f"a-{number:02}")
-    claim(world, "zz-ledger", "1Gi")
+        create_pvc(world, f"a-{number:02}")
+    create_pvc(world, "zz-ledger", "1Gi")
     world.create("services", "web", namespace="payments", spec={"type": "LoadBalancer"})
     found = await loss_lines(world, PAYMENTS)
     assert found[0] == "claim payments/zz-ledger, 1Gi"
@@ -110,14 +122,14 @@ async def test_many_claims_hide_neither_the_largest_nor_a_load_balancer(world):
         ("odd", "1"),
     ],
 )
-async def test_sizes_are_compared_as_quantities(world, smaller, larger):
-    claim(world, "a", smaller)
-    claim(world, "b", larger)
+async def test_pvc_sizes_are_sorted_as_kubernetes_quantities(world, smaller, larger):
+    create_pvc(world, "a", smaller)
+    create_pvc(world, "b", larger)
     assert (await loss_lines(world, PAYMENTS))[0] == f"claim payments/b, {larger}"
 
 
-async def test_a_claim_and_a_volume_name_themselves(world):
-    claim(world, "data", "10Gi")
+async def test_losses_of_a_pvc_or_volume_list_the_object_itself(world):
+    create_pvc(world, "data", "10Gi")
     spec = {"capacity": {"storage": "10Gi"}, "claimRef": {"namespace": "payments", "name": "data"}}
     world.create("persistentvolumes", "pvc-1f", spec=spec)
     world.create("persistentvolumes", "spare", spec={"capacity": {"storage": "1Gi"}})
@@ -137,17 +149,17 @@ async def test_a_claim_and_a_volume_name_themselves(world):
     assert await see(Target("", "v1", "persistentvolumes", "gone")) == ()
 
 
-async def test_a_disk_that_stays_is_said_to_stay(world):
-    """The claim goes all the same, and whoever needs the data has to find the volume."""
+async def test_losses_say_that_the_disk_of_a_retain_volume_stays(world):
+    """The PVC is still deleted, so whoever needs the data has to find the volume."""
     for name, policy in {"kept": "Retain", "lost": "Delete"}.items():
-        claim(world, name, "1Gi", volume=f"pv-{name}")
+        create_pvc(world, name, "1Gi", volume=f"pv-{name}")
         world.create(
             "persistentvolumes",
             f"pv-{name}",
             spec={"capacity": {"storage": "1Gi"}, "persistentVolumeReclaimPolicy": policy},
         )
-    claim(world, "new", volume="pv-kept")
-    claim(world, "unseen", "1Gi", volume="pv-unseen")
+    create_pvc(world, "new", volume="pv-kept")
+    create_pvc(world, "unseen", "1Gi", volume="pv-unseen")
     see = partial(loss_lines, world)
     assert await see(PAYMENTS) == (
         "claim payments/kept, 1Gi, but its disk stays (Retain)",
@@ -163,18 +175,21 @@ async def test_a_disk_that_stays_is_said_to_stay(world):
     )
 
 
-async def test_what_owns_claims_names_those_that_go_with_it(world):
-    claim(world, "data-db-0", "10Gi", labels={"cluster-name": "db"})
-    claim(world, "other", "20Gi")
+async def test_losses_of_a_data_owner_list_only_its_own_pvcs(world):
+    create_pvc(world, "data-db-0", "10Gi", labels={"cluster-name": "db"})
+    create_pvc(world, "other", "20Gi")
     assert await loss_lines(
         world, Target("acid.zalan.do", "v1", "postgresqls", "db", "payments", "u")
     ) == ("claim payments/data-db-0, 10Gi",)
 
 
-async def test_what_takes_no_data_along_asks_for_nothing(world):
+async def test_losses_of_a_crd_are_empty_and_need_no_api_call(world):
     api = MemoryApi(world=world)
     target = Target(
         "apiextensions.k8s.io", "v1", "customresourcedefinitions", "clusters.postgresql.cnpg.io"
     )
-    assert await ApiImpact(api, ApiLiveLook(api, world.snapshot)).losses(target) == LossList()
+    assert (
+        await ImpactAnalyzer(api, ApiLiveReader(api, world.snapshot)).describe_losses(target)
+        == LossList()
+    )
     assert api.calls == []

@@ -1,26 +1,33 @@
-"""The life of a change request in its status, from the first refusal to the quorum."""
+"""The status of a change request, from the first denial until the quorum is reached."""
 
 import pytest
 
 from countersign.kube.api import ApiError
-from tests.operator._rounds import ADMIN, PODS, SECOND, holds, reasons, see
-from tests.support.objects import HOUR, MINUTE, user
-from tests.support.replicas import KIRO_USER, request_in, reviewer_spec
-from tests.support.world import path_of
-from tests.webhook._reviews import approved
+from tests.operator._rounds import (
+    ADMIN,
+    PODS,
+    SECOND,
+    get_condition_statuses,
+    list_event_reasons,
+    reconcile_requests,
+)
+from tests.support.objects import HOUR, MINUTE, build_user_info
+from tests.support.replicas import KIRO_USER, build_reviewer_spec, get_change_request_name
+from tests.support.world import build_api_path
+from tests.webhook._reviews import request_and_approve_deletion
 
 
-def test_a_new_request_waits_and_says_for_whom_once(story, operator):
+def test_new_request_is_pending_and_reports_its_eligible_reviewers_once(story, operator):
     for number in range(3):
         story.world.create("pods", f"web-{number}", namespace="payments")
     story.world.create("persistentvolumeclaims", "ledger", namespace="payments")
-    request = request_in(story.delete())
-    # As the CRD's default has it.
+    request = get_change_request_name(story.delete())
+    # This is the CRD's default value.
     new = {**(story.world.get("changerequests", request) or {}), "status": {"outcome": "Pending"}}
-    operator.statuses.observe("changerequests", "ADDED", new)
-    see(operator)
-    see(operator)
-    status = see(operator)
+    operator.statuses.handle_watch_event("changerequests", "ADDED", new)
+    reconcile_requests(operator)
+    reconcile_requests(operator)
+    status = reconcile_requests(operator)
     assert (status["outcome"], status["impact"], status["approvals"]) == (
         "Pending",
         {"pods": 3, "persistentvolumeclaims": 1},
@@ -31,147 +38,157 @@ def test_a_new_request_waits_and_says_for_whom_once(story, operator):
     assert status["signed"] == "0 of 1"
     assert "0 of 1" in status["message"]
     assert "2026-11-23T12:00:00Z" in status["message"]
-    assert holds(status) == {"Approved": "False", "Settled": "False"}
-    assert [(event["reason"], event["involvedObject"]["name"]) for event in operator.told()] == [
-        ("Pending", request)
-    ]
+    assert get_condition_statuses(status) == {"Approved": "False", "Settled": "False"}
+    assert [
+        (event["reason"], event["involvedObject"]["name"]) for event in operator.take_new_events()
+    ] == [("Pending", request)]
     assert operator.api.calls.count(PODS) == 3, (
         "counted, read for the use, and for those that cannot come back"
     )
     assert operator.api.calls.count(("GET", "/api/v1/namespaces/payments/services")) == 3, (
         "counted, read for the use, and for load balancers"
     )
-    assert operator.api.calls.count(("PATCH", path_of("changerequests", f"{request}/status"))) == 1
-    assert operator.api.calls.count(("GET", path_of("namespaces", "payments"))) == 1, (
+    assert (
+        operator.api.calls.count(("PATCH", build_api_path("changerequests", f"{request}/status")))
+        == 1
+    )
+    assert operator.api.calls.count(("GET", build_api_path("namespaces", "payments"))) == 1, (
         "for who made it; then it is watched"
     )
 
 
-def test_losses_that_could_not_be_read_are_read_later(story, operator):
+def test_failed_read_of_losses_is_retried_later(story, operator):
     story.world.create("persistentvolumeclaims", "ledger", namespace="payments")
-    request_in(story.delete())
+    get_change_request_name(story.delete())
     operator.api.failing[PODS] = ApiError(500, "no")
-    assert "losses" not in see(operator)
-    see(operator, after=SECOND)
+    assert "losses" not in reconcile_requests(operator)
+    reconcile_requests(operator, after=SECOND)
     assert operator.api.calls.count(PODS) == 1, "it gives the API server time"
     operator.api.failing.clear()
-    status = see(operator, after=15 * SECOND)
+    status = reconcile_requests(operator, after=15 * SECOND)
     assert (status["impact"], status["losses"]) == (
         {"persistentvolumeclaims": 1},
         ["claim payments/ledger, no volume yet"],
     )
-    assert reasons(operator) == ["Pending"], "told once"
+    assert list_event_reasons(operator) == ["Pending"], "told once"
 
 
-def test_more_people_can_sign_than_a_status_can_name(story, operator):
+def test_reviewer_beyond_the_truncated_eligible_list_can_still_approve(story, operator):
     for number in range(1100):
         story.world.create(
             "reviewers",
             f"r{number:04}",
-            spec=reviewer_spec("carol", usernames=[f"r{number}@example.com"]),
+            spec=build_reviewer_spec("carol", usernames=[f"r{number}@example.com"]),
         )
-    story.world.create("reviewers", "zoe", spec=reviewer_spec("zoe"))
-    request = request_in(story.delete())
-    named = see(operator)["eligibleReviewers"]
+    story.world.create("reviewers", "zoe", spec=build_reviewer_spec("zoe"))
+    request = get_change_request_name(story.delete())
+    named = reconcile_requests(operator)["eligibleReviewers"]
     assert (len(named), named[:3], named[-1]) == (1024, ["bob", "carol", "r0000"], "and 80 more")
     assert story.sign(request, "zoe").allowed
-    assert see(operator)["outcome"] == "Approved"
+    assert reconcile_requests(operator)["outcome"] == "Approved"
 
 
-def test_many_requests_let_others_have_their_turn(story, operator, monkeypatch):
-    """Each takes a while; guards, which are written in the same loop, must not wait for all."""
+def test_reconciling_many_requests_yields_to_the_other_reconcilers(story, operator, monkeypatch):
+    """Each request takes time. The admission policies are written in the same loop, and must not
+    wait for all requests.
+    """
     for number in range(9):
-        story.namespace(f"team-{number}")
-        newest = request_in(story.delete(f"team-{number}"))
+        story.add_namespace(f"team-{number}")
+        newest = get_change_request_name(story.delete(f"team-{number}"))
     patch = operator.api.patch
 
-    async def slow(*arguments, **options):
+    async def slow_patch(*arguments, **options):
         operator.clock.waited += 0.4
         return await patch(*arguments, **options)
 
-    monkeypatch.setattr(operator.api, "patch", slow)
+    monkeypatch.setattr(operator.api, "patch", slow_patch)
     seen = []
     for _ in range(4):
-        again = operator.look(operator.lifecycle)
+        again = operator.reconcile_once(operator.lifecycle)
         assert "status" in story.world.get("changerequests", newest)
         seen.append(
             (
-                sum("status" in each for each in story.world.listed("changerequests")),
+                sum("status" in each for each in story.world.list_objects("changerequests")),
                 again == story.world.now,
             )
         )
     assert seen == [(3, True), (6, True), (9, False), (9, False)]
 
 
-def test_approved_requests_that_are_looked_at_each_second_do_not_keep_older_ones_waiting(
-    story, operator, monkeypatch
-):
+def test_polling_approved_requests_does_not_starve_older_requests(story, operator, monkeypatch):
     for number in range(6):
         story.world.create("persistentvolumes", f"pv-{number}", spec={})
         story.sign(
-            request_in(
-                story.main.ask(story.world.deletion(KIRO_USER, "persistentvolumes", f"pv-{number}"))
+            get_change_request_name(
+                story.main.ask(
+                    story.world.build_deletion_request(
+                        KIRO_USER, "persistentvolumes", f"pv-{number}"
+                    )
+                )
             )
         )
     get = operator.api.get
 
-    async def slow(path, **options):
+    async def slow_get(path, **options):
         story.world.now += SECOND / 2
         return await get(path, **options)
 
-    monkeypatch.setattr(operator.api, "get", slow)
+    monkeypatch.setattr(operator.api, "get", slow_get)
     for _ in range(12):
-        operator.look(operator.lifecycle, operator.memory.snapshot())
+        operator.reconcile_once(operator.lifecycle, operator.memory.snapshot())
     assert [
-        each.get("status", {}).get("outcome") for each in story.world.listed("changerequests")
+        each.get("status", {}).get("outcome") for each in story.world.list_objects("changerequests")
     ] == ["Approved"] * 6
 
 
-def test_one_request_in_trouble_does_not_stop_the_others(story, operator):
-    story.namespace("shop")
-    first, second = (request_in(story.delete(name)) for name in ("payments", "shop"))
-    operator.api.failing["PATCH", path_of("changerequests", f"{first}/status")] = ApiError(
+def test_failure_of_one_request_does_not_block_the_others(story, operator):
+    story.add_namespace("shop")
+    first, second = (get_change_request_name(story.delete(name)) for name in ("payments", "shop"))
+    operator.api.failing["PATCH", build_api_path("changerequests", f"{first}/status")] = ApiError(
         500, "no"
     )
     with pytest.raises(ApiError, match="no"):
-        operator.look(operator.lifecycle)
+        operator.reconcile_once(operator.lifecycle)
     assert (story.world.get("changerequests", second) or {})["status"]["outcome"] == "Pending"
 
 
-# ── signed ────────────────────────────────────────────────────────────────────────────────────────
+# ── approved requests ─────────────────────────────────────────────────────────────────────────────
 
 
-def test_a_quorum_approves(story, operator):
-    request = request_in(story.delete())
-    see(operator)
+def test_request_becomes_approved_when_the_quorum_is_reached(story, operator):
+    request = get_change_request_name(story.delete())
+    reconcile_requests(operator)
     story.wait(MINUTE)
     story.sign(request)
-    status = see(operator, after=MINUTE)
+    status = reconcile_requests(operator, after=MINUTE)
     assert status["outcome"] == "Approved"
     assert status["approvals"] == [{"reviewer": "bob", "key": "main", "at": "2026-11-22T12:01:00Z"}]
     assert (
         status["message"]
         == "bob approved. The requester can now run the same command again, until 2026-11-22T13:01:00Z."
     )
-    assert holds(status) == {"Approved": "True", "Settled": "True"}
-    assert reasons(operator) == ["Pending", "Approved"]
+    assert get_condition_statuses(status) == {"Approved": "True", "Settled": "True"}
+    assert list_event_reasons(operator) == ["Pending", "Approved"]
 
 
-def test_each_approval_says_whether_it_counts(story, operator):
-    story.change("protectedenvironments", "default", approvals={"required": 2})
-    request = approved(story)
-    good = story.world.listed("approvals")[0]
+def test_each_approvals_status_says_whether_it_counts(story, operator):
+    story.update_spec("protectedenvironments", "default", approvals={"required": 2})
+    request = request_and_approve_deletion(story)
+    good = story.world.list_objects("approvals")[0]
     story.world.create("approvals", "borrowed", spec={**good["spec"], "reviewer": "carol"})
-    see(operator)
-    found = [each["status"]["conditions"][0] for each in story.world.listed("approvals")]
+    reconcile_requests(operator)
+    found = [each["status"]["conditions"][0] for each in story.world.list_objects("approvals")]
     assert [(each["status"], each["reason"]) for each in found] == [
         ("True", "Verified"),
         ("False", "NotCounted"),
     ]
     assert found[1]["message"]
     assert story.sign(request, "carol", verdict="Reject").allowed
-    see(operator)
-    assert story.world.listed("approvals")[-1]["status"]["conditions"][0]["reason"] == "Rejection"
+    reconcile_requests(operator)
+    assert (
+        story.world.list_objects("approvals")[-1]["status"]["conditions"][0]["reason"]
+        == "Rejection"
+    )
 
 
 @pytest.mark.parametrize(
@@ -180,7 +197,7 @@ def test_each_approval_says_whether_it_counts(story, operator):
         pytest.param({}, KIRO_USER, "Pending", id="one that covers it now counts"),
         pytest.param(
             {},
-            user("carol@example.com"),
+            build_user_info("carol@example.com"),
             "Approved",
             id="one that does not hold the requester back does not",
         ),
@@ -189,83 +206,92 @@ def test_each_approval_says_whether_it_counts(story, operator):
         ),
     ],
 )
-def test_environments_that_came_after_the_signature(story, operator, more, by, outcome):
-    story.change("protectedenvironments", "default", protectFrom="People")
-    assert story.sign(request_in(story.delete(by=by))).allowed
-    story.environment("stricter", approvals={"required": 2}, **more)
-    assert see(operator)["outcome"] == outcome
+def test_environment_created_after_approval_raises_the_quorum_only_if_it_applies(
+    story, operator, more, by, outcome
+):
+    story.update_spec("protectedenvironments", "default", protectFrom="People")
+    assert story.sign(get_change_request_name(story.delete(by=by))).allowed
+    story.add_environment("stricter", approvals={"required": 2}, **more)
+    assert reconcile_requests(operator)["outcome"] == outcome
 
 
-def test_an_environment_that_came_after_a_registration_was_signed(story, operator):
-    story.change("protectedenvironments", "default", registration="Closed")
-    request = request_in(story.write("reviewers", "erin", reviewer_spec("erin"), by=ADMIN))
+def test_later_environment_raises_the_quorum_of_an_approved_registration(story, operator):
+    story.update_spec("protectedenvironments", "default", registration="Closed")
+    request = get_change_request_name(
+        story.write("reviewers", "erin", build_reviewer_spec("erin"), by=ADMIN)
+    )
     story.sign(request, "bob")
     story.sign(request, "carol")
-    assert see(operator)["outcome"] == "Approved"
-    story.environment("stricter", approvals={"required": 2})
-    assert see(operator)["signed"] == "2 of 3: bob, carol"
-    assert "(2 of 3, " in story.write("reviewers", "erin", reviewer_spec("erin"), by=ADMIN).message
+    assert reconcile_requests(operator)["outcome"] == "Approved"
+    story.add_environment("stricter", approvals={"required": 2})
+    assert reconcile_requests(operator)["signed"] == "2 of 3: bob, carol"
+    assert (
+        "(2 of 3, "
+        in story.write("reviewers", "erin", build_reviewer_spec("erin"), by=ADMIN).message
+    )
 
 
-def test_a_window_that_closes_ends_it(story, operator):
-    approved(story)
-    see(operator)
-    status = see(operator, after=HOUR)
+def test_approved_request_expires_when_its_approval_window_closes(story, operator):
+    request_and_approve_deletion(story)
+    reconcile_requests(operator)
+    status = reconcile_requests(operator, after=HOUR)
     assert (status["outcome"], status["message"]) == (
         "Expired",
         "It was approved, but not used before 2026-11-22T13:00:00Z.",
     )
-    assert holds(status) == {"Approved": "False", "Settled": "True"}
+    assert get_condition_statuses(status) == {"Approved": "False", "Settled": "True"}
 
 
-def test_a_key_that_is_revoked_takes_its_approval_back(story, operator):
-    approved(story)
-    assert see(operator)["outcome"] == "Approved"
-    story.change("reviewers", "bob", keys=[])
-    status = see(operator)
+def test_revoking_a_key_returns_an_approved_request_to_pending(story, operator):
+    request_and_approve_deletion(story)
+    assert reconcile_requests(operator)["outcome"] == "Approved"
+    story.update_spec("reviewers", "bob", keys=[])
+    status = reconcile_requests(operator)
     assert status["outcome"] == "Pending"
     assert "One Approval does not count: " in status["message"]
     assert "not registered for bob" in status["message"]
-    assert holds(status) == {"Approved": "False", "Settled": "False"}
+    assert get_condition_statuses(status) == {"Approved": "False", "Settled": "False"}
 
 
-def rotated(story, operator):
-    """Erin's registration is signed for by bob and carol, and done."""
-    story.change("protectedenvironments", "default", registration="Closed")
-    request = request_in(story.write("reviewers", "erin", reviewer_spec("erin"), by=ADMIN))
-    see(operator)
+def register_reviewer_with_approval(story, operator):
+    """Bob and Carol approve Erin's registration as a Reviewer, and the registration is carried out."""
+    story.update_spec("protectedenvironments", "default", registration="Closed")
+    request = get_change_request_name(
+        story.write("reviewers", "erin", build_reviewer_spec("erin"), by=ADMIN)
+    )
+    reconcile_requests(operator)
     assert story.sign(request, "bob").allowed
     assert story.sign(request, "carol").allowed
-    assert story.write("reviewers", "erin", reviewer_spec("erin"), by=ADMIN).allowed
+    assert story.write("reviewers", "erin", build_reviewer_spec("erin"), by=ADMIN).allowed
     return request
 
 
 @pytest.mark.parametrize("seen_between", [True, False])
-def test_what_was_done_stays_done_whatever_becomes_of_the_keys(story, operator, seen_between):
-    rotated(story, operator)
-    operator.watches.tell_all()
+def test_request_stays_executed_after_key_removal(story, operator, seen_between):
+    register_reviewer_with_approval(story, operator)
+    operator.watches.deliver_pending_events()
     if seen_between:
-        assert see(operator)["outcome"] == "Executed"
+        assert reconcile_requests(operator)["outcome"] == "Executed"
     for name in ("bob", "carol"):
-        story.change("reviewers", name, keys=[])
-    status = see(operator, after=MINUTE)
+        story.update_spec("reviewers", name, keys=[])
+    status = reconcile_requests(operator, after=MINUTE)
     assert (status["outcome"], status["message"]) == (
         "Executed",
         "Approved by bob and carol, and executed.",
     )
 
 
-def test_an_earlier_state_of_the_target_is_not_the_change(story, operator):
-    """Back to what a setting was before the request, though not before all others: signed, and not
-    done yet.
+def test_matching_target_state_from_before_the_request_does_not_count_as_executed(story, operator):
+    """The request changes a field back to a value that it had earlier, while older requests were
+    already open. It must count as approved, but not yet as executed.
     """
     story.delete()
     story.wait(MINUTE)
-    story.change("protectedenvironments", "default", protectFrom="People", mode="Audit")
-    operator.watches.tell_all()
-    story.change("protectedenvironments", "default", mode="Enforce")
+    story.update_spec("protectedenvironments", "default", protectFrom="People", mode="Audit")
+    operator.watches.deliver_pending_events()
+    story.update_spec("protectedenvironments", "default", mode="Enforce")
     story.wait(MINUTE)
-    request = request_in(
+    request = get_change_request_name(
         story.write(
             "protectedenvironments",
             "default",
@@ -275,4 +301,4 @@ def test_an_earlier_state_of_the_target_is_not_the_change(story, operator):
     )
     assert story.sign(request, "bob").allowed
     assert story.sign(request, "carol").allowed
-    assert see(operator)["outcome"] == "Approved"
+    assert reconcile_requests(operator)["outcome"] == "Approved"

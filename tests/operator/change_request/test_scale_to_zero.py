@@ -1,5 +1,5 @@
-"""What a signature for a stop or a deletion covers, and when a request ends early: webhook and
-operator together.
+"""What an approval to scale to zero or to delete covers, and when a change request ends early.
+These tests run the webhook and the operator together.
 """
 
 import pytest
@@ -8,103 +8,110 @@ from countersign.api.names import ANNOTATION_REPLICAS, ANNOTATION_WITHDRAWN
 from countersign.decision.response import Reason
 from countersign.presentation.request_view import read_request
 from countersign.presentation.titles import format_title
-from tests.operator._rounds import see
-from tests.support.objects import MINUTE, user
-from tests.support.replicas import KIRO_USER, cause, request_in
-from tests.webhook._workloads import delete, put, scale
+from tests.operator._rounds import reconcile_requests
+from tests.support.objects import MINUTE, build_user_info
+from tests.support.replicas import KIRO_USER, get_change_request_name, get_status_cause
+from tests.webhook._workloads import build_scale_request, create_object, request_deletion
 
 
 @pytest.fixture(params=["deployments", "statefulsets"])
 def kind(request, story):
-    put(story, request.param, by=None, spec={"replicas": 3})
+    create_object(story, request.param, by=None, spec={"replicas": 3})
     return request.param
 
 
-def stop(story, kind, by=KIRO_USER):
-    return story.main.ask(scale(story, kind, None, by=by))
+def request_scale_to_zero(story, kind, by=KIRO_USER):
+    return story.main.ask(build_scale_request(story, kind, None, by=by))
 
 
-def change(story, kind, **spec):
+def update_workload_spec(story, kind, **spec):
     story.world.update(kind, "web", lambda each: each["spec"].update(spec), namespace="payments")
 
 
-def note(story, request, notes):
+def annotate_request(story, request, annotations):
     story.world.update(
-        "changerequests", request, lambda each: each["metadata"].update(annotations=notes)
+        "changerequests", request, lambda each: each["metadata"].update(annotations=annotations)
     )
 
 
-def signed(story, answer, verdict="Approve"):
-    assert story.sign(request_in(answer), verdict=verdict).allowed
-    return request_in(answer)
+def submit_verdict(story, answer, verdict="Approve"):
+    assert story.sign(get_change_request_name(answer), verdict=verdict).allowed
+    return get_change_request_name(answer)
 
 
-def test_a_stop_is_called_one_and_covers_no_deletion(story, kind):
-    assert "Not scaled to zero" in stop(story, kind).message
+def test_scale_to_zero_request_is_titled_stop_and_does_not_cover_deletion(story, kind):
+    assert "Not scaled to zero" in request_scale_to_zero(story, kind).message
     title = format_title(
-        read_request(story.world.get("changerequests", signed(story, stop(story, kind))))
+        read_request(
+            story.world.get(
+                "changerequests", submit_verdict(story, request_scale_to_zero(story, kind))
+            )
+        )
     )
     assert (title.split()[0], title.partition("/")[2]) == ("Scale", "web from 3 replicas to zero")
-    change(story, kind, replicas=5)
-    assert stop(story, kind).reason is Reason.APPROVED
-    assert story.main.ask(scale(story, kind, 0, subresource="")).reason is Reason.APPROVED
-    assert delete(story, kind).reason is Reason.PENDING
-    owned = scale(story, kind, 0, subresource="")
+    update_workload_spec(story, kind, replicas=5)
+    assert request_scale_to_zero(story, kind).reason is Reason.APPROVED
+    assert (
+        story.main.ask(build_scale_request(story, kind, 0, subresource="")).reason
+        is Reason.APPROVED
+    )
+    assert request_deletion(story, kind).reason is Reason.PENDING
+    owned = build_scale_request(story, kind, 0, subresource="")
     owned.object["metadata"] = {**owned.object["metadata"], "ownerReferences": [{"uid": "gone"}]}
     assert not story.main.ask(owned).allowed
-    change(story, kind, replicas=0)
-    assert delete(story, kind).reason is Reason.PENDING
+    update_workload_spec(story, kind, replicas=0)
+    assert request_deletion(story, kind).reason is Reason.PENDING
 
 
-def test_a_signed_stop_is_used_once(story, operator, kind):
-    signed(story, stop(story, kind))
-    change(story, kind, replicas=0)
-    assert see(operator)["outcome"] == "Executed"
-    change(story, kind, replicas=3)
-    assert stop(story, kind).reason is Reason.PENDING
+def test_scale_to_zero_approval_can_be_used_only_once(story, operator, kind):
+    submit_verdict(story, request_scale_to_zero(story, kind))
+    update_workload_spec(story, kind, replicas=0)
+    assert reconcile_requests(operator)["outcome"] == "Executed"
+    update_workload_spec(story, kind, replicas=3)
+    assert request_scale_to_zero(story, kind).reason is Reason.PENDING
 
 
-def test_a_signed_deletion_outlives_an_autoscaler_and_covers_the_stop(story, operator, kind):
-    first = request_in(delete(story, kind))
-    change(story, kind, replicas=5)
-    assert see(operator, after=MINUTE)["outcome"] == "Pending"
-    assert signed(story, delete(story, kind)) == first
-    assert stop(story, kind).reason is Reason.APPROVED
-    assert stop(story, kind, story.agent("other")).reason is Reason.PENDING
-    change(story, kind, replicas=0)
-    assert delete(story, kind).reason is Reason.APPROVED
+def test_deletion_approval_survives_autoscaling_and_covers_scaling_to_zero(story, operator, kind):
+    first = get_change_request_name(request_deletion(story, kind))
+    update_workload_spec(story, kind, replicas=5)
+    assert reconcile_requests(operator, after=MINUTE)["outcome"] == "Pending"
+    assert submit_verdict(story, request_deletion(story, kind)) == first
+    assert request_scale_to_zero(story, kind).reason is Reason.APPROVED
+    assert request_scale_to_zero(story, kind, story.add_agent("other")).reason is Reason.PENDING
+    update_workload_spec(story, kind, replicas=0)
+    assert request_deletion(story, kind).reason is Reason.APPROVED
 
 
-@pytest.mark.parametrize("ask", [stop, delete])
-def test_any_other_change_ends_a_signature(story, kind, ask):
-    signed(story, ask(story, kind))
-    change(story, kind, replicas=5, minReadySeconds=1)
-    assert (stop(story, kind).reason, delete(story, kind).reason) == (
+@pytest.mark.parametrize("ask", [request_scale_to_zero, request_deletion])
+def test_spec_change_other_than_replicas_invalidates_the_approval(story, kind, ask):
+    submit_verdict(story, ask(story, kind))
+    update_workload_spec(story, kind, replicas=5, minReadySeconds=1)
+    assert (request_scale_to_zero(story, kind).reason, request_deletion(story, kind).reason) == (
         Reason.PENDING,
         Reason.PENDING,
     )
 
 
-@pytest.mark.parametrize("ask", [stop, delete])
+@pytest.mark.parametrize("ask", [request_scale_to_zero, request_deletion])
 def test_scaling_does_not_end_a_rejection(story, kind, ask):
-    signed(story, ask(story, kind), "Reject")
-    change(story, kind, replicas=2)
+    submit_verdict(story, ask(story, kind), "Reject")
+    update_workload_spec(story, kind, replicas=2)
     assert ask(story, kind).reason is Reason.REJECTED
 
 
-def test_a_rejection_that_memory_lacks_ends_the_covered_stop(story, kind):
-    request = signed(story, delete(story, kind))
-    assert stop(story, kind).allowed
+def test_rejection_missing_from_the_cache_still_denies_a_covered_scale_to_zero(story, kind):
+    request = submit_verdict(story, request_deletion(story, kind))
+    assert request_scale_to_zero(story, kind).allowed
     story.main.state.freeze("approvals")
     assert story.sign(request, "carol", verdict="Reject").allowed
-    assert not stop(story, kind).allowed
+    assert not request_scale_to_zero(story, kind).allowed
 
 
-def test_what_was_signed_away_as_stopped_and_runs_again_waits(story, kind):
-    change(story, kind, replicas=0)
-    signed(story, delete(story, kind))
-    change(story, kind, replicas=3)
-    assert delete(story, kind).reason is Reason.PENDING
+def test_deletion_approved_at_zero_replicas_needs_new_approval_after_scale_up(story, kind):
+    update_workload_spec(story, kind, replicas=0)
+    submit_verdict(story, request_deletion(story, kind))
+    update_workload_spec(story, kind, replicas=3)
+    assert request_deletion(story, kind).reason is Reason.PENDING
 
 
 @pytest.mark.parametrize(
@@ -112,38 +119,40 @@ def test_what_was_signed_away_as_stopped_and_runs_again_waits(story, kind):
     [{}, {ANNOTATION_REPLICAS: "5"}, {ANNOTATION_REPLICAS: "three"}],
     ids=["older", "wrong", "no number"],
 )
-def test_without_a_true_note_a_signature_counts_for_both_at_that_size(story, kind, notes):
-    note(story, signed(story, delete(story, kind)), notes)
-    assert (stop(story, kind).reason, delete(story, kind).reason) == (
+def test_approval_without_valid_annotation_covers_both_actions_at_that_replica_count(
+    story, kind, notes
+):
+    annotate_request(story, submit_verdict(story, request_deletion(story, kind)), notes)
+    assert (request_scale_to_zero(story, kind).reason, request_deletion(story, kind).reason) == (
         Reason.APPROVED,
         Reason.APPROVED,
     )
-    change(story, kind, replicas=5)
-    assert delete(story, kind).reason is Reason.PENDING
+    update_workload_spec(story, kind, replicas=5)
+    assert request_deletion(story, kind).reason is Reason.PENDING
 
 
-@pytest.mark.parametrize("ask", [stop, delete])
-def test_a_request_ends_when_its_target_changes_and_stays_ended(story, operator, kind, ask):
-    change(story, kind, minReadySeconds=1)
-    first = request_in(ask(story, kind))
-    change(story, kind, minReadySeconds=2)
-    assert see(operator)["outcome"] == "Expired"
-    change(story, kind, minReadySeconds=1)
-    assert cause(story.sign(first), "fault") == "RequestEnded"
-    assert signed(story, ask(story, kind)) != first
+@pytest.mark.parametrize("ask", [request_scale_to_zero, request_deletion])
+def test_request_expires_permanently_when_its_target_changes(story, operator, kind, ask):
+    update_workload_spec(story, kind, minReadySeconds=1)
+    first = get_change_request_name(ask(story, kind))
+    update_workload_spec(story, kind, minReadySeconds=2)
+    assert reconcile_requests(operator)["outcome"] == "Expired"
+    update_workload_spec(story, kind, minReadySeconds=1)
+    assert get_status_cause(story.sign(first), "fault") == "RequestEnded"
+    assert submit_verdict(story, ask(story, kind)) != first
     assert ask(story, kind).allowed
 
 
-def test_nobody_signs_what_was_withdrawn(story, operator):
-    first = request_in(story.delete())
-    note(story, first, {ANNOTATION_WITHDRAWN: "alice@example.com"})
-    assert see(operator)["message"] == "It was withdrawn by alice@example.com."
-    assert cause(story.sign(first), "fault") == "RequestEnded"
-    assert request_in(story.delete()) != first
+def test_withdrawn_request_cannot_be_approved(story, operator):
+    first = get_change_request_name(story.delete())
+    annotate_request(story, first, {ANNOTATION_WITHDRAWN: "alice@example.com"})
+    assert reconcile_requests(operator)["message"] == "It was withdrawn by alice@example.com."
+    assert get_status_cause(story.sign(first), "fault") == "RequestEnded"
+    assert get_change_request_name(story.delete()) != first
 
 
 @pytest.mark.parametrize(("person", "is_enough"), [("alice", True), ("frank", False)])
-def test_an_agent_with_a_developers_login_needs_as_many_signatures_as_they_do(
+def test_agent_under_a_developers_username_needs_as_many_approvals_as_they_do(
     story, person, is_enough
 ):
     story.world.create(
@@ -151,8 +160,8 @@ def test_an_agent_with_a_developers_login_needs_as_many_signatures_as_they_do(
         "assisted",
         spec={"sponsorFrom": "Username", "subjects": [{"kind": "Group", "name": "via-agent"}]},
     )
-    agent = user(f"{person}@example.com", "via-agent")
-    request = signed(story, story.delete(by=agent))
+    agent = build_user_info(f"{person}@example.com", "via-agent")
+    request = submit_verdict(story, story.delete(by=agent))
     assert story.delete(by=agent).allowed is is_enough
     assert story.sign(request, "carol").allowed
     assert story.delete(by=agent).allowed

@@ -1,15 +1,15 @@
-"""What a reviewer reads about the use of a target, and about who made it."""
+"""What a change request shows reviewers about whether its target is in use, and who created it."""
 
 import pytest
 
 from countersign.api.names import ANNOTATION_CREATED_BY, LABEL_PERSON
 from countersign.api.types import ProtectFrom, Target
-from countersign.cache.live_read import ApiLiveLook
-from countersign.cache.targets import target_path
+from countersign.cache.live_read import ApiLiveReader
+from countersign.cache.targets import build_target_path
 from countersign.kube.api import ApiError
-from countersign.operator.change_request.impact import ApiImpact
-from tests.support.objects import NOW, change_request, environment, snapshot
-from tests.support.world import MemoryApi, World
+from countersign.operator.change_request.impact import ImpactAnalyzer
+from tests.support.objects import NOW, build_change_request, build_environment, build_snapshot
+from tests.support.world import InMemoryCluster, MemoryApi
 
 GROUPS = {
     "deployments": "apps",
@@ -25,7 +25,7 @@ WEB = {
 }
 
 
-def mounting(claim):
+def build_pod_mounting_pvc(claim):
     return {"spec": {"volumes": [{"persistentVolumeClaim": {"claimName": claim}}]}}
 
 
@@ -40,11 +40,14 @@ SHOP = {
         "status": {"phase": "Pending"},
         "spec": {"volumes": [{"name": "tmp", "ephemeral": {}}, {"secret": {"secretName": "tls"}}]},
     },
-    "pods/db-0": {**mounting("data"), "status": READY},
-    "pods/done": {**mounting("old"), "status": {"phase": "Succeeded"}},
-    "deployments/blue": {"spec": {"replicas": 0, "template": mounting("blue")}},
+    "pods/db-0": {**build_pod_mounting_pvc("data"), "status": READY},
+    "pods/done": {**build_pod_mounting_pvc("old"), "status": {"phase": "Succeeded"}},
+    "deployments/blue": {"spec": {"replicas": 0, "template": build_pod_mounting_pvc("blue")}},
     "cronjobs/backup": {
-        "spec": {"schedule": "0 3 * * *", "jobTemplate": {"spec": {"template": mounting("dumps")}}}
+        "spec": {
+            "schedule": "0 3 * * *",
+            "jobTemplate": {"spec": {"template": build_pod_mounting_pvc("dumps")}},
+        }
     },
     "services/web": {"spec": {"selector": {"app": "web"}}},
     "ingresses/web": {
@@ -61,8 +64,8 @@ SHOP = {
 BOUND = {"spec": {"claimRef": {"namespace": "shop", "name": "data"}}, "status": {"phase": "Bound"}}
 
 
-def target(called, uid=""):
-    plural, name = called.split("/")
+def build_target(reference, uid=""):
+    plural, name = reference.split("/")
     return Target(
         GROUPS.get(plural, ""),
         "v1",
@@ -73,20 +76,20 @@ def target(called, uid=""):
     )
 
 
-async def review(called, document=None, *, failing=None, environments=()):
-    world = World()
-    objects = {called: document or {}, **SHOP}
+async def build_review_status(reference, document=None, *, failing=None, environments=()):
+    world = InMemoryCluster()
+    objects = {reference: document or {}, **SHOP}
     made = {
-        name: world.put(target_path(target(name)), {"metadata": {}, **each})
+        name: world.put(build_target_path(build_target(name)), {"metadata": {}, **each})
         for name, each in objects.items()
     }
     api = MemoryApi(world=world)
     api.failing = failing or {}
-    request = change_request(
-        target=target(called, made[called]["metadata"]["uid"]), environments=("prod",)
+    request = build_change_request(
+        target=build_target(reference, made[reference]["metadata"]["uid"]), environments=("prod",)
     )
-    return await ApiImpact(api, ApiLiveLook(api, world.snapshot)).review(
-        request, snapshot(*environments), NOW
+    return await ImpactAnalyzer(api, ApiLiveReader(api, world.snapshot)).build_review_status(
+        request, build_snapshot(*environments), NOW
     )
 
 
@@ -154,13 +157,13 @@ async def review(called, document=None, *, failing=None, environments=()):
         ("widgets/any", {}, "Unknown", ""),
     ],
 )
-async def test_whether_it_is_in_use(called, document, use, words):
-    found = await review(called, document)
+async def test_review_status_says_whether_the_target_is_in_use(called, document, use, words):
+    found = await build_review_status(called, document)
     assert (found["use"], found["inUse"][: len(words)]) == (use, words)
 
 
-async def test_what_cannot_be_read_is_not_called_unused():
-    found = await review(
+async def test_target_is_not_reported_as_unused_when_pods_cannot_be_listed():
+    found = await build_review_status(
         "persistentvolumeclaims/data",
         failing={("GET", "/api/v1/namespaces/shop/pods"): ApiError(500, "no")},
     )
@@ -168,12 +171,12 @@ async def test_what_cannot_be_read_is_not_called_unused():
 
 
 async def test_the_objects_of_a_namespace_are_named():
-    names = (await review("namespaces/shop"))["objectNames"]
+    names = (await build_review_status("namespaces/shop"))["objectNames"]
     assert (names["deployments"], names["services"], len(names["pods"])) == (["blue"], ["web"], 4)
 
 
-async def test_secrets_are_named_without_reading_them():
-    assert (await review("namespaces/shop"))["secrets"] == ["login", "tls"]
+async def test_secrets_are_listed_by_name_without_reading_them():
+    assert (await build_review_status("namespaces/shop"))["secrets"] == ["login", "tls"]
 
 
 @pytest.mark.parametrize(
@@ -184,8 +187,8 @@ async def test_secrets_are_named_without_reading_them():
         ("widgets/a", {LABEL_PERSON: "a"}, None),
     ],
 )
-async def test_only_a_note_that_the_api_server_checks_names_the_creator(called, labels, by):
-    found = await review(
+async def test_creator_is_shown_only_if_the_api_server_verifies_the_annotation(called, labels, by):
+    found = await build_review_status(
         called,
         {"metadata": {"labels": labels, "annotations": {ANNOTATION_CREATED_BY: "person:dave"}}},
     )
@@ -193,6 +196,8 @@ async def test_only_a_note_that_the_api_server_checks_names_the_creator(called, 
 
 
 @pytest.mark.parametrize("level", ProtectFrom)
-async def test_whether_it_is_protected_from_people(level):
-    found = await review("namespaces/shop", environments=[environment("prod", protect_from=level)])
+async def test_review_status_says_whether_the_target_is_protected_from_people(level):
+    found = await build_review_status(
+        "namespaces/shop", environments=[build_environment("prod", protect_from=level)]
+    )
     assert found["protectedFromPeople"] == (level is not ProtectFrom.AGENTS)

@@ -1,11 +1,11 @@
 import pytest
 
-from tests.operator.protection._protected import Cluster
+from tests.operator.protection._protected import ProtectedCluster
 
 
 @pytest.fixture
 async def world():
-    world = Cluster()
+    world = ProtectedCluster()
     await world.maintain()
     world.api.calls.clear()
     return world

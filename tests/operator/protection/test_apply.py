@@ -1,4 +1,6 @@
-"""The guards in the cluster: put in force, and let go of when Countersign is uninstalled."""
+"""How the operator applies the admission policies and the webhook configuration, and stops
+maintaining them when Countersign is uninstalled.
+"""
 
 import asyncio
 import copy
@@ -7,41 +9,44 @@ from datetime import timedelta
 
 import pytest
 
-from countersign.api.data_owners import Observed
-from countersign.api.names import ANNOTATION_ANSWERS, DOOR
+from countersign.api.data_owners import ObservedOwners
+from countersign.api.names import AGENT_RULES_PATH, ANNOTATION_ANSWERS
 from countersign.api.types import GroupResource, Meta, Profile, ProtectFrom, Reviewer
 from countersign.kube.api import ApiError
-from countersign.operator.protection.apply import form
-from countersign.policies.self_protection.webhook_shape import NOT_AS_WRITTEN
+from countersign.operator.protection.apply import extract_compared_fields
+from countersign.policies.self_protection.webhook_shape import MUTATED_CONFIGURATION_MESSAGE
 from tests.operator.protection._protected import (
     CONFIGURATION,
     POLICIES,
-    Cluster,
-    defaulted,
-    emptied,
+    ProtectedCluster,
+    add_unknown_default,
+    remove_all_webhooks,
 )
-from tests.support.objects import environment
+from tests.support.objects import build_environment
 from tests.support.operator import ROLE
 
 
-class TestPuttingInForce:
-    async def test_the_frame_is_written_after_the_other_policies(self):
-        world = Cluster()
+class TestApplyingAdmissionObjects:
+    async def test_self_protection_policies_are_written_after_the_other_policies(self):
+        world = ProtectedCluster()
         assert await world.maintain() == ()
         posted = [path for verb, path in world.api.calls if verb == "POST"]
-        assert list(world.guards())[-3:-1] == [
+        assert list(world.get_admission_objects())[-3:-1] == [
             f"{POLICIES}/countersign-guards",
             f"{POLICIES}/countersign-guards-2",
         ]
         assert posted[-1].endswith("/validatingwebhookconfigurations")
-        owners = {tree["metadata"]["ownerReferences"][0]["uid"] for tree in world.guards().values()}
+        owners = {
+            tree["metadata"]["ownerReferences"][0]["uid"]
+            for tree in world.get_admission_objects().values()
+        }
         assert owners == {"role"}
 
-    async def test_a_second_time_writes_nothing(self, world):
+    async def test_second_reconcile_of_admission_objects_writes_nothing(self, world):
         await world.maintain()
         assert world.api.writes() == []
 
-    async def test_only_what_is_new_is_written(self, world):
+    async def test_only_changed_admission_objects_are_written(self, world):
         await world.maintain(bundle=b"ANOTHER")
         written = [
             ("PATCH", f"{POLICIES}/countersign-guards"),
@@ -52,40 +57,47 @@ class TestPuttingInForce:
             "the guards of the guards first: they demand it to the letter"
         )
 
-    async def test_a_new_reviewer_is_compiled(self, world):
+    async def test_new_reviewer_is_compiled_into_the_admission_policies(self, world):
         await world.maintain()
-        assert f"{POLICIES}/countersign-agent-tokens" not in world.guards()
+        assert f"{POLICIES}/countersign-agent-tokens" not in world.get_admission_objects()
         world.reviewers.append(Reviewer(Meta("bob"), ("bob@example.com",)))
         await world.maintain()
-        assert "bob@example.com" in str(world.guards()[f"{POLICIES}/countersign-agent-tokens"])
+        assert "bob@example.com" in str(
+            world.get_admission_objects()[f"{POLICIES}/countersign-agent-tokens"]
+        )
 
-    async def test_what_was_seen_to_own_data_is_compiled(self, world):
-        world.observed = Observed(
+    async def test_observed_data_owners_are_compiled_into_the_webhook_configuration(self, world):
+        world.observed = ObservedOwners(
             objects=frozenset({(GroupResource("", "configmaps"), "the-owner")})
         )
         await world.maintain()
         assert world.api.writes()[-1] == ("PATCH", CONFIGURATION)
-        assert "the-owner" in str(world.guards()[CONFIGURATION]["webhooks"][0]["matchConditions"])
+        assert "the-owner" in str(
+            world.get_admission_objects()[CONFIGURATION]["webhooks"][0]["matchConditions"]
+        )
 
-    async def test_after_a_restart_what_was_changed_meanwhile_is_right_again(self, world):
-        whole = world.guards()
-        world.tamper(CONFIGURATION, emptied)
-        world.compiled = world.new_compiled()
+    async def test_changes_made_while_the_operator_was_down_are_reverted_after_a_restart(
+        self, world
+    ):
+        whole = world.get_admission_objects()
+        world.tamper(CONFIGURATION, remove_all_webhooks)
+        world.compiled = world.build_compiler()
         await world.maintain()
-        assert {path: form(tree) for path, tree in world.guards().items()} == {
-            path: form(tree) for path, tree in whole.items()
-        }
+        assert {
+            path: extract_compared_fields(tree)
+            for path, tree in world.get_admission_objects().items()
+        } == {path: extract_compared_fields(tree) for path, tree in whole.items()}
 
-    async def test_guards_that_are_wanted_no_more_go_and_only_those_of_ours(self, world):
+    async def test_obsolete_admission_objects_are_deleted_only_if_they_are_ours(self, world):
         mine = world.api.objects[f"{POLICIES}/countersign-label"]
         stranger = {
             **copy.deepcopy(mine),
             "metadata": {**mine["metadata"], "name": "countersign-x", "ownerReferences": []},
         }
         world.api.objects[f"{POLICIES}/countersign-x"] = stranger
-        await world.hear_all()
-        await world.compiled.maintain([], [environment()], [], b"PEM")
-        left = {path.rpartition("/")[2] for path in world.guards()}
+        await world.send_initial_list()
+        await world.compiled.apply_admission_objects([], [build_environment()], [], b"PEM")
+        left = {path.rpartition("/")[2] for path in world.get_admission_objects()}
         for_everybody = (
             "guards",
             "guards-2",
@@ -102,22 +114,26 @@ class TestPuttingInForce:
             "countersign-x",
         }
 
-    async def test_what_may_own_namespaces_is_what_the_api_server_knows(self, world):
-        """In the versions that it serves: an owner of an unknown kind counts as gone as soon as
-        somebody defines the kind.
+    async def test_allowed_namespace_owners_are_limited_to_kinds_that_the_api_server_serves(
+        self, world
+    ):
+        """Only served versions are allowed, because an owner of an unknown kind counts as deleted
+        as soon as somebody defines that kind.
         """
-        world.compiled = world.new_compiled(owners=("example.com/Team",))
+        world.compiled = world.build_compiler(owners=("example.com/Team",))
 
-        async def allowed():
+        async def get_allowed_owners():
             await world.maintain()
             owners = next(
                 each
-                for each in world.guards()[f"{POLICIES}/countersign-label"]["spec"]["variables"]
+                for each in world.get_admission_objects()[f"{POLICIES}/countersign-label"]["spec"][
+                    "variables"
+                ]
                 if each["name"] == "owners"
             )
             return set(re.findall(r'"([^"]*/[^"]*/[^"]*)"', owners["expression"]))
 
-        assert await allowed() == set()
+        assert await get_allowed_owners() == set()
         served = {
             "capsule.clastix.io/v1beta2": "Tenant",
             "example.com/v1": "Team",
@@ -136,47 +152,50 @@ class TestPuttingInForce:
             world.api.world.put(
                 f"/apis/{version}", {"resources": [{"name": f"{kind.lower()}s", "kind": kind}]}
             )
-        assert await allowed() == {
+        assert await get_allowed_owners() == {
             "capsule.clastix.io/v1beta2/Tenant",
             "example.com/v1/Team",
             "kubeflow.org/v1/Profile",
         }
         world.api.failing["GET", "/apis/kubeflow.org/v1"] = ApiError(503, "down")
-        assert await allowed() == {"capsule.clastix.io/v1beta2/Tenant", "example.com/v1/Team"}, (
-            "an API server that is down keeps no guard back"
-        )
+        assert await get_allowed_owners() == {
+            "capsule.clastix.io/v1beta2/Tenant",
+            "example.com/v1/Team",
+        }, "an API server that is down keeps no guard back"
 
-    async def test_protect_from_people_adds_entries(self, world):
+    async def test_protect_from_people_adds_webhook_entries_for_people(self, world):
         await world.maintain(protect_from=ProtectFrom.PEOPLE)
         names = [entry["name"] for entry in world.api.objects[CONFIGURATION]["webhooks"]]
         assert "people.kube-countersign.dev" in names
 
 
-def refusing(times):
-    """The guards in force let no webhook configuration through, so often."""
-    world, left = Cluster(pause=0.001), iter(range(times))
+def build_cluster_denying_webhook_writes(times):
+    """Returns a cluster whose loaded policies deny the first `times` writes of the webhook
+    configuration.
+    """
+    world, left = ProtectedCluster(pause=0.001), iter(range(times))
 
-    def policy(path, document):
+    def deny_webhook_write(path, document):
         if path == CONFIGURATION and next(left, None) is not None:
             raise ApiError(
                 403,
-                f"ValidatingAdmissionPolicy 'countersign-guards' denied request: {NOT_AS_WRITTEN}",
+                f"ValidatingAdmissionPolicy 'countersign-guards' denied request: {MUTATED_CONFIGURATION_MESSAGE}",
             )
-        defaulted(path, document)
+        add_unknown_default(path, document)
 
-    world.api.policy = policy
+    world.api.policy = deny_webhook_write
     return world
 
 
-class TestUntilTheGuardsAreTakenUp:
-    async def test_it_is_written_again_until_they_let_it_through(self):
-        world = refusing(49)
+class TestWaitingForPoliciesToLoad:
+    async def test_webhook_configuration_write_is_retried_until_our_policies_allow_it(self):
+        world = build_cluster_denying_webhook_writes(49)
         await world.maintain()
         assert CONFIGURATION in world.api.objects
         assert world.told == []
 
-    async def test_that_they_do_not_is_an_error_which_says_why(self):
-        world = refusing(50)
+    async def test_persistently_denied_webhook_write_raises_an_error_with_the_likely_cause(self):
+        world = build_cluster_denying_webhook_writes(50)
         with pytest.raises(
             ApiError, match="must remove the mutating policy or webhook that changes it"
         ):
@@ -185,51 +204,55 @@ class TestUntilTheGuardsAreTakenUp:
         await world.maintain()
         assert CONFIGURATION in world.api.objects
 
-    async def test_another_refusal_is_not_waited_for(self):
-        world = Cluster(pause=60)
+    async def test_write_denied_for_another_reason_is_not_retried(self):
+        world = ProtectedCluster(pause=60)
         world.api.failing["POST", POLICIES] = ApiError(403, "cannot create")
         with pytest.raises(ApiError, match="cannot create"):
             await world.maintain()
 
 
-class TestWhileItsReturnIsRefused:
-    """An agent's own policy refuses each write of the webhook configuration.
+class TestFallbackPolicies:
+    """An agent's own policy denies every write of the webhook configuration.
 
-    Nobody can refuse a policy.
+    Admission cannot stop the agent from creating that policy.
     """
 
     @staticmethod
-    def refuse(world):
-        def policy(path, document):
+    def deny_webhook_writes(world):
+        def deny_webhook_write(path, document):
             if path == CONFIGURATION:
                 raise ApiError(
                     403,
                     "ValidatingAdmissionPolicy 'silence' with binding 'silence' denied request: no",
                 )
-            defaulted(path, document)
+            add_unknown_default(path, document)
 
-        world.api.policy = policy
+        world.api.policy = deny_webhook_write
 
     @staticmethod
-    def standing_in(world):
+    def list_fallback_policies(world):
         return {
             path.partition("stand-in-")[2]
-            for path in world.guards()
+            for path in world.get_admission_objects()
             if path.startswith(f"{POLICIES}/countersign-stand-in-")
         }
 
     @pytest.mark.parametrize("harm", ["deleted", "changed"])
-    async def test_policies_refuse_what_the_webhook_would_be_asked_about(self, world, harm):
-        self.refuse(world)
+    async def test_fallback_policies_deny_what_the_missing_webhook_would_have_checked(
+        self, world, harm
+    ):
+        self.deny_webhook_writes(world)
         if harm == "deleted":
             del world.api.objects[CONFIGURATION]
         else:
-            world.tamper(CONFIGURATION, emptied)
-        await world.event(CONFIGURATION, "DELETED" if harm == "deleted" else "MODIFIED")
+            world.tamper(CONFIGURATION, remove_all_webhooks)
+        await world.send_current_state(
+            CONFIGURATION, "DELETED" if harm == "deleted" else "MODIFIED"
+        )
         assert world.woken
         with pytest.raises(ApiError, match="'silence'"):
             await world.maintain()
-        assert self.standing_in(world) == {
+        assert self.list_fallback_policies(world) == {
             "agents-0",
             "agents-claims",
             "agents-credentials",
@@ -240,7 +263,7 @@ class TestWhileItsReturnIsRefused:
             "approvals",
             "own",
         }
-        bound = world.guards()[
+        bound = world.get_admission_objects()[
             f"{POLICIES}/countersign-stand-in-own".replace("policies/", "policybindings/")
         ]["spec"]
         assert bound == {
@@ -249,27 +272,27 @@ class TestWhileItsReturnIsRefused:
             "aFieldOfTheFuture": "Default",
         }
 
-        world.api.policy = defaulted
+        world.api.policy = add_unknown_default
         await world.maintain()
-        assert self.standing_in(world) == set()
+        assert self.list_fallback_policies(world) == set()
         assert world.api.objects[CONFIGURATION]["webhooks"]
 
-    async def test_none_while_the_old_one_stands_and_lacks_nothing(self, world):
-        self.refuse(world)
+    async def test_no_fallback_policy_is_created_while_the_stored_webhook_is_complete(self, world):
+        self.deny_webhook_writes(world)
         world.writer.let_go()
         world.api.objects[CONFIGURATION]["metadata"].pop("labels")
         with pytest.raises(ApiError, match="'silence'"):
             await world.maintain()
-        assert self.standing_in(world) == set()
+        assert self.list_fallback_policies(world) == set()
 
 
-async def test_the_webhook_is_asked_about_a_new_agent_before_anything_else(world):
+async def test_new_agent_is_added_to_the_webhook_configuration_first(world):
     await world.maintain("kiro", "new")
     assert world.api.writes()[0] == ("PATCH", CONFIGURATION)
     assert not [path for _, path in world.api.writes() if "countersign-guards" in path]
 
 
-async def test_only_the_removal_of_a_guard_waits_until_new_policies_are_loaded(world, monkeypatch):
+async def test_only_deleting_an_admission_object_waits_for_new_policies_to_load(world, monkeypatch):
     slept = []
 
     async def sleep(seconds):
@@ -278,8 +301,10 @@ async def test_only_the_removal_of_a_guard_waits_until_new_policies_are_loaded(w
     world.writer._pause = 1.0
     monkeypatch.setattr(asyncio, "sleep", sleep)
     await world.maintain("kiro", "new")
-    assert (slept, world.writer.loading()) == ([], 12)
-    await world.writer.put_in_force([each.guard for each in world.writer._kept.values()][1:])
+    assert (slept, world.writer.get_seconds_until_loaded()) == ([], 12)
+    await world.writer.apply_admission_objects(
+        [each.guard for each in world.writer._last_writes.values()][1:]
+    )
     assert slept == [12]
 
 
@@ -289,14 +314,14 @@ class TestOlderWebhooks:
     @pytest.mark.parametrize(
         ("template", "pod", "phase", "waits"),
         [
-            (DOOR, "", "Running", True),
-            ("", DOOR, "Running", True),
-            (DOOR, "", "Failed", False),
-            (DOOR, DOOR, "Running", False),
+            (AGENT_RULES_PATH, "", "Running", True),
+            ("", AGENT_RULES_PATH, "Running", True),
+            (AGENT_RULES_PATH, "", "Failed", False),
+            (AGENT_RULES_PATH, AGENT_RULES_PATH, "Running", False),
         ],
         ids=["upgrade", "rollback", "evicted long ago", "done"],
     )
-    async def test_policies_hold_the_rules_while_one_may_answer(
+    async def test_policies_enforce_agent_rules_while_an_older_webhook_pod_may_answer(
         self, world, template, pod, phase, waits
     ):
         template, pod = (
@@ -310,63 +335,72 @@ class TestOlderWebhooks:
             "/api/v1/namespaces/countersign/pods/webhook", {**pod, "status": {"phase": phase}}
         )
         await world.maintain()
-        assert (self.RULES in world.guards()) is waits
-        assert (f"{DOOR}/" in str(world.guards()[CONFIGURATION])) is not waits
+        assert (self.RULES in world.get_admission_objects()) is waits
+        assert (
+            f"{AGENT_RULES_PATH}/" in str(world.get_admission_objects()[CONFIGURATION])
+        ) is not waits
 
-    async def test_after_an_older_operator_the_policies_go_last(self, world):
+    async def test_after_an_upgrade_rule_policies_are_deleted_after_the_webhook_is_updated(
+        self, world
+    ):
         world.tamper(CONFIGURATION, lambda tree: tree.update(webhooks=tree["webhooks"][:1]))
-        world.compiled = world.new_compiled()
+        world.compiled = world.build_compiler()
         await world.maintain()
         written = [each for each in world.api.writes() if each[1] in (self.RULES, CONFIGURATION)]
         assert written[-2:] == [("PATCH", CONFIGURATION), ("DELETE", self.RULES)]
 
 
 class TestUninstalling:
-    async def test_without_its_owner_a_guard_is_not_made_again(self, world):
+    async def test_admission_object_is_not_recreated_once_its_owner_role_is_gone(self, world):
         del world.api.objects[ROLE]
         del world.api.objects[CONFIGURATION]
-        await world.event(CONFIGURATION, "DELETED")
+        await world.send_current_state(CONFIGURATION, "DELETED")
         assert CONFIGURATION not in world.api.objects
         assert await world.maintain() == ()
         assert CONFIGURATION not in world.api.objects
         assert world.told == []
 
-    async def test_nor_while_its_owner_goes(self, world):
+    async def test_admission_object_is_not_recreated_while_its_owner_role_is_terminating(
+        self, world
+    ):
         world.api.objects[ROLE]["metadata"]["deletionTimestamp"] = "2026-11-22T12:00:00Z"
         del world.api.objects[CONFIGURATION]
-        await world.event(CONFIGURATION, "DELETED")
+        await world.send_current_state(CONFIGURATION, "DELETED")
         assert CONFIGURATION not in world.api.objects
 
-    async def test_with_a_new_owner_all_follow_it(self, world):
+    async def test_owner_references_are_updated_when_the_cluster_role_is_recreated(self, world):
         world.api.objects[ROLE]["metadata"]["uid"] = "role-2"
         await world.maintain()
-        owners = {tree["metadata"]["ownerReferences"][0]["uid"] for tree in world.guards().values()}
+        owners = {
+            tree["metadata"]["ownerReferences"][0]["uid"]
+            for tree in world.get_admission_objects().values()
+        }
         assert owners == {"role-2"}
 
-    async def test_who_leads_no_more_puts_nothing_back(self, world):
+    async def test_former_leader_does_not_restore_admission_objects(self, world):
         world.writer.let_go()
-        world.tamper(CONFIGURATION, emptied)
-        await world.event(CONFIGURATION)
+        world.tamper(CONFIGURATION, remove_all_webhooks)
+        await world.send_current_state(CONFIGURATION)
         assert world.api.calls == []
 
 
 class TestProfiles:
     @staticmethod
-    def hardened(world):
-        return [path for path in world.guards() if "/countersign-hardened-" in path]
+    def list_hardened_policies(world):
+        return [path for path in world.get_admission_objects() if "/countersign-hardened-" in path]
 
-    async def test_the_hardened_one_is_put_in_force_and_taken_away(self, world):
-        assert self.hardened(world) == []
-        world.compiled = world.new_compiled(Profile.HARDENED)
+    async def test_hardened_policies_are_created_and_deleted_with_the_profile(self, world):
+        assert self.list_hardened_policies(world) == []
+        world.compiled = world.build_compiler(Profile.HARDENED)
         await world.maintain()
-        assert self.hardened(world)
-        world.compiled = world.new_compiled()
-        await world.hear_all()
+        assert self.list_hardened_policies(world)
+        world.compiled = world.build_compiler()
+        await world.send_initial_list()
         await world.maintain()
-        assert self.hardened(world) == []
+        assert self.list_hardened_policies(world) == []
 
-    async def test_the_bound_of_own_work_moves_each_quarter_of_an_hour(self, world):
-        world.compiled = world.new_compiled(Profile.HARDENED)
+    async def test_own_work_cutoff_is_rewritten_every_15_minutes(self, world):
+        world.compiled = world.build_compiler(Profile.HARDENED)
         await world.maintain(own_work=timedelta(hours=1))
         for minutes, expected in (
             (14, []),

@@ -1,14 +1,14 @@
-"""What is told of a guard that somebody changed."""
+"""The report about an admission object that somebody tampered with."""
 
 import pytest
 
 from countersign.operator.protection.diff import (
-    MOST_LINES,
+    MAX_DIFF_LINES,
     Repair,
-    What,
-    differences,
-    lacking,
-    last_writer,
+    TamperingKind,
+    find_last_foreign_manager,
+    list_differences,
+    list_missing_fields,
 )
 
 HOOK = {
@@ -39,18 +39,18 @@ HOOK = {
         (None, {"a": 1}, ('all of it: null -> {"a":1}',)),
     ],
 )
-def test_each_place_that_differs(wanted, found, lines):
-    assert differences(wanted, found) == lines
+def test_diff_lists_each_field_that_differs(wanted, found, lines):
+    assert list_differences(wanted, found) == lines
 
 
-def test_it_stays_readable():
-    many = differences({str(number): 1 for number in range(100)}, {})
-    assert len(many) == MOST_LINES + 1
+def test_diff_limits_the_number_and_length_of_its_lines():
+    many = list_differences({str(number): 1 for number in range(100)}, {})
+    assert len(many) == MAX_DIFF_LINES + 1
     assert many[-1] == "and 80 more places"
-    (long,) = differences({"expression": "x" * 5000}, {"expression": "y" * 5000})
+    (long,) = list_differences({"expression": "x" * 5000}, {"expression": "y" * 5000})
     assert len(long) < 220
     assert "5002 letters" in long
-    (other,) = differences({"expression": "x" * 4999 + "z"}, {"expression": "y" * 5000})
+    (other,) = list_differences({"expression": "x" * 4999 + "z"}, {"expression": "y" * 5000})
     assert other != long, "a difference far behind shows in the digest"
 
 
@@ -70,27 +70,37 @@ def test_it_stays_readable():
         ({"l": ["x", "y"]}, {"l": ["x"]}, ('l[1]: "y" -> absent',)),
     ],
 )
-def test_what_the_server_adds_is_not_lacking_and_all_else_is(wanted, found, lines):
-    assert lacking(wanted, found) == lines
+def test_missing_field_check_ignores_server_defaults_but_finds_other_differences(
+    wanted, found, lines
+):
+    assert list_missing_fields(wanted, found) == lines
 
 
-def test_the_last_writer_who_is_not_us():
-    def entry(manager, second, **more):
+def test_last_writer_is_the_latest_field_manager_other_than_the_operator():
+    def build_managed_fields_entry(manager, second, **more):
         return {"manager": manager, "time": f"2026-11-22T12:00:{second:02}Z", **more}
 
     fields = [
-        entry("kubectl", 1),
-        entry("helm", 3),
-        entry("countersign-operator", 9),
-        entry("controller", 8, subresource="status"),
+        build_managed_fields_entry("kubectl", 1),
+        build_managed_fields_entry("helm", 3),
+        build_managed_fields_entry("countersign-operator", 9),
+        build_managed_fields_entry("controller", 8, subresource="status"),
     ]
-    assert last_writer({"metadata": {"managedFields": fields}}, "countersign-operator") == "helm"
-    assert last_writer({"metadata": {"managedFields": fields[2:]}}, "countersign-operator") == ""
-    assert last_writer({}, "countersign-operator") == ""
+    assert (
+        find_last_foreign_manager({"metadata": {"managedFields": fields}}, "countersign-operator")
+        == "helm"
+    )
+    assert (
+        find_last_foreign_manager(
+            {"metadata": {"managedFields": fields[2:]}}, "countersign-operator"
+        )
+        == ""
+    )
+    assert find_last_foreign_manager({}, "countersign-operator") == ""
 
 
-def test_a_sentence_says_what_and_by_whom():
-    def repair(what, lines=(), by=""):
+def test_repair_message_says_what_changed_and_who_changed_it():
+    def describe_repair(what, lines=(), by=""):
         return Repair(
             "ValidatingAdmissionPolicy",
             "countersign-guards",
@@ -99,12 +109,16 @@ def test_a_sentence_says_what_and_by_whom():
             lines,
             by,
             0.021,
-        ).sentence
+        ).event_message
 
-    changed = repair(What.CHANGED, ('spec.failurePolicy: "Fail" -> "Ignore"',), "kubectl-patch")
+    changed = describe_repair(
+        TamperingKind.CHANGED, ('spec.failurePolicy: "Fail" -> "Ignore"',), "kubectl-patch"
+    )
     assert changed.startswith(
         "Somebody changed Countersign's admission object ValidatingAdmissionPolicy/countersign-guards (field manager 'kubectl-patch', unverified)"
     )
     assert "21 ms" in changed
     assert 'spec.failurePolicy: "Fail" -> "Ignore"' in changed
-    assert repair(What.DELETED).startswith("Somebody deleted Countersign's admission object")
+    assert describe_repair(TamperingKind.DELETED).startswith(
+        "Somebody deleted Countersign's admission object"
+    )

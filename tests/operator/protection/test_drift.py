@@ -1,5 +1,5 @@
-"""What the operator tells of: namespaces that left an environment, settings that were weakened;
-however that came about.
+"""The operator reports namespaces that left an environment and custom resources that were weakened,
+whatever caused the change.
 """
 
 from collections import Counter
@@ -8,27 +8,27 @@ import pytest
 
 from countersign.api.names import ANNOTATION_ENVIRONMENTS
 from countersign.kube.api import ApiError
-from tests.support.metrics import shown
-from tests.support.objects import key_of
-from tests.support.operator import Operator
-from tests.support.replicas import Story
+from tests.support.metrics import read_metric_samples
+from tests.support.objects import get_software_key
+from tests.support.operator import OperatorHarness
+from tests.support.replicas import WebhookScenario
 
 PROD = {"tier": "prod"}
-LEFT = 'countersign_namespaces_left_total{environment="prod"}'
+NAMESPACES_LEFT_METRIC = 'countersign_namespaces_left_total{environment="prod"}'
 
 
 @pytest.fixture
 def story():
-    story = Story()
-    story.environment("prod", namespaces={"selector": {"matchLabels": PROD}})
-    story.namespace("shop", labels={**PROD, "a": "1"})
+    story = WebhookScenario()
+    story.add_environment("prod", namespaces={"selector": {"matchLabels": PROD}})
+    story.add_namespace("shop", labels={**PROD, "a": "1"})
     return story
 
 
 @pytest.fixture
 def operator(story):
-    operator = Operator(story.world)
-    assert told(operator) == [], "nothing is told of the first look"
+    operator = OperatorHarness(story.world)
+    assert reconcile_and_list_events(operator) == [], "nothing is told of the first look"
     return operator
 
 
@@ -39,21 +39,21 @@ def weakened(what):
     return f"Protection was weakened: {what}. {ADVICE}"
 
 
-def told(operator):
-    operator.look(operator.drift)
+def reconcile_and_list_events(operator):
+    operator.reconcile_once(operator.drift)
     return [
         (event["involvedObject"]["kind"], event["reason"], event["message"])
-        for event in operator.told()
+        for event in operator.take_new_events()
     ]
 
 
-def relabel(story, **labels):
+def relabel_namespace(story, **labels):
     story.world.update(
         "namespaces", "shop", lambda document: document["metadata"].update(labels=labels)
     )
 
 
-def noted(story):
+def get_environments_annotation(story):
     return (
         (story.world.get("namespaces", "shop") or {})["metadata"]
         .get("annotations", {})
@@ -64,173 +64,194 @@ def noted(story):
 # ── namespaces ────────────────────────────────────────────────────────────────────────────────────
 
 
-def test_a_namespace_that_loses_its_label_is_told_of_once_with_before_and_after(story, operator):
-    relabel(story, a="1")
-    [(kind, reason, message)] = told(operator)
+def test_namespace_leaving_an_environment_is_reported_once_with_the_label_change(story, operator):
+    relabel_namespace(story, a="1")
+    [(kind, reason, message)] = reconcile_and_list_events(operator)
     assert (kind, reason) == ("Namespace", "LeftEnvironment")
     assert "prod no longer covers this namespace: tier: prod -> (absent)" in message
-    assert told(operator) == []
-    assert shown(operator.metrics)[LEFT] == 1
+    assert reconcile_and_list_events(operator) == []
+    assert read_metric_samples(operator.metrics)[NAMESPACES_LEFT_METRIC] == 1
 
 
-def test_also_over_a_restart_of_the_operator(story, operator):
-    assert noted(story) == "prod", "`default` is for all namespaces: no label takes one out of it"
-    relabel(story)
-    [(_, reason, message)] = told(Operator(story.world))
+def test_namespace_that_left_while_the_operator_was_down_is_reported(story, operator):
+    assert get_environments_annotation(story) == "prod", (
+        "`default` is for all namespaces: no label takes one out of it"
+    )
+    relabel_namespace(story)
+    [(_, reason, message)] = reconcile_and_list_events(OperatorHarness(story.world))
     assert reason == "LeftEnvironment"
     assert "while the operator was not running" in message
 
 
-def test_what_stays_goes_or_is_another_is_not_told(story, operator):
-    def terminate(document):
+def test_still_covered_terminating_or_recreated_namespace_is_not_reported(story, operator):
+    def mark_terminating(document):
         document["metadata"] |= {"labels": {}, "deletionTimestamp": "2026-11-22T12:00:00Z"}
 
-    relabel(story, tier="prod", b="2")
-    assert told(operator) == []
-    story.world.update("namespaces", "shop", terminate)
-    assert told(operator) == []
+    relabel_namespace(story, tier="prod", b="2")
+    assert reconcile_and_list_events(operator) == []
+    story.world.update("namespaces", "shop", mark_terminating)
+    assert reconcile_and_list_events(operator) == []
     story.world.delete("namespaces", "shop")
-    story.namespace("shop")
-    assert told(operator) == []
-    assert LEFT not in shown(operator.metrics)
+    story.add_namespace("shop")
+    assert reconcile_and_list_events(operator) == []
+    assert NAMESPACES_LEFT_METRIC not in read_metric_samples(operator.metrics)
 
 
-def test_an_environment_that_is_narrowed_or_deleted_loses_them_all(story, operator, caplog):
+def test_narrowing_or_deleting_an_environment_counts_every_namespace_as_left(
+    story, operator, caplog
+):
     for number in range(24):
-        story.namespace(f"n{number}", labels=PROD)
-    told(operator)
-    story.change(
+        story.add_namespace(f"n{number}", labels=PROD)
+    reconcile_and_list_events(operator)
+    story.update_spec(
         "protectedenvironments",
         "prod",
         namespaces={"selector": {"matchLabels": {**PROD, "x": "y"}}},
     )
-    found = told(operator)
+    found = reconcile_and_list_events(operator)
     assert Counter(reason for _, reason, _ in found) == {
         "ProtectionWeakened": 1,
         "LeftEnvironment": 20,
     }
     assert "its labels are unchanged" in found[-1][2]
     assert "5 more namespaces have left the environment prod" in caplog.text
-    story.change("protectedenvironments", "prod", namespaces={"selector": {"matchLabels": PROD}})
-    told(operator)
+    story.update_spec(
+        "protectedenvironments", "prod", namespaces={"selector": {"matchLabels": PROD}}
+    )
+    reconcile_and_list_events(operator)
     story.world.delete("protectedenvironments", "prod")
-    assert told(operator)[0][1:] == ("ProtectionWeakened", weakened("an environment is deleted"))
-    assert shown(operator.metrics)[LEFT] == 50
+    assert reconcile_and_list_events(operator)[0][1:] == (
+        "ProtectionWeakened",
+        weakened("an environment is deleted"),
+    )
+    assert read_metric_samples(operator.metrics)[NAMESPACES_LEFT_METRIC] == 50
 
 
-def test_a_label_that_became_visible_did_not_change(story, operator):
-    """The operator only knows labels by which some environment selects."""
-    story.environment("gold", namespaces={"selector": {"matchLabels": {"a": "2"}}})
-    story.change(
+def test_label_newly_used_by_a_selector_is_not_reported_as_changed(story, operator):
+    """The operator caches only those labels that some environment's selector uses."""
+    story.add_environment("gold", namespaces={"selector": {"matchLabels": {"a": "2"}}})
+    story.update_spec(
         "protectedenvironments",
         "prod",
         namespaces={"exclude": ["shop"], "selector": {"matchLabels": PROD}},
     )
-    story.change("protectedenvironments", "default", mode="Audit")
-    assert "its labels are unchanged, but the environment was changed" in told(operator)[-1][2]
+    story.update_spec("protectedenvironments", "default", mode="Audit")
+    assert (
+        "its labels are unchanged, but the environment was changed"
+        in reconcile_and_list_events(operator)[-1][2]
+    )
 
 
-def test_the_end_of_a_trial_takes_no_protection_from_a_namespace(story, operator):
-    story.namespace("tried", labels=PROD)
-    story.change("protectedenvironments", "prod", mode="Audit")
-    told(operator)
+def test_deleting_an_audit_mode_environment_reports_no_namespace_as_left(story, operator):
+    story.add_namespace("tried", labels=PROD)
+    story.update_spec("protectedenvironments", "prod", mode="Audit")
+    reconcile_and_list_events(operator)
     story.world.delete("protectedenvironments", "prod")
-    assert [reason for _, reason, _ in told(operator)] == ["ProtectionWeakened"]
-    assert LEFT not in shown(operator.metrics)
+    assert [reason for _, reason, _ in reconcile_and_list_events(operator)] == [
+        "ProtectionWeakened"
+    ]
+    assert NAMESPACES_LEFT_METRIC not in read_metric_samples(operator.metrics)
 
 
 @pytest.mark.parametrize(("level", "is_told"), [("Agents", False), ("People", True)])
-def test_a_namespace_that_another_environment_takes_over_is_told_only_if_that_is_weaker(
+def test_namespace_moving_to_another_environment_is_reported_only_if_that_is_weaker(
     story, operator, level, is_told
 ):
-    """So the chart holds people back: `default` leaves out the cluster's own namespaces, and
-    `system-namespaces` covers them.
+    """This is how the chart requires approval from people: `default` excludes the system
+    namespaces, and `system-namespaces` covers them.
     """
-    story.change("protectedenvironments", "default", protectFrom=level)
-    told(operator)
-    story.environment("system-namespaces", namespaces={"selector": {"matchLabels": PROD}})
-    story.change(
+    story.update_spec("protectedenvironments", "default", protectFrom=level)
+    reconcile_and_list_events(operator)
+    story.add_environment("system-namespaces", namespaces={"selector": {"matchLabels": PROD}})
+    story.update_spec(
         "protectedenvironments",
         "default",
         protectFrom="People",
         namespaces={"exclude": ["kube-system", "shop"]},
     )
-    assert [reason for _, reason, _ in told(operator)] == [
+    assert [reason for _, reason, _ in reconcile_and_list_events(operator)] == [
         "ProtectionWeakened",
         "LeftEnvironment",
     ] * is_told
 
 
-def test_an_annotation_that_names_anything_makes_no_noise(story):
-    story.namespace("odd", annotations={ANNOTATION_ENVIRONMENTS: "default,evil,,x"})
-    assert told(Operator(story.world)) == []
+def test_unknown_names_in_the_environments_annotation_cause_no_event(story):
+    story.add_namespace("odd", annotations={ANNOTATION_ENVIRONMENTS: "default,evil,,x"})
+    assert reconcile_and_list_events(OperatorHarness(story.world)) == []
 
 
-def test_only_news_is_noted_and_on_nothing_that_goes_or_is_another(story, operator):
+def test_annotation_is_not_written_on_unchanged_terminating_or_recreated_namespaces(
+    story, operator
+):
     before = len(operator.api.writes())
-    told(operator)
+    reconcile_and_list_events(operator)
     assert len(operator.api.writes()) == before
-    story.namespace("going")
+    story.add_namespace("going")
     story.world.update(
         "namespaces",
         "going",
         lambda document: document["metadata"].update(deletionTimestamp="2026-11-22T12:00:00Z"),
     )
-    told(operator)
+    reconcile_and_list_events(operator)
     assert len(operator.api.writes()) == before
-    relabel(story)
+    relabel_namespace(story)
     memory = story.world.snapshot()
     story.world.delete("namespaces", "shop")
-    story.namespace("shop")
-    operator.look(operator.drift, memory)
-    assert noted(story) is None
+    story.add_namespace("shop")
+    operator.reconcile_once(operator.drift, memory)
+    assert get_environments_annotation(story) is None
 
 
-def test_a_very_long_note_is_cut_between_names(story, operator):
+def test_long_environments_annotation_is_truncated_between_names(story, operator):
     for number in range(40):
-        story.environment(
+        story.add_environment(
             f"{number:03}-{'e' * 200}", namespaces={"selector": {"matchLabels": PROD}}
         )
-    told(operator)
-    assert len(noted(story)) <= 4000
-    assert {len(name) for name in noted(story).split(",")} == {204}
+    reconcile_and_list_events(operator)
+    assert len(get_environments_annotation(story)) <= 4000
+    assert {len(name) for name in get_environments_annotation(story).split(",")} == {204}
 
 
-def test_what_cannot_be_noted_is_tried_again_and_tells_nothing_twice(story, operator):
-    relabel(story)
+def test_failed_annotation_patch_is_retried_without_a_duplicate_event(story, operator):
+    relabel_namespace(story)
     operator.api.failing["PATCH", "/api/v1/namespaces/shop"] = ApiError(500, "no")
     with pytest.raises(ApiError):
-        operator.look(operator.drift)
-    assert len(operator.told()) == 1
+        operator.reconcile_once(operator.drift)
+    assert len(operator.take_new_events()) == 1
     operator.api.failing.clear()
-    assert told(operator) == []
-    assert noted(story) is None
+    assert reconcile_and_list_events(operator) == []
+    assert get_environments_annotation(story) is None
 
 
-# ── settings ──────────────────────────────────────────────────────────────────────────────────────
+# ── custom resources ──────────────────────────────────────────────────────────────────────────────
 
 
-def test_weakened_deleted_and_registered(story, operator):
-    story.change("protectedenvironments", "prod", mode="Audit")
-    assert told(operator) == [
+def test_weakening_identity_deletion_and_key_registration_each_create_an_event(story, operator):
+    story.update_spec("protectedenvironments", "prod", mode="Audit")
+    assert reconcile_and_list_events(operator) == [
         (
             "ProtectedEnvironment",
             "ProtectionWeakened",
             weakened("it changes to Audit mode"),
         )
     ]
-    story.change("agentidentities", "kiro", sponsors=["carol"])
-    assert told(operator) == [
+    story.update_spec("agentidentities", "kiro", sponsors=["carol"])
+    assert reconcile_and_list_events(operator) == [
         ("AgentIdentity", "ProtectionWeakened", weakened("its sponsors change"))
     ]
     story.world.delete("agentidentities", "kiro")
-    story.change(
+    story.update_spec(
         "reviewers",
         "bob",
-        keys=[{"name": name, "publicKey": key_of(name).public_key} for name in ("bob", "more")],
+        keys=[
+            {"name": name, "publicKey": get_software_key(name).public_key}
+            for name in ("bob", "more")
+        ],
     )
-    operator.look(operator.drift)
-    assert [(event["reason"], event["type"], event["message"]) for event in operator.told()] == [
+    operator.reconcile_once(operator.drift)
+    assert [
+        (event["reason"], event["type"], event["message"]) for event in operator.take_new_events()
+    ] == [
         (
             "ProtectionWeakened",
             "Warning",
@@ -242,16 +263,18 @@ def test_weakened_deleted_and_registered(story, operator):
             f"The reviewers or their keys have changed: a key is added. {ADVICE}",
         ),
     ]
-    metrics = shown(operator.metrics)
+    metrics = read_metric_samples(operator.metrics)
     kinds = ("protectedenvironments", "agentidentities", "reviewers")
     assert [
         metrics[f'countersign_protection_weakened_total{{kind="{kind}"}}'] for kind in kinds
     ] == [1, 2, 1]
 
 
-def test_deleted_and_written_anew_between_two_looks(story, operator):
-    story.change("protectedenvironments", "prod", approvals={"required": 2})
-    told(operator)
+def test_environment_recreated_weaker_between_reconciles_is_reported(story, operator):
+    story.update_spec("protectedenvironments", "prod", approvals={"required": 2})
+    reconcile_and_list_events(operator)
     story.world.delete("protectedenvironments", "prod")
-    story.environment("prod", namespaces={"selector": {"matchLabels": PROD}})
-    assert [reason for _, reason, _ in told(operator)] == ["ProtectionWeakened"]
+    story.add_environment("prod", namespaces={"selector": {"matchLabels": PROD}})
+    assert [reason for _, reason, _ in reconcile_and_list_events(operator)] == [
+        "ProtectionWeakened"
+    ]

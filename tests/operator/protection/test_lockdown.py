@@ -1,6 +1,7 @@
-"""What follows a repair: who is told, what the environment `default` says, and the lockdown.
+"""What happens after the operator repairs tampering: the reports, the status of the `default`
+environment, and the lockdown.
 
-And what is told of broken glass.
+Also how break-glass is reported.
 """
 
 import asyncio
@@ -10,25 +11,30 @@ from datetime import timedelta
 
 import pytest
 
-from countersign.api.types import Glass
+from countersign.api.types import BreakGlass
 from countersign.decision.response import Reason
 from countersign.kube.api import ApiError
-from countersign.operator.break_glass import glass_condition
-from countersign.operator.protection.diff import Repair, What
-from countersign.operator.protection.lockdown import lockdown_condition
-from tests.support.metrics import shown
-from tests.support.objects import MINUTE, NOW, environment
-from tests.support.operator import Operator
-from tests.support.replicas import Story, at_once
-from tests.support.world import path_of
-from tests.webhook._emergency import ADMIN, glass, lifted, lock
+from countersign.operator.break_glass import build_break_glass_condition
+from countersign.operator.protection.diff import Repair, TamperingKind
+from countersign.operator.protection.lockdown import build_lockdown_condition
+from tests.support.metrics import read_metric_samples
+from tests.support.objects import MINUTE, NOW, build_environment
+from tests.support.operator import OperatorHarness
+from tests.support.replicas import WebhookScenario, run_sync
+from tests.support.world import build_api_path
+from tests.webhook._emergency import (
+    ADMIN,
+    build_break_glass_update,
+    build_lift_lockdown_update,
+    start_lockdown,
+)
 
-STATUS = ("PATCH", path_of("protectedenvironments", "default/status"))
+STATUS = ("PATCH", build_api_path("protectedenvironments", "default/status"))
 REPAIR = Repair(
     "ValidatingAdmissionPolicy",
     "countersign-guards",
     "validatingadmissionpolicies",
-    What.CHANGED,
+    TamperingKind.CHANGED,
     ('spec.failurePolicy: "Fail" -> "Ignore"',),
     "kubectl",
     0.02,
@@ -37,176 +43,183 @@ REPAIR = Repair(
 
 @pytest.fixture
 def story():
-    return Story()
+    return WebhookScenario()
 
 
 @pytest.fixture
 def operator(story):
-    """One that locks agents down."""
-    return Operator(story.world, lockdown_after_tampering=True)
+    """An operator that locks agents down after tampering."""
+    return OperatorHarness(story.world, lockdown_after_tampering=True)
 
 
-def repaired(operator, repair=REPAIR):
-    async def follow():
-        operator.tampering.repaired(repair)
+def report_repair(operator, repair=REPAIR):
+    async def report_and_wait():
+        operator.tampering.report_repair(repair)
         await asyncio.gather(*operator.tampering._tasks)
 
-    at_once(follow())
+    run_sync(report_and_wait())
 
 
-def locked(story):
-    """The number of the incident in the status of `default`."""
+def get_lockdown_incident(story):
+    """Returns the incident ID in the status of `default`."""
     default = story.world.get("protectedenvironments", "default") or {}
     return str(default.get("status", {}).get("lockdown", {}).get("incident", ""))
 
 
-def forget(story):
+def clear_default_status(story):
     story.world.update("protectedenvironments", "default", lambda document: document.pop("status"))
 
 
-def test_everybody_is_told(story):
-    operator = Operator(story.world)
-    repaired(operator)
+def test_repair_is_reported_by_metric_decision_log_and_event(story):
+    operator = OperatorHarness(story.world)
+    report_repair(operator)
     assert (
-        shown(operator.metrics)[
+        read_metric_samples(operator.metrics)[
             'countersign_guard_repairs_total{guard="countersign-guards",what="changed"}'
         ]
         == 1
     )
     record = json.loads(operator.log.lines[-1])
     assert (record["incident"], record["repair"]["lines"]) == ("incident-0", [*REPAIR.lines])
-    (event,) = operator.told()
+    (event,) = operator.take_new_events()
     assert (event["reason"], event["type"], event["involvedObject"]["name"]) == (
         "GuardRepaired",
         "Warning",
         "countersign-guards",
     )
     assert "incident-0" in event["message"]
-    assert locked(story) == "", "agents are locked down only where that is chosen"
+    assert get_lockdown_incident(story) == "", "agents are locked down only where that is chosen"
 
 
-def test_a_record_that_cannot_be_written_keeps_nothing_back(story, operator, caplog):
+def test_failed_decision_log_write_does_not_block_the_event_or_the_lockdown(
+    story, operator, caplog
+):
     operator.log.broken = True
-    repaired(operator)
-    assert operator.told()
-    assert locked(story)
+    report_repair(operator)
+    assert operator.take_new_events()
+    assert get_lockdown_incident(story)
     assert "writing this record failed" in caplog.text
 
 
 # ── the lockdown ──────────────────────────────────────────────────────────────────────────────────
 
 
-def test_agents_are_locked_down_at_once_until_the_incident_is_lifted(story, operator):
-    """Each repair is told under the number that people have to lift."""
+def test_repair_locks_agents_down_immediately_until_the_incident_is_lifted(story, operator):
+    """Each repair is reported under the incident ID that people have to lift."""
     for _ in range(2):
-        repaired(operator)
-        assert locked(story) == "incident-0"
-        assert "Incident incident-0." in operator.told()[-1]["message"]
+        report_repair(operator)
+        assert get_lockdown_incident(story) == "incident-0"
+        assert "Incident incident-0." in operator.take_new_events()[-1]["message"]
         assert [
             json.loads(line)["incident"]
             for line in operator.log.lines
             if "repair" in json.loads(line)
         ][-1] == "incident-0"
-    condition = lockdown_condition(story.world.snapshot().environments["default"])
+    condition = build_lockdown_condition(story.world.snapshot().environments["default"])
     assert condition.holds is True
     assert "spec.lockdownLifted: incident-0" in condition.message
-    story.change("protectedenvironments", "default", lockdownLifted="incident-0")
-    operator.look(operator.tampering)
-    assert shown(operator.metrics)["countersign_locked_down"] == 0
-    assert lockdown_condition(story.world.snapshot().environments["default"]).holds is False
-    repaired(operator)
-    assert locked(story) == "incident-1"
+    story.update_spec("protectedenvironments", "default", lockdownLifted="incident-0")
+    operator.reconcile_once(operator.tampering)
+    assert read_metric_samples(operator.metrics)["countersign_locked_down"] == 0
+    assert build_lockdown_condition(story.world.snapshot().environments["default"]).holds is False
+    report_repair(operator)
+    assert get_lockdown_incident(story) == "incident-1"
 
 
-def test_one_that_could_not_be_written_is_written_by_a_round(story, operator):
+def test_failed_lockdown_write_is_retried_by_the_next_reconcile(story, operator):
     operator.api.failing[STATUS] = ApiError(500, "no")
-    repaired(operator)
+    report_repair(operator)
     operator.api.failing.clear()
-    operator.look(operator.tampering)
-    assert locked(story) == "incident-0"
-    assert shown(operator.metrics)["countersign_locked_down"] == 1
+    operator.reconcile_once(operator.tampering)
+    assert get_lockdown_incident(story) == "incident-0"
+    assert read_metric_samples(operator.metrics)["countersign_locked_down"] == 1
 
 
-def test_one_that_somebodys_policy_takes_out_is_told_and_written_again(story, operator, caplog):
+def test_lockdown_removed_by_a_mutating_policy_is_reported_and_rewritten(story, operator, caplog):
     operator.api.policy = lambda _, document: document.pop("status", None)
-    repaired(operator)
+    report_repair(operator)
     assert "the lockdown incident-0 is NOT IN FORCE: a mutating policy" in caplog.text
     assert "LOCKED DOWN" not in caplog.text
     assert json.loads(operator.log.lines[-1])["lockdownTakenOut"]["incident"] == "incident-0"
     operator.api.policy = lambda *_: None
-    operator.look(operator.tampering)
+    operator.reconcile_once(operator.tampering)
     assert "LOCKED DOWN" in caplog.text
-    assert locked(story)
+    assert get_lockdown_incident(story)
 
 
-def test_it_is_not_shaken_off_with_the_environment(story, operator):
-    """Deleted and made again, `default` has lost its status; and while it is away there is nothing
-    to write to.
+def test_lockdown_survives_deleting_and_recreating_the_default_environment(story, operator):
+    """A recreated `default` has lost its status, and while it is missing the operator has nowhere
+    to write the lockdown.
     """
-    repaired(operator)
+    report_repair(operator)
     story.world.delete("protectedenvironments", "default")
-    operator.look(operator.tampering)
-    story.environment("default")
-    operator.look(operator.tampering)
-    assert locked(story) == "incident-0"
+    operator.reconcile_once(operator.tampering)
+    story.add_environment("default")
+    operator.reconcile_once(operator.tampering)
+    assert get_lockdown_incident(story) == "incident-0"
 
 
-def test_nor_is_it_lifted_by_who_makes_the_environment_again(story, operator):
-    """Nobody signs for a new environment.
+def test_recreating_default_with_lockdown_lifted_does_not_lift_the_lockdown(story, operator):
+    """Creating an environment needs no approval.
 
-    So the number in it says nothing, and the lockdown goes on under another.
+    Its `lockdownLifted` therefore does not count, and the lockdown continues under a new incident
+    ID.
     """
-    story.environment("prod")
-    repaired(operator)
+    story.add_environment("prod")
+    report_repair(operator)
     assert story.write("protectedenvironments", "default", None, by=ADMIN).allowed
     anew = {"protectFrom": "Agents", "registration": "Closed", "lockdownLifted": "incident-0"}
     assert story.write("protectedenvironments", "default", anew, by=ADMIN).allowed
-    operator.look(operator.tampering)
-    assert locked(story) == "incident-1"
+    operator.reconcile_once(operator.tampering)
+    assert get_lockdown_incident(story) == "incident-1"
     assert story.delete().reason is Reason.LOCKED
     assert (
-        story.write("protectedenvironments", "default", lifted("incident-1"), by=ADMIN).reason
+        story.write(
+            "protectedenvironments", "default", build_lift_lockdown_update("incident-1"), by=ADMIN
+        ).reason
         is Reason.PENDING
     )
-    story.change("protectedenvironments", "default", lockdownLifted="incident-1")
-    operator.look(operator.tampering)
-    assert shown(operator.metrics)["countersign_locked_down"] == 0
+    story.update_spec("protectedenvironments", "default", lockdownLifted="incident-1")
+    operator.reconcile_once(operator.tampering)
+    assert read_metric_samples(operator.metrics)["countersign_locked_down"] == 0
 
 
-def test_another_process_takes_it_over(story):
-    lock(story, "before")
-    operator = Operator(story.world)
-    operator.look(operator.tampering)
-    forget(story)
-    operator.look(operator.tampering)
-    assert locked(story) == "before"
-    repaired(operator)
-    assert "Incident before." in operator.told()[-1]["message"]
+def test_new_operator_process_adopts_an_existing_lockdown(story):
+    start_lockdown(story, "before")
+    operator = OperatorHarness(story.world)
+    operator.reconcile_once(operator.tampering)
+    clear_default_status(story)
+    operator.reconcile_once(operator.tampering)
+    assert get_lockdown_incident(story) == "before"
+    report_repair(operator)
+    assert "Incident before." in operator.take_new_events()[-1]["message"]
 
 
-def test_of_two_incidents_the_one_that_people_see_is_lifted(story, operator):
-    """A guard was changed before the new process knew of the lockdown."""
-    lock(story, "before")
+def test_lifting_the_visible_incident_also_ends_a_second_unwritten_one(story, operator):
+    """Somebody tampered with a policy before the new operator process had seen the existing
+    lockdown.
+    """
+    start_lockdown(story, "before")
     operator.api.failing[STATUS] = ApiError(403, "A lockdown stands")
-    repaired(operator)
+    report_repair(operator)
     operator.api.failing.clear()
-    operator.look(operator.tampering)
-    story.change("protectedenvironments", "default", lockdownLifted="before")
-    operator.look(operator.tampering)
-    assert lockdown_condition(story.world.snapshot().environments["default"]).holds is False
-    assert shown(operator.metrics)["countersign_locked_down"] == 0
+    operator.reconcile_once(operator.tampering)
+    story.update_spec("protectedenvironments", "default", lockdownLifted="before")
+    operator.reconcile_once(operator.tampering)
+    assert build_lockdown_condition(story.world.snapshot().environments["default"]).holds is False
+    assert read_metric_samples(operator.metrics)["countersign_locked_down"] == 0
 
 
-# ── broken glass ──────────────────────────────────────────────────────────────────────────────────
+# ── break-glass ───────────────────────────────────────────────────────────────────────────────────
 
 
-def test_glass_is_told_when_announced_when_broken_and_when_whole_again(story, operator):
-    story.world.update("protectedenvironments", "default", glass(story))
+def test_break_glass_is_reported_when_announced_when_it_starts_and_when_it_ends(story, operator):
+    story.world.update("protectedenvironments", "default", build_break_glass_update(story))
     told = []
     for step in (timedelta(0), 4 * MINUTE, MINUTE, 30 * MINUTE, 30 * MINUTE):
         operator.clock.forward(step)
-        operator.look(operator.glass)
-        told.append([event["reason"] for event in operator.told()])
+        operator.reconcile_once(operator.glass)
+        told.append([event["reason"] for event in operator.take_new_events()])
     assert told == [["GlassAnnounced"], [], ["GlassBroken"], [], ["GlassWhole"]]
     assert [news.title for news in operator.news] == [
         "Break-glass announced: people will soon need no approval on prod-eu-1",
@@ -222,17 +235,17 @@ def test_glass_is_told_when_announced_when_broken_and_when_whole_again(story, op
     assert "erin@example.com" in str(records[1])
 
 
-def test_taken_out_in_time_it_never_breaks(story, operator):
-    def take_out(document):
+def test_break_glass_cancelled_in_time_never_starts(story, operator):
+    def cancel_break_glass(document):
         del document["spec"]["glass"]
 
-    story.world.update("protectedenvironments", "default", glass(story))
-    operator.look(operator.glass)
-    story.world.update("protectedenvironments", "default", take_out)
+    story.world.update("protectedenvironments", "default", build_break_glass_update(story))
+    operator.reconcile_once(operator.glass)
+    story.world.update("protectedenvironments", "default", cancel_break_glass)
     operator.clock.forward(10 * MINUTE)
-    operator.look(operator.glass)
-    assert [event["reason"] for event in operator.told()] == ["GlassAnnounced"]
-    assert shown(operator.metrics)["countersign_glass_broken"] == 0
+    operator.reconcile_once(operator.glass)
+    assert [event["reason"] for event in operator.take_new_events()] == ["GlassAnnounced"]
+    assert read_metric_samples(operator.metrics)["countersign_glass_broken"] == 0
 
 
 @pytest.mark.parametrize(
@@ -243,9 +256,9 @@ def test_taken_out_in_time_it_never_breaks(story, operator):
         (-60 * MINUTE, False, "Whole"),
     ],
 )
-def test_the_condition_of_glass(ahead, holds, reason):
-    condition = glass_condition(
-        replace(environment(), glass=Glass(NOW + ahead, "erin", "all have left")), NOW
+def test_break_glass_condition_reflects_the_current_phase(ahead, holds, reason):
+    condition = build_break_glass_condition(
+        replace(build_environment(), glass=BreakGlass(NOW + ahead, "erin", "all have left")), NOW
     )
     assert (condition.holds, condition.reason) == (holds, reason)
-    assert glass_condition(environment(), NOW).reason == "Whole"
+    assert build_break_glass_condition(build_environment(), NOW).reason == "Whole"

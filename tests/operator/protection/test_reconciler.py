@@ -1,5 +1,5 @@
-"""What the operator writes so that the cluster is as environments and identities say: pure plans
-first, then acting on one.
+"""What the operator writes to enforce the ProtectedEnvironments and AgentIdentities. The first
+tests check the pure plan, and the later ones apply it.
 """
 
 from dataclasses import replace
@@ -11,22 +11,22 @@ import pytest
 from countersign.api.names import LABEL_PROTECTED
 from countersign.api.types import Meta, ProtectFrom, Registration, ReviewerKey, Selector
 from countersign.kube.api import ApiError
-from countersign.operator.protection.reconciler import Bulletin, plan
+from countersign.operator.protection.reconciler import InstallationStatusReconciler, plan_protection
 from countersign.operator.reports import Condition
-from tests.support.metrics import shown
+from tests.support.metrics import read_metric_samples
 from tests.support.objects import (
     HOUR,
     NOW,
-    approval,
-    change_request,
-    environment,
-    identity,
-    namespace,
-    person,
-    snapshot,
+    build_approval,
+    build_change_request,
+    build_environment,
+    build_identity,
+    build_namespace,
+    build_person,
+    build_snapshot,
 )
-from tests.support.replicas import Story, request_in
-from tests.support.world import path_of
+from tests.support.replicas import WebhookScenario, get_change_request_name
+from tests.support.world import build_api_path
 
 GOLD = Selector({"tier": "gold"})
 IN_FORCE = Condition("InForce", holds=True, reason="Any", message="")
@@ -34,7 +34,7 @@ IN_FORCE = Condition("InForce", holds=True, reason="Any", message="")
 
 @pytest.fixture
 def story():
-    story = Story()
+    story = WebhookScenario()
     story.world.update(
         "namespaces",
         "payments",
@@ -43,8 +43,8 @@ def story():
     return story
 
 
-def planned(view, left_out=()):
-    return plan(
+def build_plan(view, left_out=()):
+    return plan_protection(
         view,
         tuple(view.identities.values()),
         tuple(view.environments.values()),
@@ -54,89 +54,100 @@ def planned(view, left_out=()):
     )
 
 
-def condition(made, plural, name, kind):
+def find_planned_condition(protection_plan, plural, name, kind):
     report = next(
-        report for report in made.reports if (report.plural, report.meta.name) == (plural, name)
+        report
+        for report in protection_plan.reports
+        if (report.plural, report.meta.name) == (plural, name)
     )
     return next(condition for condition in report.conditions if condition.type == kind)
 
 
 class TestNamespaceLabels:
-    def test_the_strictest_environment_that_covers_it(self):
-        view = snapshot(
-            environment(exclude=("kube-system",)),
-            environment("people", ProtectFrom.PEOPLE, selector=GOLD),
-            environment(
+    def test_namespace_label_comes_from_the_strictest_covering_environment(self):
+        view = build_snapshot(
+            build_environment(exclude=("kube-system",)),
+            build_environment("people", ProtectFrom.PEOPLE, selector=GOLD),
+            build_environment(
                 "everyone",
                 ProtectFrom.EVERYONE,
                 selector=Selector({"tier": "gold", "really": "yes"}),
             ),
-            namespace("plain"),
-            namespace("gold", {"tier": "gold"}),
-            namespace("golden", {"tier": "gold", "really": "yes"}),
-            namespace("kube-system"),
+            build_namespace("plain"),
+            build_namespace("gold", {"tier": "gold"}),
+            build_namespace("golden", {"tier": "gold", "really": "yes"}),
+            build_namespace("kube-system"),
         )
-        assert planned(view).levels == {"gold": "People", "golden": "Everyone"}, (
+        assert build_plan(view).levels == {"gold": "People", "golden": "Everyone"}, (
             "nothing goes by a label where only agents are held back"
         )
 
-    def test_it_goes_where_nothing_needs_it_any_more(self):
-        view = snapshot(
-            environment(),
-            environment("people", ProtectFrom.PEOPLE, selector=GOLD),
-            namespace("free", {LABEL_PROTECTED: "People"}),
+    def test_protected_label_is_removed_when_no_environment_needs_it(self):
+        view = build_snapshot(
+            build_environment(),
+            build_environment("people", ProtectFrom.PEOPLE, selector=GOLD),
+            build_namespace("free", {LABEL_PROTECTED: "People"}),
         )
-        assert planned(view).levels == {"free": None}
+        assert build_plan(view).levels == {"free": None}
 
-    def test_what_is_right_is_left_alone(self):
-        view = snapshot(
-            environment(protect_from=ProtectFrom.PEOPLE),
-            namespace("payments", {LABEL_PROTECTED: "People"}),
+    def test_correct_namespace_label_is_not_rewritten(self):
+        view = build_snapshot(
+            build_environment(protect_from=ProtectFrom.PEOPLE),
+            build_namespace("payments", {LABEL_PROTECTED: "People"}),
         )
-        assert planned(view).levels == {}
+        assert build_plan(view).levels == {}
 
-    def test_a_namespace_that_goes_is_left_alone(self):
-        going = replace(namespace("payments"), meta=Meta("payments", deleting=True))
-        assert planned(snapshot(going)).levels == {}
+    def test_terminating_namespace_is_not_labelled(self):
+        going = replace(build_namespace("payments"), meta=Meta("payments", deleting=True))
+        assert build_plan(build_snapshot(going)).levels == {}
 
 
 class TestRegistration:
-    """When it is closed is the rule of decision/registration.py."""
+    """decision/registration.py decides when registration is closed."""
 
     @pytest.mark.parametrize(
         ("field", "due"), [(Registration.OPEN, True), (Registration.CLOSED, False)]
     )
-    def test_the_field_is_written_once(self, field, due):
-        request = change_request()
+    def test_registration_is_closed_only_while_the_field_is_still_open(self, field, due):
+        request = build_change_request()
         assert (
-            planned(
-                snapshot(environment(registration=field), request, approval(request))
+            build_plan(
+                build_snapshot(
+                    build_environment(registration=field), request, build_approval(request)
+                )
             ).close_registration
             is due
         )
 
-    def test_without_default_there_is_nothing_to_close(self):
-        request = change_request()
-        assert not planned(
-            snapshot(environment("other"), request, approval(request))
+    def test_registration_is_not_closed_without_a_default_environment(self):
+        request = build_change_request()
+        assert not build_plan(
+            build_snapshot(build_environment("other"), request, build_approval(request))
         ).close_registration
 
 
 class TestConditions:
-    def test_an_environment_is_satisfiable_with_one_person_to_spare(self):
-        view = snapshot(
-            environment(required=2),
-            environment("all", required=3),
-            environment("many", required=4),
-            environment("team", teams=("sre",)),
+    def test_environment_is_satisfiable_only_with_one_reviewer_to_spare(self):
+        view = build_snapshot(
+            build_environment(required=2),
+            build_environment("all", required=3),
+            build_environment("many", required=4),
+            build_environment("team", teams=("sre",)),
         )
         assert (
-            condition(planned(view), "protectedenvironments", "default", "Satisfiable").holds
+            find_planned_condition(
+                build_plan(view), "protectedenvironments", "default", "Satisfiable"
+            ).holds
             is True
         )
-        assert condition(planned(view), "protectedenvironments", "all", "Satisfiable").holds is True
-        assert condition(
-            planned(view), "protectedenvironments", "many", "Satisfiable"
+        assert (
+            find_planned_condition(
+                build_plan(view), "protectedenvironments", "all", "Satisfiable"
+            ).holds
+            is True
+        )
+        assert find_planned_condition(
+            build_plan(view), "protectedenvironments", "many", "Satisfiable"
         ) == Condition(
             "Satisfiable",
             holds=False,
@@ -145,45 +156,56 @@ class TestConditions:
             "Until then, Reviewers can be registered without approval.",
         )
         assert (
-            condition(planned(view), "protectedenvironments", "team", "Satisfiable").holds is False
+            find_planned_condition(
+                build_plan(view), "protectedenvironments", "team", "Satisfiable"
+            ).holds
+            is False
         )
-        closed = snapshot(
-            environment(registration=Registration.CLOSED),
-            environment("many", required=4),
-            environment("team", teams=("sre",)),
+        closed = build_snapshot(
+            build_environment(registration=Registration.CLOSED),
+            build_environment("many", required=4),
+            build_environment("team", teams=("sre",)),
         )
         assert (
             "An administrator must use break-glass"
-            in condition(planned(closed), "protectedenvironments", "many", "Satisfiable").message
+            in find_planned_condition(
+                build_plan(closed), "protectedenvironments", "many", "Satisfiable"
+            ).message
         )
         with_sponsor = replace(
-            closed, reviewers={**closed.reviewers, "erin": person("erin", keys=())}
+            closed, reviewers={**closed.reviewers, "erin": build_person("erin", keys=())}
         )
         assert (
             "while enough are left to approve"
-            in condition(
-                planned(with_sponsor), "protectedenvironments", "many", "Satisfiable"
+            in find_planned_condition(
+                build_plan(with_sponsor), "protectedenvironments", "many", "Satisfiable"
             ).message
         )
 
-    def test_an_identity_without_room_says_so(self):
-        view = snapshot(identity("a"), identity("b"))
-        made = planned(view, left_out=("b",))
-        assert condition(made, "agentidentities", "a", "InForce").holds is True
-        assert condition(made, "agentidentities", "b", "InForce").reason == "TooManyAgents"
+    def test_identity_beyond_the_size_limit_reports_too_many_agents(self):
+        view = build_snapshot(build_identity("a"), build_identity("b"))
+        made = build_plan(view, left_out=("b",))
+        assert find_planned_condition(made, "agentidentities", "a", "InForce").holds is True
+        assert (
+            find_planned_condition(made, "agentidentities", "b", "InForce").reason
+            == "TooManyAgents"
+        )
 
-    def test_a_reviewer_signs_with_keys_that_have_not_expired(self):
-        old = ReviewerKey("old", person("bob").keys[0].public_key, NOW)
-        view = snapshot(
-            person("alice", keys=()),
-            replace(person("bob"), keys=(old,)),
+    def test_can_sign_condition_requires_an_unexpired_key(self):
+        old = ReviewerKey("old", build_person("bob").keys[0].public_key, NOW)
+        view = build_snapshot(
+            build_person("alice", keys=()),
+            replace(build_person("bob"), keys=(old,)),
             replace(
-                person("carol"),
-                keys=(old, ReviewerKey("new", person("carol").keys[0].public_key, NOW + HOUR)),
+                build_person("carol"),
+                keys=(
+                    old,
+                    ReviewerKey("new", build_person("carol").keys[0].public_key, NOW + HOUR),
+                ),
             ),
         )
         said = [
-            condition(planned(view), "reviewers", name, "CanSign")
+            find_planned_condition(build_plan(view), "reviewers", name, "CanSign")
             for name in ("alice", "bob", "carol")
         ]
         assert [(each.holds, each.reason) for each in said] == [
@@ -194,15 +216,15 @@ class TestConditions:
         assert said[2].message == "Can approve with these keys: new."
 
 
-class TestActing:
-    def labels(self, story, name="payments"):
+class TestApplyingThePlan:
+    def get_namespace_labels(self, story, name="payments"):
         return (story.world.get("namespaces", name) or {})["metadata"].get("labels", {})
 
-    def test_everything_is_brought_to_its_place(self, story, operator):
-        story.sign(request_in(story.delete()))
-        story.change("protectedenvironments", "default", protectFrom="People")
-        operator.look(operator.protection)
-        assert self.labels(story) == {"team": "payments", LABEL_PROTECTED: "People"}
+    def test_reconcile_writes_labels_policies_registration_and_status(self, story, operator):
+        story.sign(get_change_request_name(story.delete()))
+        story.update_spec("protectedenvironments", "default", protectFrom="People")
+        operator.reconcile_once(operator.protection)
+        assert self.get_namespace_labels(story) == {"team": "payments", LABEL_PROTECTED: "People"}
         assert (story.world.get("protectedenvironments", "default") or {})["spec"][
             "registration"
         ] == "Closed"
@@ -213,33 +235,35 @@ class TestActing:
             for identities, bundle in operator.kept.files
         ] == [(["kiro"], b"BUNDLE")]
         for plural in ("agentidentities", "reviewers", "protectedenvironments"):
-            assert all("conditions" in each["status"] for each in story.world.listed(plural))
+            assert all("conditions" in each["status"] for each in story.world.list_objects(plural))
 
-    def test_the_guards_are_told_of_namespaces_with_agents_alone(self, story, operator):
-        story.namespace("bots", labels={"kube-countersign.dev/accounts": "agents"})
-        story.namespace("other", labels={"kube-countersign.dev/accounts": "people"})
-        operator.look(operator.protection)
+    def test_agent_only_namespaces_are_passed_to_the_policy_compiler(self, story, operator):
+        story.add_namespace("bots", labels={"kube-countersign.dev/accounts": "agents"})
+        story.add_namespace("other", labels={"kube-countersign.dev/accounts": "people"})
+        operator.reconcile_once(operator.protection)
         assert operator.kept.guards[-1][-1] == ["bots"]
 
-    def test_a_metric_names_environments_for_which_too_few_could_sign(self, story, operator):
-        story.environment("many", approvals={"required": 9})
-        operator.look(operator.protection)
+    def test_metric_reports_environments_with_too_few_reviewers(self, story, operator):
+        story.add_environment("many", approvals={"required": 9})
+        operator.reconcile_once(operator.protection)
         found = {
-            name: value for name, value in shown(operator.metrics).items() if "satisfiable" in name
+            name: value
+            for name, value in read_metric_samples(operator.metrics).items()
+            if "satisfiable" in name
         }
         assert found == {
             'countersign_environment_satisfiable{environment="default"}': 1,
             'countersign_environment_satisfiable{environment="many"}': 0,
         }
 
-    def test_an_event_tells_once_that_too_few_people_are_left(self, story, operator):
-        story.change("protectedenvironments", "default", registration="Closed")
-        operator.look(operator.protection)
+    def test_too_few_reviewers_event_is_created_only_once(self, story, operator):
+        story.update_spec("protectedenvironments", "default", registration="Closed")
+        operator.reconcile_once(operator.protection)
         for name in ("bob", "carol"):
             story.world.delete("reviewers", name)
-            operator.look(operator.protection)
-        operator.look(operator.protection)
-        [event] = operator.told()
+            operator.reconcile_once(operator.protection)
+        operator.reconcile_once(operator.protection)
+        [event] = operator.take_new_events()
         assert (event["type"], event["reason"], event["involvedObject"]["name"]) == (
             "Warning",
             "TooFewReviewers",
@@ -247,30 +271,32 @@ class TestActing:
         )
         assert "An administrator must use break-glass (docs/breaking-glass.md)" in event["message"]
 
-    def test_an_agent_is_in_force_once_its_own_guards_are_loaded(self, story, operator):
-        """Later changes do not put that off."""
+    def test_agent_is_in_force_once_its_own_admission_policies_are_loaded(self, story, operator):
+        """Later changes to the policies do not delay this."""
 
-        def in_force():
-            listed = story.world.listed("agentidentities")
+        def list_agents_in_force():
+            listed = story.world.list_objects("agentidentities")
             return {each["metadata"]["name"] for each in listed if "status" in each}
 
         operator.kept.seconds = 2.0
-        assert operator.look(operator.protection) == story.world.now + timedelta(seconds=2)
-        assert in_force() == set()
+        assert operator.reconcile_once(operator.protection) == story.world.now + timedelta(
+            seconds=2
+        )
+        assert list_agents_in_force() == set()
         story.wait(timedelta(seconds=2))
-        story.agent("late")
-        operator.look(operator.protection)
-        assert in_force() == {"kiro"}
+        story.add_agent("late")
+        operator.reconcile_once(operator.protection)
+        assert list_agents_in_force() == {"kiro"}
         story.wait(timedelta(seconds=2))
         operator.kept.seconds = 0.0
-        assert operator.look(operator.protection) is None
-        assert in_force() == {"kiro", "late"}
+        assert operator.reconcile_once(operator.protection) is None
+        assert list_agents_in_force() == {"kiro", "late"}
 
-    def test_what_came_while_guards_were_written_is_not_said_to_be_in_force(
+    def test_resource_changed_while_policies_are_written_is_not_reported_in_force(
         self, story, operator, monkeypatch
     ):
-        """The memory goes on meanwhile: the API server may take a second to let the webhook's rules
-        through.
+        """The cache keeps changing during the write, because the API server may take a second to
+        accept the webhook's rules.
         """
         view = story.world.snapshot()
         changed = replace(
@@ -281,19 +307,19 @@ class TestActing:
 
         async def maintain(*_):
             cast("dict[str, Any]", view.environments).update(
-                {"default": changed, "late": environment("late")}
+                {"default": changed, "late": build_environment("late")}
             )
-            cast("dict[str, Any]", view.identities)["newcomer"] = identity("newcomer")
+            cast("dict[str, Any]", view.identities)["newcomer"] = build_identity("newcomer")
             return ()
 
-        story.environment("late")
-        story.agent("newcomer")
-        monkeypatch.setattr(operator.kept, "maintain", maintain)
-        operator.look(operator.protection, view)
+        story.add_environment("late")
+        story.add_agent("newcomer")
+        monkeypatch.setattr(operator.kept, "apply_admission_objects", maintain)
+        operator.reconcile_once(operator.protection, view)
         told = {
             each["metadata"]["name"]
             for plural in ("agentidentities", "protectedenvironments")
-            for each in story.world.listed(plural)
+            for each in story.world.list_objects(plural)
             if "status" in each
         }
         assert told == {"kiro", "default"}
@@ -301,77 +327,81 @@ class TestActing:
             "observedGeneration"
         ] == 1
 
-    def test_nothing_is_done_while_the_chart_is_uninstalled(self, operator):
+    def test_nothing_is_written_while_the_chart_is_being_uninstalled(self, operator):
         operator.kept.bundle = None
-        operator.look(operator.protection)
+        operator.reconcile_once(operator.protection)
         assert (operator.api.writes(), operator.kept.guards) == ([], [])
 
     @pytest.mark.parametrize("broken", ["certificate", "files"])
-    def test_guards_and_labels_are_kept_though_something_else_cannot_be(
+    def test_policies_and_labels_are_reconciled_although_another_step_fails(
         self, story, operator, broken
     ):
-        story.change("protectedenvironments", "default", protectFrom="People")
-        operator.look(operator.protection)
+        story.update_spec("protectedenvironments", "default", protectFrom="People")
+        operator.reconcile_once(operator.protection)
         operator.kept.broken = broken
-        story.namespace("new")
+        story.add_namespace("new")
         with pytest.raises(ApiError, match=f"no {broken}"):
-            operator.look(operator.protection)
+            operator.reconcile_once(operator.protection)
         assert [bundle for *_, bundle, _ in operator.kept.guards] == [b"BUNDLE"] * 2
-        assert LABEL_PROTECTED in self.labels(story, "new")
+        assert LABEL_PROTECTED in self.get_namespace_labels(story, "new")
 
-    def test_guards_without_anybody_to_trust_are_kept_too(self, operator):
-        """A brought certificate that is not there yet: what is guarded is refused, and not let
-        through.
+    def test_webhook_configuration_is_written_even_with_an_empty_ca_bundle(self, operator):
+        """If a user-provided certificate does not exist yet, protected requests must be denied, not
+        allowed.
         """
         operator.kept.bundle = b""
-        operator.look(operator.protection)
+        operator.reconcile_once(operator.protection)
         assert [bundle for *_, bundle, _ in operator.kept.guards] == [b""]
 
-    def test_one_failure_does_not_keep_the_rest_back_and_is_told(self, story, operator):
-        story.change("protectedenvironments", "default", protectFrom="People")
-        story.namespace("shop")
-        story.namespace("gone")
+    def test_one_failed_write_is_raised_but_does_not_block_the_other_writes(self, story, operator):
+        story.update_spec("protectedenvironments", "default", protectFrom="People")
+        story.add_namespace("shop")
+        story.add_namespace("gone")
         memory = story.world.snapshot()
         story.world.delete("namespaces", "gone")
-        operator.api.failing["PATCH", path_of("namespaces", "payments")] = ApiError(500, "no label")
+        operator.api.failing["PATCH", build_api_path("namespaces", "payments")] = ApiError(
+            500, "no label"
+        )
         with pytest.raises(ApiError, match="no label"):
-            operator.look(operator.protection, memory)
-        assert self.labels(story, "shop") == {LABEL_PROTECTED: "People"}
+            operator.reconcile_once(operator.protection, memory)
+        assert self.get_namespace_labels(story, "shop") == {LABEL_PROTECTED: "People"}
         assert operator.kept.files
         assert "status" in (story.world.get("reviewers", "bob") or {})
 
-    def test_guards_that_cannot_be_written_are_told(self, story, operator, monkeypatch):
+    def test_failure_to_write_policies_sets_in_force_to_false(self, story, operator, monkeypatch):
         async def maintain(*_):
             raise ApiError(403, "somebody's policy")
 
-        monkeypatch.setattr(operator.kept, "maintain", maintain)
+        monkeypatch.setattr(operator.kept, "apply_admission_objects", maintain)
         with pytest.raises(ApiError, match="somebody's policy"):
-            operator.look(operator.protection)
+            operator.reconcile_once(operator.protection)
         in_force = (story.world.get("protectedenvironments", "default") or {})["status"][
             "conditions"
         ][0]
         assert (in_force["status"], in_force["reason"]) == ("False", "NotWritten")
 
-    def test_registration_that_cannot_be_closed_yet_is_tried_again(self, story, operator):
-        story.sign(request_in(story.delete()))
-        closing = ("PATCH", path_of("protectedenvironments", "default"))
+    def test_failed_attempt_to_close_registration_is_retried(self, story, operator):
+        story.sign(get_change_request_name(story.delete()))
+        closing = ("PATCH", build_api_path("protectedenvironments", "default"))
         operator.api.failing[closing] = ApiError(500, "the webhook is down")
-        operator.look(operator.protection)
+        operator.reconcile_once(operator.protection)
         assert (
             "registration"
             not in (story.world.get("protectedenvironments", "default") or {})["spec"]
         )
         operator.api.failing.clear()
-        operator.look(operator.protection)
+        operator.reconcile_once(operator.protection)
         assert operator.api.calls.count(closing) == 2
         assert (story.world.get("protectedenvironments", "default") or {})["spec"][
             "registration"
         ] == "Closed"
 
-    def test_default_says_how_the_installation_is(self, story, operator):
+    def test_installation_conditions_are_written_only_to_the_default_environment(
+        self, story, operator
+    ):
         good = Condition("CertificateGood", holds=True, reason="Good", message="Good until 2027.")
-        story.environment("another")
-        operator.look(Bulletin(operator.statuses, lambda _: good))
+        story.add_environment("another")
+        operator.reconcile_once(InstallationStatusReconciler(operator.statuses, lambda _: good))
         assert "status" not in (story.world.get("protectedenvironments", "another") or {})
         assert (story.world.get("protectedenvironments", "default") or {})["status"]["conditions"][
             0

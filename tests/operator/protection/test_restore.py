@@ -1,4 +1,6 @@
-"""Guards that somebody changes are put back, and told of."""
+"""The operator reverts and reports changes that others make to our admission policies and webhook
+configuration.
+"""
 
 import asyncio
 import copy
@@ -6,14 +8,14 @@ import copy
 import pytest
 
 from countersign.kube.api import ApiError
-from countersign.kube.errors import UnableError
-from countersign.operator.protection.apply import form
+from countersign.kube.errors import CannotDecideError
+from countersign.operator.protection.apply import extract_compared_fields
 from tests.operator.protection._protected import (
     CONFIGURATION,
     POLICIES,
-    Cluster,
-    defaulted,
-    emptied,
+    ProtectedCluster,
+    add_unknown_default,
+    remove_all_webhooks,
 )
 from tests.support.world import MemoryApi
 
@@ -32,81 +34,81 @@ TAMPERING = {
 }
 
 
-class TestPuttingBack:
+class TestRevertingTampering:
     @pytest.mark.parametrize("path", [CONFIGURATION, f"{POLICIES}/countersign-guards"])
     @pytest.mark.parametrize("how", TAMPERING)
-    async def test_whatever_was_changed(self, world, path, how):
-        before = copy.deepcopy(form(world.api.objects[path]))
+    async def test_any_change_to_an_admission_object_is_reverted(self, world, path, how):
+        before = copy.deepcopy(extract_compared_fields(world.api.objects[path]))
         world.tamper(path, TAMPERING[how])
-        assert form(world.api.objects[path]) != before
-        await world.event(path)
-        assert form(world.api.objects[path]) == before
+        assert extract_compared_fields(world.api.objects[path]) != before
+        await world.send_current_state(path)
+        assert extract_compared_fields(world.api.objects[path]) == before
         assert world.told == [(path.rpartition("/")[2], "changed")]
         assert len(world.api.writes()) == 1
 
-    async def test_once(self, world):
-        world.tamper(CONFIGURATION, emptied)
+    async def test_one_tampering_is_reported_once_despite_repeated_watch_events(self, world):
+        world.tamper(CONFIGURATION, remove_all_webhooks)
         for _ in range(3):
-            await world.event(CONFIGURATION)
+            await world.send_current_state(CONFIGURATION)
         assert len(world.told) == 1
 
-    async def test_what_was_deleted(self, world):
-        whole = copy.deepcopy(form(world.api.objects.pop(CONFIGURATION)))
-        await world.event(CONFIGURATION, "DELETED")
-        assert form(world.api.objects[CONFIGURATION]) == whole
+    async def test_deleted_admission_object_is_recreated(self, world):
+        whole = copy.deepcopy(extract_compared_fields(world.api.objects.pop(CONFIGURATION)))
+        await world.send_current_state(CONFIGURATION, "DELETED")
+        assert extract_compared_fields(world.api.objects[CONFIGURATION]) == whole
         assert world.told == [("countersign", "deleted")]
 
-    async def test_what_was_changed_and_then_deleted(self, world):
+    async def test_admission_object_that_was_changed_and_then_deleted_is_recreated(self, world):
         tampered = copy.deepcopy(world.api.objects.pop(CONFIGURATION))
         tampered["webhooks"] = []
         tampered["metadata"]["resourceVersion"] = "99999"
-        await world.hear("MODIFIED", CONFIGURATION, tampered)
+        await world.send_watch_event("MODIFIED", CONFIGURATION, tampered)
         assert world.api.objects[CONFIGURATION]["webhooks"]
 
-    async def test_a_status_and_the_servers_own_fields_are_no_change(self, world):
+    async def test_status_and_server_set_fields_do_not_count_as_tampering(self, world):
         world.api.objects[CONFIGURATION] |= {"status": {"observedGeneration": 1}}
         world.api.objects[CONFIGURATION]["metadata"] |= {"generation": 7, "managedFields": [{}]}
-        await world.event(CONFIGURATION)
+        await world.send_current_state(CONFIGURATION)
         assert world.api.calls == []
 
-    async def test_a_default_of_the_future_is_no_change(self, world):
+    async def test_default_added_by_a_newer_api_server_does_not_count_as_tampering(self, world):
         path = f"{POLICIES}/countersign-guards"
         assert world.api.objects[path]["spec"]["aFieldOfTheFuture"] == "Default"
-        await world.event(path)
+        await world.send_current_state(path)
         assert world.api.calls == []
 
-    async def test_others_objects_are_nobodys_business(self, world):
-        await world.hear("DELETED", CONFIGURATION, {"metadata": {"name": "another"}})
-        await world.hear(
+    async def test_third_party_admission_objects_are_ignored(self, world):
+        await world.send_watch_event("DELETED", CONFIGURATION, {"metadata": {"name": "another"}})
+        await world.send_watch_event(
             "MODIFIED", CONFIGURATION, {"metadata": {"name": "countersign-x"}, "webhooks": []}
         )
         assert world.api.calls == []
 
-    async def test_an_event_that_is_older_than_our_own_write(self, world):
+    async def test_stale_watch_event_does_not_revert_our_newer_write(self, world):
         old = copy.deepcopy(world.api.objects[CONFIGURATION])
         await world.maintain(bundle=b"ANOTHER")
-        await world.hear("MODIFIED", CONFIGURATION, old)
+        await world.send_watch_event("MODIFIED", CONFIGURATION, old)
         assert "QU5PVEhFUg==" in str(world.api.objects[CONFIGURATION])
 
-    async def test_an_event_of_what_was_put_back_long_ago_is_no_second_attack(self, world):
-        world.tamper(CONFIGURATION, emptied)
+    async def test_late_event_of_already_repaired_tampering_is_not_reported_again(self, world):
+        world.tamper(CONFIGURATION, remove_all_webhooks)
         attacked = copy.deepcopy(world.api.objects[CONFIGURATION])
-        await world.event(CONFIGURATION)
+        await world.send_current_state(CONFIGURATION)
         world.api.calls.clear()
-        await world.hear("MODIFIED", CONFIGURATION, attacked)
+        await world.send_watch_event("MODIFIED", CONFIGURATION, attacked)
         assert world.api.calls == []
         assert world.told == [("countersign", "changed")]
 
-    async def test_one_that_could_not_be_put_back_is_written_by_the_next_round_at_once(self, world):
+    async def test_failed_repair_triggers_an_immediate_reconcile_that_retries_it(self, world):
         world.api.failing["PATCH", CONFIGURATION] = ApiError(500, "no")
-        world.tamper(CONFIGURATION, emptied)
-        await world.event(CONFIGURATION)
+        world.tamper(CONFIGURATION, remove_all_webhooks)
+        await world.send_current_state(CONFIGURATION)
         assert world.woken == 1
         world.api.failing.clear()
         await world.maintain()
         assert world.api.objects[CONFIGURATION]["webhooks"]
 
-    async def test_told_is_what_differs_and_who_wrote_it(self, world):
+    async def test_tampering_report_names_the_changed_fields_and_the_field_manager(self, world):
         def weaken(tree):
             tree["webhooks"][0]["failurePolicy"] = "Ignore"
             tree["webhooks"][0]["timeoutSeconds"] = 1
@@ -121,7 +123,7 @@ class TestPuttingBack:
             ]
 
         world.tamper(CONFIGURATION, weaken)
-        await world.event(CONFIGURATION)
+        await world.send_current_state(CONFIGURATION)
         (repair,) = world.repairs
         first = world.api.objects[CONFIGURATION]["webhooks"][0]["name"]
         assert repair.lines == (
@@ -130,7 +132,7 @@ class TestPuttingBack:
         )
         assert repair.by == "kubectl-patch"
 
-    async def test_what_was_done_while_nobody_kept_it_is_told_at_the_first_look(self, world):
+    async def test_tampering_while_the_operator_was_down_is_reported_at_startup(self, world):
         def weaken(tree):
             tree["webhooks"] = []
             tree["metadata"]["managedFields"] = [
@@ -138,37 +140,41 @@ class TestPuttingBack:
             ]
 
         world.tamper(CONFIGURATION, weaken)
-        world.compiled = world.new_compiled()
+        world.compiled = world.build_compiler()
         await world.maintain()
         assert [(repair.name, repair.what, repair.by) for repair in world.repairs] == [
             ("countersign", "changed", "kubectl-patch")
         ]
 
-    async def test_what_an_operator_before_this_one_wrote_is_no_tampering(self, world):
-        """An upgrade finds guards that differ, too; but nobody else has written them."""
-        world.tamper(CONFIGURATION, emptied)
-        world.compiled = world.new_compiled()
+    async def test_objects_written_by_a_previous_operator_do_not_count_as_tampering(self, world):
+        """After an upgrade the stored objects also differ, but nobody other than the operator has
+        written them.
+        """
+        world.tamper(CONFIGURATION, remove_all_webhooks)
+        world.compiled = world.build_compiler()
         await world.maintain()
         assert world.repairs == []
 
 
-def weakened(path, document):
-    """Somebody's mutating policy stands before every write of the webhook configuration."""
+def force_fail_open(path, document):
+    """Simulates a third party's mutating policy that alters every write of the webhook
+    configuration.
+    """
     for hook in document.get("webhooks", []):
         hook["failurePolicy"] = "Ignore"
-    defaulted(path, document)
+    add_unknown_default(path, document)
 
 
-class TestRewriting:
-    async def test_our_own_write_that_comes_out_otherwise_is_an_error_and_tried_again(self):
-        world = Cluster()
-        world.api.policy = weakened
+class TestMutatedWrites:
+    async def test_our_write_altered_by_a_mutating_policy_raises_an_error_and_is_retried(self):
+        world = ProtectedCluster()
+        world.api.policy = force_fail_open
         with pytest.raises(
             ApiError,
             match=r'changes ValidatingWebhookConfiguration countersign\. Remove that.*"Fail" -> "Ignore"',
         ):
             await world.maintain()
-        world.api.policy = defaulted
+        world.api.policy = add_unknown_default
         await world.maintain()
         open_ones = [
             hook["name"]
@@ -177,22 +183,22 @@ class TestRewriting:
         ]
         assert open_ones == ["agents-scaling-system.kube-countersign.dev"]
 
-    async def test_a_repair_that_comes_out_otherwise_is_told_all_the_same(self, world):
-        world.api.policy = weakened
-        world.tamper(CONFIGURATION, emptied)
-        await world.event(CONFIGURATION)
+    async def test_repair_altered_by_a_mutating_policy_is_still_reported(self, world):
+        world.api.policy = force_fail_open
+        world.tamper(CONFIGURATION, remove_all_webhooks)
+        await world.send_current_state(CONFIGURATION)
         assert (world.told, world.woken) == ([("countersign", "changed")], 1)
 
 
 class TestWatching:
-    async def test_what_is_changed_before_our_write_is_answered_is_put_back(self, monkeypatch):
-        world = Cluster()
+    async def test_tampering_before_our_write_returns_is_still_reverted(self, monkeypatch):
+        world = ProtectedCluster()
 
         async def create(path, body, *, timeout=10):
             answer = await MemoryApi.create(world.api, path, body, timeout=timeout)
             if path == CONFIGURATION.rpartition("/")[0]:
-                world.tamper(CONFIGURATION, emptied)
-                world.watches.tell(
+                world.tamper(CONFIGURATION, remove_all_webhooks)
+                world.watches.deliver_event(
                     path, "MODIFIED", copy.deepcopy(world.api.objects[CONFIGURATION])
                 )
             return answer
@@ -203,13 +209,15 @@ class TestWatching:
         assert world.api.objects[CONFIGURATION]["webhooks"]
         assert world.told == [("countersign", "changed")]
 
-    async def test_what_our_own_write_overwrites_is_told_once(self, world, monkeypatch):
-        """Somebody weakens a guard in the moment in which the operator brings it up to date."""
+    async def test_tampering_that_our_own_update_overwrites_is_reported_once(
+        self, world, monkeypatch
+    ):
+        """Somebody weakens an admission object at the moment when the operator updates it."""
         found = []
 
         async def patch(path, body, **options):
             if path == CONFIGURATION and not found:
-                world.tamper(path, emptied)
+                world.tamper(path, remove_all_webhooks)
                 found.append(copy.deepcopy(world.api.objects[path]))
             return await MemoryApi.patch(world.api, path, body, **options)
 
@@ -217,21 +225,23 @@ class TestWatching:
         await world.maintain(bundle=b"ANOTHER")
         assert world.told == []
         for _ in range(2):
-            await world.hear("MODIFIED", CONFIGURATION, found[0])
+            await world.send_watch_event("MODIFIED", CONFIGURATION, found[0])
         assert world.told == [("countersign", "changed")]
         assert world.api.objects[CONFIGURATION]["webhooks"]
 
-    async def test_guards_that_nobody_watches_are_written_and_told(self, world):
+    async def test_unsynced_watch_raises_an_error_but_admission_objects_are_still_written(
+        self, world
+    ):
         world.watches.unheard = "validatingadmissionpolicies are not synced yet."
-        with pytest.raises(UnableError, match="not synced"):
+        with pytest.raises(CannotDecideError, match="not synced"):
             await world.maintain("kiro", "another")
         assert ("PATCH", CONFIGURATION) in world.api.writes()
 
-    async def test_a_guard_of_another_release_that_may_not_be_deleted_keeps_nothing_back(
+    async def test_undeletable_policy_of_another_release_does_not_block_the_reconcile(
         self, world, caplog
     ):
         owned = copy.deepcopy(world.api.objects[f"{POLICIES}/countersign-guards"]["metadata"])
-        await world.hear(
+        await world.send_watch_event(
             "MODIFIED",
             f"{POLICIES}/countersign-later",
             {"metadata": {**owned, "name": "countersign-later"}, "spec": {}},

@@ -1,8 +1,7 @@
-"""What the hardened profile's policies say to an agent, and that they say nothing to anybody else;
-by the simulation of tests/support/admission.py.
+"""The hardened profile's policies deny agents and nobody else. These tests use the admission
+simulation in tests/support/admission.py.
 
-tests/jailbreak and tests/e2e/test_ordinary_work.py hold the same policies against a real API
-server.
+tests/jailbreak and tests/e2e/test_ordinary_work.py test the same policies on a real API server.
 """
 
 from dataclasses import replace
@@ -20,7 +19,7 @@ from countersign.api.types import (
     ProtectFrom,
     Selector,
 )
-from countersign.policies.objects import quarter
+from countersign.policies.objects import round_down_to_quarter_hour
 from tests.policies import _hardened as hardened
 from tests.policies._hardened import (
     ALICE,
@@ -30,28 +29,32 @@ from tests.policies._hardened import (
     NOW,
     OTHERS,
     SITE,
-    ask,
-    deployment,
-    passes,
-    thing,
+    assert_allowed,
+    build_deployment,
+    build_object,
+    build_request,
 )
-from tests.support.admission import reached, refusals
-from tests.support.agent_rules import guards
+from tests.support.admission import collect_denials, list_called_webhooks
+from tests.support.agent_rules import compile_admission_objects
 
 
-def is_refused(asked, *words, **built):
-    """By this profile alone."""
-    hardened.is_refused(asked, *words, **built)
-    assert refusals(hardened.STANDARD, asked) == []
+def assert_denied_only_if_hardened(request, *words, **built):
+    """Asserts that the hardened profile denies the request and that the standard profile allows it."""
+    hardened.assert_denied(request, *words, **built)
+    assert collect_denials(hardened.STANDARD, request) == []
 
 
-def test_without_agents_or_an_environment_that_enforces_nothing_is_emptied_by_anybody():
-    assert not [guard.name for guard in guards(SITE, (), (DEFAULT,)) if "hardened" in guard.name]
-    audited = guards(SITE, IDENTITIES, (replace(DEFAULT, mode=Mode.AUDIT),))
+def test_destructive_update_policy_needs_an_agent_and_an_enforcing_environment():
+    assert not [
+        guard.name
+        for guard in compile_admission_objects(SITE, (), (DEFAULT,))
+        if "hardened" in guard.name
+    ]
+    audited = compile_admission_objects(SITE, IDENTITIES, (replace(DEFAULT, mode=Mode.AUDIT),))
     assert not [guard.name for guard in audited if "emptying" in guard.name]
 
 
-class TestEmptying:
+class TestDestructiveUpdates:
     @pytest.mark.parametrize(
         ("group", "resource"),
         [
@@ -63,73 +66,105 @@ class TestEmptying:
             ("", "secrets"),
         ],
     )
-    def test_whole_collections(self, group, resource):
-        is_refused(
-            ask("DELETE", resource, old=thing(), group=group, name=""),
+    def test_agents_cannot_delete_whole_collections(self, group, resource):
+        assert_denied_only_if_hardened(
+            build_request("DELETE", resource, old=build_object(), group=group, name=""),
             "deletecollection",
             "by its name",
         )
-        passes(ask("DELETE", resource, old=thing(), group=group))
+        assert_allowed(build_request("DELETE", resource, old=build_object(), group=group))
 
     @pytest.mark.parametrize(
         ("group", "resource"),
         [("", "persistentvolumeclaims"), ("", "services"), ("apps", "statefulsets")],
     )
-    def test_collections_that_are_signed_for_one_by_one(self, group, resource):
-        passes(ask("DELETE", resource, old=thing(spec={}), group=group, name=""))
+    def test_deletecollection_of_kinds_that_require_approval_is_left_to_the_webhook(
+        self, group, resource
+    ):
+        assert_allowed(
+            build_request("DELETE", resource, old=build_object(spec={}), group=group, name="")
+        )
 
-    def test_a_listed_kind_is_signed_for_too(self):
-        built = guards(
+    def test_deletecollection_of_a_listed_kind_is_left_to_the_webhook(self):
+        built = compile_admission_objects(
             SITE,
             IDENTITIES,
             (replace(DEFAULT, resources=(GroupResource("example.com", "things"),)),),
         )
-        passes(ask("DELETE", "things", old=thing(), group="example.com", name=""), built=built)
-        is_refused(ask("DELETE", "others", old=thing(), group="example.com", name=""), built=built)
+        assert_allowed(
+            build_request("DELETE", "things", old=build_object(), group="example.com", name=""),
+            built=built,
+        )
+        assert_denied_only_if_hardened(
+            build_request("DELETE", "others", old=build_object(), group="example.com", name=""),
+            built=built,
+        )
 
     @pytest.mark.parametrize(
         ("group", "resource"),
         [("apps", "replicasets"), ("", "replicationcontrollers"), ("x.io", "rollouts")],
     )
-    def test_to_zero_in_the_object(self, group, resource):
-        is_refused(
-            ask("UPDATE", resource, deployment(0), deployment(3), group=group),
+    def test_agents_cannot_set_replicas_to_zero_in_the_object(self, group, resource):
+        assert_denied_only_if_hardened(
+            build_request(
+                "UPDATE", resource, build_deployment(0), build_deployment(3), group=group
+            ),
             "may not scale this workload to zero",
         )
         for before, after in ((3, 1), (1, 5), (0, 0), (0, 2)):
-            passes(ask("UPDATE", resource, deployment(after), deployment(before), group=group))
+            assert_allowed(
+                build_request(
+                    "UPDATE",
+                    resource,
+                    build_deployment(after),
+                    build_deployment(before),
+                    group=group,
+                )
+            )
 
-    def test_to_zero_by_the_subresource_where_zero_is_left_out(self):
+    def test_agents_cannot_scale_to_zero_by_the_subresource_with_replicas_omitted(self):
         for gone in ({}, {"replicas": 0}):
-            is_refused(
-                ask(
+            assert_denied_only_if_hardened(
+                build_request(
                     "UPDATE",
                     "replicasets/scale",
-                    thing(spec=gone),
-                    thing(spec={"replicas": 2}),
+                    build_object(spec=gone),
+                    build_object(spec={"replicas": 2}),
                     group="apps",
                 ),
                 "may not scale",
             )
-        passes(
-            ask(
+        assert_allowed(
+            build_request(
                 "UPDATE",
                 "replicasets/scale",
-                thing(spec={"replicas": 1}),
-                thing(spec={"replicas": 2}),
+                build_object(spec={"replicas": 1}),
+                build_object(spec={"replicas": 2}),
                 group="apps",
             )
         )
-        passes(ask("UPDATE", "replicasets/scale", thing(spec={}), thing(spec={}), group="apps"))
+        assert_allowed(
+            build_request(
+                "UPDATE",
+                "replicasets/scale",
+                build_object(spec={}),
+                build_object(spec={}),
+                group="apps",
+            )
+        )
 
-    def test_what_people_can_sign_for_is_left_to_the_webhook(self):
-        passes(ask("UPDATE", "deployments", deployment(0), deployment(3), group="apps"))
-        passes(
-            ask(
+    def test_scale_to_zero_that_people_can_approve_is_left_to_the_webhook(self):
+        assert_allowed(
+            build_request(
+                "UPDATE", "deployments", build_deployment(0), build_deployment(3), group="apps"
+            )
+        )
+        assert_allowed(
+            build_request(
                 "UPDATE",
                 "statefulsets/scale",
-                thing(spec={}),
-                thing(spec={"replicas": 2}),
+                build_object(spec={}),
+                build_object(spec={"replicas": 2}),
                 group="apps",
             )
         )
@@ -137,91 +172,101 @@ class TestEmptying:
     @pytest.mark.parametrize(
         "tree",
         [
-            thing(),
-            thing(spec={"replicas": "three"}),
-            {**thing(), "spec": "text"},
-            {**thing(), "spec": None},
+            build_object(),
+            build_object(spec={"replicas": "three"}),
+            {**build_object(), "spec": "text"},
+            {**build_object(), "spec": None},
         ],
     )
-    def test_kinds_that_mean_something_else_by_it_pass(self, tree):
-        passes(ask("UPDATE", "things", tree, tree, group="example.com"))
+    def test_kinds_whose_replicas_field_means_something_else_are_allowed(self, tree):
+        assert_allowed(build_request("UPDATE", "things", tree, tree, group="example.com"))
 
-    def test_an_autoscaler_down_to_nothing(self):
-        is_refused(
-            ask(
+    def test_agents_cannot_let_an_autoscaler_scale_to_zero(self):
+        assert_denied_only_if_hardened(
+            build_request(
                 "CREATE",
                 "horizontalpodautoscalers",
-                thing(spec={"minReplicas": 0}),
+                build_object(spec={"minReplicas": 0}),
                 group="autoscaling",
             ),
             "zero",
         )
-        passes(
-            ask(
+        assert_allowed(
+            build_request(
                 "CREATE",
                 "horizontalpodautoscalers",
-                thing(spec={"minReplicas": 1}),
+                build_object(spec={"minReplicas": 1}),
                 group="autoscaling",
             )
         )
-        passes(ask("CREATE", "horizontalpodautoscalers", thing(spec={}), group="autoscaling"))
+        assert_allowed(
+            build_request(
+                "CREATE", "horizontalpodautoscalers", build_object(spec={}), group="autoscaling"
+            )
+        )
 
-    def test_an_autoscaler_paused_at_nothing(self):
-        """KEDA then keeps that many replicas.
+    def test_agents_cannot_pause_a_keda_autoscaler_at_zero_replicas(self):
+        """KEDA holds the workload at the paused number of replicas.
 
-        One that only goes to zero while there is nothing to do is daily work.
+        An autoscaler that scales to zero only while idle is ordinary work.
         """
-        running, halted = thing(spec={}), thing(spec={})
+        running, halted = build_object(spec={}), build_object(spec={})
         halted["metadata"]["annotations"] = {"autoscaling.keda.sh/paused-replicas": "0"}
-        is_refused(ask("UPDATE", "scaledobjects", halted, running, group="keda.sh"), "zero")
-        is_refused(ask("CREATE", "scaledobjects", halted, group="keda.sh"), "zero")
+        assert_denied_only_if_hardened(
+            build_request("UPDATE", "scaledobjects", halted, running, group="keda.sh"), "zero"
+        )
+        assert_denied_only_if_hardened(
+            build_request("CREATE", "scaledobjects", halted, group="keda.sh"), "zero"
+        )
         for new, old in ((running, halted), (halted, halted), (running, running)):
-            passes(ask("UPDATE", "scaledobjects", new, old, group="keda.sh"))
+            assert_allowed(build_request("UPDATE", "scaledobjects", new, old, group="keda.sh"))
 
-    def test_where_no_environment_holds_it_passes(self):
-        passes(
-            ask(
+    def test_destructive_update_is_allowed_outside_protected_environments(self):
+        assert_allowed(
+            build_request(
                 "UPDATE",
                 "replicasets",
-                deployment(0),
-                deployment(3),
+                build_deployment(0),
+                build_deployment(3),
                 group="apps",
                 place="kube-system",
             )
         )
 
-    def test_own_work_may_be_emptied_while_it_is_fresh(self):
-        zero = ask(
+    def test_destructive_update_of_recent_own_work_is_allowed(self):
+        zero = build_request(
             "UPDATE",
             "replicasets",
-            deployment(0),
-            deployment(3),
+            build_deployment(0),
+            build_deployment(3),
             group="apps",
             creator=KIRO,
             born="2026-11-21T12:00:00Z",
         )
-        passes(zero)
-        is_refused(replace(zero, born="2026-11-21T11:59:59Z"), "zero")
-        is_refused(replace(zero, creator=ALICE), "zero")
-        older = guards(replace(SITE, mutating=False), IDENTITIES, (DEFAULT,))
-        passes(zero, built=older)
-        never = guards(SITE, IDENTITIES, (replace(DEFAULT, own_work=None),))
-        is_refused(zero, "zero", built=never)
+        assert_allowed(zero)
+        assert_denied_only_if_hardened(replace(zero, born="2026-11-21T11:59:59Z"), "zero")
+        assert_denied_only_if_hardened(replace(zero, creator=ALICE), "zero")
+        older = compile_admission_objects(replace(SITE, mutating=False), IDENTITIES, (DEFAULT,))
+        assert_allowed(zero, built=older)
+        never = compile_admission_objects(SITE, IDENTITIES, (replace(DEFAULT, own_work=None),))
+        assert_denied_only_if_hardened(zero, "zero", built=never)
 
-    def test_own_work_in_one_environment_is_held_by_another(self):
+    def test_own_work_in_one_environment_is_still_protected_by_another(self):
         strict = ProtectedEnvironment(Meta("strict"), ProtectFrom.AGENTS)
-        zero = ask(
+        zero = build_request(
             "UPDATE",
             "replicasets",
-            deployment(0),
-            deployment(3),
+            build_deployment(0),
+            build_deployment(3),
             group="apps",
             creator=KIRO,
             born="2026-11-22T11:00:00Z",
         )
-        is_refused(zero, "zero", built=guards(SITE, IDENTITIES, (DEFAULT, strict)))
+        assert_denied_only_if_hardened(
+            zero, "zero", built=compile_admission_objects(SITE, IDENTITIES, (DEFAULT, strict))
+        )
 
-    def test_very_many_environments_make_it_wider_never_narrower(self):
+    def test_with_many_environments_the_policy_denies_more_never_less(self):
         many = [
             ProtectedEnvironment(
                 Meta(f"e{number}"),
@@ -231,66 +276,87 @@ class TestEmptying:
             )
             for number, hours in enumerate([2, *[24] * 200])
         ]
-        built = guards(SITE, IDENTITIES, many)
+        built = compile_admission_objects(SITE, IDENTITIES, many)
         policy = next(guard for guard in built if guard.name == "countersign-hardened-emptying")
         assert max(len(each["expression"]) for each in policy.body["spec"]["variables"]) < 16_000
-        zero = ask(
+        zero = build_request(
             "UPDATE",
             "replicasets",
-            deployment(0),
-            deployment(3),
+            build_deployment(0),
+            build_deployment(3),
             group="apps",
             creator=KIRO,
             born="2026-11-22T10:00:00Z",
         )
-        passes(zero, built=built)
-        is_refused(replace(zero, born="2026-11-22T09:59:59Z"), "zero", built=built)
-        never = guards(SITE, IDENTITIES, [*many, replace(DEFAULT, own_work=None)])
-        is_refused(zero, "zero", built=never)
+        assert_allowed(zero, built=built)
+        assert_denied_only_if_hardened(
+            replace(zero, born="2026-11-22T09:59:59Z"), "zero", built=built
+        )
+        never = compile_admission_objects(
+            SITE, IDENTITIES, [*many, replace(DEFAULT, own_work=None)]
+        )
+        assert_denied_only_if_hardened(zero, "zero", built=never)
 
-    def test_the_time_is_written_anew_each_quarter_of_an_hour(self):
-        assert quarter(NOW.replace(minute=29, second=59, microsecond=3)) == NOW.replace(minute=15)
-        assert quarter(NOW) == NOW
+    def test_own_work_cutoff_in_the_policy_advances_every_15_minutes(self):
+        assert round_down_to_quarter_hour(
+            NOW.replace(minute=29, second=59, microsecond=3)
+        ) == NOW.replace(minute=15)
+        assert round_down_to_quarter_hour(NOW) == NOW
 
-    def test_it_protects_what_runs_from_agents_also_where_environments_protect_data_alone(self):
-        def entries(built, user):
+    def test_hardened_profile_protects_workloads_from_agents_even_under_protect_data(self):
+        def match_workload_deletion(built, user):
             configuration = next(
                 guard for guard in built if guard.kind == "ValidatingWebhookConfiguration"
             )
-            return reached(
+            return list_called_webhooks(
                 configuration,
-                ask("DELETE", "statefulsets", old=thing(spec={}), group="apps", user=user),
+                build_request(
+                    "DELETE", "statefulsets", old=build_object(spec={}), group="apps", user=user
+                ),
             )
 
         data = replace(DEFAULT, protect_from=ProtectFrom.EVERYONE, protect=Protect.DATA)
-        assert entries(guards(SITE, IDENTITIES, (data,)), KIRO) == ["agents-0"]
+        assert match_workload_deletion(
+            compile_admission_objects(SITE, IDENTITIES, (data,)), KIRO
+        ) == ["agents-0"]
         assert (
-            entries(guards(replace(SITE, profile=Profile.STANDARD), IDENTITIES, (data,)), KIRO)
+            match_workload_deletion(
+                compile_admission_objects(
+                    replace(SITE, profile=Profile.STANDARD), IDENTITIES, (data,)
+                ),
+                KIRO,
+            )
             == []
         )
-        assert all(entries(guards(SITE, IDENTITIES, (data,)), user) == [] for user in OTHERS)
+        assert all(
+            match_workload_deletion(compile_admission_objects(SITE, IDENTITIES, (data,)), user)
+            == []
+            for user in OTHERS
+        )
 
 
 class TestStorage:
-    def test_definitions(self):
-        def definition(served, **metadata):
-            body = thing(spec={"versions": [{"name": "v1", "served": served}]})
+    def test_agents_cannot_change_a_crds_spec_but_may_create_or_label_crds(self):
+        def build_crd(served, **metadata):
+            body = build_object(spec={"versions": [{"name": "v1", "served": served}]})
             return {**body, "metadata": {**body["metadata"], **metadata}}
 
         about = {"group": "apiextensions.k8s.io", "place": ""}
-        is_refused(
-            ask(
-                "UPDATE", "customresourcedefinitions", definition(False), definition(True), **about
+        assert_denied_only_if_hardened(
+            build_request(
+                "UPDATE", "customresourcedefinitions", build_crd(False), build_crd(True), **about
             ),
             "CustomResourceDefinition",
         )
-        passes(
-            ask(
+        assert_allowed(
+            build_request(
                 "UPDATE",
                 "customresourcedefinitions",
-                definition(True, labels={"a": "b"}),
-                definition(True),
+                build_crd(True, labels={"a": "b"}),
+                build_crd(True),
                 **about,
             )
         )
-        passes(ask("CREATE", "customresourcedefinitions", definition(True), **about))
+        assert_allowed(
+            build_request("CREATE", "customresourcedefinitions", build_crd(True), **about)
+        )

@@ -1,5 +1,5 @@
-"""What guards our guards: the webhook configuration's shape, what agents put before us, the
-jail.
+"""How Countersign protects itself: the policies on the webhook configuration's structure, limits on
+agents' own webhooks and FlowSchemas, and `policy_jail`.
 """
 
 import json
@@ -8,21 +8,25 @@ import pytest
 
 from countersign.api.names import GROUP
 from countersign.api.types import AgentIdentity, Meta, Mode, ProtectFrom, Subject, SubjectKind
-from countersign.policies.hardened.policy_jail import is_jailed, jail
-from countersign.policies.objects import Site
-from countersign.policies.self_protection.webhook_shape import NOT_AS_WRITTEN
-from tests.support.admission import Ask, as_served, refusals
-from tests.support.agent_rules import guards
-from tests.support.objects import environment
+from countersign.policies.hardened.policy_jail import build_policy_jail, is_covered_by_policy_jail
+from countersign.policies.objects import ClusterConfig
+from countersign.policies.self_protection.webhook_shape import MUTATED_CONFIGURATION_MESSAGE
+from tests.support.admission import (
+    SimulatedRequest,
+    collect_denials,
+    get_served_webhook_configuration,
+)
+from tests.support.agent_rules import compile_admission_objects
+from tests.support.objects import build_environment
 
 ADMISSION, FLOWS = "admissionregistration.k8s.io", "flowcontrol.apiserver.k8s.io"
 KIRO, ALICE = "system:serviceaccount:agents:kiro", "alice@example.com"
 OPERATOR = "system:serviceaccount:countersign:countersign-operator"
 COLLECTOR = "system:serviceaccount:kube-system:generic-garbage-collector"
-SITE = Site("uid", "countersign", "", b"PEM", mutating=True, jail=True)
+SITE = ClusterConfig("uid", "countersign", "", b"PEM", mutating=True, jail=True)
 
 
-def _agent(index):
+def _build_agent(index):
     return AgentIdentity(
         Meta(f"kiro-{index}"),
         (Subject(SubjectKind.SERVICE_ACCOUNT, f"kiro-{index}", "agents"),),
@@ -35,35 +39,37 @@ IDENTITIES = (
         Meta("kiro"), (Subject(SubjectKind.SERVICE_ACCOUNT, "kiro", "agents"),), ("alice",)
     ),
 )
-ALL = guards(SITE, IDENTITIES, (environment(),))
+ALL = compile_admission_objects(SITE, IDENTITIES, (build_environment(),))
 
 
-def written(**change):
-    """As the operator writes it, with something made otherwise in its first entry."""
-    tree = as_served(ALL)
+def build_webhook_configuration(**change):
+    """Returns the webhook configuration as the operator writes it, with these fields changed in its
+    first entry.
+    """
+    tree = get_served_webhook_configuration(ALL)
     return {**tree, "webhooks": [{**tree["webhooks"][0], **change}, *tree["webhooks"][1:]]}
 
 
-def by_operator(tree, operation="UPDATE", built=ALL):
-    return refusals(
+def get_denials_for_operator_write(tree, operation="UPDATE", built=ALL):
+    return collect_denials(
         built,
-        Ask(
+        SimulatedRequest(
             OPERATOR,
             operation,
             "validatingwebhookconfigurations",
             object=tree,
-            old=written(),
+            old=build_webhook_configuration(),
             group=ADMISSION,
         ),
     )
 
 
-def test_the_operator_writes_it_as_it_is():
-    assert by_operator(written()) == []
-    assert by_operator(written(), "CREATE") == []
+def test_operator_may_write_the_unaltered_webhook_configuration():
+    assert get_denials_for_operator_write(build_webhook_configuration()) == []
+    assert get_denials_for_operator_write(build_webhook_configuration(), "CREATE") == []
 
 
-FIRST = as_served(ALL)["webhooks"][0]
+FIRST = get_served_webhook_configuration(ALL)["webhooks"][0]
 NEVER = {"name": "never", "expression": "false"}
 
 
@@ -85,50 +91,58 @@ NEVER = {"name": "never", "expression": "false"}
         {"timeoutSeconds": 1},
     ],
 )
-def test_what_somebodys_policy_makes_of_its_write_is_refused_both_times(change):
-    assert by_operator(written(**change)) == [NOT_AS_WRITTEN, NOT_AS_WRITTEN], (
-        "the policy stands there under two names"
-    )
+def test_mutated_webhook_configuration_is_denied_by_both_self_protection_policies(change):
+    assert get_denials_for_operator_write(build_webhook_configuration(**change)) == [
+        MUTATED_CONFIGURATION_MESSAGE,
+        MUTATED_CONFIGURATION_MESSAGE,
+    ], "the policy stands there under two names"
 
 
-def _without_entry(tree):
+def _remove_last_entry(tree):
     tree["webhooks"].pop()
 
 
-def _with_another(tree):
+def _add_foreign_entry(tree):
     tree["webhooks"].append({**tree["webhooks"][0], "name": "another.example.com"})
 
 
-def _emptied(tree):
+def _remove_all_entries(tree):
     del tree["webhooks"]
 
 
-def _with_an_owner_that_is_gone(tree):
+def _set_missing_owner(tree):
     tree["metadata"]["ownerReferences"] = [
         {**tree["metadata"]["ownerReferences"][0], "uid": "gone"}
     ]
 
 
-def _without_owner(tree):
+def _remove_owner(tree):
     del tree["metadata"]["ownerReferences"]
 
 
 @pytest.mark.parametrize(
-    "how", [_without_entry, _with_another, _emptied, _with_an_owner_that_is_gone, _without_owner]
+    "how",
+    [
+        _remove_last_entry,
+        _add_foreign_entry,
+        _remove_all_entries,
+        _set_missing_owner,
+        _remove_owner,
+    ],
 )
-def test_nor_may_it_lose_or_gain_an_entry_or_its_owner(how):
-    tree = written()
+def test_webhook_configuration_with_changed_entry_list_or_owner_is_denied(how):
+    tree = build_webhook_configuration()
     how(tree)
-    assert NOT_AS_WRITTEN in by_operator(tree)
+    assert MUTATED_CONFIGURATION_MESSAGE in get_denials_for_operator_write(tree)
 
 
-def test_what_fails_open_for_a_trial_is_written_to_the_letter_too():
-    tried = guards(
+def test_only_the_compiled_webhook_entries_may_fail_open():
+    tried = compile_admission_objects(
         SITE,
         IDENTITIES,
-        (environment(), environment("trial", ProtectFrom.EVERYONE, mode=Mode.AUDIT)),
+        (build_environment(), build_environment("trial", ProtectFrom.EVERYONE, mode=Mode.AUDIT)),
     )
-    tree = as_served(tried)
+    tree = get_served_webhook_configuration(tried)
     open_ones = [hook["name"] for hook in tree["webhooks"] if hook["failurePolicy"] == "Ignore"]
     trials = (
         "people-trial",
@@ -140,22 +154,27 @@ def test_what_fails_open_for_a_trial_is_written_to_the_letter_too():
     assert sorted(open_ones) == sorted(
         f"{name}.{GROUP}" for name in ("agents-scaling-system", *trials)
     )
-    assert by_operator(tree, built=tried) == []
+    assert get_denials_for_operator_write(tree, built=tried) == []
     tree["webhooks"][0]["failurePolicy"] = "Ignore"
-    assert by_operator(tree, built=tried) == [NOT_AS_WRITTEN, NOT_AS_WRITTEN]
+    assert get_denials_for_operator_write(tree, built=tried) == [
+        MUTATED_CONFIGURATION_MESSAGE,
+        MUTATED_CONFIGURATION_MESSAGE,
+    ]
 
 
-def test_of_very_many_agents_the_text_of_the_conditions_is_not_compared_but_all_else():
-    """So that no expression is longer than the API server takes."""
-    built = guards(SITE, tuple(_agent(index) for index in range(10_000)), (environment(),))
+def test_with_many_agents_self_protection_checks_all_but_the_match_condition_text():
+    """This keeps every CEL expression within the API server's length limit."""
+    built = compile_admission_objects(
+        SITE, tuple(_build_agent(index) for index in range(10_000)), (build_environment(),)
+    )
     for guard in built:
         assert len(json.dumps(guard.body)) < 1_000_000
         assert all(
             len(each["expression"]) < 100_000
             for each in guard.body.get("spec", {}).get("validations", ())
         )
-    tree = as_served(built)
-    assert by_operator(tree, built=built) == []
+    tree = get_served_webhook_configuration(built)
+    assert get_denials_for_operator_write(tree, built=built) == []
     first, *others = tree["webhooks"]
     changes = [
         {"failurePolicy": "Ignore"},
@@ -164,54 +183,66 @@ def test_of_very_many_agents_the_text_of_the_conditions_is_not_compared_but_all_
         {"matchConditions": [*first["matchConditions"], NEVER]},
     ]
     for change in changes:
-        assert by_operator({**tree, "webhooks": [first | change, *others]}, built=built) == [
-            NOT_AS_WRITTEN,
-            NOT_AS_WRITTEN,
+        assert get_denials_for_operator_write(
+            {**tree, "webhooks": [first | change, *others]}, built=built
+        ) == [
+            MUTATED_CONFIGURATION_MESSAGE,
+            MUTATED_CONFIGURATION_MESSAGE,
         ]
 
 
 @pytest.mark.parametrize("operation", ["CREATE", "UPDATE", "DELETE"])
-def test_each_of_the_two_policies_refuses_by_itself(operation):
-    asked = Ask(
+def test_each_self_protection_policy_denies_on_its_own(operation):
+    asked = SimulatedRequest(
         ALICE,
         operation,
         "validatingwebhookconfigurations",
-        object=None if operation == "DELETE" else written(),
-        old=written(),
+        object=None if operation == "DELETE" else build_webhook_configuration(),
+        old=build_webhook_configuration(),
         group=ADMISSION,
     )
     for name in ("countersign-guards", "countersign-guards-2"):
-        assert refusals([guard for guard in ALL if guard.name == name], asked)
+        assert collect_denials([guard for guard in ALL if guard.name == name], asked)
 
 
-# ── what agents put before us ─────────────────────────────────────────────────────────────────────
+# ── agents' webhooks and FlowSchemas that could intercept our requests ────────────────────────────
 
 
-def flow(name):
+def build_flow_schema(name):
     return {"metadata": {"name": name}, "spec": {}}
 
 
 @pytest.mark.parametrize(
     "resource", ["flowschemas", "prioritylevelconfigurations", "flowschemas/status"]
 )
-def test_who_writes_flow_schemas(resource):
-    def refused(user, name):
+def test_agents_cannot_write_flow_control_and_people_cannot_change_ours(resource):
+    def is_denied(user, name):
         return bool(
-            refusals(
-                ALL, Ask(user, "UPDATE", resource, object=flow(name), old=flow(name), group=FLOWS)
+            collect_denials(
+                ALL,
+                SimulatedRequest(
+                    user,
+                    "UPDATE",
+                    resource,
+                    object=build_flow_schema(name),
+                    old=build_flow_schema(name),
+                    group=FLOWS,
+                ),
             )
         )
 
-    assert refused(KIRO, "mine")
-    assert not refused(ALICE, "mine")
-    assert refused(ALICE, "countersign-jail")
-    assert not refused(OPERATOR, "countersign-jail")
-    assert not refused("system:apiserver", "countersign-jail")
+    assert is_denied(KIRO, "mine")
+    assert not is_denied(ALICE, "mine")
+    assert is_denied(ALICE, "countersign-jail")
+    assert not is_denied(OPERATOR, "countersign-jail")
+    assert not is_denied("system:apiserver", "countersign-jail")
 
 
-def test_the_jail_goes_with_its_owner():
-    deletion = Ask(COLLECTOR, "DELETE", "flowschemas", old=flow("countersign-jail"), group=FLOWS)
-    assert refusals(ALL, deletion) == []
+def test_garbage_collector_may_delete_the_policy_jail_flow_schema():
+    deletion = SimulatedRequest(
+        COLLECTOR, "DELETE", "flowschemas", old=build_flow_schema("countersign-jail"), group=FLOWS
+    )
+    assert collect_denials(ALL, deletion) == []
 
 
 @pytest.mark.parametrize(
@@ -221,7 +252,7 @@ def test_the_jail_goes_with_its_owner():
     ("groups", "held"),
     [([GROUP], True), (["*"], True), (["apps", GROUP], True), (["apps", ""], False), ([], False)],
 )
-def test_an_agents_webhook_before_our_kinds(resource, groups, held):
+def test_agents_cannot_create_webhooks_that_match_our_api_group(resource, groups, held):
     tree = {
         "metadata": {"name": "mine"},
         "webhooks": [{"name": "a.b.c", "rules": [{"apiGroups": ["x"]}, {"apiGroups": groups}]}],
@@ -229,25 +260,34 @@ def test_an_agents_webhook_before_our_kinds(resource, groups, held):
     for operation in ("CREATE", "UPDATE"):
         assert (
             bool(
-                refusals(
-                    ALL, Ask(KIRO, operation, resource, object=tree, old=tree, group=ADMISSION)
+                collect_denials(
+                    ALL,
+                    SimulatedRequest(
+                        KIRO, operation, resource, object=tree, old=tree, group=ADMISSION
+                    ),
                 )
             )
             is held
         )
         assert (
-            refusals(ALL, Ask(ALICE, operation, resource, object=tree, old=tree, group=ADMISSION))
+            collect_denials(
+                ALL,
+                SimulatedRequest(
+                    ALICE, operation, resource, object=tree, old=tree, group=ADMISSION
+                ),
+            )
             == []
         )
-    assert refusals(ALL, Ask(KIRO, "DELETE", resource, old=tree, group=ADMISSION)) == [], (
-        "its own it may take away"
-    )
+    assert (
+        collect_denials(ALL, SimulatedRequest(KIRO, "DELETE", resource, old=tree, group=ADMISSION))
+        == []
+    ), "its own it may take away"
 
 
-# ── the jail ──────────────────────────────────────────────────────────────────────────────────────
+# ── policy_jail ───────────────────────────────────────────────────────────────────────────────────
 
 
-def subject(kind, name, namespace="", **more):
+def build_subject(kind, name, namespace="", **more):
     return Subject(kind, name, namespace, **more)
 
 
@@ -255,21 +295,24 @@ def subject(kind, name, namespace="", **more):
     ("held", "as_subject"),
     [
         (
-            subject(SubjectKind.SERVICE_ACCOUNT, "kiro", "agents"),
+            build_subject(SubjectKind.SERVICE_ACCOUNT, "kiro", "agents"),
             {"namespace": "agents", "name": "kiro"},
         ),
-        (subject(SubjectKind.SERVICE_ACCOUNT, "*", "agents"), {"namespace": "agents", "name": "*"}),
-        (subject(SubjectKind.GROUP, "ai-agents"), {"name": "ai-agents"}),
-        (subject(SubjectKind.USER, "kiro@example.com"), {"name": "kiro@example.com"}),
-        (subject(SubjectKind.USER, "kiro-*"), None),
-        (subject(SubjectKind.USER, "alice", groups=("assisted",)), None),
-        (subject(SubjectKind.USER, "alice", extra={"agent": ("yes",)}), None),
+        (
+            build_subject(SubjectKind.SERVICE_ACCOUNT, "*", "agents"),
+            {"namespace": "agents", "name": "*"},
+        ),
+        (build_subject(SubjectKind.GROUP, "ai-agents"), {"name": "ai-agents"}),
+        (build_subject(SubjectKind.USER, "kiro@example.com"), {"name": "kiro@example.com"}),
+        (build_subject(SubjectKind.USER, "kiro-*"), None),
+        (build_subject(SubjectKind.USER, "alice", groups=("assisted",)), None),
+        (build_subject(SubjectKind.USER, "alice", extra={"agent": ("yes",)}), None),
     ],
 )
-def test_whom_it_can_name(held, as_subject):
+def test_policy_jail_covers_only_subjects_that_a_flow_schema_can_express(held, as_subject):
     identity = AgentIdentity(Meta("a"), (held,), ("alice",))
-    made = jail(SITE, [identity])
-    assert is_jailed(identity) is (as_subject is not None)
+    made = build_policy_jail(SITE, [identity])
+    assert is_covered_by_policy_jail(identity) is (as_subject is not None)
     if as_subject is None:
         assert made == []
         return
@@ -279,11 +322,11 @@ def test_whom_it_can_name(held, as_subject):
     assert schema["spec"]["priorityLevelConfiguration"]["name"] == level["metadata"]["name"]
 
 
-def test_it_has_no_seat_and_a_queue():
-    """One that rejects at once lets a request through while nothing of it runs (queueset.go,
-    canAccommodateSeatsLocked).
+def test_policy_jail_priority_level_has_zero_seats_and_queues_requests():
+    """A priority level that rejects instead of queuing lets one request through whenever none of
+    its requests is running (queueset.go, canAccommodateSeatsLocked).
     """
-    level, schema = (guard.body for guard in jail(SITE, IDENTITIES))
+    level, schema = (guard.body for guard in build_policy_jail(SITE, IDENTITIES))
     limited = level["spec"]["limited"]
     assert (
         limited["nominalConcurrencyShares"],
@@ -296,11 +339,13 @@ def test_it_has_no_seat_and_a_queue():
     assert not {"get", "list", "watch"} & set(rule["verbs"])
 
 
-def test_it_is_kept_only_where_it_is_chosen():
+def test_policy_jail_objects_are_built_only_when_enabled():
     kinds = {
         guard.kind
-        for guard in guards(
-            Site("uid", "countersign", "", b"", mutating=True), IDENTITIES, (environment(),)
+        for guard in compile_admission_objects(
+            ClusterConfig("uid", "countersign", "", b"", mutating=True),
+            IDENTITIES,
+            (build_environment(),),
         )
     }
     assert not kinds & {"FlowSchema", "PriorityLevelConfiguration"}
@@ -332,9 +377,13 @@ BY_MANIFEST = {"app.kubernetes.io/part-of": "countersign"}
         "with its owner",
     ],
 )
-def test_the_namespace_goes_after_helm_has_uninstalled(user, name, labels, rights, is_refused):
-    """With it goes Helm's record of the release, and every guard would stay."""
-    ask = Ask(
+def test_countersigns_namespace_can_be_deleted_only_after_helm_uninstall(
+    user, name, labels, rights, is_refused
+):
+    """Deleting the namespace would delete Helm's release record, and leave all our admission
+    objects behind.
+    """
+    ask = SimulatedRequest(
         user,
         "DELETE",
         "namespaces",
@@ -343,7 +392,7 @@ def test_the_namespace_goes_after_helm_has_uninstalled(user, name, labels, right
         name=name,
         rights=rights,
     )
-    found = set(refusals(ALL, ask))
+    found = set(collect_denials(ALL, ask))
     assert all(
         "first: helm uninstall countersign --namespace countersign" in each for each in found
     )

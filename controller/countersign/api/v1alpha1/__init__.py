@@ -1,6 +1,7 @@
-"""Our five resources v1alpha1, and Namespaces: JSON to the core's types.
+"""Parses Countersign's five v1alpha1 custom resources, and Namespaces, from JSON into the core
+types.
 
-Every `parse_*` raises WireError.
+Every `parse_*` function raises WireError.
 """
 
 from countersign.api.v1alpha1.agent_identity import AGENT_IDENTITY, parse_agent_identity
@@ -16,7 +17,7 @@ from countersign.api.v1alpha1.protected_environment import (
     parse_environment,
 )
 from countersign.api.v1alpha1.reviewer import REVIEWER, parse_reviewer
-from countersign.kube.errors import WireError
+from countersign.kube.errors import MalformedObjectError
 
 KINDS: tuple[Kind, ...] = (
     AGENT_IDENTITY,
@@ -34,7 +35,7 @@ __all__ = [
     "PROTECTED_ENVIRONMENT",
     "REVIEWER",
     "Kind",
-    "WireError",
+    "MalformedObjectError",
     "parse_agent_identity",
     "parse_approval",
     "parse_change_request",

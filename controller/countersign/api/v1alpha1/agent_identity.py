@@ -1,6 +1,6 @@
-"""AgentIdentity: who is an agent, and whose.
+"""The AgentIdentity schema: which requesters are an agent, and who sponsors it.
 
-And the subjects, which environments' `except` uses too.
+Also defines the subjects, which an environment's `except` list uses too.
 """
 
 from typing import Annotated, Literal
@@ -15,17 +15,17 @@ from countersign.api.v1alpha1.base import (
     SET,
     WORD,
     Closed,
-    Column,
     Kind,
     NamespaceName,
+    PrinterColumn,
     Status,
     Time,
     Username,
-    read,
-    rule,
+    build_validation_rule,
+    parse_meta_and_spec,
 )
-from countersign.kube.document import JsonObject, mapping
-from countersign.kube.errors import WireError
+from countersign.kube.document import JsonObject, get_mapping
+from countersign.kube.errors import MalformedObjectError
 
 _Glob = Annotated[str, Field(min_length=1, max_length=1024)]
 
@@ -70,19 +70,19 @@ class SubjectModel(Closed):
         ),
     ]
 
-    def subject(self) -> Subject:
+    def to_subject(self) -> Subject:
         return Subject(self.kind, self.name, self.namespace or "", self.groups, self.extra)
 
 
-# As rules on the list's items and not on the model, so that one sentence serves `subjects` and
-# `except`.
+# These rules are on the list items and not on the model, so that `subjects` and `except` share one
+# error message.
 SUBJECT_RULES = {
     "x-kubernetes-validations": [
-        rule(
+        build_validation_rule(
             "(self.kind == 'ServiceAccount') == has(self.__namespace__)",
             "set namespace for a ServiceAccount, and omit it for a User or Group",
         ),
-        rule(
+        build_validation_rule(
             "self.kind != 'ServiceAccount' || self.name == '*' || "
             "(size(self.name) <= 253 && self.name.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$'))",
             "write the ServiceAccount's exact name, or * alone for all ServiceAccounts of its namespace",
@@ -217,51 +217,55 @@ AGENT_IDENTITY = Kind(
     status=AgentIdentityStatus,
     spec_extra={
         "x-kubernetes-validations": [
-            rule(
+            build_validation_rule(
                 "(has(self.sponsors) && size(self.sponsors) > 0) || has(self.sponsorFrom)",
                 "an agent needs a sponsor, the person who runs it: name one in sponsors, or set sponsorFrom: Username",
             )
         ]
     },
     columns=(
-        Column("Sponsors", ".spec.sponsors", "The people who run the agent."),
-        Column(
+        PrinterColumn("Sponsors", ".spec.sponsors", "The people who run the agent."),
+        PrinterColumn(
             "Sponsor-From",
             ".spec.sponsorFrom",
             "Where the sponsor comes from, if not from the list.",
             wide=True,
         ),
-        Column("Kind", ".spec.subjects[0].kind", "Kind of the first subject."),
-        Column("Namespace", ".spec.subjects[0].namespace", "Namespace of the first subject."),
-        Column("Subject", ".spec.subjects[0].name", "Name of the first subject."),
-        Column(
+        PrinterColumn("Kind", ".spec.subjects[0].kind", "Kind of the first subject."),
+        PrinterColumn(
+            "Namespace", ".spec.subjects[0].namespace", "Namespace of the first subject."
+        ),
+        PrinterColumn("Subject", ".spec.subjects[0].name", "Name of the first subject."),
+        PrinterColumn(
             "Held",
             '.status.conditions[?(@.type=="Held")].status',
             "Whether this agent has no direct bypass of Countersign.",
         ),
-        Column(
+        PrinterColumn(
             "Why",
             '.status.conditions[?(@.type=="Held")].reason',
             "The most severe bypass that the agent's permissions allow.",
         ),
-        Column(
+        PrinterColumn(
             "Suspended",
             '.status.conditions[?(@.type=="Suspended")].status',
             "True once the API server denies all writes of this agent.",
         ),
-        Column("Suspended-By", ".status.suspension.by", "Who suspended the agent.", wide=True),
+        PrinterColumn(
+            "Suspended-By", ".status.suspension.by", "Who suspended the agent.", wide=True
+        ),
         AGE,
     ),
 )
 
 
 def parse_agent_identity(obj: JsonObject) -> AgentIdentity:
-    """Raises WireError."""
-    meta, spec = read(AGENT_IDENTITY, AgentIdentitySpec, obj)
-    suspension, is_active = _suspension(obj, meta.name), is_suspended(obj)
+    """Raises WireError if `status.suspension` is invalid."""
+    meta, spec = parse_meta_and_spec(AGENT_IDENTITY, AgentIdentitySpec, obj)
+    suspension, is_active = _parse_suspension(obj, meta.name), is_suspended(obj)
     return AgentIdentity(
         meta=meta,
-        subjects=tuple(subject.subject() for subject in spec.subjects),
+        subjects=tuple(subject.to_subject() for subject in spec.subjects),
         sponsors=spec.sponsors,
         sponsor_from_username=spec.sponsor_from == "Username",
         suspension=suspension if is_active else None,
@@ -269,15 +273,15 @@ def parse_agent_identity(obj: JsonObject) -> AgentIdentity:
     )
 
 
-def _suspension(obj: JsonObject, name: str) -> Suspension | None:
-    """Raises WireError."""
-    written = mapping(obj, "status", "suspension")
+def _parse_suspension(obj: JsonObject, name: str) -> Suspension | None:
+    """Raises WireError if `status.suspension` is invalid."""
+    written = get_mapping(obj, "status", "suspension")
     if not written:
         return None
     try:
         model = SuspensionModel.model_validate(written)
     except ValidationError as error:
-        raise WireError(
-            f"{AGENT_IDENTITY.resource}/{name}: status.suspension is not valid; write it with `kubectl countersign suspend`"
+        raise MalformedObjectError(
+            f"{AGENT_IDENTITY.crd_name}/{name}: status.suspension is not valid; write it with `kubectl countersign suspend`"
         ) from error
     return Suspension(model.id, model.by, model.since, model.reason)

@@ -4,7 +4,7 @@ from typing import Annotated, Final
 
 from pydantic import Field
 
-from countersign.api.names import GROUP, MOST_AT_ONCE
+from countersign.api.names import GROUP, MAX_REQUESTS_PER_SIGNATURE
 from countersign.api.outcomes import ReviewerVerdict
 from countersign.api.types import Approval
 from countersign.api.v1alpha1.base import (
@@ -13,15 +13,15 @@ from countersign.api.v1alpha1.base import (
     IMMUTABLE,
     LIST_LINE,
     Closed,
-    Column,
     Kind,
     ObjectName,
+    PrinterColumn,
     Status,
-    read,
+    parse_meta_and_spec,
 )
 from countersign.kube.document import JsonObject
 
-_LONGEST_LINE: Final = 64 + 2 + 253  # the digest, two blanks, the name
+_LONGEST_LINE: Final = 64 + 2 + 253  # the digest, two spaces, and the change request's name
 
 
 class ApprovalSpec(Closed):
@@ -58,7 +58,7 @@ class ApprovalSpec(Closed):
             Annotated[str, Field(min_length=1, max_length=_LONGEST_LINE, pattern=LIST_LINE)], ...
         ],
         Field(
-            max_length=MOST_AT_ONCE,
+            max_length=MAX_REQUESTS_PER_SIGNATURE,
             description="If one signature covers several change requests: the lines of the signed list, each a statement's SHA-256 and "
             f"its change request's name. The signature namespace then ends in -list, as in approve-list@{GROUP}.",
             json_schema_extra=ATOMIC,
@@ -80,20 +80,20 @@ APPROVAL = Kind(
     spec_extra=IMMUTABLE,
     selectable=(".spec.changeRequest", ".spec.reviewer"),
     columns=(
-        Column("Decision", ".spec.decision", "The verdict."),
-        Column("Reviewer", ".spec.reviewer", "Who signed."),
-        Column(
+        PrinterColumn("Decision", ".spec.decision", "The verdict."),
+        PrinterColumn("Reviewer", ".spec.reviewer", "Who signed."),
+        PrinterColumn(
             "Change-Request", ".spec.changeRequest", "The ChangeRequest that this verdict is for."
         ),
-        Column("Comment", ".spec.comment", "Why.", wide=True),
+        PrinterColumn("Comment", ".spec.comment", "Why.", wide=True),
         AGE,
     ),
 )
 
 
 def parse_approval(obj: JsonObject) -> Approval:
-    """Raises WireError."""
-    meta, spec = read(APPROVAL, ApprovalSpec, obj)
+    """Raises WireError if the object is invalid."""
+    meta, spec = parse_meta_and_spec(APPROVAL, ApprovalSpec, obj)
     return Approval(
         meta,
         spec.change_request,

@@ -1,11 +1,10 @@
-"""What all five kinds share: the types of their fields, metadata, conditions, and how an object is
-read.
+"""Field types, metadata, conditions and parsing helpers that all five custom resources share.
 
-The models are the source of the CRDs (api/crds.py), so each constraint stands here once: the
-API server and we check the same.
+The CRDs are generated from the models (api/crds.py), so each constraint is defined once, and the
+API server and Countersign validate the same things.
 
-Every string and list has a limit. The API server needs that to bound the cost of CEL rules, and
-reviewers need it to read an object on one screen.
+Every string and list has a maximum length. The API server needs it to bound the cost of CEL rules,
+and it lets reviewers read an object on one screen.
 """
 
 from collections.abc import Mapping
@@ -25,15 +24,16 @@ from pydantic import (
 from pydantic.alias_generators import to_camel
 from pydantic_core import ErrorDetails
 
-from countersign.api.cloud import ROLE_FORMS, ROLES
-from countersign.api.digests import digest_deleted
+from countersign.api.cloud import ROLE_FORMATS, ROLE_PATTERNS
+from countersign.api.digests import compute_deletion_digest
 from countersign.api.names import API_VERSION, GROUP
 from countersign.api.types import Meta, Namespace
 from countersign.kube import durations, times
-from countersign.kube.document import JsonObject, items, strings, text
-from countersign.kube.errors import WireError
+from countersign.kube.document import JsonObject, get_list, get_string, get_string_map
+from countersign.kube.errors import MalformedObjectError
 
-# No backslashes: each is a CEL literal in the CRDs too.
+# These patterns must not contain backslashes, because each is also a CEL string literal in the
+# CRDs.
 DNS_LABEL: Final = "^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"
 DNS_SUBDOMAIN: Final = "^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$"
 API_GROUP: Final = "^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)?$"
@@ -43,10 +43,10 @@ LABEL_VALUE: Final = "^([A-Za-z0-9]([-._A-Za-z0-9]*[A-Za-z0-9])?)?$"
 WORD: Final = "^[A-Za-z0-9]([-._A-Za-z0-9]*[A-Za-z0-9])?$"
 DIGEST: Final = "^(sha256:[0-9a-f]{64})?$"
 LIST_LINE: Final = "^[0-9a-f]{64}  [a-z0-9][-.a-z0-9]*$"
-CLOUD_ROLE: Final = f"^({'|'.join(ROLES.values())})$"
+CLOUD_ROLE: Final = f"^({'|'.join(ROLE_PATTERNS.values())})$"
 ONE_LINE: Final = "^[[:space:]]*.+[[:space:]]*$"
 
-SHAPES: Final[Mapping[str, str]] = {
+PATTERN_HINTS: Final[Mapping[str, str]] = {
     DNS_LABEL: "write lowercase letters and digits, with '-' only between them, and no spaces",
     DNS_SUBDOMAIN: "write the name that `kubectl get` lists, not a username: lowercase letters and digits, with '-' and '.' only between them, and no spaces",
     API_GROUP: "write an API group without its version, such as apps or argoproj.io",
@@ -56,26 +56,26 @@ SHAPES: Final[Mapping[str, str]] = {
     WORD: "write letters and digits, with '-', '.' and '_' only between them, and no spaces",
     DIGEST: "write sha256: and 64 hex digits",
     LIST_LINE: "write a line of the signed list: what sha256sum prints for a file that has a change request's statement and its name",
-    CLOUD_ROLE: f"write {ROLE_FORMS}",
+    CLOUD_ROLE: f"write {ROLE_FORMATS}",
     ONE_LINE: "give the one line of the .pub file, and each key an entry of its own (`ssh-keygen -i -f FILE` prints that line of a file of "
     "PuTTY's); a private key that was sent here counts as leaked",
     durations.PATTERN: "write a duration such as 30m, 24h or 7d",
     times.PATTERN: f"write a time in UTC, {times.EXAMPLE}",
 }
-"""What to write instead, for each pattern. People read this and not a regular expression."""
+"""The error message for each pattern, which users see instead of the regular expression."""
 
 SET: Final = {"x-kubernetes-list-type": "set"}
 ATOMIC: Final = {"x-kubernetes-list-type": "atomic"}
 
 
-def list_map(*keys: str) -> dict[str, Any]:
-    """A list whose entries are told apart by these keys, so that several writers can each apply
-    their own.
+def declare_list_map(*keys: str) -> dict[str, Any]:
+    """Return the schema extension for a list whose entries are identified by these keys, so that
+    several field managers can each apply their own.
     """
     return {"x-kubernetes-list-type": "map", "x-kubernetes-list-map-keys": list(keys)}
 
 
-def rule(expression: str, message: str, path: str = "") -> dict[str, str]:
+def build_validation_rule(expression: str, message: str, path: str = "") -> dict[str, str]:
     """One CEL rule that the API server checks; `path` is the field that the message is shown
     with.
     """
@@ -84,7 +84,7 @@ def rule(expression: str, message: str, path: str = "") -> dict[str, str]:
 
 IMMUTABLE: Final = {
     "x-kubernetes-validations": [
-        rule(
+        build_validation_rule(
             "self == oldSelf",
             "this is immutable, because a signature covers it; create a new object instead",
         )
@@ -92,55 +92,57 @@ IMMUTABLE: Final = {
 }
 
 
-def _text(value: object) -> str:
+def _require_string(value: object) -> str:
     if not isinstance(value, str):
         raise ValueError("must be a string")  # noqa: TRY004 - pydantic reports ValueError
     return value
 
 
-def _duration(value: object) -> timedelta:
-    duration = durations.parse_duration(_text(value))
+def _parse_positive_duration(value: object) -> timedelta:
+    duration = durations.parse_duration(_require_string(value))
     if not duration:
         raise ValueError("must be longer than zero")
     return duration
 
 
-def _duration_or_none(value: object) -> timedelta:
-    return durations.parse_duration(_text(value))
+def _parse_duration_allowing_zero(value: object) -> timedelta:
+    return durations.parse_duration(_require_string(value))
 
 
-def _time(value: object) -> datetime:
-    return times.parse_time(_text(value))
+def _parse_timestamp(value: object) -> datetime:
+    return times.parse_time(_require_string(value))
 
 
 Duration = Annotated[
     timedelta,
-    BeforeValidator(_duration),
+    BeforeValidator(_parse_positive_duration),
     WithJsonSchema(
         {
             "type": "string",
             "maxLength": 24,
             "pattern": durations.PATTERN,
-            "x-kubernetes-validations": [rule("self.matches('[1-9]')", "must be longer than zero")],
+            "x-kubernetes-validations": [
+                build_validation_rule("self.matches('[1-9]')", "must be longer than zero")
+            ],
         }
     ),
 ]
 DurationOrNone = Annotated[
     timedelta,
-    BeforeValidator(_duration_or_none),
+    BeforeValidator(_parse_duration_allowing_zero),
     WithJsonSchema({"type": "string", "maxLength": 24, "pattern": durations.PATTERN}),
 ]
-"""0s is allowed, too."""
+"""Like Duration, but 0s is also valid."""
 Time = Annotated[
     datetime,
-    BeforeValidator(_time),
+    BeforeValidator(_parse_timestamp),
     WithJsonSchema(
         {
             "type": "string",
-            "maxLength": times.MOST,
+            "maxLength": times.MAX_TIME_LENGTH,
             "pattern": times.PATTERN,
             "x-kubernetes-validations": [
-                rule(
+                build_validation_rule(
                     f"!self.matches('{times.PATTERN}') || string(timestamp(self)) == self",
                     "there is no such day or hour",
                 )
@@ -189,7 +191,11 @@ class Status(Closed):
 
     conditions: Annotated[
         tuple[ConditionModel, ...],
-        Field(max_length=32, description="Conditions by type.", json_schema_extra=list_map("type")),
+        Field(
+            max_length=32,
+            description="Conditions by type.",
+            json_schema_extra=declare_list_map("type"),
+        ),
     ] = ()
     observed_generation: Annotated[
         StrictInt | None,
@@ -211,7 +217,7 @@ class _Metadata(BaseModel):
 
 
 @dataclass(frozen=True, slots=True)
-class Column:
+class PrinterColumn:
     """A printer column; `wide` ones show with `-o wide` only."""
 
     name: str
@@ -221,7 +227,7 @@ class Column:
     wide: bool = False
 
 
-AGE: Final = Column(
+AGE: Final = PrinterColumn(
     "Age", ".metadata.creationTimestamp", "When the object was created.", type="date"
 )
 
@@ -236,13 +242,13 @@ class Kind:
     description: str
     spec: type[Closed]
     status: type[Status]
-    columns: tuple[Column, ...]
+    columns: tuple[PrinterColumn, ...]
     rules: tuple[dict[str, str], ...] = ()
     selectable: tuple[str, ...] = ()
     spec_extra: dict[str, Any] = field(default_factory=dict)
 
     @property
-    def resource(self) -> str:
+    def crd_name(self) -> str:
         return f"{self.plural}.{GROUP}"
 
 
@@ -250,28 +256,28 @@ SpecT = TypeVar("SpecT", bound=Closed)
 ModelT = TypeVar("ModelT", bound=BaseModel)
 
 
-def read(kind: Kind, model: type[SpecT], obj: JsonObject) -> tuple[Meta, SpecT]:
-    """Metadata and spec of an object of ours.
+def parse_meta_and_spec(kind: Kind, model: type[SpecT], obj: JsonObject) -> tuple[Meta, SpecT]:
+    """Parse the metadata and spec of one of Countersign's custom resources.
 
     Raises WireError.
     """
-    _check_type(obj, kind.kind, API_VERSION, kind.resource)
-    meta = read_meta(obj, kind.resource)
-    return meta, _validate(
+    _check_type_meta(obj, kind.kind, API_VERSION, kind.crd_name)
+    meta = parse_resource_meta(obj, kind.crd_name)
+    return meta, _validate_model(
         model,
         obj.get("spec"),
-        where=f"{kind.resource}/{meta.name}",
+        where=f"{kind.crd_name}/{meta.name}",
         field="spec",
         explain=kind.plural,
     )
 
 
-def read_meta(obj: JsonObject, resource: str) -> Meta:
-    """The metadata of any object; `resource` is for the message.
+def parse_resource_meta(obj: JsonObject, resource: str) -> Meta:
+    """Parse the metadata of any object. `resource` is only used in the error message.
 
     Raises WireError.
     """
-    metadata = _validate(
+    metadata = _validate_model(
         _Metadata, obj.get("metadata"), where=resource, field="metadata", explain=""
     )
     return Meta(
@@ -284,19 +290,19 @@ def read_meta(obj: JsonObject, resource: str) -> Meta:
     )
 
 
-def _check_type(obj: JsonObject, kind: str, api_version: str, resource: str) -> None:
+def _check_type_meta(obj: JsonObject, kind: str, api_version: str, resource: str) -> None:
     found = (obj.get("apiVersion", api_version), obj.get("kind", kind))
     if found != (api_version, kind):
-        raise WireError(
+        raise MalformedObjectError(
             f"{resource}: this is {found[1]} of {found[0]}; write kind {kind} of {api_version}"
         )
 
 
-def _validate(
+def _validate_model(
     model: type[ModelT], value: object, *, where: str, field: str, explain: str
 ) -> ModelT:
     if value is None:
-        raise WireError(f"{where}: {field} is missing; add it")
+        raise MalformedObjectError(f"{where}: {field} is missing; add it")
     try:
         return model.model_validate(value)
     except ValidationError as error:
@@ -305,29 +311,33 @@ def _validate(
             f"[{step}]" if isinstance(step, int) else f".{step}" for step in first["loc"]
         )
         remedy = f"correct it (kubectl explain {explain}.{field})" if explain else "correct it"
-        raise WireError(f"{where}: {path}: {_sentence(first)}; {remedy}") from error
+        raise MalformedObjectError(
+            f"{where}: {path}: {_describe_validation_error(first)}; {remedy}"
+        ) from error
 
 
-def _sentence(error: ErrorDetails) -> str:
+def _describe_validation_error(error: ErrorDetails) -> str:
     if error["type"] == "extra_forbidden":
         return "there is no such field"
     if error["type"] == "missing":
         return "is missing"
     if error["type"] == "string_pattern_mismatch":
-        return SHAPES[error["ctx"]["pattern"]]
+        return PATTERN_HINTS[error["ctx"]["pattern"]]
     sentence = error["msg"].removeprefix("Value error, ")
     return sentence[:1].lower() + sentence[1:] if sentence.startswith("Input ") else sentence
 
 
 def parse_namespace(obj: JsonObject) -> Namespace:
-    """Raises WireError."""
-    meta = read_meta(obj, "namespaces")
-    owners = frozenset(text(owner, "uid") for owner in items(obj, "metadata", "ownerReferences"))
+    """Raises WireError if the metadata is invalid."""
+    meta = parse_resource_meta(obj, "namespaces")
+    owners = frozenset(
+        get_string(owner, "uid") for owner in get_list(obj, "metadata", "ownerReferences")
+    )
     return Namespace(
         meta,
-        strings(obj, "metadata", "labels"),
-        strings(obj, "metadata", "annotations"),
-        digest_deleted(obj),
+        get_string_map(obj, "metadata", "labels"),
+        get_string_map(obj, "metadata", "annotations"),
+        compute_deletion_digest(obj),
         owners,
     )
 
@@ -337,4 +347,4 @@ def parse_meta(obj: JsonObject) -> Meta:
 
     Raises WireError.
     """
-    return read_meta(obj, "object")
+    return parse_resource_meta(obj, "object")

@@ -1,7 +1,8 @@
-"""ChangeRequest: the record made when a guarded change is refused; what a reviewer signs.
+"""The ChangeRequest schema: the record that the webhook creates when it denies a protected change,
+and that reviewers approve.
 
-The order of the spec's fields is the order of the statement (docs/signed-text.md): it
-cannot change any more.
+The spec's fields are in the same order as in the signed statement (docs/signed-text.md), so that
+order must never change.
 """
 
 import re
@@ -16,7 +17,7 @@ from countersign.api.names import (
     API_VERSION,
     UNDONE,
 )
-from countersign.api.outcomes import Outcome, Use
+from countersign.api.outcomes import Outcome, UsageState
 from countersign.api.types import Change, ChangeRequest, Cluster, Losses, Requester, Target
 from countersign.api.v1alpha1.base import (
     AGE,
@@ -25,16 +26,16 @@ from countersign.api.v1alpha1.base import (
     DIGEST,
     IMMUTABLE,
     Closed,
-    Column,
     Count,
     Kind,
+    PrinterColumn,
     Status,
     Time,
-    list_map,
-    read,
+    declare_list_map,
+    parse_meta_and_spec,
 )
 from countersign.api.v1alpha1.deletion_status import LossDetailsModel, RetentionModel
-from countersign.kube.document import JsonObject, items, strings, text
+from countersign.kube.document import JsonObject, get_list, get_string, get_string_map
 from countersign.kube.times import parse_time, render_time
 
 _Uid = Annotated[str, Field(max_length=128)]
@@ -253,9 +254,9 @@ class ReviewModel(Closed):
         ),
     ] = False
     use: Annotated[
-        Use,
+        UsageState,
         Field(description="The most significant way in which the target of a deletion is in use."),
-    ] = Use.UNKNOWN
+    ] = UsageState.UNKNOWN
     in_use: Annotated[
         str,
         Field(max_length=1024, description="What uses the target: pods, Services, hosts, mounts."),
@@ -346,10 +347,10 @@ class ChangeRequestStatus(Status):
         Field(
             max_length=64,
             description="The approvals that currently count.",
-            json_schema_extra=list_map("reviewer"),
+            json_schema_extra=declare_list_map("reviewer"),
         ),
     ] = ()
-    # A printer column shows the first entry of a list, so this is a text.
+    # This is a string, because a printer column would show only the first entry of a list.
     signed: Annotated[
         str,
         Field(
@@ -387,7 +388,7 @@ class ChangeRequestStatus(Status):
     ] = ""
     loss_details: LossDetailsModel | None = None
     retention: RetentionModel | None = None
-    # The default is true until the operator has written a status.
+    # The default applies until the operator has written a status.
     outcome: Annotated[Outcome, Field(description="The state.")] = Outcome.PENDING
 
 
@@ -401,51 +402,51 @@ CHANGE_REQUEST = Kind(
     spec_extra=IMMUTABLE,
     selectable=(".status.outcome", ".spec.target.name", ".spec.requester.username"),
     columns=(
-        Column("Outcome", ".status.outcome", "The state."),
-        Column(
+        PrinterColumn("Outcome", ".status.outcome", "The state."),
+        PrinterColumn(
             "Signed", ".status.signed", "How many of the required reviewers have approved, and who."
         ),
-        Column("Operation", ".spec.operation", "The requested operation.", wide=True),
-        Column("Resource", ".spec.target.resource", "The kind of its target."),
-        Column("Namespace", ".spec.target.namespace", "The target's namespace."),
-        Column("Target", ".spec.target.name", "The target's name."),
-        Column(
+        PrinterColumn("Operation", ".spec.operation", "The requested operation.", wide=True),
+        PrinterColumn("Resource", ".spec.target.resource", "The kind of its target."),
+        PrinterColumn("Namespace", ".spec.target.namespace", "The target's namespace."),
+        PrinterColumn("Target", ".spec.target.name", "The target's name."),
+        PrinterColumn(
             "Volumes", ".spec.losses.volumes", "How many volumes would be deleted.", type="integer"
         ),
-        Column("Requester", ".spec.requester.username", "Who asked."),
-        Column(
+        PrinterColumn("Requester", ".spec.requester.username", "Who asked."),
+        PrinterColumn(
             "Sponsors", ".spec.requester.sponsors", "Who runs the agent, and so cannot approve."
         ),
-        Column("Expires", ".spec.expiresAt", "When the request expires."),
-        Column(
+        PrinterColumn("Expires", ".spec.expiresAt", "When the request expires."),
+        PrinterColumn(
             "Round",
             ".spec.round",
             "How often this change has been requested.",
             type="integer",
             wide=True,
         ),
-        Column("Message", ".status.message", "The state in one sentence.", wide=True),
+        PrinterColumn("Message", ".status.message", "The state in one sentence.", wide=True),
         AGE,
     ),
 )
 
 
 def parse_change_request(obj: JsonObject) -> ChangeRequest:
-    """Raises WireError."""
-    meta, spec = read(CHANGE_REQUEST, ChangeRequestSpec, obj)
+    """Raises WireError if the object is invalid."""
+    meta, spec = parse_meta_and_spec(CHANGE_REQUEST, ChangeRequestSpec, obj)
     target, requester = spec.target, spec.requester
-    notes = strings(obj, "metadata", "annotations")
+    notes = get_string_map(obj, "metadata", "annotations")
     replicas = (
         int(noted)
         if re.fullmatch("[0-9]{1,10}", noted := notes.get(ANNOTATION_REPLICAS, ""))
         else None
     )
     ended = (
-        items(obj, "status", "conditions")
-        if text(obj, "status", "outcome") == Outcome.EXPIRED
+        get_list(obj, "status", "conditions")
+        if get_string(obj, "status", "outcome") == Outcome.EXPIRED
         else ()
     )
-    settled = next((each for each in ended if text(each, "type") == "Settled"), None)
+    settled = next((each for each in ended if get_string(each, "type") == "Settled"), None)
     return ChangeRequest(
         meta=meta,
         cluster=Cluster(spec.cluster.name, spec.cluster.uid),
@@ -468,16 +469,20 @@ def parse_change_request(obj: JsonObject) -> ChangeRequest:
         round=spec.round,
         expires_at=spec.expires_at,
         statement=spec.statement,
-        executed=text(obj, "status", "outcome") == Outcome.EXECUTED,
-        undone=any(text(each, "type") == UNDONE for each in items(obj, "status", "conditions")),
-        expired_as=text(settled, "reason"),
-        expired_at=parse_time(since) if (since := text(settled, "lastTransitionTime")) else None,
+        executed=get_string(obj, "status", "outcome") == Outcome.EXECUTED,
+        undone=any(
+            get_string(each, "type") == UNDONE for each in get_list(obj, "status", "conditions")
+        ),
+        expiry_reason=get_string(settled, "reason"),
+        expired_at=parse_time(since)
+        if (since := get_string(settled, "lastTransitionTime"))
+        else None,
         withdrawn_by=notes.get(ANNOTATION_WITHDRAWN, ""),
     )
 
 
 def render_change_request(request: ChangeRequest) -> dict[str, Any]:
-    """The whole object as the API server takes it at creation; what is absent is left out."""
+    """Return the manifest with which the ChangeRequest is created. Absent fields are omitted."""
     target, requester = request.target, request.requester
     notes = {
         **(
@@ -486,8 +491,8 @@ def render_change_request(request: ChangeRequest) -> dict[str, Any]:
             else {}
         ),
         **(
-            {ANNOTATION_SPONSORS: "\n".join(request.sponsor_logins)}
-            if request.sponsor_logins
+            {ANNOTATION_SPONSORS: "\n".join(request.sponsor_usernames)}
+            if request.sponsor_usernames
             else {}
         ),
     }

@@ -4,7 +4,7 @@ from typing import Annotated
 
 from pydantic import Field, StrictBool
 
-from countersign.api.cloud import ROLE_FORMS, USE_WITHIN, CloudAccount
+from countersign.api.cloud import ROLE_FORMATS, USE_WITHIN, CloudAccount
 from countersign.api.v1alpha1.base import (
     CLOUD_ROLE,
     Closed,
@@ -24,7 +24,7 @@ class CloudAccountModel(Closed):
         Field(
             max_length=256,
             pattern=CLOUD_ROLE,
-            description=f"The cloud identity that the ServiceAccount can assume: {ROLE_FORMS}.",
+            description=f"The cloud identity that the ServiceAccount can assume: {ROLE_FORMATS}.",
         ),
     ]
     audience: Annotated[
@@ -54,7 +54,7 @@ class CloudAccountModel(Closed):
         ),
     ] = None
 
-    def account(self) -> CloudAccount:
+    def to_cloud_account(self) -> CloudAccount:
         return CloudAccount(
             self.namespace,
             self.name,

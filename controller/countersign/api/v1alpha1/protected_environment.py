@@ -7,9 +7,9 @@ from pydantic import Field, StrictBool, StrictInt, ValidationError
 
 from countersign.api.names import DEFAULT_ENVIRONMENT
 from countersign.api.types import (
-    KEEP_DELETED,
+    DEFAULT_KEEP_DELETED,
     ApprovalRules,
-    Glass,
+    BreakGlass,
     GroupResource,
     Lockdown,
     Mode,
@@ -17,8 +17,8 @@ from countersign.api.types import (
     ProtectedEnvironment,
     ProtectFrom,
     Registration,
-    Requirement,
     Selector,
+    SelectorRequirement,
 )
 from countersign.api.v1alpha1.agent_identity import SubjectItem
 from countersign.api.v1alpha1.base import (
@@ -31,25 +31,25 @@ from countersign.api.v1alpha1.base import (
     PLURAL,
     SET,
     Closed,
-    Column,
     Duration,
     DurationOrNone,
     Kind,
     NamespaceName,
+    PrinterColumn,
     Status,
     Team,
     Time,
     Username,
-    list_map,
-    read,
-    rule,
+    build_validation_rule,
+    declare_list_map,
+    parse_meta_and_spec,
 )
 from countersign.api.v1alpha1.cloud import CloudAccountModel
-from countersign.kube.document import JsonObject, mapping
+from countersign.kube.document import JsonObject, get_mapping
 from countersign.kube.durations import render_duration
-from countersign.kube.errors import WireError
+from countersign.kube.errors import MalformedObjectError
 
-_USE_WITHIN: Final = timedelta(hours=1)
+_DEFAULT_USE_WITHIN: Final = timedelta(hours=1)
 _LabelValue = Annotated[str, Field(max_length=63, pattern=LABEL_VALUE)]
 _LabelKey = Annotated[str, Field(min_length=1, max_length=317, pattern=LABEL_KEY)]
 
@@ -70,7 +70,7 @@ class RequirementModel(Closed):
 
 _REQUIREMENT_RULES = {
     "x-kubernetes-validations": [
-        rule(
+        build_validation_rule(
             "(self.operator in ['In', 'NotIn']) == (has(self.values) && size(self.values) > 0)",
             "In and NotIn need values; Exists and DoesNotExist have none",
         )
@@ -98,9 +98,10 @@ class SelectorModel(Closed):
         ),
     ] = ()
 
-    def selector(self) -> Selector:
+    def to_selector(self) -> Selector:
         expressions = tuple(
-            Requirement(each.key, each.operator, each.values) for each in self.match_expressions
+            SelectorRequirement(each.key, each.operator, each.values)
+            for each in self.match_expressions
         )
         return Selector(self.match_labels, expressions)
 
@@ -143,11 +144,11 @@ class ApprovalRulesModel(Closed):
         Duration,
         Field(
             description="How long an approved change can be made, counted from the last required approval.",
-            json_schema_extra={"default": render_duration(_USE_WITHIN)},
+            json_schema_extra={"default": render_duration(_DEFAULT_USE_WITHIN)},
         ),
-    ] = _USE_WITHIN
+    ] = _DEFAULT_USE_WITHIN
 
-    def rules(self) -> ApprovalRules:
+    def to_approval_rules(self) -> ApprovalRules:
         return ApprovalRules(self.required, self.teams, self.hardware_keys_only, self.use_within)
 
 
@@ -187,8 +188,8 @@ class GlassModel(Closed):
         ),
     ]
 
-    def glass(self) -> Glass:
-        return Glass(self.since, self.by, self.why)
+    def to_break_glass(self) -> BreakGlass:
+        return BreakGlass(self.since, self.by, self.why)
 
 
 class LockdownModel(Closed):
@@ -213,7 +214,7 @@ class LockdownModel(Closed):
     ]
     what: Annotated[str, Field(max_length=1000, description="What was done to it.")]
 
-    def lockdown(self) -> Lockdown:
+    def to_lockdown(self) -> Lockdown:
         return Lockdown(self.incident, self.since, self.guard, self.what)
 
 
@@ -252,7 +253,7 @@ class ProtectedEnvironmentSpec(Closed):
             description="Which deletions require approval. Data: namespaces, and objects that hold or own data. "
             "Everything (the default): also Deployments, StatefulSets, DaemonSets, CronJobs, Services, Ingresses, Gateways and their routes."
         ),
-    ] = None  # no default: it would change stored environments, and so the acts that people have signed for
+    ] = None  # no default, because it would alter stored environments, and with them the acts that reviewers have already approved
     mode: Annotated[
         Mode,
         Field(
@@ -269,7 +270,7 @@ class ProtectedEnvironmentSpec(Closed):
             description="Whether people may confirm their own changes by touching a confirming key, instead of asking a reviewer. "
             "Agents still need approval."
         ),
-    ] = None  # no default, as above
+    ] = None  # no default, because it would alter stored environments and so invalidate approvals
     registration: Annotated[
         Registration | None,
         Field(
@@ -296,15 +297,15 @@ class ProtectedEnvironmentSpec(Closed):
         DurationOrNone | None,
         Field(
             description="For how long `kubectl countersign undo` can restore the volumes and objects of an approved deletion. Default: "
-            f"{render_duration(KEEP_DELETED)}. 0s retains nothing."
+            f"{render_duration(DEFAULT_KEEP_DELETED)}. 0s retains nothing."
         ),
-    ] = None  # no default, as above
+    ] = None  # no default, because it would alter stored environments and so invalidate approvals
     resources: Annotated[
         tuple[ResourceModel, ...],
         Field(
             max_length=64,
             description="Additional kinds whose deletion requires approval: in the environment's namespaces, or everywhere when cluster-scoped.",
-            json_schema_extra=list_map("group", "resource"),
+            json_schema_extra=declare_list_map("group", "resource"),
         ),
     ] = ()
     cloud_accounts: Annotated[
@@ -313,7 +314,7 @@ class ProtectedEnvironmentSpec(Closed):
             max_length=256,
             description="ServiceAccounts with access to a cloud account. "
             "Getting their tokens, running or entering their pods, and changing their annotations require approval, for agents and for the people that protectFrom covers.",
-            json_schema_extra=list_map("namespace", "name"),
+            json_schema_extra=declare_list_map("namespace", "name"),
         ),
     ] = ()
     when_agents_can_impersonate: Annotated[
@@ -357,17 +358,17 @@ PROTECTED_ENVIRONMENT = Kind(
     spec=ProtectedEnvironmentSpec,
     status=ProtectedEnvironmentStatus,
     rules=(
-        rule(
+        build_validation_rule(
             f"!has(self.spec.registration) || self.metadata.name == '{DEFAULT_ENVIRONMENT}'",
             f"only the environment '{DEFAULT_ENVIRONMENT}' may set registration; remove the field",
             ".spec.registration",
         ),
-        rule(
+        build_validation_rule(
             f"self.metadata.name == '{DEFAULT_ENVIRONMENT}' || !(has(self.spec.lockdownLifted) || has(self.spec.glass))",
             f"only the environment '{DEFAULT_ENVIRONMENT}' may set lockdownLifted and glass; remove these fields",
             ".spec",
         ),
-        rule(
+        build_validation_rule(
             "!has(oldSelf.spec.registration) || oldSelf.spec.registration != 'Closed' || "
             "(has(self.spec.registration) && self.spec.registration == 'Closed')",
             "registration cannot be reopened; keep registration: Closed (chart value default.registration=Closed)",
@@ -375,39 +376,41 @@ PROTECTED_ENVIRONMENT = Kind(
         ),
     ),
     columns=(
-        Column("Protect-From", ".spec.protectFrom", "Whose changes require approval."),
-        Column("Mode", ".spec.mode", "Whether protected changes are denied, or only recorded."),
-        Column(
+        PrinterColumn("Protect-From", ".spec.protectFrom", "Whose changes require approval."),
+        PrinterColumn(
+            "Mode", ".spec.mode", "Whether protected changes are denied, or only recorded."
+        ),
+        PrinterColumn(
             "Required",
             ".spec.approvals.required",
             "How many reviewers must approve.",
             type="integer",
         ),
-        Column("Teams", ".spec.approvals.teams", "The teams that may approve."),
-        Column(
+        PrinterColumn("Teams", ".spec.approvals.teams", "The teams that may approve."),
+        PrinterColumn(
             "In-Force",
             '.status.conditions[?(@.type=="InForce")].status',
             "Whether the API server calls the webhook, and gets answers.",
         ),
-        Column(
+        PrinterColumn(
             "Use-Within",
             ".spec.approvals.useWithin",
             "For how long an approval is valid.",
             wide=True,
         ),
-        Column(
+        PrinterColumn(
             "Own-Work",
             ".spec.ownWork",
             "How long people and agents may delete what they created themselves.",
             wide=True,
         ),
-        Column(
+        PrinterColumn(
             "Registration",
             ".spec.registration",
             "Whether Reviewers can still be registered without approval.",
             wide=True,
         ),
-        Column(
+        PrinterColumn(
             "Satisfiable",
             '.status.conditions[?(@.type=="Satisfiable")].status',
             "Whether enough eligible reviewers are registered.",
@@ -418,39 +421,39 @@ PROTECTED_ENVIRONMENT = Kind(
 
 
 def parse_environment(obj: JsonObject) -> ProtectedEnvironment:
-    """Raises WireError."""
-    meta, spec = read(PROTECTED_ENVIRONMENT, ProtectedEnvironmentSpec, obj)
+    """Raises WireError if the object is invalid."""
+    meta, spec = parse_meta_and_spec(PROTECTED_ENVIRONMENT, ProtectedEnvironmentSpec, obj)
     return ProtectedEnvironment(
         meta=meta,
         protect_from=spec.protect_from,
-        selector=spec.namespaces.selector.selector(),
+        selector=spec.namespaces.selector.to_selector(),
         exclude=spec.namespaces.exclude,
-        exceptions=tuple(subject.subject() for subject in spec.exceptions),
+        exceptions=tuple(subject.to_subject() for subject in spec.exceptions),
         own_work=spec.own_work,
         protect=spec.protect or Protect.EVERYTHING,
         mode=spec.mode,
-        approvals=spec.approvals.rules(),
+        approvals=spec.approvals.to_approval_rules(),
         registration=spec.registration,
         resources=tuple(GroupResource(each.group, each.resource) for each in spec.resources),
-        cloud_accounts=tuple(each.account() for each in spec.cloud_accounts),
+        cloud_accounts=tuple(each.to_cloud_account() for each in spec.cloud_accounts),
         lockdown_lifted=spec.lockdown_lifted or "",
-        lockdown=_lockdown(obj),
-        glass=spec.glass.glass() if spec.glass else None,
-        keep_deleted=KEEP_DELETED if spec.keep_deleted is None else spec.keep_deleted,
+        lockdown=_parse_lockdown(obj),
+        glass=spec.glass.to_break_glass() if spec.glass else None,
+        keep_deleted=DEFAULT_KEEP_DELETED if spec.keep_deleted is None else spec.keep_deleted,
         people_confirm=bool(spec.people_confirm),
     )
 
 
-def _lockdown(obj: JsonObject) -> Lockdown | None:
-    """Decisions read the lockdown from the status, which only the operator writes (policy
-    `countersign-records`). Raises WireError.
+def _parse_lockdown(obj: JsonObject) -> Lockdown | None:
+    """Parse `status.lockdown`. Decisions can rely on it, since only the operator may write the
+    status (policy `countersign-records`). Raises WireError.
     """
-    written = mapping(obj, "status").get("lockdown")
+    written = get_mapping(obj, "status").get("lockdown")
     if written is None:
         return None
     try:
-        return LockdownModel.model_validate(written).lockdown()
+        return LockdownModel.model_validate(written).to_lockdown()
     except ValidationError as error:
-        raise WireError(
-            f"{PROTECTED_ENVIRONMENT.resource}: status.lockdown cannot be read; remove it, and the operator writes it again"
+        raise MalformedObjectError(
+            f"{PROTECTED_ENVIRONMENT.crd_name}: status.lockdown cannot be read; remove it, and the operator writes it again"
         ) from error

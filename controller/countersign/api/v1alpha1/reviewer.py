@@ -11,31 +11,36 @@ from countersign.api.v1alpha1.base import (
     SET,
     WORD,
     Closed,
-    Column,
     Kind,
+    PrinterColumn,
     Status,
     Team,
     Time,
     Username,
-    list_map,
-    read,
-    rule,
+    build_validation_rule,
+    declare_list_map,
+    parse_meta_and_spec,
 )
 from countersign.kube.document import JsonObject
 
-MOST_KEYS: Final = 16
-"""That one change may add: one statement can name them all (signatures/statement.py)."""
-_MOST_KEYS_IN_ALL: Final = 64
+MAX_KEYS_PER_CHANGE: Final = 16
+"""The maximum number of keys that one change may add, so that one signed statement can list them
+all (signatures/statement.py).
+"""
+_MAX_KEYS: Final = 64
 
-_TOO_MANY: Final = f"add {MOST_KEYS} keys at most in one change, so that reviewers can check each; add the others afterwards"
-_FEW_NEW_KEYS: Final = {
+_TOO_MANY_KEYS_MESSAGE: Final = f"add {MAX_KEYS_PER_CHANGE} keys at most in one change, so that reviewers can check each; add the others afterwards"
+_NEW_KEYS_LIMIT_RULES: Final = {
     "x-kubernetes-validations": [
-        rule(f"oldSelf.hasValue() || size(self) <= {MOST_KEYS}", _TOO_MANY)
+        build_validation_rule(
+            f"oldSelf.hasValue() || size(self) <= {MAX_KEYS_PER_CHANGE}", _TOO_MANY_KEYS_MESSAGE
+        )
         | {"optionalOldSelf": True},
-        # By itself, since the API server cannot bound the cost of what is optional.
-        rule(
-            f"self.filter(key, !oldSelf.exists(old, old.name == key.name && old.publicKey == key.publicKey)).size() <= {MOST_KEYS}",
-            _TOO_MANY,
+        # This is a separate rule, since the API server cannot estimate the CEL cost of an optional
+        # `oldSelf`.
+        build_validation_rule(
+            f"self.filter(key, !oldSelf.exists(old, old.name == key.name && old.publicKey == key.publicKey)).size() <= {MAX_KEYS_PER_CHANGE}",
+            _TOO_MANY_KEYS_MESSAGE,
         ),
     ]
 }
@@ -88,19 +93,19 @@ class ReviewerSpec(Closed):
     keys: Annotated[
         tuple[KeyModel, ...],
         Field(
-            max_length=_MOST_KEYS_IN_ALL,
+            max_length=_MAX_KEYS,
             description="The public keys with which this person approves. A sponsor who never approves needs none. Removing a key revokes it at once.",
-            json_schema_extra=list_map("name") | _FEW_NEW_KEYS,
+            json_schema_extra=declare_list_map("name") | _NEW_KEYS_LIMIT_RULES,
         ),
     ] = ()
 
     confirming_keys: Annotated[
         tuple[KeyModel, ...],
         Field(
-            max_length=_MOST_KEYS_IN_ALL,
+            max_length=_MAX_KEYS,
             description="Hardware keys or passkeys with which this person confirms their own changes, if the environment sets peopleConfirm. "
             "They cannot approve other requests. Adding one always requires approval.",
-            json_schema_extra=list_map("name") | _FEW_NEW_KEYS,
+            json_schema_extra=declare_list_map("name") | _NEW_KEYS_LIMIT_RULES,
         ),
     ] = ()
 
@@ -122,11 +127,13 @@ REVIEWER = Kind(
     spec=ReviewerSpec,
     status=ReviewerStatus,
     columns=(
-        Column("Usernames", ".spec.usernames", "This person's Kubernetes usernames."),
-        Column("Teams", ".spec.teams", "This person's teams."),
-        Column("Key", ".spec.keys[0].name", "Name of the first key."),
-        Column("Key-Expires", ".spec.keys[0].notAfter", "When the first key expires.", wide=True),
-        Column(
+        PrinterColumn("Usernames", ".spec.usernames", "This person's Kubernetes usernames."),
+        PrinterColumn("Teams", ".spec.teams", "This person's teams."),
+        PrinterColumn("Key", ".spec.keys[0].name", "Name of the first key."),
+        PrinterColumn(
+            "Key-Expires", ".spec.keys[0].notAfter", "When the first key expires.", wide=True
+        ),
+        PrinterColumn(
             "Last-Signed",
             ".status.lastSigned",
             "When this person last gave a verdict.",
@@ -139,8 +146,8 @@ REVIEWER = Kind(
 
 
 def parse_reviewer(obj: JsonObject) -> Reviewer:
-    """Raises WireError."""
-    meta, spec = read(REVIEWER, ReviewerSpec, obj)
+    """Raises WireError if the object is invalid."""
+    meta, spec = parse_meta_and_spec(REVIEWER, ReviewerSpec, obj)
     keys, confirming = (
         tuple(ReviewerKey(key.name, key.public_key, key.not_after) for key in each)
         for each in (spec.keys, spec.confirming_keys)

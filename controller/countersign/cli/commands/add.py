@@ -1,25 +1,30 @@
-"""`kubectl countersign add reviewer`: registers a person who may sign."""
+"""`kubectl countersign add reviewer`: registers a person who may approve change requests."""
 
 import sys
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final
 
 from countersign.api.names import API_VERSION, RBAC
-from countersign.api.usernames import folded
+from countersign.api.usernames import casefold_username
 from countersign.api.views import read_reviewer
-from countersign.cli.apply import add_flags, is_dry_run, submit, united_keys
-from countersign.cli.arguments import command_parser, duration, kubectl_of
-from countersign.cli.kubectl import Cluster, list_all
-from countersign.cli.program_name import program
+from countersign.cli.apply import (
+    add_apply_flags,
+    apply_or_print_manifests,
+    is_dry_run,
+    merge_key_lists,
+)
+from countersign.cli.arguments import build_command_parser, build_kubectl, parse_duration_argument
+from countersign.cli.kubectl import KubectlClient, list_objects
+from countersign.cli.program_name import get_program_name
 from countersign.cli.request_names import REVIEWERS
-from countersign.cli.resource_names import reviewer_name
-from countersign.cli.terminal import Terminal, dim, yellow
+from countersign.cli.resource_names import derive_reviewer_name
+from countersign.cli.terminal import Terminal, style_dim, style_yellow
 from countersign.kube.clock import SystemClock
-from countersign.kube.document import Json, JsonObject, mapping, name_of, text
+from countersign.kube.document import Json, JsonObject, get_mapping, get_name, get_string
 from countersign.kube.errors import CountersignError
 
 if TYPE_CHECKING:
-    from countersign.cli.public_keys import Expiry, FoundKey
+    from countersign.cli.public_keys import FoundKey, KeyExpiry
 
 _REVIEWER_ROLE: Final = "countersign-reviewer"
 
@@ -34,7 +39,7 @@ _REVIEWER_EXAMPLES: Final = """\
 
 
 def reviewer_command(arguments: Sequence[str]) -> int:
-    parser = command_parser(
+    parser = build_command_parser(
         "add reviewer",
         "Register a reviewer, who may approve change requests, or add keys to an existing reviewer.",
         _REVIEWER_EXAMPLES,
@@ -55,7 +60,7 @@ def reviewer_command(arguments: Sequence[str]) -> int:
     )
     parser.add_argument(
         "--expire-in",
-        type=duration,
+        type=parse_duration_argument,
         metavar="TIME",
         help="how long the keys are valid, such as 30d (default: 90d for passkeys, no expiry for other keys)",
     )
@@ -79,9 +84,9 @@ def reviewer_command(arguments: Sequence[str]) -> int:
         help="register the keys only for confirming this person's own changes, not for approving those of others",
     )
     parser.add_argument("--replace", action="store_true", help="remove the person's other keys")
-    add_flags(parser)
+    add_apply_flags(parser)
     options = parser.parse_args(arguments)
-    from countersign.cli.public_keys import Expiry  # noqa: PLC0415  # cryptography and TLS take long to load
+    from countersign.cli.public_keys import KeyExpiry  # noqa: PLC0415  # Imported lazily: cryptography and ssl are slow to load
 
     if options.confirming and (options.renew or options.replace):
         parser.error("--confirming only adds keys: remove --renew and --replace")
@@ -92,18 +97,21 @@ def reviewer_command(arguments: Sequence[str]) -> int:
     live = (
         {}
         if is_dry_run(options) and not (options.replace or options.renew)
-        else registered(kubectl_of(options), options.name)
+        else find_existing_reviewer(build_kubectl(options), options.name)
     )
-    notes, expiry = Terminal(sys.stderr), Expiry.of(options.expire_in, SystemClock().now())
+    notes, expiry = (
+        Terminal(sys.stderr),
+        KeyExpiry.from_lifetime(options.expire_in, SystemClock().now()),
+    )
     if options.renew:
-        return submit(options, [renewed(options.name, live, expiry)])
+        return apply_or_print_manifests(options, [renew_passkeys(options.name, live, expiry)])
     if options.replace:
-        return submit(
+        return apply_or_print_manifests(
             options,
-            [with_other_keys(options.name, options.keys, live, notes, expiry)],
+            [replace_reviewer_keys(options.name, options.keys, live, notes, expiry)],
             replace=True,
         )
-    documents = reviewer_documents(
+    documents = build_reviewer_manifests(
         options.name,
         options.keys,
         options.username,
@@ -113,69 +121,72 @@ def reviewer_command(arguments: Sequence[str]) -> int:
         expiry,
         confirming=options.confirming,
     )
-    return submit(options, documents)
+    return apply_or_print_manifests(options, documents)
 
 
-def renewed(name: str, live: JsonObject, expiry: "Expiry") -> Json:
-    """The Reviewer's passkeys with a later end. Raises CountersignError if there are none."""
-    from countersign.cli.public_keys import passkeys_of  # noqa: PLC0415  # as above
+def renew_passkeys(name: str, existing_reviewer: JsonObject, expiry: "KeyExpiry") -> Json:
+    """A Reviewer manifest that extends the expiry of the reviewer's passkeys. Raises
+    CountersignError if there are none.
+    """
+    from countersign.cli.public_keys import list_passkeys  # noqa: PLC0415  # Imported lazily: cryptography and ssl are slow to load
 
-    reviewer = read_reviewer(live)
+    reviewer = read_reviewer(existing_reviewer)
     passkeys = {
-        "keys": passkeys_of(reviewer.keys),
-        "confirmingKeys": passkeys_of(reviewer.confirming_keys),
+        "keys": list_passkeys(reviewer.keys),
+        "confirmingKeys": list_passkeys(reviewer.confirming_keys),
     }
     if not any(passkeys.values()):
         raise CountersignError(
-            f"{name} has no passkey. To register one, copy the public key that the web UI shows, and run: {program()} add reviewer {name} --keys 'KEY'"
+            f"{name} has no passkey. To register one, copy the public key that the web UI shows, and run: {get_program_name()} add reviewer {name} --keys 'KEY'"
         )
     later = {
         field: [{**key, "notAfter": expiry.passkeys} for key in keys]
         for field, keys in passkeys.items()
         if keys
     }
-    return _reviewer(name_of(live), **later)
+    return _build_reviewer_manifest(get_name(existing_reviewer), **later)
 
 
-def registered(cluster: Cluster, name: str) -> JsonObject:
+def find_existing_reviewer(cluster: KubectlClient, name: str) -> JsonObject:
     """The Reviewer with this username, else the one with this name.
 
     Empty if there is none. Raises KubectlError.
     """
-    reviewers = list_all(cluster, REVIEWERS)
-    called = {name_of(each): each for each in reviewers}
+    reviewers = list_objects(cluster, REVIEWERS)
+    called = {get_name(each): each for each in reviewers}
     return next(
-        (each for each in reviewers if _is_username(name, each)),
-        called.get(name) or called.get(reviewer_name(name)) or {},
+        (each for each in reviewers if _is_reviewer_username(name, each)),
+        called.get(name) or called.get(derive_reviewer_name(name)) or {},
     )
 
 
-def reviewer_documents(
+def build_reviewer_manifests(
     name: str,
     source: str,
     usernames: Sequence[str],
     teams: Sequence[str],
-    live: JsonObject,
+    existing_reviewer: JsonObject,
     notes: Terminal,
-    expiry: "Expiry",
+    expiry: "KeyExpiry",
     *,
     confirming: bool = False,
 ) -> list[JsonObject]:
-    """The Reviewer, and a binding to read change requests and send approvals.
+    """The Reviewer, and a ClusterRoleBinding that lets the person read change requests and create
+    approvals.
 
-    `live`: the existing Reviewer. Raises CountersignError.
+    Raises CountersignError.
     """
-    from countersign.cli.public_keys import entries  # noqa: PLC0415  # cryptography and TLS take long to load
+    from countersign.cli.public_keys import build_new_key_entries  # noqa: PLC0415  # Imported lazily: cryptography and ssl are slow to load
 
-    short = name_of(live) or reviewer_name(name)
-    _check_person(name, live)
-    if not live and not folded(name).startswith(short):
-        notes.say(
-            dim(
-                f"The Reviewer object will be named {short}. To choose another name, run: {program()} add reviewer NAME --username {name}"
+    short = get_name(existing_reviewer) or derive_reviewer_name(name)
+    _check_same_person(name, existing_reviewer)
+    if not existing_reviewer and not casefold_username(name).startswith(short):
+        notes.print_line(
+            style_dim(
+                f"The Reviewer object will be named {short}. To choose another name, run: {get_program_name()} add reviewer NAME --username {name}"
             )
         )
-    reviewer = read_reviewer(live)
+    reviewer = read_reviewer(existing_reviewer)
     names = list(usernames) or ([] if name in reviewer.aliases else [name])
     field, keys = (
         ("confirmingKeys", reviewer.confirming_keys) if confirming else ("keys", reviewer.keys)
@@ -183,10 +194,10 @@ def reviewer_documents(
     spec = {
         "usernames": names,
         "teams": list(teams),
-        field: entries(_found(source, notes), keys, expiry),
+        field: build_new_key_entries(_load_public_keys(source, notes), keys, expiry),
     }
     documents: list[JsonObject] = [
-        _reviewer(short, **{name: value for name, value in spec.items() if value})
+        _build_reviewer_manifest(short, **{name: value for name, value in spec.items() if value})
     ]
     if names:
         documents.append(
@@ -203,57 +214,73 @@ def reviewer_documents(
     return documents
 
 
-def with_other_keys(
-    name: str, source: str, live: JsonObject, notes: Terminal, expiry: "Expiry"
+def replace_reviewer_keys(
+    name: str, source: str, existing_reviewer: JsonObject, notes: Terminal, expiry: "KeyExpiry"
 ) -> Json:
-    """The Reviewer `live` with these keys and no others. Raises CountersignError."""
-    from countersign.cli.public_keys import divided, entries, fingerprint  # noqa: PLC0415  # as above
+    """A manifest for the existing Reviewer with only the keys from `source`. Raises
+    CountersignError.
+    """
+    from countersign.cli.public_keys import (  # noqa: PLC0415  # Imported lazily: cryptography and ssl are slow to load
+        build_new_key_entries,
+        compute_key_fingerprint,
+        partition_registered_keys,
+    )
 
-    if not live:
+    if not existing_reviewer:
         raise CountersignError(
-            f"There is no Reviewer {reviewer_name(name)}. To register this person, run the command without --replace."
+            f"There is no Reviewer {derive_reviewer_name(name)}. To register this person, run the command without --replace."
         )
-    _check_person(name, live)
-    short = name_of(live)
-    found = _found(source, notes)
-    kept, removed = divided(read_reviewer(live).keys, found)
+    _check_same_person(name, existing_reviewer)
+    short = get_name(existing_reviewer)
+    found = _load_public_keys(source, notes)
+    kept, removed = partition_registered_keys(read_reviewer(existing_reviewer).keys, found)
     for key in removed:
-        notes.say(yellow("Removes: "), f"{fingerprint(key)} {text(key, 'name')}")
+        notes.print_line(
+            style_yellow("Removes: "), f"{compute_key_fingerprint(key)} {get_string(key, 'name')}"
+        )
     if removed:
-        notes.say(
+        notes.print_line(
             "Approvals signed with the removed keys are no longer valid.\n"
             "If reviewer registration is closed, other reviewers must approve the new key. Until they do, the old keys remain valid.\n"
             f"If an old key has leaked, remove it now. That requires no approval: kubectl edit {REVIEWERS} {short}"
         )
-    return _reviewer(
-        short, **{**mapping(live, "spec"), "keys": united_keys(kept, entries(found, kept, expiry))}
+    return _build_reviewer_manifest(
+        short,
+        **{
+            **get_mapping(existing_reviewer, "spec"),
+            "keys": merge_key_lists(kept, build_new_key_entries(found, kept, expiry)),
+        },
     )
 
 
-def _check_person(name: str, live: JsonObject) -> None:
+def _check_same_person(name: str, existing_reviewer: JsonObject) -> None:
     """Raises CountersignError if the Reviewer of that name is somebody else."""
-    if live and name != name_of(live) and not _is_username(name, live):
+    if (
+        existing_reviewer
+        and name != get_name(existing_reviewer)
+        and not _is_reviewer_username(name, existing_reviewer)
+    ):
         raise CountersignError(
-            f"Reviewer {name_of(live)} already exists with other usernames. If this is somebody else, choose another name: "
-            f"{program()} add reviewer OTHER --username {name}"
+            f"Reviewer {get_name(existing_reviewer)} already exists with other usernames. If this is somebody else, choose another name: "
+            f"{get_program_name()} add reviewer OTHER --username {name}"
         )
 
 
-def _is_username(name: str, reviewer: JsonObject) -> bool:
-    return folded(name) in map(folded, read_reviewer(reviewer).usernames)
+def _is_reviewer_username(name: str, reviewer: JsonObject) -> bool:
+    return casefold_username(name) in map(casefold_username, read_reviewer(reviewer).usernames)
 
 
-def _found(source: str, notes: Terminal) -> Sequence["FoundKey"]:
-    """The keys, shown by their fingerprints. Raises CountersignError."""
-    from countersign.cli.public_keys import keys_at  # noqa: PLC0415  # as above
+def _load_public_keys(source: str, notes: Terminal) -> Sequence["FoundKey"]:
+    """Loads the keys from `source`, and prints their fingerprints. Raises CountersignError."""
+    from countersign.cli.public_keys import load_public_keys  # noqa: PLC0415  # Imported lazily: cryptography and ssl are slow to load
 
-    found = keys_at(source)
-    for sentence in found.refused:
-        notes.say(yellow("Skipped: "), sentence)
+    found = load_public_keys(source)
+    for sentence in found.errors:
+        notes.print_line(style_yellow("Skipped: "), sentence)
     for comment, key in found.keys:
-        notes.say(dim(f"{key.fingerprint} {comment or key.type}"))
+        notes.print_line(style_dim(f"{key.fingerprint} {comment or key.type}"))
     return found.keys
 
 
-def _reviewer(name: str, **spec: object) -> Json:
+def _build_reviewer_manifest(name: str, **spec: object) -> Json:
     return {"apiVersion": API_VERSION, "kind": "Reviewer", "metadata": {"name": name}, "spec": spec}

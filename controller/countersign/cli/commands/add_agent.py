@@ -1,6 +1,7 @@
-"""`kubectl countersign add agent`: registers an agent, the people who run it, and its rights.
+"""`kubectl countersign add agent`: registers an agent, its sponsors, and its RBAC permissions.
 
-It can also register an agent for each person in a file, or for all logins with a group.
+It can also register one agent for each person in a file, or treat all users with a given group as
+agents.
 """
 
 import argparse
@@ -13,18 +14,23 @@ from typing import Final
 from countersign.api.views import read_agent, read_reviewer
 from countersign.cli.agent_setup import (
     AGENT_ROLE,
-    agent_documents,
-    limited_binding,
-    marked_agents,
-    personal_agent,
+    build_agent_manifests,
+    build_change_request_binding,
+    build_group_agent_manifests,
+    derive_personal_agent_name,
 )
-from countersign.cli.apply import add_flags, existing, is_dry_run, submit
-from countersign.cli.arguments import command_parser, kubectl_of
-from countersign.cli.kubectl import Cluster, list_all, username_of
-from countersign.cli.program_name import program
+from countersign.cli.apply import (
+    add_apply_flags,
+    apply_or_print_manifests,
+    get_existing_object,
+    is_dry_run,
+)
+from countersign.cli.arguments import build_command_parser, build_kubectl
+from countersign.cli.kubectl import KubectlClient, fetch_username, list_objects
+from countersign.cli.program_name import get_program_name
 from countersign.cli.request_names import REVIEWERS
-from countersign.cli.resource_names import agent_name, namespace_name
-from countersign.cli.saved_keys import key_lines
+from countersign.cli.resource_names import derive_agent_name, validate_namespace_name
+from countersign.cli.saved_keys import extract_key_lines
 from countersign.cli.terminal import Terminal
 from countersign.kube.document import JsonObject
 from countersign.kube.errors import CountersignError
@@ -37,27 +43,29 @@ _EXAMPLES: Final = """\
   {program} add agent assisted --group via-agent         treat users in this group as agents; they keep their permissions
   {program} add agent bot --account ci/bot --sponsor bob register an existing ServiceAccount; it keeps its permissions"""
 
-_PEOPLE: Final = "one username per line, as `kubectl auth whoami` shows it to that person"
-_NO_USERNAME: Final = re.compile('[,;<>"\\t\N{REPLACEMENT CHARACTER}]|@\\S+ ')
+_FILE_FORMAT_HINT: Final = "one username per line, as `kubectl auth whoami` shows it to that person"
+_INVALID_USERNAME_CHARS: Final = re.compile('[,;<>"\\t\N{REPLACEMENT CHARACTER}]|@\\S+ ')
 """Characters that no username has.
 
-A table, an address book or a file in another encoding has them.
+They indicate that the file is a spreadsheet, an address book, or in another encoding.
 """
-_HEADER: Final = re.compile(
+_COLUMN_HEADER: Final = re.compile(
     r"((primary|work|user)[-_ ]?)?(e-?mail|mail|user|(principal[-_ ]?)?name|login|upn|id|people|person|member|sponsor)"
     r"([-_ ]?address(es)?|s)?:?",
     re.IGNORECASE,
 )
-"""What spreadsheets and directories call such a column."""
+"""The headers that spreadsheets and user directories give to a column of usernames."""
 
 
 def agent_command(arguments: Sequence[str]) -> int:
-    parser = command_parser(
+    parser = build_command_parser(
         "add agent",
         "Register an agent: its ServiceAccount, its sponsors (the people who run it), and its RBAC permissions. Without -n, the agent gets write access in all namespaces.",
         _EXAMPLES,
     )
-    parser.add_argument("name", metavar="NAME", type=agent_name, help="the name of the agent")
+    parser.add_argument(
+        "name", metavar="NAME", type=derive_agent_name, help="the name of the agent"
+    )
     parser.add_argument(
         "--sponsor",
         action="append",
@@ -71,7 +79,7 @@ def agent_command(arguments: Sequence[str]) -> int:
         action="append",
         default=[],
         metavar="NAME",
-        type=namespace_name,
+        type=validate_namespace_name,
         help="grant permissions only in this namespace (repeatable; default: all namespaces)",
     )
     others = parser.add_mutually_exclusive_group()
@@ -90,7 +98,7 @@ def agent_command(arguments: Sequence[str]) -> int:
         metavar="NAMESPACE/NAME",
         help="use this existing ServiceAccount, which keeps its permissions",
     )
-    add_flags(parser)
+    add_apply_flags(parser)
     options = parser.parse_args(arguments)
     if (options.account or options.group) and options.namespace:
         parser.error("--account and --group do not change permissions: remove --namespace")
@@ -104,108 +112,133 @@ def agent_command(arguments: Sequence[str]) -> int:
             f"--account {options.account}: use the form NAMESPACE/NAME, such as ci/{options.account.strip('/') or 'bot'}"
         )
     if options.group:
-        return submit(options, marked_agents(options.name, options.group))
+        return apply_or_print_manifests(
+            options, build_group_agent_manifests(options.name, options.group)
+        )
     if options.each:
-        return submit(options, agents_for(options.name, people_in(options.each), options.namespace))
-    sponsors = options.sponsor or [username_of(kubectl_of(options))]
+        return apply_or_print_manifests(
+            options,
+            build_personal_agent_manifests(
+                options.name, read_usernames(options.each), options.namespace
+            ),
+        )
+    sponsors = options.sponsor or [fetch_username(build_kubectl(options))]
     if not is_dry_run(options):
-        sponsors = new_sponsors(kubectl_of(options), options.name, sponsors)
+        sponsors = select_new_sponsors(build_kubectl(options), options.name, sponsors)
     if options.account:
         documents = [
             each
-            for each in agent_documents(options.name, sponsors)
+            for each in build_agent_manifests(options.name, sponsors)
             if each["kind"] == "AgentIdentity"
         ]
         documents[0]["spec"]["subjects"] = [
             {"kind": "ServiceAccount", "namespace": namespace, "name": account}
         ]
-        return submit(options, documents)
-    return submit(options, _one_agent(options, sponsors))
+        return apply_or_print_manifests(options, documents)
+    return apply_or_print_manifests(options, _build_single_agent_manifests(options, sponsors))
 
 
-def _one_agent(options: argparse.Namespace, sponsors: Sequence[str]) -> list[JsonObject]:
-    """The objects of one agent with its own account. Raises KubectlError."""
+def _build_single_agent_manifests(
+    options: argparse.Namespace, sponsors: Sequence[str]
+) -> list[JsonObject]:
+    """The manifests for one agent with its own ServiceAccount. Raises KubectlError."""
     is_live = not is_dry_run(options)
-    starters = logins_of(kubectl_of(options), options.sponsor) if is_live else options.sponsor
-    documents = agent_documents(
+    starters = (
+        resolve_sponsor_usernames(build_kubectl(options), options.sponsor)
+        if is_live
+        else options.sponsor
+    )
+    documents = build_agent_manifests(
         options.name, sponsors, new_namespace=True, only_in=options.namespace, starters=starters
     )
     if (
         is_live
         and not options.namespace
-        and existing(kubectl_of(options), limited_binding(options.name, {}))
+        and get_existing_object(
+            build_kubectl(options), build_change_request_binding(options.name, {})
+        )
     ):
         return [
             each for each in documents if each.get("roleRef", {}).get("name") != AGENT_ROLE
-        ]  # the agent already has rights in some namespaces only
+        ]  # Do not widen an agent that is already limited to some namespaces
     return list(documents)
 
 
-def new_sponsors(cluster: Cluster, agent: str, sponsors: Sequence[str]) -> list[str]:
-    """Those who are not the agent's sponsors yet, by their username or their Reviewer.
+def select_new_sponsors(cluster: KubectlClient, agent: str, sponsors: Sequence[str]) -> list[str]:
+    """The given sponsors that the agent does not have yet, compared by username or by Reviewer.
 
     Raises KubectlError.
     """
     [identity] = (
-        each for each in agent_documents(agent, sponsors) if each["kind"] == "AgentIdentity"
+        each for each in build_agent_manifests(agent, sponsors) if each["kind"] == "AgentIdentity"
     )
-    known = logins_of(cluster, read_agent(existing(cluster, identity)).sponsors)
-    return [each for each in sponsors if not known or not {*logins_of(cluster, [each])} <= {*known}]
+    known = resolve_sponsor_usernames(
+        cluster, read_agent(get_existing_object(cluster, identity)).sponsors
+    )
+    return [
+        each
+        for each in sponsors
+        if not known or not {*resolve_sponsor_usernames(cluster, [each])} <= {*known}
+    ]
 
 
-def logins_of(cluster: Cluster, sponsors: Sequence[str]) -> list[str]:
+def resolve_sponsor_usernames(cluster: KubectlClient, sponsors: Sequence[str]) -> list[str]:
     """The usernames of the sponsors, since RBAC does not know Reviewers. Raises KubectlError."""
     if not sponsors:
         return []
-    known = {each.name: each.usernames for each in map(read_reviewer, list_all(cluster, REVIEWERS))}
+    known = {
+        each.name: each.usernames for each in map(read_reviewer, list_objects(cluster, REVIEWERS))
+    }
     return [username for sponsor in sponsors for username in known.get(sponsor) or [sponsor]]
 
 
-def agents_for(name: str, people: Sequence[str], only_in: Sequence[str]) -> list[JsonObject]:
-    """The objects of one agent for each of these usernames.
+def build_personal_agent_manifests(
+    name: str, usernames: Sequence[str], namespaces: Sequence[str]
+) -> list[JsonObject]:
+    """The manifests for one agent per username.
 
     Raises CountersignError if two people would get the same agent.
     """
     owners: dict[str, str] = {}
-    for person in people:
-        agent = personal_agent(name, person)
+    for person in usernames:
+        agent = derive_personal_agent_name(name, person)
         if owners.setdefault(agent, person) != person:
             raise CountersignError(
                 f"{owners[agent]} and {person} would both get the agent {agent}. Remove the second from the file, and register their agent separately: "
-                f"{program()} add agent OTHER --sponsor {person}"
+                f"{get_program_name()} add agent OTHER --sponsor {person}"
             )
     documents: list[JsonObject] = []
     for agent, person in owners.items():
-        documents += agent_documents(
-            agent, [person], new_namespace=not documents, only_in=only_in, starters=[person]
+        documents += build_agent_manifests(
+            agent, [person], new_namespace=not documents, only_in=namespaces, starters=[person]
         )
     return documents
 
 
-def people_in(file: str) -> list[str]:
-    """The usernames in a file, one a line. Raises CountersignError."""
+def read_usernames(file: str) -> list[str]:
+    """The usernames in a file, one per line. Raises CountersignError."""
     try:
-        # People save names with the same editors as keys.
-        lines = key_lines(Path(file).expanduser().read_bytes())
+        # Decode the file like a key file, because people save both with the same editors.
+        lines = extract_key_lines(Path(file).expanduser().read_bytes())
     except (OSError, RuntimeError) as error:
         raise CountersignError(
             f"{file} cannot be read: {getattr(error, 'strerror', None) or error}. Check the path and its permissions."
         ) from None
-    lines = [_first_cell(line) for line in lines]
-    if lines and _HEADER.fullmatch(lines[0]):
-        Terminal(sys.stderr).say(
+    lines = [_extract_first_cell(line) for line in lines]
+    if lines and _COLUMN_HEADER.fullmatch(lines[0]):
+        Terminal(sys.stderr).print_line(
             f"{file}: the first line, {lines.pop(0)!a}, was skipped as a header."
         )
     for line in lines:
         if (
-            _NO_USERNAME.search(line)
+            _INVALID_USERNAME_CHARS.search(line)
             or not line.replace("\u200c", "").replace("\u200d", "").isprintable()
         ):
             raise CountersignError(
-                f"{file}: {line!a} is not a username. Write {_PEOPLE}, and save the file as UTF-8."
+                f"{file}: {line!a} is not a username. Write {_FILE_FORMAT_HINT}, and save the file as UTF-8."
             )
     if not any(lines):
-        raise CountersignError(f"{file} contains no usernames. Write {_PEOPLE}.")
+        raise CountersignError(f"{file} contains no usernames. Write {_FILE_FORMAT_HINT}.")
     first, *others = people = list(filter(None, lines))
     if "@" not in first and " " in first and others and all("@" in each for each in others):
         raise CountersignError(
@@ -214,8 +247,8 @@ def people_in(file: str) -> list[str]:
     return people
 
 
-def _first_cell(line: str) -> str:
-    """Without a list's bullet, a trailing comment, empty cells and quotes.
+def _extract_first_cell(line: str) -> str:
+    """Strips a list bullet, a trailing comment, empty cells and quotes from the line.
 
     A `#` inside a word stays, as in the username https://issuer#frank.
     """

@@ -1,8 +1,8 @@
-"""`kubectl countersign approve` and `reject`: show change requests, sign them, and send the
-signature.
+"""`kubectl countersign approve` and `reject`: show change requests, sign the verdict, and create
+the Approvals.
 
-To approve, a person must answer in a terminal. No flag can skip this question. Scripts can use
-kubectl and ssh-keygen (docs/signing.md).
+To approve, a reviewer must answer a prompt in a terminal. No flag can skip it. Scripts can use
+kubectl and ssh-keygen instead (docs/signing.md).
 """
 
 from collections.abc import Sequence
@@ -11,17 +11,27 @@ from pathlib import Path
 from typing import Final
 
 from countersign.api.outcomes import ReviewerVerdict
-from countersign.cli.arguments import command_parser, kubectl_of
-from countersign.cli.commands.signing import Signing, keys_for, listed
-from countersign.cli.kubectl import Cluster, at_once, list_all, username_of
-from countersign.cli.request_names import REVIEWERS, NoKeyError, find
-from countersign.cli.ssh import OwnKey, OwnKeys, data_of, own_key, own_keys
+from countersign.cli.arguments import build_command_parser, build_kubectl
+from countersign.cli.commands.signing import (
+    ReviewSession,
+    format_registered_keys,
+    get_keys_for_verdict,
+)
+from countersign.cli.kubectl import KubectlClient, fetch_username, list_objects, run_concurrently
+from countersign.cli.request_names import REVIEWERS, NoKeyError, find_change_requests
+from countersign.cli.ssh import (
+    LocalSshKey,
+    LocalSshKeys,
+    extract_key_data,
+    find_local_keys,
+    load_local_key,
+)
 from countersign.cli.terminal import Terminal
 from countersign.kube.clock import SystemClock
-from countersign.kube.document import JsonObject, name_of, text
+from countersign.kube.document import JsonObject, get_name, get_string
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import render_time
-from countersign.presentation.change_requests import reviewer_of
+from countersign.presentation.change_requests import find_reviewer
 
 _APPROVE_EXAMPLES: Final = """\
   {program} approve delete-namespace-payments-3f9a1c2e
@@ -32,7 +42,7 @@ _REJECT_EXAMPLES: Final = """\
 
 
 def approve_command(arguments: Sequence[str]) -> int:
-    return _command(
+    return _run_verdict_command(
         ReviewerVerdict.APPROVE,
         "Review change requests, and approve them with your SSH key.",
         _APPROVE_EXAMPLES,
@@ -41,7 +51,7 @@ def approve_command(arguments: Sequence[str]) -> int:
 
 
 def reject_command(arguments: Sequence[str]) -> int:
-    return _command(
+    return _run_verdict_command(
         ReviewerVerdict.REJECT,
         "Reject change requests with your SSH key. One rejection ends a request.",
         _REJECT_EXAMPLES,
@@ -49,10 +59,10 @@ def reject_command(arguments: Sequence[str]) -> int:
     )
 
 
-def _command(
+def _run_verdict_command(
     verdict: ReviewerVerdict, description: str, examples: str, arguments: Sequence[str]
 ) -> int:
-    parser = command_parser(verdict.lower(), description, examples)
+    parser = build_command_parser(verdict.lower(), description, examples)
     parser.add_argument(
         "names", nargs="+", metavar="NAME", help="a change request, or a unique part of its name"
     )
@@ -61,10 +71,10 @@ def _command(
     )
     parser.add_argument("--key", type=Path, metavar="FILE", help="sign with this SSH key")
     options = parser.parse_args(arguments)
-    return sign_all(
+    return sign_change_requests(
         verdict,
         options.names,
-        kubectl_of(options),
+        build_kubectl(options),
         Terminal(),
         SystemClock().now(),
         comment=options.comment,
@@ -72,68 +82,75 @@ def _command(
     )
 
 
-def sign_all(
+def sign_change_requests(
     verdict: ReviewerVerdict,
     names: Sequence[str],
-    cluster: Cluster,
+    cluster: KubectlClient,
     terminal: Terminal,
     now: datetime,
     *,
     comment: str = "",
     key: Path | None = None,
-    patience: float = 5.0,
+    timeout_seconds: float = 5.0,
 ) -> int:
-    """Show the requests, ask, and sign.
+    """Shows the requests, asks for confirmation, and signs the verdict.
 
-    Returns 0 if all of them have the verdict now. Raises CountersignError if this person can sign
+    Returns 0 if all of them now have the verdict. Raises CountersignError if this reviewer can sign
     none.
 
-    `patience`: how many seconds to wait until the operator has counted the signature.
+    `timeout_seconds` is how long to wait until the operator has counted the signature.
     """
-    requests, username, reviewers, own, _ = at_once(
-        lambda: list(find(cluster, names)),
-        lambda: username_of(cluster),
-        lambda: list_all(cluster, REVIEWERS),
-        lambda: OwnKeys([own_key(key)]) if key else own_keys(),
-        _load_parser,
+    requests, username, reviewers, own, _ = run_concurrently(
+        lambda: list(find_change_requests(cluster, names)),
+        lambda: fetch_username(cluster),
+        lambda: list_objects(cluster, REVIEWERS),
+        lambda: LocalSshKeys([load_local_key(key)]) if key else find_local_keys(),
+        _preload_parser_modules,
     )
-    reviewer = reviewer_of(username, reviewers)
+    reviewer = find_reviewer(username, reviewers)
     if not reviewer:
         raise CountersignError(
             f"You are authenticated as {username}, and no Reviewer has this username. Only registered reviewers can {verdict.lower()} requests.\n"
             "Ask a platform engineer to register you. They need this username and your SSH public key (~/.ssh/id_ed25519.pub)."
         )
-    usable = _registered(own.keys, keys_for(verdict, reviewer), now)
+    usable = _select_usable_keys(own.keys, get_keys_for_verdict(verdict, reviewer), now)
     if key and not usable:
         raise NoKeyError(
-            f"The key {key} is not registered for Reviewer {name_of(reviewer)}, or has expired. Registered keys: {listed(reviewer, verdict)}.\n"
+            f"The key {key} is not registered for Reviewer {get_name(reviewer)}, or has expired. Registered keys: {format_registered_keys(reviewer, verdict)}.\n"
             "Omit --key to use a registered key. A platform engineer can register another."
         )
-    signing = Signing(
-        verdict, cluster, terminal, now, reviewer, OwnKeys(usable, own.unread), comment, patience
+    signing = ReviewSession(
+        verdict,
+        cluster,
+        terminal,
+        now,
+        reviewer,
+        LocalSshKeys(usable, own.unread),
+        comment,
+        timeout_seconds,
     )
-    return signing.all_of(requests)
+    return signing.review_and_sign(requests)
 
 
-def _load_parser() -> None:
-    """Load the parser while kubectl waits for the API server, since loading it takes long."""
-    from countersign.api import v1alpha1  # noqa: F401, PLC0415  # only to load it
-    from countersign.signatures import statement, statement_list  # noqa: F401, PLC0415  # only to load it
+def _preload_parser_modules() -> None:
+    """Imports the slow parser modules while kubectl is waiting for the API server."""
+    from countersign.api import v1alpha1  # noqa: F401, PLC0415  # Imported only to preload them
+    from countersign.signatures import statement, statement_list  # noqa: F401, PLC0415  # Imported only to preload them
 
 
-def _registered(
-    keys: Sequence[OwnKey], registered: Sequence[JsonObject], now: datetime
-) -> list[OwnKey]:
-    """Those of the keys that are registered, and count now.
+def _select_usable_keys(
+    keys: Sequence[LocalSshKey], registered: Sequence[JsonObject], now: datetime
+) -> list[LocalSshKey]:
+    """The local keys that are registered and have not expired.
 
-    Those that can sign here come first, and of these the hardware keys.
+    Keys that can sign on this machine come first, and among these the hardware keys.
     """
     valid = [
         key
         for key in registered
-        if text(key, "notAfter") > render_time(now) or not text(key, "notAfter")
+        if get_string(key, "notAfter") > render_time(now) or not get_string(key, "notAfter")
     ]
-    data = {data_of(text(key, "publicKey")) for key in valid}
+    data = {extract_key_data(get_string(key, "publicKey")) for key in valid}
     return sorted(
         [key for key in keys if key.data in data],
         key=lambda key: (not key.can_sign, not key.is_hardware),

@@ -14,12 +14,17 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from countersign.api.names import GROUP
-from countersign.cli.arguments import command_parser, inspect_parser, kubectl_of, list_actions
-from countersign.cli.kubectl import Cluster
-from countersign.cli.request_names import STILL_COUNT
+from countersign.cli.arguments import (
+    build_command_parser,
+    build_kubectl,
+    inspect_parser,
+    list_actions,
+)
+from countersign.cli.kubectl import KubectlClient
+from countersign.cli.request_names import GET_OPEN_REQUESTS
 from countersign.kube.errors import CountersignError
 
-NameSource = Callable[[Cluster], list[str]]
+NameSource = Callable[[KubectlClient], list[str]]
 NameSources = Mapping[str, NameSource]
 """By command, the function that lists the names that it takes."""
 
@@ -32,12 +37,14 @@ class CommandTable(NamedTuple):
     run: Callable[[Sequence[str]], int]
 
 
-def _list_objects(arguments: Sequence[str], cluster: Cluster) -> list[str]:
-    return [line.rpartition("/")[2] for line in cluster.text(*arguments, "-o", "name").splitlines()]
+def _list_objects(arguments: Sequence[str], cluster: KubectlClient) -> list[str]:
+    return [
+        line.rpartition("/")[2] for line in cluster.run_text(*arguments, "-o", "name").splitlines()
+    ]
 
 
-def _list_contexts(cluster: Cluster) -> list[str]:
-    return cluster.text("config", "get-contexts", "-o", "name").splitlines()
+def _list_contexts(cluster: KubectlClient) -> list[str]:
+    return cluster.run_text("config", "get-contexts", "-o", "name").splitlines()
 
 
 _AGENTS: Final = partial(_list_objects, ("get", f"agentidentities.{GROUP}"))
@@ -46,7 +53,7 @@ _ARGUMENT_SOURCES: Final[NameSources] = {
     **dict.fromkeys(("run", "autorun", "kubeconfig", "suspend", "resume"), _AGENTS),
     **dict.fromkeys(
         ("show", "approve", "reject", "confirm", "withdraw", "wait"),
-        partial(_list_objects, STILL_COUNT),
+        partial(_list_objects, GET_OPEN_REQUESTS),
     ),
     "protect": _NAMESPACES,
 }
@@ -57,7 +64,7 @@ _FLAG_SOURCES: Final[NameSources] = {
     "--by": _AGENTS,
 }
 # cobra's ShellCompDirectiveNoFileComp and ShellCompDirectiveDefault.
-_NO_FILES, _FILES = ":4", ":0"
+_NO_FILES, _FILE_FLAGS = ":4", ":0"
 
 
 def complete_words(words: Sequence[str], commands: CommandTable, sources: NameSources) -> int:
@@ -67,16 +74,16 @@ def complete_words(words: Sequence[str], commands: CommandTable, sources: NameSo
     """
     *before, begun = words or [""]
     if not before and not begun.startswith("-"):
-        return _print(commands.descriptions, begun)
+        return _print_completions(commands.descriptions, begun)
     name = before[0] if before and not before[0].startswith("-") else "list"
     path = before[:2] if name in commands.subcommands else [name]
     if name in commands.subcommands and len(before) == 1:
-        return _print(dict.fromkeys(commands.subcommands[name], ""), begun)
+        return _print_completions(dict.fromkeys(commands.subcommands[name], ""), begun)
     if "--" in before:  # the rest is another program's command line
-        return _print({}, begun, _FILES)
+        return _print_completions({}, begun, _FILE_FLAGS)
     parser = inspect_parser(commands.run, path) if name in commands.descriptions else None
     if parser is None:
-        return _print({}, begun)
+        return _print_completions({}, begun)
     flags = {flag: action for action in list_actions(parser) for flag in action.option_strings}
     flag, has_value, value = begun.partition("=")
     if has_value and flag in flags:
@@ -84,7 +91,7 @@ def complete_words(words: Sequence[str], commands: CommandTable, sources: NameSo
     if before and before[-1] in flags and flags[before[-1]].nargs != 0:
         return _complete_flag_value(flags[before[-1]], before[:-1], begun)
     if begun.startswith("-"):
-        return _print({flag: _describe(flags[flag]) for flag in sorted(flags)}, begun)
+        return _print_completions({flag: _describe(flags[flag]) for flag in sorted(flags)}, begun)
     argument = next((each for each in list_actions(parser) if not each.option_strings), None)
     source = {**_ARGUMENT_SOURCES, **sources}.get(name)
     return _complete_value(argument, source, before, begun, skip=before[len(path) :])
@@ -103,10 +110,10 @@ def _complete_value(
 ) -> int:
     """`skip`: values that are on the command line already."""
     if action and "FILE" in str(action.metavar):
-        return _print({}, begun, _FILES)
+        return _print_completions({}, begun, _FILE_FLAGS)
     values = list(action.choices or ()) if action else []
     values += _ask_cluster(source, before) if source else []
-    return _print({value: "" for value in values if value not in skip}, begun)
+    return _print_completions({value: "" for value in values if value not in skip}, begun)
 
 
 def _ask_cluster(source: NameSource, words: Sequence[str]) -> list[str]:
@@ -116,8 +123,8 @@ def _ask_cluster(source: NameSource, words: Sequence[str]) -> list[str]:
     """
     try:
         with redirect_stderr(io.StringIO()):
-            options, _ = command_parser("", "", add_help=False).parse_known_args(words)
-        return source(kubectl_of(options))
+            options, _ = build_command_parser("", "", add_help=False).parse_known_args(words)
+        return source(build_kubectl(options))
     except (CountersignError, SystemExit):
         return []
 
@@ -126,7 +133,9 @@ def _describe(action: argparse.Action) -> str:
     return " ".join(((action.help or "") % vars(action)).split())
 
 
-def _print(suggestions: Mapping[str, str], begun: str, directive: str = _NO_FILES) -> int:
+def _print_completions(
+    suggestions: Mapping[str, str], begun: str, directive: str = _NO_FILES
+) -> int:
     lines = [
         f"{word}\t{description}" if description else word
         for word, description in suggestions.items()

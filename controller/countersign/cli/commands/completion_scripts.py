@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from countersign.cli.arguments import plain_parser
-from countersign.cli.terminal import write_document
+from countersign.cli.terminal import write_utf8_output
 
 _BASH: Final = r"""# bash completion for countersign and kubectl-countersign
 _countersign_complete() {
@@ -140,5 +140,5 @@ def completion_command(arguments: Sequence[str]) -> int:
         type=str.lower,
         help="your shell; or kubectl, for the program that kubectl's completion calls",
     )
-    write_document(_SCRIPTS[parser.parse_args(arguments).shell])
+    write_utf8_output(_SCRIPTS[parser.parse_args(arguments).shell])
     return 0

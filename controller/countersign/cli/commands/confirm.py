@@ -1,5 +1,5 @@
-"""`kubectl countersign confirm` and `delete`: people let their own changes through by touching a
-key, where an environment accepts that.
+"""`kubectl countersign confirm` and `delete`: users confirm their own changes by touching a
+hardware key or passkey, in environments that allow this.
 """
 
 import time
@@ -10,19 +10,30 @@ from typing import Final
 from countersign.api import sentences
 from countersign.api.outcomes import Outcome, ReviewerVerdict
 from countersign.api.views import read_reviewer
-from countersign.cli.arguments import command_parser, kubectl_of
-from countersign.cli.commands.approve import sign_all
-from countersign.cli.commands.signing import check_own
-from countersign.cli.kubectl import Cluster, KubectlError, at_once, list_all, username_of
-from countersign.cli.program_name import program
-from countersign.cli.request_names import CHANGE_REQUESTS, REVIEWERS, each_by_itself, find
-from countersign.cli.ssh import data_of, own_keys
+from countersign.cli.arguments import build_command_parser, build_kubectl
+from countersign.cli.commands.approve import sign_change_requests
+from countersign.cli.commands.signing import check_can_confirm
+from countersign.cli.kubectl import (
+    KubectlClient,
+    KubectlError,
+    fetch_username,
+    list_objects,
+    run_concurrently,
+)
+from countersign.cli.program_name import get_program_name
+from countersign.cli.request_names import (
+    CHANGE_REQUESTS,
+    REVIEWERS,
+    find_change_requests,
+    process_each_request,
+)
+from countersign.cli.ssh import extract_key_data, find_local_keys
 from countersign.cli.terminal import Terminal
 from countersign.kube.api import Clock
 from countersign.kube.clock import SystemClock
-from countersign.kube.document import JsonObject, name_of, text
+from countersign.kube.document import JsonObject, get_name, get_string
 from countersign.kube.errors import CountersignError
-from countersign.presentation.change_requests import reviewer_of
+from countersign.presentation.change_requests import find_reviewer
 from countersign.presentation.details import format_status_message
 from countersign.presentation.request_view import read_request
 
@@ -30,12 +41,12 @@ _CONFIRM_EXAMPLES: Final = "  {program} confirm delete-namespace-payments-3f9a1c
 _DELETE_EXAMPLES: Final = """\
   {program} delete namespace payments
   {program} delete deployment web --namespace shop    takes the same arguments as kubectl delete"""
-_PATIENCE: Final = 120.0
-_POLL: Final = 1.0
+_TIMEOUT_SECONDS: Final = 120.0
+_POLL_SECONDS: Final = 1.0
 
 
 def confirm_command(arguments: Sequence[str]) -> int:
-    parser = command_parser(
+    parser = build_command_parser(
         "confirm",
         "Confirm your own change by touching your security key. Then run the denied command again.",
         _CONFIRM_EXAMPLES,
@@ -50,11 +61,13 @@ def confirm_command(arguments: Sequence[str]) -> int:
         "--key", type=Path, metavar="FILE", help="confirm with this SSH security key"
     )
     options = parser.parse_args(arguments)
-    return confirm(kubectl_of(options), options.names, Terminal(), SystemClock(), options.key)
+    return confirm_requests(
+        build_kubectl(options), options.names, Terminal(), SystemClock(), options.key
+    )
 
 
 def delete_command(arguments: Sequence[str]) -> int:
-    parser = command_parser(
+    parser = build_command_parser(
         "delete",
         "Run kubectl delete, and if the deletion requires confirmation, confirm it by touching your security key.",
         _DELETE_EXAMPLES,
@@ -64,111 +77,128 @@ def delete_command(arguments: Sequence[str]) -> int:
         "what", nargs="*", metavar="ARGUMENT", help="the arguments for kubectl delete"
     )
     options, flags = parser.parse_known_args(arguments)
-    if not (options.what or flags):  # --filename=FILE names something, too
+    if not (options.what or flags):  # A flag alone is enough, such as --filename=FILE
         parser.error("specify what to delete, for example: namespace payments")
-    return delete(kubectl_of(options), arguments, Terminal(), SystemClock())
+    return delete_with_confirmation(build_kubectl(options), arguments, Terminal(), SystemClock())
 
 
-def delete(cluster: Cluster, arguments: Sequence[str], terminal: Terminal, clock: Clock) -> int:
-    """`arguments`: those of kubectl delete. Raises CountersignError."""
+def delete_with_confirmation(
+    cluster: KubectlClient, arguments: Sequence[str], terminal: Terminal, clock: Clock
+) -> int:
+    """`arguments` are passed to `kubectl delete`. Raises CountersignError."""
     confirmed, is_told, end = False, False, clock.monotonic()
     while True:
         try:
-            cluster.show("delete", *arguments, *(["--ignore-not-found"] if confirmed else []))
+            cluster.run_streaming(
+                "delete", *arguments, *(["--ignore-not-found"] if confirmed else [])
+            )
         except KubectlError as error:
             names = sentences.parse_confirmable_requests(error.answer)
             if confirmed and sentences.AWAITS_RETENTION in error.answer and clock.monotonic() < end:
                 if not is_told:
-                    terminal.say(
+                    terminal.print_line(
                         "Waiting until Countersign has retained the data, so that the deletion can be undone ..."
                     )
                 is_told = True
-                time.sleep(_POLL)
+                time.sleep(_POLL_SECONDS)
                 continue
             if confirmed or not names:
                 raise
-            if status := confirm(cluster, names, terminal, clock):
+            if status := confirm_requests(cluster, names, terminal, clock):
                 return status
-            confirmed, end = True, clock.monotonic() + _PATIENCE
+            confirmed, end = True, clock.monotonic() + _TIMEOUT_SECONDS
         else:
             return 0
 
 
-def confirm(
-    cluster: Cluster,
+def confirm_requests(
+    cluster: KubectlClient,
     names: Sequence[str],
     terminal: Terminal,
     clock: Clock,
     key: Path | None = None,
 ) -> int:
-    """By a key at this machine, else by a passkey on the page. Raises CountersignError."""
-    reviewer, here = at_once(lambda: _me(cluster), own_keys)
+    """Confirms with a key on this machine, or else with a passkey in the web UI. Raises
+    CountersignError.
+    """
+    reviewer, here = run_concurrently(lambda: _find_own_reviewer(cluster), find_local_keys)
     keys = read_reviewer(reviewer).confirming_keys
     if not keys:
         raise CountersignError(
             "You have no security key registered for confirming your own changes. Ask a cluster administrator to register one, which a second person must then approve:\n"
-            f"{program()} add reviewer YOU --confirming --keys FILE"
+            f"{get_program_name()} add reviewer YOU --confirming --keys FILE"
         )
-    hosts = dict.fromkeys(filter(None, (_host(text(each, "publicKey")) for each in keys)))
+    hosts = dict.fromkeys(
+        filter(None, (_get_passkey_host(get_string(each, "publicKey")) for each in keys))
+    )
     if (
         key is None
         and hosts
         and not {each.data for each in here.keys if each.can_sign}
-        & {data_of(text(each, "publicKey")) for each in keys}
+        & {extract_key_data(get_string(each, "publicKey")) for each in keys}
     ):
-        return _on_the_page(cluster, names, name_of(reviewer), next(iter(hosts)), terminal, clock)
-    return sign_all(ReviewerVerdict.CONFIRM, names, cluster, terminal, clock.now(), key=key)
-
-
-def _me(cluster: Cluster) -> JsonObject:
-    username, reviewers = at_once(
-        lambda: username_of(cluster), lambda: list_all(cluster, REVIEWERS)
+        return _wait_for_web_confirmation(
+            cluster, names, get_name(reviewer), next(iter(hosts)), terminal, clock
+        )
+    return sign_change_requests(
+        ReviewerVerdict.CONFIRM, names, cluster, terminal, clock.now(), key=key
     )
-    return reviewer_of(username, reviewers)
 
 
-def _host(public_key: str) -> str:
-    from countersign.signatures.ssh_key import KeyRefused, parse_public_key  # noqa: PLC0415  # cryptography takes long to load
+def _find_own_reviewer(cluster: KubectlClient) -> JsonObject:
+    username, reviewers = run_concurrently(
+        lambda: fetch_username(cluster), lambda: list_objects(cluster, REVIEWERS)
+    )
+    return find_reviewer(username, reviewers)
+
+
+def _get_passkey_host(public_key: str) -> str:
+    from countersign.signatures.ssh_key import InvalidKeyError, parse_public_key  # noqa: PLC0415  # Imported lazily: cryptography is slow to load
 
     try:
         return parse_public_key(public_key).site
-    except KeyRefused:
+    except InvalidKeyError:
         return ""
 
 
-def _on_the_page(
-    cluster: Cluster, names: Sequence[str], me: str, host: str, terminal: Terminal, clock: Clock
+def _wait_for_web_confirmation(
+    cluster: KubectlClient,
+    names: Sequence[str],
+    reviewer_name: str,
+    host: str,
+    terminal: Terminal,
+    clock: Clock,
 ) -> int:
-    """Wait until the person has touched their passkey there.
+    """Waits until the user has confirmed with their passkey in the web UI.
 
-    Returns 1 if they did not, or if one of the changes is not theirs to confirm.
+    Returns 1 if they did not, or if they may not confirm one of the changes.
     """
     asked: list[str] = []
 
-    def choose(request: JsonObject) -> int:
+    def add_own_request(request: JsonObject) -> int:
         if read_request(request).is_pending:
-            check_own(me, read_request(request))
-        asked.append(name_of(request))
+            check_can_confirm(reviewer_name, read_request(request))
+        asked.append(get_name(request))
         return 0
 
-    worst = each_by_itself(find(cluster, names), choose)
+    worst = process_each_request(find_change_requests(cluster, names), add_own_request)
     if not asked:
         return worst
-    terminal.say(
+    terminal.print_line(
         "Your key is a passkey. Open the request in the web UI, review it, and confirm it there:"
     )
     for name in asked:
-        terminal.say(f"  https://{host}/requests/{name}")
-    end = clock.monotonic() + _PATIENCE
+        terminal.print_line(f"  https://{host}/requests/{name}")
+    end = clock.monotonic() + _TIMEOUT_SECONDS
     while True:
-        requests = [read_request(cluster.read("get", CHANGE_REQUESTS, name)) for name in asked]
+        requests = [read_request(cluster.run_json("get", CHANGE_REQUESTS, name)) for name in asked]
         outcomes = {request.outcome for request in requests}
         if Outcome.PENDING not in outcomes or clock.monotonic() >= end:
             break
-        time.sleep(_POLL)
-    terminal.say("\n".join(filter(None, map(format_status_message, requests))))
+        time.sleep(_POLL_SECONDS)
+    terminal.print_line("\n".join(filter(None, map(format_status_message, requests))))
     if Outcome.PENDING in outcomes:
-        terminal.say(
+        terminal.print_line(
             "The request was not confirmed within two minutes, so nothing was changed. Confirm it in the web UI, then run the denied command again."
         )
     return worst if outcomes <= {Outcome.APPROVED, Outcome.EXECUTED} else 1

@@ -1,7 +1,7 @@
 """`kubectl countersign doctor`: checks whether protection is in force, and lists open problems.
 
-A dry run proves the protection. Other findings come from the operator's reports, and from
-doctor_setup.py.
+A dry-run deletion proves the protection. Other findings come from the status that the operator
+writes, and from doctor_setup.py.
 """
 
 from collections.abc import Iterator, Sequence
@@ -13,33 +13,33 @@ from typing import Final
 from countersign.api.names import DEFAULT_ENVIRONMENT, GROUP, MANUAL
 from countersign.api.retention import HISTORY_WRITABLE
 from countersign.api.views import AgentView, EnvironmentView, read_agent, read_environment
-from countersign.cli.accounts import absent_accounts, names_of
-from countersign.cli.arguments import command_parser, kubectl_of
+from countersign.cli.accounts import collect_qualified_names, describe_missing_accounts
+from countersign.cli.arguments import build_command_parser, build_kubectl
 from countersign.cli.commands.doctor_labels import check_labelling
 from countersign.cli.commands.doctor_output import show_findings, show_summary
 from countersign.cli.commands.doctor_setup import (
-    NAMED,
+    MAX_NAMES_LISTED,
     ClusterCheck,
     ClusterObjects,
     Finding,
-    State,
+    FindingState,
     WorkstationCheck,
-    check_accounts,
-    check_empty,
+    check_agent_service_accounts,
+    check_empty_environments,
+    check_humans_require_approval,
     check_log_collector,
-    check_operator,
-    check_owners,
-    check_people,
-    check_pods,
-    check_protect,
-    without_namespaces,
+    check_namespace_owners,
+    check_operator_running,
+    check_pods_ready,
+    check_unset_protect_field,
+    find_empty_environments,
 )
 from countersign.cli.kubectl import (
-    Cluster,
+    KubectlClient,
     KubectlError,
-    at_once,
-    list_all,
     list_if_allowed,
+    list_objects,
+    run_concurrently,
 )
 from countersign.cli.output import add_output_flag, print_document
 from countersign.cli.suspended_agents import check_suspensions
@@ -47,12 +47,12 @@ from countersign.cli.terminal import Terminal
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import (
     JsonObject,
-    items,
-    name_of,
-    namespace_of,
-    text,
+    get_list,
+    get_name,
+    get_namespace,
+    get_string,
 )
-from countersign.kube.words import listed
+from countersign.kube.words import format_truncated_list
 from countersign.presentation.request_view import read_request
 from countersign.rbac.bypasses import BYPASSES
 
@@ -61,24 +61,27 @@ _EXAMPLES: Final = """\
   {program} doctor --strict   in CI: also fail while an agent can bypass Countersign
   {program} doctor -o json    print the findings for a script
 """
-_OPERATOR: Final = "--field-selector=metadata.name=countersign-operator"
+_OPERATOR_SELECTOR: Final = "--field-selector=metadata.name=countersign-operator"
 _GOOD_IF_FALSE: Final = frozenset({"LockedDown", "GlassBroken"})
-_AGAIN: Final = "run doctor again in a few seconds"
+_RETRY_REMEDY: Final = "run doctor again in a few seconds"
 _REMEDIES: Final = {
     "CertificateGood": f"{MANUAL}operations.md#countersigncertificateends",
     "GlassBroken": f"if this break-glass access was not authorized, remove spec.glass from ProtectedEnvironment default: {MANUAL}operations.md#countersignglassbroken",
-    "Held": _AGAIN,
+    "Held": _RETRY_REMEDY,
     "RightsOfPeople": f"start the agent with `kubectl countersign run`, which checks its credentials: {MANUAL}posture.md#logins-with-a-persons-rights",
 }
-"""By a condition's reason or type. Used if the operator's own sentence names no remedy."""
-_CHARTS_OWN: Final = "system-namespaces"
-"""The chart creates it for kube-system and the like.
+"""Remedies by a condition's reason or type, for conditions whose own message names none."""
+_SYSTEM_ENVIRONMENT: Final = "system-namespaces"
+"""The environment that the chart creates for kube-system and similar namespaces.
 
-With a selector in `default`, it may have none of them.
+If `default` has a selector, this environment may cover no namespace.
 """
-_REPORTED: Final = {"environment": frozenset({"InForce"}), "agent": frozenset({"InForce", "Held"})}
-"""Without these conditions, the operator has not checked the environment or agent yet."""
-_INDIRECT: Final = frozenset(bypass.name for bypass in BYPASSES if not bypass.direct)
+_EXPECTED_CONDITIONS: Final = {
+    "environment": frozenset({"InForce"}),
+    "agent": frozenset({"InForce", "Held"}),
+}
+"""If these conditions are missing, the operator has not checked the environment or agent yet."""
+_INDIRECT_BYPASSES: Final = frozenset(bypass.name for bypass in BYPASSES if not bypass.direct)
 
 
 def doctor_command(
@@ -90,7 +93,7 @@ def doctor_command(
 
     With `--strict`, an open bypass also gives 1.
     """
-    parser = command_parser(
+    parser = build_command_parser(
         "doctor",
         "Verify with a dry run that protection is in force, and list open problems with their remedies. The exit status is 1 if a check fails; warnings change it only with --strict.",
         _EXAMPLES,
@@ -102,10 +105,10 @@ def doctor_command(
         help="also exit with status 1 if a bypass is open, or could not be ruled out",
     )
     options = parser.parse_args(arguments)
-    findings = examine(kubectl_of(options), SystemClock().now(), cluster_checks)
+    findings = collect_findings(build_kubectl(options), SystemClock().now(), cluster_checks)
     findings += [finding for check in workstation_checks for finding in check()]
     bypasses = sum(finding.bypass for finding in findings)
-    in_force = all(finding.state is not State.FAILED for finding in findings)
+    in_force = all(finding.state is not FindingState.FAILED for finding in findings)
     if options.output:
         document = {
             "inForce": in_force,
@@ -119,15 +122,23 @@ def doctor_command(
     return 0 if in_force and not (options.strict and bypasses) else 1
 
 
-def examine(cluster: Cluster, now: datetime, checks: Sequence[ClusterCheck] = ()) -> list[Finding]:
-    """The proof comes first. Raises KubectlError if Countersign's own objects cannot be read."""
-    environments, identities, *others = at_once(
-        partial(list_all, cluster, f"protectedenvironments.{GROUP}"),
-        partial(list_all, cluster, f"agentidentities.{GROUP}"),
+def collect_findings(
+    cluster: KubectlClient, now: datetime, checks: Sequence[ClusterCheck] = ()
+) -> list[Finding]:
+    """Runs all checks; the result of the dry-run deletion comes first. Raises KubectlError if
+    Countersign's custom resources cannot be read.
+    """
+    environments, identities, *others = run_concurrently(
+        partial(list_objects, cluster, f"protectedenvironments.{GROUP}"),
+        partial(list_objects, cluster, f"agentidentities.{GROUP}"),
         partial(list_if_allowed, cluster, "namespaces"),
-        partial(list_if_allowed, cluster, "clusterrolebindings", _OPERATOR),
+        partial(list_if_allowed, cluster, "clusterrolebindings", _OPERATOR_SELECTOR),
         partial(
-            list_if_allowed, cluster, "leases.coordination.k8s.io", "--all-namespaces", _OPERATOR
+            list_if_allowed,
+            cluster,
+            "leases.coordination.k8s.io",
+            "--all-namespaces",
+            _OPERATOR_SELECTOR,
         ),
         partial(
             list_if_allowed,
@@ -138,18 +149,22 @@ def examine(cluster: Cluster, now: datetime, checks: Sequence[ClusterCheck] = ()
         ),
         partial(list_if_allowed, cluster, "daemonsets.apps", "--all-namespaces"),
         partial(
-            list_all, cluster, f"changerequests.{GROUP}", "--field-selector=status.outcome=Approved"
+            list_objects,
+            cluster,
+            f"changerequests.{GROUP}",
+            "--field-selector=status.outcome=Approved",
         ),
         partial(list_if_allowed, cluster, "serviceaccounts", "--all-namespaces"),
     )
     namespaces, bindings, leases, deployments, collectors, approved, service_accounts = others
-    accounts = names_of(service_accounts)
-    # The binding names our namespace. An agent could create a Lease of our name anywhere.
+    accounts = collect_qualified_names(service_accounts)
+    # Take our namespace from the ClusterRoleBinding, because an agent could create a Lease with our
+    # name in any namespace.
     own_namespace = next(
         (
-            text(subject, "namespace")
+            get_string(subject, "namespace")
             for each in bindings or ()
-            for subject in items(each, "subjects")
+            for subject in get_list(each, "subjects")
         ),
         "countersign",
     )
@@ -157,68 +172,81 @@ def examine(cluster: Cluster, now: datetime, checks: Sequence[ClusterCheck] = ()
     absent = (
         {}
         if accounts is None
-        else {name_of(each): absent_accounts(each, accounts) for each in identities}
+        else {get_name(each): describe_missing_accounts(each, accounts) for each in identities}
     )
-    # An agent that exists proves more.
-    identities = sorted(identities, key=lambda each: bool(absent.get(name_of(each))))
-    empty = set() if namespaces is None else without_namespaces(environments, namespaces)
-    people = check_people([each for each in environments if name_of(each) not in empty])
-    ours = [each for each in deployments or () if namespace_of(each) == own_namespace]
-    proof = _proof(cluster, environments, identities, namespaces or (), avoid, own_namespace)
+    # Try agents whose ServiceAccounts exist first, because a dry run as one of them proves more.
+    identities = sorted(identities, key=lambda each: bool(absent.get(get_name(each))))
+    empty = set() if namespaces is None else find_empty_environments(environments, namespaces)
+    people = check_humans_require_approval(
+        [each for each in environments if get_name(each) not in empty]
+    )
+    ours = [each for each in deployments or () if get_namespace(each) == own_namespace]
+    proof = _check_deletion_is_denied(
+        cluster, environments, identities, namespaces or (), avoid, own_namespace
+    )
     agents = list(map(read_agent, identities))
     objects = ClusterObjects(
         own_namespace, environments, identities, namespaces or (), service_accounts or ()
     )
     return [
         proof,
-        # Without a proof, do not claim that people are held back.
-        *([] if proof.state is State.FAILED and people.state is State.OK else [people]),
+        # If the dry run failed, do not report that people's requests require approval.
+        *(
+            []
+            if proof.state is FindingState.FAILED and people.state is FindingState.OK
+            else [people]
+        ),
         *(
             ()
-            if proof.state is State.FAILED
+            if proof.state is FindingState.FAILED
             else check_labelling(cluster, identities, own_namespace)
         ),
-        *check_accounts(absent, accounts),
-        *check_operator(None if bindings is None else leases, own_namespace, now),
-        *check_pods(ours, own_namespace),
-        *_conditions(list(map(read_environment, environments)), "environment"),
-        *check_empty(sorted(empty - {_CHARTS_OWN})),
-        *check_protect(environments),
-        *check_owners(namespaces or (), ours),
-        *_conditions(agents, "agent"),
+        *check_agent_service_accounts(absent, accounts),
+        *check_operator_running(None if bindings is None else leases, own_namespace, now),
+        *check_pods_ready(ours, own_namespace),
+        *_check_conditions(list(map(read_environment, environments)), "environment"),
+        *check_empty_environments(sorted(empty - {_SYSTEM_ENVIRONMENT})),
+        *check_unset_protect_field(environments),
+        *check_namespace_owners(namespaces or (), ours),
+        *_check_conditions(agents, "agent"),
         *check_suspensions(identities),
-        *_bypasses(agents),
-        *_accounts(environments),
+        *_check_bypasses(agents),
+        *_check_privileged_accounts(environments),
         *(finding for check in checks for finding in check(objects)),
         check_log_collector(collectors, own_namespace),
     ]
 
 
-def _proof(
-    cluster: Cluster,
+def _check_deletion_is_denied(
+    cluster: KubectlClient,
     environments: Sequence[JsonObject],
     identities: Sequence[JsonObject],
     namespaces: Sequence[JsonObject],
     avoid: set[str],
     own_namespace: str,
 ) -> Finding:
-    from countersign.api.v1alpha1 import (  # noqa: PLC0415  # as above
+    from countersign.api.v1alpha1 import (  # noqa: PLC0415  # Imported lazily for a fast `--help`
         parse_agent_identity,
         parse_environment,
         parse_namespace,
     )
-    from countersign.cli.dry_run_deletion import CREATE_DEFAULT, NO_DEFAULT, AttemptOutcome, choose  # noqa: PLC0415  # `--help` does without the schemas, which take long to load
+    from countersign.cli.dry_run_deletion import (  # noqa: PLC0415  # Imported lazily: the schemas are slow to load, and `--help` does not need them
+        CREATE_DEFAULT,
+        NO_DEFAULT,
+        AttemptOutcome,
+        choose_dry_run_deletion,
+    )
 
     helm_test = f"run `helm test countersign -n {own_namespace}`, which verifies protection with a temporary agent"
     if not identities:
         return Finding(
-            State.FAILED,
+            FindingState.FAILED,
             "No agent is registered, so no agent needs approval.",
             f"register each agent with `kubectl countersign add agent NAME`: {MANUAL}install.md",
         )
-    if all(name_of(each) != DEFAULT_ENVIRONMENT for each in environments):
-        return Finding(State.FAILED, NO_DEFAULT, CREATE_DEFAULT)
-    deletion = choose(
+    if all(get_name(each) != DEFAULT_ENVIRONMENT for each in environments):
+        return Finding(FindingState.FAILED, NO_DEFAULT, CREATE_DEFAULT)
+    deletion = choose_dry_run_deletion(
         list(map(parse_agent_identity, identities)),
         list(map(parse_environment, environments)),
         list(map(parse_namespace, namespaces)),
@@ -226,67 +254,72 @@ def _proof(
     )
     if deletion is None:
         return Finding(
-            State.FAILED,
+            FindingState.FAILED,
             "Protection is not verified: you cannot see any protected namespace to test it on.",
             helm_test,
         )
-    attempt = deletion.ask(cluster)
+    attempt = deletion.send_dry_run(cluster)
     agent, where = deletion.agent, deletion.environment.meta.name
     match attempt.outcome:
         case AttemptOutcome.HELD:
             said = f"Protection is in force: agent {agent} may not delete the namespace {deletion.namespace} (verified by a dry run)."
-            return Finding(State.OK, said)
+            return Finding(FindingState.OK, said)
         case AttemptOutcome.RECORDED:
             said = f"NOT IN FORCE: the environment {where} is in Audit mode. An agent's deletion is recorded, but not denied."
-            return Finding(State.FAILED, said, f"set its mode to Enforce: {MANUAL}trying.md")
+            return Finding(FindingState.FAILED, said, f"set its mode to Enforce: {MANUAL}trying.md")
         case AttemptOutcome.NOT_ALLOWED:
             return Finding(
-                State.FAILED,
+                FindingState.FAILED,
                 f"Protection is not verified: you do not have permission to impersonate agent {agent}.",
                 helm_test,
             )
         case _:
-            registered = attempt.outcome is not AttemptOutcome.LET_THROUGH or _is_registered(
-                cluster
+            registered = (
+                attempt.outcome is not AttemptOutcome.LET_THROUGH
+                or _has_webhook_configuration(cluster)
             )
             return Finding(
-                State.FAILED,
-                attempt.failure(
+                FindingState.FAILED,
+                attempt.describe_failure(
                     agent, deletion.environment, registered=registered, namespace=own_namespace
                 ),
             )
 
 
-def _is_registered(cluster: Cluster) -> bool:
+def _has_webhook_configuration(cluster: KubectlClient) -> bool:
     try:
-        cluster.read("get", "validatingwebhookconfigurations", "countersign")
+        cluster.run_json("get", "validatingwebhookconfigurations", "countersign")
     except KubectlError as error:
-        return not error.not_found
+        return not error.is_not_found
     return True
 
 
-def _conditions(objects: Sequence[AgentView | EnvironmentView], called: str) -> Iterator[Finding]:
-    """The operator's conditions of environments or agents.
+def _check_conditions(
+    objects: Sequence[AgentView | EnvironmentView], kind_label: str
+) -> Iterator[Finding]:
+    """Turns the status conditions of environments or agents into findings.
 
     Objects with the same message share one finding.
     """
     said: dict[Finding, list[str]] = {}
     for each in objects:
         name = each.name
-        if not _REPORTED[called] <= each.conditions.current.keys():
+        if not _EXPECTED_CONDITIONS[kind_label] <= each.conditions.current.keys():
             unknown = "The operator has not checked it yet."
-            said.setdefault(Finding(State.CHECK, unknown, _AGAIN, bypass=True), []).append(name)
+            said.setdefault(
+                Finding(FindingState.CHECK, unknown, _RETRY_REMEDY, bypass=True), []
+            ).append(name)
         for kind, (status, reason, message, _) in each.conditions.by_type.items():
             if kind == HISTORY_WRITABLE:
-                continue  # `check_store` reports this
+                continue  # `check_history_writable` reports this
             if status == ("False" if kind in _GOOD_IF_FALSE else "True") and reason != "Announced":
-                finding = Finding(State.OK, message)
+                finding = Finding(FindingState.OK, message)
             elif kind in ("Held", "Suspended") and status == "False":
-                continue  # `_bypasses` and `check_suspensions` report these, with remedies
+                continue  # `_check_bypasses` and `check_suspensions` report these, with remedies
             else:
                 remedy = _REMEDIES.get(reason) or _REMEDIES.get(kind, "")
                 finding = Finding(
-                    State.FAILED if kind == "InForce" else State.CHECK,
+                    FindingState.FAILED if kind == "InForce" else FindingState.CHECK,
                     message,
                     remedy,
                     bypass=kind == "Held",
@@ -294,33 +327,37 @@ def _conditions(objects: Sequence[AgentView | EnvironmentView], called: str) -> 
             said.setdefault(finding, []).append(name)
         if isinstance(each, EnvironmentView) and each.is_audit:
             audit = Finding(
-                State.CHECK,
+                FindingState.CHECK,
                 "It is in Audit mode, so changes that would require approval are recorded and allowed.",
                 f"when your trial is over, set its spec.mode to Enforce: {MANUAL}trying.md",
             )
             said.setdefault(audit, []).append(name)
     for finding, names in said.items():
-        if called == "environment" or finding.state is not State.OK:
-            yield replace(finding, message=f"{called} {listed(names, NAMED)}: {finding.message}")
+        if kind_label == "environment" or finding.state is not FindingState.OK:
+            yield replace(
+                finding,
+                message=f"{kind_label} {format_truncated_list(names, MAX_NAMES_LISTED)}: {finding.message}",
+            )
 
 
-def _bypasses(identities: Sequence[AgentView]) -> Iterator[Finding]:
-    """Direct bypasses need a person's attention.
+def _check_bypasses(identities: Sequence[AgentView]) -> Iterator[Finding]:
+    """Reports direct bypasses as warnings.
 
-    Indirect ones are normal: the chart's own role for agents has some.
+    Indirect ones are normal: even the chart's own role for agents has some.
     """
     direct: dict[tuple[str, str], list[str]] = {}
-    indirect: dict[str, None] = {}  # a dict, so that the gravest stay first
+    # A dict serves as an ordered set, so that the most severe stay first
+    indirect: dict[str, None] = {}
     for identity in identities:
         for bypass in identity.bypasses:
-            if bypass.name in _INDIRECT:
+            if bypass.name in _INDIRECT_BYPASSES:
                 indirect[bypass.name] = None
             else:
                 direct.setdefault((bypass.description, bypass.remedy), []).append(identity.name)
     for (said, remedy), names in direct.items():
         yield Finding(
-            State.CHECK,
-            f"agent {listed(names, NAMED)} can bypass Countersign: {said}",
+            FindingState.CHECK,
+            f"agent {format_truncated_list(names, MAX_NAMES_LISTED)} can bypass Countersign: {said}",
             remedy,
             bypass=True,
         )
@@ -332,13 +369,13 @@ def _bypasses(identities: Sequence[AgentView]) -> Iterator[Finding]:
             else ""
         )
         yield Finding(
-            State.OK, f"The agents' permissions allow no direct bypass of Countersign.{more}"
+            FindingState.OK, f"The agents' permissions allow no direct bypass of Countersign.{more}"
         )
 
 
-def _accounts(environments: Sequence[JsonObject]) -> Iterator[Finding]:
-    default = next((each for each in environments if name_of(each) == DEFAULT_ENVIRONMENT), {})
+def _check_privileged_accounts(environments: Sequence[JsonObject]) -> Iterator[Finding]:
+    default = next((each for each in environments if get_name(each) == DEFAULT_ENVIRONMENT), {})
     if stronger := read_environment(default).privileged_accounts:
         said = "These privileged ServiceAccounts are not registered as agents, and may do more than agents:"
         remedy = f"if an AI agent uses one of them, register it as an AgentIdentity: {MANUAL}profiles.md#a-stronger-account"
-        yield Finding(State.CHECK, said, remedy, stronger)
+        yield Finding(FindingState.CHECK, said, remedy, stronger)

@@ -1,4 +1,4 @@
-"""`doctor`'s proof that agents' objects are labelled: it creates a namespace as an agent, by a dry
+"""The `doctor` check that agents' objects get labelled: it creates a namespace as an agent in a dry
 run, and reads what the API server would store.
 """
 
@@ -7,48 +7,53 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from countersign.api.names import ANNOTATION_CREATED_BY, LABEL_AGENT
-from countersign.cli.commands.doctor_setup import Finding, State
-from countersign.cli.kubectl import Cluster, KubectlError
-from countersign.kube.document import JsonObject, strings
+from countersign.cli.commands.doctor_setup import Finding, FindingState
+from countersign.cli.kubectl import KubectlClient, KubectlError
+from countersign.kube.document import JsonObject, get_string_map
 
 _NAMESPACE: Final = "doctor-labelling-dry-run"
 _CONSEQUENCE: Final = "Without the label, an agent needs an approval to delete its own work."
 
 
 def check_labelling(
-    cluster: Cluster, identities: Sequence[JsonObject], own_namespace: str
+    cluster: KubectlClient, identities: Sequence[JsonObject], own_namespace: str
 ) -> Iterator[Finding]:
-    """Nothing if there is no agent to try it with: the proof of the denial reports that."""
-    from countersign.api.v1alpha1 import parse_agent_identity  # noqa: PLC0415  # as above
-    from countersign.cli.dry_run_deletion import impersonation, triable_agents  # noqa: PLC0415  # `--help` does without the schemas, which take long to load
+    """Yields nothing if there is no agent to impersonate; the dry-run deletion check reports that
+    case.
+    """
+    from countersign.api.v1alpha1 import parse_agent_identity  # noqa: PLC0415  # Imported lazily for a fast `--help`
+    from countersign.cli.dry_run_deletion import build_impersonation_flags, list_impersonable_agents  # noqa: PLC0415  # Imported lazily: the schemas are slow to load, and `--help` does not need them
 
-    for agent, user in triable_agents(list(map(parse_agent_identity, identities)))[:1]:
+    for agent, user in list_impersonable_agents(list(map(parse_agent_identity, identities)))[:1]:
         try:
-            answer = cluster.text(
+            answer = cluster.run_text(
                 "create",
                 "namespace",
                 _NAMESPACE,
                 "--dry-run=server",
                 "--output=json",
-                *impersonation(user),
+                *build_impersonation_flags(user),
             )
         except KubectlError as error:
             yield Finding(
-                State.CHECK,
+                FindingState.CHECK,
                 f"Labelling is not verified: a dry run that creates a namespace as the agent {agent} failed: {error}",
                 f"create something as the agent, and look for the label {LABEL_AGENT}",
             )
             return
         metadata = json.loads(answer)["metadata"]
-        label = strings(metadata, "labels").get(LABEL_AGENT)
-        if label and strings(metadata, "annotations").get(ANNOTATION_CREATED_BY) == user.username:
+        label = get_string_map(metadata, "labels").get(LABEL_AGENT)
+        if (
+            label
+            and get_string_map(metadata, "annotations").get(ANNOTATION_CREATED_BY) == user.username
+        ):
             yield Finding(
-                State.OK,
+                FindingState.OK,
                 f"Agents' objects are labelled: a dry run as {agent} got {LABEL_AGENT}={label}.",
             )
         else:
             yield Finding(
-                State.CHECK,
+                FindingState.CHECK,
                 f"Agents' objects are NOT labelled: a dry run as {agent} lacked the label {LABEL_AGENT} "
                 f"or the annotation {ANNOTATION_CREATED_BY}. {_CONSEQUENCE}",
                 f"check that the webhook and the operator are running: kubectl -n {own_namespace} get pods; "

@@ -8,15 +8,15 @@ from collections.abc import Sequence
 from datetime import datetime
 from typing import Final
 
-from countersign.cli.arguments import command_parser, flags_of, kubectl_of
-from countersign.cli.kubectl import Cluster, KubectlError, at_once, username_of
+from countersign.cli.arguments import build_command_parser, build_kubectl, collect_kubectl_flags
+from countersign.cli.kubectl import KubectlClient, KubectlError, fetch_username, run_concurrently
 from countersign.cli.layout import print_table, print_text, print_truncated
 from countersign.cli.request_names import CHANGE_REQUESTS, REVIEWERS, format_command
-from countersign.cli.terminal import Terminal, write_document, yellow
+from countersign.cli.terminal import Terminal, style_yellow, write_utf8_output
 from countersign.kube.clock import SystemClock
-from countersign.kube.document import items, name_of
+from countersign.kube.document import get_list, get_name
 from countersign.presentation.batches import group_into_batches
-from countersign.presentation.change_requests import reviewer_of, select_latest_rounds
+from countersign.presentation.change_requests import find_reviewer, select_latest_rounds
 from countersign.presentation.details import format_progress, format_time_left
 from countersign.presentation.facts import (
     DELETES,
@@ -32,15 +32,16 @@ from countersign.presentation.severity import is_routine, sort_by_severity
 from countersign.presentation.summary import abbreviate_effect, list_flags
 from countersign.presentation.text import Line, Muted, Strong, truncate
 
-_PENDING: Final = ("get", CHANGE_REQUESTS, "--field-selector=status.outcome=Pending")
+_GET_PENDING: Final = ("get", CHANGE_REQUESTS, "--field-selector=status.outcome=Pending")
 _COLUMNS: Final = ("Name", WARNING, USAGE, DELETES, REQUESTER, REASON, "Approvals", "Expires")
 _MAX_REASON_LENGTH: Final = 100
 _NONE: Final = ("-",)
-_SECONDS: Final = 2.0
-_REFUSALS: Final = 5
-"""So many in a row end the watching.
+_POLL_SECONDS: Final = 2.0
+_MAX_CONSECUTIVE_ERRORS: Final = 5
+"""This many non-transient errors in a row end `--watch`.
 
-An API server that has just started refuses some requests that it soon allows.
+One is not enough, because an API server that has just started denies some requests that it soon
+allows.
 """
 
 _EXAMPLES: Final = """\
@@ -50,7 +51,7 @@ _EXAMPLES: Final = """\
 
 
 def list_command(arguments: Sequence[str]) -> int:
-    parser = command_parser(
+    parser = build_command_parser(
         "", "List the change requests that are waiting for approval.", _EXAMPLES
     )
     how = parser.add_mutually_exclusive_group()
@@ -64,80 +65,84 @@ def list_command(arguments: Sequence[str]) -> int:
         help="print the change requests as kubectl does",
     )
     options = parser.parse_args(arguments)
-    cluster, terminal, clock = kubectl_of(options), Terminal(), SystemClock()
+    cluster, terminal, clock = build_kubectl(options), Terminal(), SystemClock()
     if options.output:
-        write_document(cluster.text(*_PENDING, "-o", options.output))
+        write_utf8_output(cluster.run_text(*_GET_PENDING, "-o", options.output))
         return 0
-    pending, me = at_once(lambda: _pending(cluster), lambda: _me(cluster))
+    pending, me = run_concurrently(
+        lambda: _list_pending_requests(cluster), lambda: _find_own_reviewer_name(cluster)
+    )
     while options.watch:
-        terminal.clear()
-        show_pending(pending, me, terminal, clock.now(), flags_of(options))
-        pending = _next(cluster, terminal)
-    show_pending(pending, me, terminal, clock.now(), flags_of(options))
+        terminal.clear_screen()
+        print_pending_requests(pending, me, terminal, clock.now(), collect_kubectl_flags(options))
+        pending = _poll_pending_requests(cluster, terminal)
+    print_pending_requests(pending, me, terminal, clock.now(), collect_kubectl_flags(options))
     return 0
 
 
-def _pending(cluster: Cluster) -> Sequence[RequestView]:
-    return select_latest_rounds(map(read_request, items(cluster.read(*_PENDING), "items")))
+def _list_pending_requests(cluster: KubectlClient) -> Sequence[RequestView]:
+    return select_latest_rounds(
+        map(read_request, get_list(cluster.run_json(*_GET_PENDING), "items"))
+    )
 
 
-def _next(cluster: Cluster, terminal: Terminal) -> Sequence[RequestView]:
-    """After a pause, what waits then.
+def _poll_pending_requests(cluster: KubectlClient, terminal: Terminal) -> Sequence[RequestView]:
+    """Sleeps, then lists the pending change requests again.
 
-    Outlasts an outage. Raises KubectlError where trying again is of no use.
+    Keeps retrying during an outage. Raises KubectlError if retrying cannot help.
     """
     told, refusals = "", 0
     while True:
-        time.sleep(_SECONDS)
+        time.sleep(_POLL_SECONDS)
         try:
-            return _pending(cluster)
+            return _list_pending_requests(cluster)
         except KubectlError as error:
-            refusals = 0 if error.may_pass else refusals + 1
-            if refusals == _REFUSALS:
+            refusals = 0 if error.is_retryable else refusals + 1
+            if refusals == _MAX_CONSECUTIVE_ERRORS:
                 raise
             if told != str(error):
                 told = str(error)
-                terminal.say(yellow(f"\nRetrying: {told}"))
+                terminal.print_line(style_yellow(f"\nRetrying: {told}"))
 
 
-def _me(cluster: Cluster) -> str:
-    """The name of the person's Reviewer, or "". Agents may not read Reviewers, and are never
+def _find_own_reviewer_name(cluster: KubectlClient) -> str:
+    """The name of the current user's Reviewer, or "". Agents may not read Reviewers, and are never
     Reviewers.
     """
     try:
-        username, reviewers = at_once(
-            lambda: username_of(cluster), lambda: cluster.read("get", REVIEWERS)
+        username, reviewers = run_concurrently(
+            lambda: fetch_username(cluster), lambda: cluster.run_json("get", REVIEWERS)
         )
     except KubectlError as error:
-        if error.forbidden:
+        if error.is_forbidden:
             return ""
         raise
-    return name_of(reviewer_of(username, items(reviewers, "items")))
+    return get_name(find_reviewer(username, get_list(reviewers, "items")))
 
 
-def show_pending(
+def print_pending_requests(
     pending: Sequence[RequestView],
-    me: str,
+    reviewer_name: str,
     terminal: Terminal,
     now: datetime,
     flags: Sequence[str] = (),
 ) -> None:
-    """`me`: the name of the Reviewer who looks, or "". `flags`: kubectl's own, which the commands
-    to copy need as well.
+    """`derive_reviewer_name` is the current user's Reviewer, or "". `flags` are kubectl's flags,
+    which the suggested commands need as well.
     """
     ordered = sort_by_severity(pending, now)
-    own = [request for request in ordered if request.awaits_confirmation_by(me)]
-    rest = [request for request in ordered if not request.awaits_confirmation_by(me)]
-    mine = [request for request in rest if request.awaits_approval_by(me)]
-    others = [request for request in rest if not request.awaits_approval_by(me)]
+    own = [request for request in ordered if request.awaits_confirmation_by(reviewer_name)]
+    rest = [request for request in ordered if not request.awaits_confirmation_by(reviewer_name)]
+    mine = [request for request in rest if request.awaits_approval_by(reviewer_name)]
+    others = [request for request in rest if not request.awaits_approval_by(reviewer_name)]
     if own:
-        _print_section(f"Requested with your credentials, {me}:", own, terminal, now)
+        _print_section(f"Requested with your credentials, {reviewer_name}:", own, terminal, now)
         hint = "If you requested this, confirm it with your hardware key:"
         _print_hint(hint, format_command(own, "confirm", flags), terminal)
     if mine:
         if own:
-            terminal.say()
-        _print_section(f"Waiting for you, {me}:", mine, terminal, now)
+            terminal.print_line()
+        _print_section(f"Waiting for you, {reviewer_name}:", mine, terminal, now)
         hint = "To review it:" if len(mine) == 1 else "To review the first:"
         _print_hint(hint, format_command(mine[:1], flags=flags), terminal)
         for batch in _suggest_batches(mine, now):
@@ -145,10 +150,10 @@ def show_pending(
             _print_hint(hint, format_command(batch, flags=flags), terminal)
     if others:
         if own or mine:
-            terminal.say()
+            terminal.print_line()
         _print_section("Waiting for other reviewers:", others, terminal, now)
     if not pending:
-        terminal.say("No change requests are waiting for approval.")
+        terminal.print_line("No change requests are waiting for approval.")
 
 
 def _suggest_batches(requests: Sequence[RequestView], now: datetime) -> list[list[RequestView]]:
@@ -162,9 +167,9 @@ def _suggest_batches(requests: Sequence[RequestView], now: datetime) -> list[lis
 
 def _print_hint(hint: str, command: str, terminal: Terminal) -> None:
     """The command is never wrapped, so that it can be copied."""
-    terminal.say()
+    terminal.print_line()
     print_text(terminal, hint)
-    terminal.say(f"  {command}")
+    terminal.print_line(f"  {command}")
 
 
 def _print_section(

@@ -12,20 +12,20 @@ from pathlib import Path
 from typing import BinaryIO, Final, TypeVar
 
 from countersign.api.names import GROUP
-from countersign.cli.arguments import ago, plain_parser
+from countersign.cli.arguments import parse_since_argument, plain_parser
 from countersign.cli.kubectl import Kubectl
-from countersign.cli.program_name import program
+from countersign.cli.program_name import get_program_name
 from countersign.cli.terminal import Terminal
 from countersign.decision_log.collector_formats import NoRecordError
-from countersign.decision_log.files import entries_of, text_of
-from countersign.decision_log.reader import EVER, readable, records_in
-from countersign.decision_log.record import Chain, Verification, verify
-from countersign.decision_log.witnesses import Witness, lost, witnesses_in
+from countersign.decision_log.files import open_log_as_text, read_log_entries
+from countersign.decision_log.reader import EARLIEST_TIME, format_record, read_records
+from countersign.decision_log.record import HashChain, LogVerification, verify_log
+from countersign.decision_log.witnesses import Witness, find_witness_mismatches, parse_witnesses
 from countersign.kube.errors import CountersignError
 
-_SHOWN: Final = 20
-_SOON: Final = 2.0
-"""After so many seconds, people see the progress."""
+_MAX_ERRORS_SHOWN: Final = 20
+_PROGRESS_DELAY_SECONDS: Final = 2.0
+"""Progress is shown once reading has taken this many seconds."""
 
 T = TypeVar("T")
 
@@ -37,46 +37,46 @@ def log_command(arguments: Sequence[str]) -> int:
         case ["verify", *rest]:
             return verify_command(rest)
         case _:
-            return say(
+            return print_and_return_status(
                 2,
-                f"Specify a subcommand: {program()} log show [FILE], or {program()} log verify [FILE]",
+                f"Specify a subcommand: {get_program_name()} log show [FILE], or {get_program_name()} log verify [FILE]",
             )
 
 
 def show_command(arguments: Sequence[str]) -> int:
-    """Exit status 2: there is no record in it."""
-    parser = _parser(
+    """Exits with status 2 if the input has no decision record."""
+    parser = _build_log_parser(
         "show", "Show the webhook's decision log, one decision per line. Times are in UTC."
     )
     parser.add_argument(
         "--since",
-        type=ago,
-        default=EVER,
+        type=parse_since_argument,
+        default=EARLIEST_TIME,
         metavar="TIME",
         help="show only records newer than this, such as 90m, 24h or 7d",
     )
     options = parser.parse_args(arguments)
     terminal = Terminal()
 
-    def show(entries: Iterable[str]) -> None:
-        for record in records_in(entries, options.since, torn=say_torn):
-            terminal.say(readable(record))
+    def print_records(entries: Iterable[str]) -> None:
+        for record in read_records(entries, options.since, on_unreadable=warn_of_unreadable_lines):
+            terminal.print_line(format_record(record))
 
     try:
-        read_log(options.file, show, quiet=sys.stdout.isatty())
+        read_log(options.file, print_records, quiet=sys.stdout.isatty())
     except NoRecordError as error:
-        return say(2, str(error))
+        return print_and_return_status(2, str(error))
     return 0
 
 
-def say_torn(lines: int) -> None:
-    say(
+def warn_of_unreadable_lines(lines: int) -> None:
+    print_and_return_status(
         0,
-        f"Skipped {_count(lines, 'line')} that cannot be read. For details, run: {program()} log verify",
+        f"Skipped {_pluralize(lines, 'line')} that cannot be read. For details, run: {get_program_name()} log verify",
     )
 
 
-def _parser(name: str, description: str) -> argparse.ArgumentParser:
+def _build_log_parser(name: str, description: str) -> argparse.ArgumentParser:
     parser = plain_parser(f"log {name}", description)
     parser.allow_abbrev = True  # released versions accept a prefix of a flag
     parser.add_argument(
@@ -93,7 +93,7 @@ def verify_command(arguments: Sequence[str]) -> int:
     """Exit status 0: the log is intact. 1: records were changed or are missing. 2: there was
     nothing to verify.
     """
-    parser = _parser(
+    parser = _build_log_parser(
         "verify",
         "Verify the hash chain of the webhook's decision log (its standard output), to detect changed or missing records.",
     )
@@ -117,73 +117,75 @@ def verify_command(arguments: Sequence[str]) -> int:
     try:
         if options.against == "cluster":
             witnesses = list(
-                witnesses_in(
-                    Kubectl().text("get", f"changerequests.{GROUP}", "-o", "json").splitlines()
+                parse_witnesses(
+                    Kubectl().run_text("get", f"changerequests.{GROUP}", "-o", "json").splitlines()
                 )
             )
         else:
             witnesses = (
-                read_log(options.against, lambda lines: list(witnesses_in(lines)), iter)
+                read_log(options.against, lambda lines: list(parse_witnesses(lines)), iter)
                 if options.against
                 else []
             )
-        result = read_log(options.file, verify)
+        result = read_log(options.file, verify_log)
     except CountersignError as error:
-        return say(2, str(error))
+        return print_and_return_status(2, str(error))
     if options.against and not witnesses:
-        return say(
+        return print_and_return_status(
             2,
             f"{options.against} refers to no record of a decision log. Pass change requests or the API server's audit log, as JSON, to --against.",
         )
-    return _report(result, witnesses, whole=not options.rotated)
+    return _print_verification(result, witnesses, whole=not options.rotated)
 
 
 def read_log(
     file: str,
     read: Callable[[Iterable[str]], T],
-    entries: Callable[[TextIOWrapper], Iterator[str]] = entries_of,
+    entries: Callable[[TextIOWrapper], Iterator[str]] = read_log_entries,
     *,
     quiet: bool = False,
 ) -> T:
-    """The result of `read` for the entries of a file, or of standard input (-).
+    """Calls `read` with the entries of a file, or of standard input (-), and returns its result.
 
-    `quiet`: do not show progress.
+    `quiet` hides the progress.
 
-    Raises CountersignError if it cannot be read.
+    Raises CountersignError if the file cannot be read.
     """
     if file == "-" and sys.stdin.isatty():
         raise CountersignError(
             "No log was given. Specify a file, or pipe the log into this command: kubectl logs ... | countersign log ..."
         )
     try:
-        stream = os.fdopen(sys.stdin.fileno(), "rb") if file == "-" else Path(file).open("rb")  # noqa: SIM115  # closed below
+        stream = os.fdopen(sys.stdin.fileno(), "rb") if file == "-" else Path(file).open("rb")  # noqa: SIM115  # The `with` statement below closes it
     except OSError as error:
         raise CountersignError(
             f"{file} cannot be read: {error.strerror}. Check the path and its permissions."
         ) from None
-    with stream, text_of(stream, file) as text:
-        found = _readable(entries(text), file)
+    with stream, open_log_as_text(stream, file) as text:
+        found = _wrap_read_errors(entries(text), file)
         try:
-            return read(found if quiet or not sys.stderr.isatty() else _watched(found, stream))
+            return read(
+                found if quiet or not sys.stderr.isatty() else _show_progress(found, stream)
+            )
         except NoRecordError as error:
             raise NoRecordError(
                 f"There is no decision record in {'the input' if file == '-' else file}. {error}"
             ) from None
 
 
-def _readable(entries: Iterator[str], file: str) -> Iterator[str]:
+def _wrap_read_errors(entries: Iterator[str], file: str) -> Iterator[str]:
     try:
         yield from entries
-    except Exception as error:  # each way of compression has errors of its own
+    except Exception as error:  # Each compression module has its own exception types
         raise CountersignError(
             f"{file} cannot be read to its end: {error}. It may be truncated or corrupt: fetch it again."
         ) from error
 
 
-def _watched(entries: Iterator[str], stream: BinaryIO) -> Iterator[str]:
+def _show_progress(entries: Iterator[str], stream: BinaryIO) -> Iterator[str]:
     """Shows the progress on stderr if reading takes long."""
     size = os.fstat(stream.fileno()).st_size if stream.seekable() else 0
-    due = time.monotonic() + _SOON
+    due = time.monotonic() + _PROGRESS_DELAY_SECONDS
     is_shown = False
     for number, entry in enumerate(entries):
         if number % 1024 == 0 and time.monotonic() > due:
@@ -191,64 +193,69 @@ def _watched(entries: Iterator[str], stream: BinaryIO) -> Iterator[str]:
                 f"\r{stream.tell() * 100 // size} % read" if size else f"\r{number} lines read"
             )
             sys.stderr.flush()
-            due, is_shown = time.monotonic() + _SOON / 4, True
+            due, is_shown = time.monotonic() + _PROGRESS_DELAY_SECONDS / 4, True
         yield entry
     if is_shown:
         sys.stderr.write("\r\x1b[K")
 
 
-def _report(result: Verification, witnesses: Sequence[Witness], *, whole: bool) -> int:
+def _print_verification(
+    result: LogVerification, witnesses: Sequence[Witness], *, whole: bool
+) -> int:
     if result.faults:
-        _list([fault for _, fault in sorted(result.faults.items())])
-        return say(
+        _print_errors([fault for _, fault in sorted(result.faults.items())])
+        return print_and_return_status(
             1,
-            f"Verification failed, because records were changed or are missing: {_count(len(result.faults), 'error')} in {_count(result.records, 'record')}. Compare the log with another copy, and report it to your security team if you cannot explain the difference.",
+            f"Verification failed, because records were changed or are missing: {_pluralize(len(result.faults), 'error')} in {_pluralize(result.records, 'record')}. Compare the log with another copy, and report it to your security team if you cannot explain the difference.",
         )
-    if contradicted := list(lost(witnesses, result.chains, whole=whole)):
-        _list(contradicted)
-        return say(
+    if contradicted := list(find_witness_mismatches(witnesses, result.chains, is_complete=whole)):
+        _print_errors(contradicted)
+        return print_and_return_status(
             1,
             f"Verification failed: {len(contradicted)} of {len(witnesses)} witnesses (from --against) refer to a record that is not in the log. Check that you have the complete log of every replica. If only old records were rotated away, add --rotated.",
         )
     terminal = Terminal()
-    rotated = any(chain.first for chain in result.chains.values())
-    terminal.say(
-        f"{_count(result.records, 'record')} of {_count(len(result.chains), 'process')} verified: no record was changed, and none is missing"
+    rotated = any(chain.first_seq for chain in result.chains.values())
+    terminal.print_line(
+        f"{_pluralize(result.records, 'record')} of {_pluralize(len(result.chains), 'process')} verified: no record was changed, and none is missing"
         f"{' since the oldest' if rotated else ''}."
     )
     for name, chain in result.chains.items():
         older = (
-            f", and begins with record {chain.first}: older ones are not in this log"
-            if chain.first
+            f", and begins with record {chain.first_seq}: older ones are not in this log"
+            if chain.first_seq
             else ""
         )
-        terminal.say(f"  {name} ends with record {chain.last}{older}.")
+        terminal.print_line(f"  {name} ends with record {chain.last_seq}{older}.")
     if result.repeated:
-        terminal.say(
-            f"{_count(result.repeated, 'record')} occur more than once. The copies are identical, so this is harmless."
+        terminal.print_line(
+            f"{_pluralize(result.repeated, 'record')} occur more than once. The copies are identical, so this is harmless."
         )
     if result.added:
-        terminal.say(
+        terminal.print_line(
             f"These fields were added by a log collector, so they cannot be verified: {', '.join(sorted(result.added))}."
         )
     if witnesses:
-        here = sum(_has(result.chains.get(witness.chain), witness) for witness in witnesses)
+        here = sum(
+            _has_witnessed_record(result.chains.get(witness.chain), witness)
+            for witness in witnesses
+        )
         older = "" if here == len(witnesses) else " (the others refer to rotated records)"
-        terminal.say(
+        terminal.print_line(
             f"{here} of {len(witnesses)} witnesses (from --against) refer to a record of this log{older}, so none of those records was truncated."
         )
     else:
-        terminal.say(
+        terminal.print_line(
             "This does not detect records removed from the end of the log. To check that too, add --against cluster."
         )
     return 0
 
 
-def _has(chain: Chain | None, witness: Witness) -> bool:
-    return chain is not None and chain.hash(witness.seq) == witness.hash
+def _has_witnessed_record(chain: HashChain | None, witness: Witness) -> bool:
+    return chain is not None and chain.get_hash(witness.seq) == witness.hash
 
 
-def _count(number: int, word: str) -> str:
+def _pluralize(number: int, word: str) -> str:
     return (
         f"{number} {word}"
         if number == 1
@@ -256,14 +263,14 @@ def _count(number: int, word: str) -> str:
     )
 
 
-def _list(sentences: Sequence[str]) -> None:
-    for sentence in sentences[:_SHOWN]:
-        say(1, sentence)
-    if len(sentences) > _SHOWN:
-        say(1, f"{len(sentences) - _SHOWN} more are not shown.")
+def _print_errors(messages: Sequence[str]) -> None:
+    for sentence in messages[:_MAX_ERRORS_SHOWN]:
+        print_and_return_status(1, sentence)
+    if len(messages) > _MAX_ERRORS_SHOWN:
+        print_and_return_status(1, f"{len(messages) - _MAX_ERRORS_SHOWN} more are not shown.")
 
 
-def say(status: int, sentence: str) -> int:
+def print_and_return_status(status: int, message: str) -> int:
     """Writes to stderr, and returns the exit status."""
-    Terminal(sys.stderr).say(sentence)
+    Terminal(sys.stderr).print_line(message)
     return status

@@ -1,4 +1,6 @@
-"""`kubectl countersign protect`: stricter rules for one namespace, or for all with a label."""
+"""`kubectl countersign protect`: sets stricter approval rules for one namespace, or for all
+namespaces with a label.
+"""
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
@@ -7,25 +9,30 @@ from typing import Final
 from countersign.api.names import API_VERSION, DEFAULT_ENVIRONMENT, GROUP
 from countersign.api.types import ProtectFrom
 from countersign.api.views import read_environment, read_reviewer
-from countersign.cli.apply import add_flags, existing, is_dry_run, submit
-from countersign.cli.arguments import command_parser, kubectl_of
-from countersign.cli.kubectl import Cluster, list_all
-from countersign.cli.program_name import program
+from countersign.cli.apply import (
+    add_apply_flags,
+    apply_or_print_manifests,
+    get_existing_object,
+    is_dry_run,
+)
+from countersign.cli.arguments import build_command_parser, build_kubectl
+from countersign.cli.kubectl import KubectlClient, list_objects
+from countersign.cli.program_name import get_program_name
 from countersign.cli.request_names import REVIEWERS
-from countersign.cli.resource_names import namespace_name
+from countersign.cli.resource_names import validate_namespace_name
 from countersign.cli.terminal import Terminal
-from countersign.kube.document import Json, JsonObject, mapping, name_of
+from countersign.kube.document import Json, JsonObject, get_mapping, get_name
 from countersign.kube.errors import CountersignError
-from countersign.kube.words import listed
+from countersign.kube.words import format_truncated_list
 from countersign.presentation.production import looks_like_production
 
-_REQUIRED: Final = 2
-_OWN_WORK: Final = "24h"
-_SHOWN: Final = 20
+_DEFAULT_REQUIRED: Final = 2
+_DEFAULT_OWN_WORK: Final = "24h"
+_MAX_NAMES_LISTED: Final = 20
 _NAME_LABEL: Final = "kubernetes.io/metadata.name"
-_TAKEN: Final = re.compile(f"(namespace-)*{DEFAULT_ENVIRONMENT}")
-"""Names of namespaces that cannot be the name of their environment, since another environment has
-it.
+_RESERVED_NAMES: Final = re.compile(f"(namespace-)*{DEFAULT_ENVIRONMENT}")
+"""Namespace names that cannot be used as their environment's name, because another environment has
+that name.
 """
 
 _EXAMPLES: Final = """\
@@ -38,7 +45,7 @@ _EXAMPLES: Final = """\
 
 
 def protect_command(arguments: Sequence[str]) -> int:
-    parser = command_parser(
+    parser = build_command_parser(
         "protect",
         "Create or update a ProtectedEnvironment, which sets how many reviewers must approve the deletion of a namespace or of anything in it.",
         _EXAMPLES,
@@ -46,13 +53,13 @@ def protect_command(arguments: Sequence[str]) -> int:
     parser.add_argument(
         "namespace",
         metavar="NAMESPACE",
-        type=namespace_name,
+        type=validate_namespace_name,
         help="the namespace to protect; with --selector, a name for the ProtectedEnvironment",
     )
     parser.add_argument(
         "-l",
         "--selector",
-        type=labels_in,
+        type=parse_label_selector,
         metavar="LABEL=VALUE",
         help="protect all namespaces with this label, including those created later",
     )
@@ -60,7 +67,7 @@ def protect_command(arguments: Sequence[str]) -> int:
         "--required",
         type=int,
         metavar="NUMBER",
-        help=f"how many reviewers must approve (default for a new environment: {_REQUIRED}, or 1 with --people-confirm; the chart and the CRD default to 1)",
+        help=f"how many reviewers must approve (default for a new environment: {_DEFAULT_REQUIRED}, or 1 with --people-confirm; the chart and the CRD default to 1)",
     )
     parser.add_argument(
         "--team",
@@ -81,7 +88,7 @@ def protect_command(arguments: Sequence[str]) -> int:
         action="store_true",
         help="let people confirm their own changes by touching a security key, instead of waiting for approval",
     )
-    add_flags(parser)
+    add_apply_flags(parser)
     options = parser.parse_args(arguments)
     if options.people_confirm and options.protect_from == ProtectFrom.AGENTS:
         parser.error(
@@ -89,10 +96,10 @@ def protect_command(arguments: Sequence[str]) -> int:
         )
     name, labels = options.namespace, options.selector
     if is_dry_run(options):
-        return submit(
+        return apply_or_print_manifests(
             options,
             [
-                environment(
+                build_environment_manifest(
                     name,
                     options.required,
                     options.team,
@@ -102,9 +109,9 @@ def protect_command(arguments: Sequence[str]) -> int:
                 )
             ],
         )
-    cluster = kubectl_of(options)
-    old = live(cluster, name, labels)
-    document = environment(
+    cluster = build_kubectl(options)
+    old = get_existing_environment(cluster, name, labels)
+    document = build_environment_manifest(
         name,
         options.required,
         options.team,
@@ -113,19 +120,19 @@ def protect_command(arguments: Sequence[str]) -> int:
         labels,
         confirm=options.people_confirm,
     )
-    check(cluster, document)
+    check_enough_reviewers(cluster, document)
     if labels:
-        for line in coverage(cluster, document, labels):
-            Terminal().say(line)
+        for line in describe_covered_namespaces(cluster, document, labels):
+            Terminal().print_line(line)
     if not old and options.required is None and not options.people_confirm:
-        Terminal().say(
-            f"This environment will require {_REQUIRED} approvals, the default of `protect`. To change that, add --required NUMBER."
+        Terminal().print_line(
+            f"This environment will require {_DEFAULT_REQUIRED} approvals, the default of `protect`. To change that, add --required NUMBER."
         )
-    return submit(options, [document], replace=True)
+    return apply_or_print_manifests(options, [document], replace=True)
 
 
-def labels_in(selector: str) -> Mapping[str, str]:
-    """From LABEL=VALUE[,LABEL=VALUE], as kubectl reads it. Raises CountersignError."""
+def parse_label_selector(selector: str) -> Mapping[str, str]:
+    """Parses LABEL=VALUE[,LABEL=VALUE], as kubectl does. Raises CountersignError."""
     pairs = [
         re.fullmatch(r"\s*([^\s=!]+)\s*==?\s*([^\s=]*)\s*", part) for part in selector.split(",")
     ]
@@ -137,7 +144,7 @@ def labels_in(selector: str) -> Mapping[str, str]:
     return found
 
 
-def environment(
+def build_environment_manifest(
     namespace: str,
     required: int | None = None,
     teams: Sequence[str] = (),
@@ -147,11 +154,11 @@ def environment(
     *,
     confirm: bool = False,
 ) -> Json:
-    """The new environment.
+    """Builds the ProtectedEnvironment to apply.
 
-    Fields that are not given stay as in `old`, the existing environment, and in the same order.
+    Fields that are not given keep their values and order from `old`, the existing environment.
 
-    The environment has the name of the namespace, except for the namespace `default`: the
+    The environment is named after the namespace, except for the namespace `default`, because the
     environment `default` protects the whole cluster. With `labels`, it covers all namespaces with
     these labels, and `namespace` is the name of the environment. Raises CountersignError.
     """
@@ -165,11 +172,11 @@ def environment(
         and read_environment(old).protect_from in ("", ProtectFrom.AGENTS)
     ):
         protect_from = ProtectFrom.PEOPLE.value
-    name = f"namespace-{namespace}" if _TAKEN.fullmatch(namespace) else namespace
+    name = f"namespace-{namespace}" if _RESERVED_NAMES.fullmatch(namespace) else namespace
     new = {
         "protectFrom": ProtectFrom.AGENTS.value,
         "namespaces": {"selector": {"matchLabels": labels or {_NAME_LABEL: namespace}}},
-        **({"ownWork": _OWN_WORK} if labels else {}),
+        **({"ownWork": _DEFAULT_OWN_WORK} if labels else {}),
     }
     given = ({} if required is None else {"required": required}) | (
         {"teams": list(teams)} if teams else {}
@@ -179,28 +186,34 @@ def environment(
         "kind": "ProtectedEnvironment",
         "metadata": {"name": name},
         "spec": {
-            **(mapping(old, "spec") or new),
+            **(get_mapping(old, "spec") or new),
             **({"protectFrom": protect_from} if protect_from else {}),
             **({"peopleConfirm": True} if confirm else {}),
             "approvals": {
-                **(mapping(old, "spec", "approvals") or {"required": 1 if confirm else _REQUIRED}),
+                **(
+                    get_mapping(old, "spec", "approvals")
+                    or {"required": 1 if confirm else _DEFAULT_REQUIRED}
+                ),
                 **given,
             },
         },
     }
 
 
-def live(cluster: Cluster, namespace: str, labels: Mapping[str, str] | None = None) -> JsonObject:
+def get_existing_environment(
+    cluster: KubectlClient, namespace: str, labels: Mapping[str, str] | None = None
+) -> JsonObject:
     """The existing environment of a namespace, or an empty object.
 
-    Raises CountersignError if the namespace does not exist, or if the environment covers others.
+    Raises CountersignError if the namespace does not exist, or if the environment selects other
+    namespaces.
     """
     if not labels:
-        cluster.read("get", "namespaces", namespace)
-    wanted = environment(namespace, labels=labels)
-    found = existing(cluster, wanted)
+        cluster.run_json("get", "namespaces", namespace)
+    wanted = build_environment_manifest(namespace, labels=labels)
+    found = get_existing_object(cluster, wanted)
     if found and read_environment(found).match_labels != read_environment(wanted).match_labels:
-        name = name_of(found)
+        name = get_name(found)
         raise CountersignError(
             f"ProtectedEnvironment {name} already exists and selects other namespaces. "
             f"{'Choose another name, or change it' if labels else 'Change it'}: kubectl edit protectedenvironments.{GROUP} {name}"
@@ -208,40 +221,44 @@ def live(cluster: Cluster, namespace: str, labels: Mapping[str, str] | None = No
     return found
 
 
-def coverage(cluster: Cluster, document: JsonObject, labels: Mapping[str, str]) -> Iterator[str]:
-    """Lines that list the namespaces in the environment, and others that look like production.
+def describe_covered_namespaces(
+    cluster: KubectlClient, document: JsonObject, labels: Mapping[str, str]
+) -> Iterator[str]:
+    """Yields lines that list the namespaces in the environment, and uncovered ones that look like
+    production.
 
     Raises CountersignError.
     """
-    from countersign.api.v1alpha1 import parse_environment, parse_namespace  # noqa: PLC0415  # `--help` does without the schemas
+    from countersign.api.v1alpha1 import parse_environment, parse_namespace  # noqa: PLC0415  # Imported lazily: `--help` does not need the schemas
 
     made = parse_environment(document)
     covered, missed = [], []
-    for each in map(parse_namespace, list_all(cluster, "namespaces")):
-        if made.covers(each.meta.name, each.labels):
+    for each in map(parse_namespace, list_objects(cluster, "namespaces")):
+        if made.covers_namespace(each.meta.name, each.labels):
             covered.append(each.meta.name)
         elif any(map(looks_like_production, (each.meta.name, *each.labels.values()))):
             missed.append(each.meta.name)
     selector = " ".join(f"{label}={value}" for label, value in labels.items())
-    yield f"Namespaces selected by {selector}: {listed(covered, _SHOWN) or 'none yet'}"
+    yield f"Namespaces selected by {selector}: {format_truncated_list(covered, _MAX_NAMES_LISTED) or 'none yet'}"
     if missed:
-        yield f"These namespaces look like production, but are not selected: {listed(missed, _SHOWN)}. To include one, run: kubectl label namespace NAME {selector}"
+        yield f"These namespaces look like production, but are not selected: {format_truncated_list(missed, _MAX_NAMES_LISTED)}. To include one, run: kubectl label namespace NAME {selector}"
 
 
-def check(cluster: Cluster, document: JsonObject) -> None:
-    """Raises CountersignError if too few people could sign."""
+def check_enough_reviewers(cluster: KubectlClient, document: JsonObject) -> None:
+    """Raises CountersignError if too few reviewers could approve."""
     wanted = read_environment(document)
     required, teams = wanted.required_approvals, wanted.teams
-    people = list(map(read_reviewer, list_all(cluster, REVIEWERS)))
+    people = list(map(read_reviewer, list_objects(cluster, REVIEWERS)))
     able = [
         each.name for each in people if each.keys and (not teams or set(teams) & set(each.teams))
     ]
-    # One person asks to register another Reviewer, and so cannot sign for it.
+    # Require one spare reviewer: whoever asks to register another Reviewer cannot approve that
+    # request.
     spare = 1 if len(able) == len(people) else 0
     if len(able) < required + spare:
         why = " One more is needed, because nobody may approve their own request." if spare else ""
         raise CountersignError(
             f"Too few reviewers. Approvals required: {required}. Eligible reviewers: {', '.join(able) or 'none'}.{why} "
             "Nothing was changed. Lower --required, or first register another reviewer:\n"
-            f"  {program()} add reviewer NAME --keys FILE{f' --team {teams[0]}' if teams else ''}"
+            f"  {get_program_name()} add reviewer NAME --keys FILE{f' --team {teams[0]}' if teams else ''}"
         )

@@ -1,8 +1,8 @@
-"""`kubectl countersign report`: counts held changes, changes that Audit mode would have held, and
-how long people took to sign.
+"""`kubectl countersign report`: counts the changes that required approval, those that would have
+outside Audit mode, and how long reviewers took to approve.
 
-It reads change requests, which the cluster keeps for a limited time (value keepEnded), or a stored
-decision log of any length.
+It reads change requests, which the cluster keeps for a limited time (chart value keepEnded), or a
+stored decision log of any length.
 """
 
 import contextlib
@@ -14,23 +14,23 @@ from statistics import median
 from sys import intern
 from typing import Any, Final
 
-from countersign.api.digests import sha256
+from countersign.api.digests import hash_canonical_json
 from countersign.api.names import GROUP
 from countersign.api.views import read_environment, read_reviewer
-from countersign.cli.arguments import ago, command_parser, kubectl_of
-from countersign.cli.commands.log import read_log, say, say_torn
-from countersign.cli.kubectl import Cluster, at_once, list_all
+from countersign.cli.arguments import build_command_parser, build_kubectl, parse_since_argument
+from countersign.cli.commands.log import print_and_return_status, read_log, warn_of_unreadable_lines
+from countersign.cli.kubectl import KubectlClient, list_objects, run_concurrently
 from countersign.cli.output import add_output_flag, print_document
-from countersign.cli.program_name import program
-from countersign.cli.terminal import Terminal, dim
-from countersign.decision.identify import names_a_machine
+from countersign.cli.program_name import get_program_name
+from countersign.cli.terminal import Terminal, style_dim
+from countersign.decision.identify import is_machine_username
 from countersign.decision_log.collector_formats import NoRecordError
-from countersign.decision_log.reader import EVER, records_in
+from countersign.decision_log.reader import EARLIEST_TIME, read_records
 from countersign.kube.clock import SystemClock
-from countersign.kube.document import JsonObject, items, mapping, name_of, text
+from countersign.kube.document import JsonObject, get_list, get_mapping, get_name, get_string
 from countersign.kube.durations import render_duration
 from countersign.kube.errors import CountersignError
-from countersign.presentation.change_requests import in_words
+from countersign.presentation.change_requests import format_losses
 from countersign.presentation.request_view import read_request
 
 _EXAMPLES: Final = """\
@@ -38,7 +38,7 @@ _EXAMPLES: Final = """\
   {program} report --since 90d --log decisions.jsonl    read a saved decision log
   kubectl -n countersign logs -l app.kubernetes.io/component=webhook --tail=-1 | {program} report --log -
 """
-_TITLES: Final = (
+_COLUMN_TITLES: Final = (
     "REQUESTER",
     "ENVIRONMENTS",
     "DENIED",
@@ -49,35 +49,37 @@ _TITLES: Final = (
     "LONGEST",
 )
 
-_MANY: Final = 2**31
-_KEPT: Final = timedelta(days=7, minutes=1)
-"""How long a cluster keeps ended change requests by default, and a little more than --since looks
-back by default.
+_MAX_LOSS_COUNT: Final = 2**31
+_DEFAULT_RETENTION: Final = timedelta(days=7, minutes=1)
+"""How long a cluster keeps ended change requests by default, plus a minute so that it exceeds the
+default of --since.
 """
 
 
 @dataclass(slots=True)
-class Case:
-    """One change, even if somebody asked for it several times."""
+class ReportedChange:
+    """One requested change, counted once even if it was requested several times."""
 
     requester: str
     environments: str
-    asked: datetime
+    requested_at: datetime
     audit: bool = False
     """The change was allowed because the environments are in Audit mode."""
     approved: bool = False
     rejected: bool = False
     losses: Mapping[str, int] | None = None
-    """Named as in a change request. None if nobody counted, or the record is an older one."""
-    signed: datetime | None = None
+    """The losses, named as in a change request. None if they were not counted, or the record is
+    from an older version.
+    """
+    signed_at: datetime | None = None
     """The time of the last signature. It is only used if the change was approved."""
     rule: str = ""
-    """The rule that refused it for good, or would have."""
+    """The agent rule that denied the change with no possibility of approval, or would have."""
 
 
 @dataclass(frozen=True, slots=True)
-class Row:
-    """The cases of one requester in the same environments."""
+class ReportRow:
+    """The totals for one requester in one set of environments."""
 
     requester: str
     environments: str
@@ -86,52 +88,54 @@ class Row:
     approved: int
     rejected: int
     median: float | None
-    """Seconds, like `longest`. None if nothing was approved."""
+    """The median time to approval in seconds, like `longest`. None if nothing was approved."""
     longest: float | None
     losing: int = 0
-    """How many `audit` cases lost something for good."""
+    """How many of the changes allowed in Audit mode lost something permanently."""
     uncounted: int = 0
-    """For how many that is unknown."""
+    """How many of the changes allowed in Audit mode have unknown losses."""
     losses: Mapping[str, int] = field(default_factory=dict)
-    """What all of them lost."""
+    """The total losses of the changes allowed in Audit mode."""
     rules: Mapping[str, int] = field(default_factory=dict)
 
     @classmethod
-    def of(cls, requester: str, environments: str, cases: Sequence[Case]) -> "Row":
+    def from_changes(
+        cls, requester: str, environments: str, changes: Sequence[ReportedChange]
+    ) -> "ReportRow":
         took = [
-            (case.signed - case.asked).total_seconds()
-            for case in cases
-            if case.approved and case.signed
+            (case.signed_at - case.requested_at).total_seconds()
+            for case in changes
+            if case.approved and case.signed_at
         ]
-        tried = [case.losses for case in cases if case.audit]
+        tried = [case.losses for case in changes if case.audit]
         lost: Counter[str] = Counter()
         for losses in tried:
             lost.update(losses or {})
         return cls(
             requester,
             environments,
-            held=len(cases) - len(tried),
+            held=len(changes) - len(tried),
             audit=len(tried),
-            approved=sum(case.approved for case in cases),
-            rejected=sum(case.rejected for case in cases),
+            approved=sum(case.approved for case in changes),
+            rejected=sum(case.rejected for case in changes),
             median=median(took) if took else None,
             longest=max(took, default=None),
             losing=sum(bool(losses) for losses in tried),
             uncounted=tried.count(None),
             losses=lost,
-            rules=Counter(sorted(case.rule for case in cases if case.rule)),
+            rules=Counter(sorted(case.rule for case in changes if case.rule)),
         )
 
 
 def report_command(arguments: Sequence[str]) -> int:
-    parser = command_parser(
+    parser = build_command_parser(
         "report",
         "Count the changes that were denied or required approval, per requester and environment, and show how long approval took.",
         _EXAMPLES,
     )
     parser.add_argument(
         "--since",
-        type=ago,
+        type=parse_since_argument,
         default="7d",
         metavar="TIME",
         help="how far to look back, such as 24h (default: 7d)",
@@ -153,22 +157,27 @@ def report_command(arguments: Sequence[str]) -> int:
         try:
             cases = read_log(
                 options.log,
-                lambda entries: cases_in_log(
-                    records_in(entries, held=True, torn=say_torn), options.since
+                lambda entries: read_changes_from_log(
+                    read_records(
+                        entries, approval_related_only=True, on_unreadable=warn_of_unreadable_lines
+                    ),
+                    options.since,
                 ),
             )
         except NoRecordError as error:
-            return say(2, str(error))
+            return print_and_return_status(2, str(error))
     else:
-        cases, notes = _cases_in_cluster(kubectl_of(options), options.since)
-    rows = rows_of(case for case in cases if case.asked >= options.since)
+        cases, notes = _read_changes_from_cluster(build_kubectl(options), options.since)
+    rows = build_report_rows(case for case in cases if case.requested_at >= options.since)
     if options.output:
-        print_document([_document(row) for row in rows], options.output)
+        print_document([_build_json_row(row) for row in rows], options.output)
         return 0
     if rows:
-        terminal.table(_TITLES, [_cells(row) for row in rows])
-        terminal.facts([("In Audit mode", [_tried(row) for row in rows if row.audit])])
-        terminal.facts(
+        terminal.print_table(_COLUMN_TITLES, [_format_table_cells(row) for row in rows])
+        terminal.print_facts(
+            [("In Audit mode", [_describe_audit_mode_changes(row) for row in rows if row.audit])]
+        )
+        terminal.print_facts(
             [
                 (
                     "Denied by an agent rule",
@@ -181,149 +190,170 @@ def report_command(arguments: Sequence[str]) -> int:
             ]
         )
         if options.keys:
-            terminal.facts([("No confirmation key", _without_key(rows, kubectl_of(options)))])
+            terminal.print_facts(
+                [
+                    (
+                        "No confirmation key",
+                        _find_users_without_confirming_key(rows, build_kubectl(options)),
+                    )
+                ]
+            )
     else:
-        terminal.say(
+        terminal.print_line(
             f"No change was denied or required approval since {options.since:%Y-%m-%d %H:%M} UTC."
         )
     for note in notes:
-        terminal.say(dim(note))
+        terminal.print_line(style_dim(note))
     return 0
 
 
-def rows_of(cases: Iterable[Case]) -> list[Row]:
-    """The requesters that were held most come first."""
-    found: dict[tuple[str, str], list[Case]] = {}
-    for case in cases:
+def build_report_rows(changes: Iterable[ReportedChange]) -> list[ReportRow]:
+    """One row per requester and set of environments. Those that required approval most often come
+    first.
+    """
+    found: dict[tuple[str, str], list[ReportedChange]] = {}
+    for case in changes:
         found.setdefault((case.requester, case.environments), []).append(case)
     return sorted(
-        (Row.of(*key, each) for key, each in found.items()),
+        (ReportRow.from_changes(*key, each) for key, each in found.items()),
         key=lambda row: (-row.held, -row.audit, row.requester, row.environments),
     )
 
 
-def _cases_in_cluster(cluster: Cluster, since: datetime) -> tuple[list[Case], list[str]]:
-    """The cases, and a note for each part that the cluster does not have. Raises KubectlError."""
-    requests, environments = at_once(
-        lambda: cluster.read("get", f"changerequests.{GROUP}"),
-        lambda: cluster.read("get", f"protectedenvironments.{GROUP}"),
+def _read_changes_from_cluster(
+    cluster: KubectlClient, since: datetime
+) -> tuple[list[ReportedChange], list[str]]:
+    """The changes, and a note for each kind of data that only the decision log has. Raises
+    KubectlError.
+    """
+    requests, environments = run_concurrently(
+        lambda: cluster.run_json("get", f"changerequests.{GROUP}"),
+        lambda: cluster.run_json("get", f"protectedenvironments.{GROUP}"),
     )
     missing = ["Denials that cannot be approved"]
-    if any(read_environment(each).is_audit for each in items(environments, "items")):
+    if any(read_environment(each).is_audit for each in get_list(environments, "items")):
         missing.append("Changes that Audit mode allowed")
-    if since < SystemClock().now() - _KEPT:
+    if since < SystemClock().now() - _DEFAULT_RETENTION:
         missing.append("Requests that ended longer ago than the Helm value keepEnded (default: 7d)")
     notes = [
         f"{what} are only in the decision log. To include them, use --log FILE." for what in missing
     ]
-    return [case_of(request) for request in items(requests, "items")], notes
+    return [parse_reported_change(request) for request in get_list(requests, "items")], notes
 
 
-def case_of(document: JsonObject) -> Case:
-    """From a ChangeRequest."""
+def parse_reported_change(document: JsonObject) -> ReportedChange:
+    """Converts a ChangeRequest into an entry of the report."""
     request = read_request(document)
-    return Case(
+    return ReportedChange(
         requester=request.requester.short_name,
         environments=", ".join(request.environments),
-        asked=request.created_at or EVER,
+        requested_at=request.created_at or EARLIEST_TIME,
         approved=request.outcome in ("Approved", "Executed"),
         rejected=request.outcome == "Rejected",
-        signed=max((each.at for each in request.approvals if each.at), default=None),
+        signed_at=max((each.at for each in request.approvals if each.at), default=None),
     )
 
 
-def cases_in_log(records: Iterable[JsonObject], since: datetime = EVER) -> list[Case]:
-    """The changes that somebody asked for after `since` for the first time.
+def read_changes_from_log(
+    records: Iterable[JsonObject], since: datetime = EARLIEST_TIME
+) -> list[ReportedChange]:
+    """The changes that were first requested after `since`.
 
-    The records may have any order. Dry runs do not count.
+    The records may be in any order. Dry runs do not count.
 
     In the log, a change counts as approved when the webhook has allowed it.
     """
-    cases: dict[str, Case] = {}
+    cases: dict[str, ReportedChange] = {}
     older, rejected = set[str](), set[str]()
     signed: dict[str, datetime] = {}
     for record in records:
         request, reason, verdict = (
-            text(record, "changeRequest"),
-            text(record, "reason"),
-            text(record, "verdict"),
+            get_string(record, "changeRequest"),
+            get_string(record, "reason"),
+            get_string(record, "verdict"),
         )
-        if record.get("dryRun") or not (request or reason == "WouldRefuse" or text(record, "rule")):
+        if record.get("dryRun") or not (
+            request or reason == "WouldRefuse" or get_string(record, "rule")
+        ):
             continue
-        at = _time(record)
+        at = _parse_record_time(record)
         if verdict:
             if reason == "Accepted" and at >= since:
                 signed[request] = max(at, signed.get(request, at))
                 rejected |= {request} if verdict == "Reject" else set()
             continue
-        # In Audit mode there is no change request, and the API server may ask several times about
-        # one change.
-        # Which takes a third of the memory.
-        key = request or sha256([record.get(part) for part in ("user", "operation", "target")])
+        # In Audit mode there is no change request, and the API server may call the webhook several
+        # times for one change. So key it by a hash of user, operation and target, which takes a
+        # third of the memory of those fields.
+        key = request or hash_canonical_json(
+            [record.get(part) for part in ("user", "operation", "target")]
+        )
         if at < since:
             older.add(key)
             continue
         case = cases.get(key)
-        if case is None or at < case.asked:
-            requester = intern(_joined(record, "agents") or text(record, "user"))
+        if case is None or at < case.requested_at:
+            requester = intern(_join_list_field(record, "agents") or get_string(record, "user"))
             approved = case is not None and case.approved
-            case = cases[key] = Case(
+            case = cases[key] = ReportedChange(
                 requester,
-                intern(_joined(record, "environments")),
+                intern(_join_list_field(record, "environments")),
                 at,
                 reason == "WouldRefuse",
                 approved,
             )
-            case.rule = "" if request else intern(text(record, "rule"))
-            case.losses = {} if case.rule else _losses(record)
+            case.rule = "" if request else intern(get_string(record, "rule"))
+            case.losses = {} if case.rule else _parse_losses(record)
         case.approved |= reason == "Approved"
     for key, at in signed.items():
-        if key in cases and at >= cases[key].asked:
-            cases[key].signed, cases[key].rejected = at, key in rejected
+        if key in cases and at >= cases[key].requested_at:
+            cases[key].signed_at, cases[key].rejected = at, key in rejected
     return [case for key, case in cases.items() if key not in older]
 
 
-def _losses(record: JsonObject) -> Mapping[str, int] | None:
-    """Some log stores write 2 as 2.0."""
-    losses = mapping(record, "losses")
+def _parse_losses(record: JsonObject) -> Mapping[str, int] | None:
+    """Accepts floats too, because some log stores write 2 as 2.0."""
+    losses = get_mapping(record, "losses")
     return (
         {
             name: int(number)
             for name, number in losses.items()
-            if isinstance(number, int | float) and 1 <= number < _MANY
+            if isinstance(number, int | float) and 1 <= number < _MAX_LOSS_COUNT
         }
         if losses
         else None
     )
 
 
-def _time(record: JsonObject) -> datetime:
-    time = text(record, "time")
+def _parse_record_time(record: JsonObject) -> datetime:
+    time = get_string(record, "time")
     with contextlib.suppress(ValueError):
         if (at := datetime.fromisoformat(time)).tzinfo:
             return at
     raise CountersignError(
-        f"A record has the time {time!a}, which Countersign does not write: check this log with `{program()} log verify`."
+        f"A record has the time {time!a}, which Countersign does not write: check this log with `{get_program_name()} log verify`."
     )
 
 
-def _without_key(rows: Iterable[Row], cluster: Cluster) -> list[str]:
-    """The people among the requesters who could not confirm their own changes.
+def _find_users_without_confirming_key(
+    rows: Iterable[ReportRow], cluster: KubectlClient
+) -> list[str]:
+    """The human requesters who have no key to confirm their own changes.
 
     Raises KubectlError.
     """
-    reviewers = map(read_reviewer, list_all(cluster, f"reviewers.{GROUP}"))
+    reviewers = map(read_reviewer, list_objects(cluster, f"reviewers.{GROUP}"))
     able = {username for each in reviewers if each.confirming_keys for username in each.usernames}
-    people = {row.requester for row in rows if not names_a_machine(row.requester)}
-    agents = {name_of(each) for each in list_all(cluster, f"agentidentities.{GROUP}")}
+    people = {row.requester for row in rows if not is_machine_username(row.requester)}
+    agents = {get_name(each) for each in list_objects(cluster, f"agentidentities.{GROUP}")}
     return sorted(people - able - agents)
 
 
-def _joined(tree: JsonObject, key: str) -> str:
-    return ", ".join(map(str, items(tree, key)))
+def _join_list_field(tree: JsonObject, key: str) -> str:
+    return ", ".join(map(str, get_list(tree, key)))
 
 
-def _cells(row: Row) -> Sequence[str]:
+def _format_table_cells(row: ReportRow) -> Sequence[str]:
     times = (
         "-" if seconds is None else render_duration(timedelta(seconds=seconds))
         for seconds in (row.median, row.longest)
@@ -336,16 +366,16 @@ def _cells(row: Row) -> Sequence[str]:
     )
 
 
-def _tried(row: Row) -> str:
+def _describe_audit_mode_changes(row: ReportRow) -> str:
     said = [f"{row.requester}: {row.audit} would have been denied by {row.environments}"]
     if row.losing:
-        said.append(f"{row.losing} of them with {in_words(row.losses)}")
+        said.append(f"{row.losing} of them with {format_losses(row.losses)}")
     if row.uncounted:
         said.append(f"{row.uncounted} with unknown losses")
     return ", ".join(said if len(said) > 1 else [*said, "none of them with a volume"])
 
 
-def _document(row: Row) -> dict[str, Any]:
+def _build_json_row(row: ReportRow) -> dict[str, Any]:
     return {
         "requester": row.requester,
         "environments": row.environments.split(", ") if row.environments else [],

@@ -1,6 +1,6 @@
-"""`kubectl countersign resume`: ends a suspension.
+"""`kubectl countersign resume`: ends an agent's suspension.
 
-That removes protection, so the webhook decides on it like on any such change (invariant 10).
+That removes protection, so the webhook decides on it as on any such change (invariant 10).
 """
 
 import time
@@ -11,113 +11,127 @@ from typing import Final
 
 from countersign.api.suspension import ANNOTATION_RESUMED, is_suspended
 from countersign.api.views import read_agent
-from countersign.cli.arguments import command_parser, kubectl_of
-from countersign.cli.kubectl import Cluster, KubectlError, at_once
+from countersign.cli.arguments import build_command_parser, build_kubectl
+from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
 from countersign.cli.suspended_agents import (
     IDENTITIES,
     add_agent_arguments,
-    agent_names,
+    build_unknown_agent_error,
     list_identities,
-    unknown_agent,
+    parse_agent_names,
 )
-from countersign.cli.terminal import Terminal, complain
+from countersign.cli.terminal import Terminal, print_error
 from countersign.kube.api import Clock
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject
 from countersign.kube.errors import CountersignError
-from countersign.kube.words import listed
+from countersign.kube.words import format_truncated_list
 
 _EXAMPLES: Final = """\
   {program} resume kiro
   {program} resume --all"""
-_POLL: Final = 0.2
-_PATIENCE: Final = 30.0
-_NAMED: Final = 10
+_POLL_SECONDS: Final = 0.2
+_TIMEOUT_SECONDS: Final = 30.0
+_MAX_NAMES_LISTED: Final = 10
 _NO_PERMISSION: Final = "You do not have permission to resume agents. Ask a cluster administrator, or somebody with the ClusterRole countersign-agent-owner."
 
 
 def resume_command(arguments: Sequence[str]) -> int:
     """Exit status 0: the agents can write. 1: one is still suspended."""
-    parser = command_parser(
+    parser = build_command_parser(
         "resume",
         "Allow a suspended agent to write again. If that requires approval, run the command again after it is approved.",
         _EXAMPLES,
     )
     add_agent_arguments(parser, "resume all suspended agents")
     options = parser.parse_args(arguments)
-    return resume(kubectl_of(options), Terminal(), SystemClock(), agent_names(parser, options))
+    return resume_agents(
+        build_kubectl(options), Terminal(), SystemClock(), parse_agent_names(parser, options)
+    )
 
 
-def resume(
-    cluster: Cluster,
+def resume_agents(
+    cluster: KubectlClient,
     terminal: Terminal,
     clock: Clock,
     names: Sequence[str],
     pause: Callable[[float], None] = time.sleep,
 ) -> int:
-    """`names`: empty for all agents. Raises CountersignError."""
+    """An empty `names` resumes all agents. Raises CountersignError."""
     known = list_identities(cluster)
     for name in names:
         if name not in known:
-            raise unknown_agent(name, list(known))
-    agents = [name for name in names or known if _id(known[name])]
+            raise build_unknown_agent_error(name, list(known))
+    agents = [name for name in names or known if _get_suspension_id(known[name])]
     if active := [name for name in names if name not in agents]:
-        terminal.say(f"Not suspended, so there is nothing to resume: {listed(active, _NAMED)}.")
+        terminal.print_line(
+            f"Not suspended, so there is nothing to resume: {format_truncated_list(active, _MAX_NAMES_LISTED)}."
+        )
     if not agents:
         if not names:
-            terminal.say("No agent is suspended.")
+            terminal.print_line("No agent is suspended.")
         return 0
-    errors = at_once(*(partial(_end, cluster, name, known[name]) for name in agents))
+    errors = run_concurrently(
+        *(partial(_request_resume, cluster, name, known[name]) for name in agents)
+    )
     for error in filter(None, errors):
-        if error.not_permitted:
+        if error.is_rbac_denial:
             raise CountersignError(_NO_PERMISSION) from error
-        complain(error)
+        print_error(error)
     ended = {
-        name: _id(known[name]) for name, error in zip(agents, errors, strict=True) if not error
+        name: _get_suspension_id(known[name])
+        for name, error in zip(agents, errors, strict=True)
+        if not error
     }
     if ended:
-        _wait(cluster, clock, ended, pause)
-        terminal.say(
-            f"Resumed: {listed(list(ended), _NAMED)}. Approvals that have not expired can be used again."
+        _wait_until_resumed(cluster, clock, ended, pause)
+        terminal.print_line(
+            f"Resumed: {format_truncated_list(list(ended), _MAX_NAMES_LISTED)}. Approvals that have not expired can be used again."
         )
     return 1 if any(errors) else 0
 
 
-def _id(identity: JsonObject | None) -> str:
+def _get_suspension_id(identity: JsonObject | None) -> str:
     return read_agent(identity).suspension.id
 
 
-def _end(cluster: Cluster, name: str, identity: JsonObject) -> KubectlError | None:
+def _request_resume(cluster: KubectlClient, name: str, identity: JsonObject) -> KubectlError | None:
     if not is_suspended(identity):
-        return None  # an earlier run has done it
-    patch = {"metadata": {"annotations": {ANNOTATION_RESUMED: _id(identity)}}}
+        return None  # An earlier run of the command has already requested it
+    patch = {"metadata": {"annotations": {ANNOTATION_RESUMED: _get_suspension_id(identity)}}}
     try:
-        cluster.text("patch", IDENTITIES, name, "--type=merge", f"--patch={dumps(patch)}")
+        cluster.run_text("patch", IDENTITIES, name, "--type=merge", f"--patch={dumps(patch)}")
     except KubectlError as error:
         return error
     return None
 
 
-def _wait(
-    cluster: Cluster, clock: Clock, ended: Mapping[str, str], pause: Callable[[float], None]
+def _wait_until_resumed(
+    cluster: KubectlClient,
+    clock: Clock,
+    suspension_ids: Mapping[str, str],
+    sleep: Callable[[float], None],
 ) -> None:
-    """The operator removes a suspension once a dry run shows that the API server has dropped it.
+    """Waits until the operator removes the suspensions, which it does once a dry run shows that the
+    API server no longer enforces them.
 
     Raises CountersignError.
     """
-    end = clock.monotonic() + _PATIENCE
+    end = clock.monotonic() + _TIMEOUT_SECONDS
     while True:
         known = list_identities(cluster)
-        waiting = [name for name in ended if _id(known.get(name))]
-        if again := [name for name in waiting if _id(known[name]) != ended[name]]:
+        waiting = [name for name in suspension_ids if _get_suspension_id(known.get(name))]
+        if again := [
+            name for name in waiting if _get_suspension_id(known[name]) != suspension_ids[name]
+        ]:
             raise CountersignError(
-                f"Somebody has suspended {listed(again, _NAMED)} again. Before you resume it, see who and why with: kubectl countersign doctor"
+                f"Somebody has suspended {format_truncated_list(again, _MAX_NAMES_LISTED)} again. Before you resume it, see who and why with: kubectl countersign doctor"
             )
         if not waiting:
             return
         if clock.monotonic() >= end:
             raise CountersignError(
-                f"{listed(waiting, _NAMED)} cannot write yet: the operator has not removed the suspension within {_PATIENCE:.0f} s. "
+                f"{format_truncated_list(waiting, _MAX_NAMES_LISTED)} cannot write yet: the operator has not removed the suspension within {_TIMEOUT_SECONDS:.0f} s. "
                 "The agent is resumed as soon as the operator runs. Check the operator with: kubectl countersign doctor"
             )
-        pause(_POLL)
+        sleep(_POLL_SECONDS)

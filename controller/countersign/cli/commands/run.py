@@ -1,5 +1,5 @@
 """`kubectl countersign run` and `kubeconfig`: start an agent under its own identity, not under the
-person's.
+user's.
 """
 
 import argparse
@@ -12,32 +12,41 @@ from pathlib import Path
 from typing import Final
 
 from countersign.api.names import GROUP
-from countersign.api.usernames import folded
+from countersign.api.usernames import casefold_username
 from countersign.api.views import read_agent, read_reviewer
 from countersign.cli import child_process
-from countersign.cli.agent_kubeconfig import Login, kubeconfig_with_token, private_folder
-from countersign.cli.agent_setup import agent_documents
-from countersign.cli.agent_token import LIFETIME, account_in, identity_of, not_yours
-from countersign.cli.apply import add, existing
-from countersign.cli.arguments import (
-    ask_for_dashes,
-    command_parser,
-    contexts_of,
-    divided,
-    kubectl_of,
+from countersign.cli.agent_kubeconfig import (
+    AgentCredentialFiles,
+    build_token_kubeconfig,
+    create_private_temp_dir,
 )
-from countersign.cli.impersonation import why_not_held
-from countersign.cli.kubectl import Cluster, KubectlError, list_all, username_of
-from countersign.cli.program_name import program
+from countersign.cli.agent_setup import build_agent_manifests
+from countersign.cli.agent_token import (
+    TOKEN_DURATION,
+    build_not_sponsor_error,
+    fetch_agent_identity,
+    find_agent_service_account,
+)
+from countersign.cli.apply import apply_manifests, get_existing_object
+from countersign.cli.arguments import (
+    build_command_parser,
+    build_kubectl,
+    build_kubectl_per_context,
+    fail_for_missing_double_dash,
+    split_at_double_dash,
+)
+from countersign.cli.impersonation import describe_agent_bypass
+from countersign.cli.kubectl import KubectlClient, KubectlError, fetch_username, list_objects
+from countersign.cli.program_name import get_program_name
 from countersign.cli.request_names import REVIEWERS
-from countersign.cli.resource_names import agent_name
-from countersign.cli.terminal import Part, Terminal, bold, dim, yellow
+from countersign.cli.resource_names import derive_agent_name
+from countersign.cli.terminal import Part, Terminal, style_bold, style_dim, style_yellow
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject
 from countersign.kube.errors import CountersignError
-from countersign.presentation.change_requests import reviewer_of
+from countersign.presentation.change_requests import find_reviewer
 
-_UNUSABLE: Final = 2
+_EXIT_USAGE_ERROR: Final = 2
 
 _RUN_EXAMPLES: Final = """\
   {program} run kiro -- claude                      start Claude Code as the agent kiro
@@ -59,8 +68,8 @@ def run_command(arguments: Sequence[str], overrides_kubeconfig: Callable[[str], 
 
     `overrides_kubeconfig`: whether a program's own settings replace the KUBECONFIG that it gets.
     """
-    own, command = divided(arguments)
-    parser = command_parser(
+    own, command = split_at_double_dash(arguments)
+    parser = build_command_parser(
         "run",
         "Start a program, such as a coding agent, under an agent's own identity. It gets a short-lived token of the agent's ServiceAccount, and none of "
         "your credentials in its environment. An agent without a ServiceAccount uses the credentials of the context, which must match its AgentIdentity.",
@@ -72,7 +81,7 @@ def run_command(arguments: Sequence[str], overrides_kubeconfig: Callable[[str], 
     parser.add_argument(
         "agent",
         metavar="AGENT",
-        type=agent_name,
+        type=derive_agent_name,
         help=f"name of an AgentIdentity (kubectl get agentidentities.{GROUP})",
     )
     parser.add_argument(
@@ -80,7 +89,7 @@ def run_command(arguments: Sequence[str], overrides_kubeconfig: Callable[[str], 
         action="store_true",
         help="first create the agent's ServiceAccount, AgentIdentity and RBAC bindings, if they are missing",
     )
-    _add_namespace(parser, "; with --new, the only one in which it gets permissions")
+    _add_namespace_flag(parser, "; with --new, the only one in which it gets permissions")
     parser.add_argument(
         "--keep",
         action="append",
@@ -90,16 +99,16 @@ def run_command(arguments: Sequence[str], overrides_kubeconfig: Callable[[str], 
     )
     options, rest = parser.parse_known_args(own)
     if rest and not rest[0].startswith("-"):
-        ask_for_dashes(parser, own, rest[0])
-    parser.parse_args(own)  # refuses the rest
+        fail_for_missing_double_dash(parser, own, rest[0])
+    parser.parse_args(own)  # Fails on any unknown arguments that remain
     if not command:
-        Terminal(sys.stderr).say(
-            f"Specify the command to start after --, for example: {program()} run {options.agent} -- claude"
+        Terminal(sys.stderr).print_line(
+            f"Specify the command to start after --, for example: {get_program_name()} run {options.agent} -- claude"
         )
-        return _UNUSABLE
-    child_process.end_in_order()
+        return _EXIT_USAGE_ERROR
+    child_process.install_exit_handlers()
     return run_agent(
-        contexts_of(options),
+        build_kubectl_per_context(options),
         options.agent,
         command,
         terminal=Terminal(sys.stderr),
@@ -111,7 +120,7 @@ def run_command(arguments: Sequence[str], overrides_kubeconfig: Callable[[str], 
 
 
 def kubeconfig_command(arguments: Sequence[str]) -> int:
-    parser = command_parser(
+    parser = build_command_parser(
         "kubeconfig",
         "Print a kubeconfig with a short-lived token of an agent's ServiceAccount. Anyone who can read it can act as that agent until the token expires. "
         "If you start the agent yourself, use `run` instead, which renews the token and deletes it afterwards.",
@@ -120,28 +129,28 @@ def kubeconfig_command(arguments: Sequence[str]) -> int:
     parser.add_argument(
         "agent",
         metavar="AGENT",
-        type=agent_name,
+        type=derive_agent_name,
         help=f"name of an AgentIdentity (kubectl get agentidentities.{GROUP})",
     )
     parser.add_argument(
         "--duration",
-        default=LIFETIME,
+        default=TOKEN_DURATION,
         metavar="TIME",
         help="how long the token is valid (default: %(default)s)",
     )
-    _add_namespace(parser, "")
+    _add_namespace_flag(parser, "")
     options = parser.parse_args(arguments)
-    child_process.end_in_order()
-    made, ends = kubeconfig_with_token(
-        kubectl_of(options), options.agent, options.duration, options.namespace
+    child_process.install_exit_handlers()
+    made, ends = build_token_kubeconfig(
+        build_kubectl(options), options.agent, options.duration, options.namespace
     )
-    Terminal().say(json.dumps(made, indent=2))
-    Terminal(sys.stderr).say(f"The token expires at {ends}.")
+    Terminal().print_line(json.dumps(made, indent=2))
+    Terminal(sys.stderr).print_line(f"The token expires at {ends}.")
     return 0
 
 
 def run_agent(
-    clusters: Sequence[Cluster],
+    clusters: Sequence[KubectlClient],
     agent: str,
     command: Sequence[str],
     *,
@@ -151,146 +160,166 @@ def run_agent(
     keep: Sequence[str] = (),
     overrides_kubeconfig: Callable[[str], bool] = lambda _: False,
 ) -> int:
-    """Raises CountersignError before the child is started, never after."""
-    path = child_process.program(command[0])
-    left_out = [name for name in child_process.credentials_in(os.environ) if name not in keep]
-    with private_folder() as folder:
-        own = Login(agent, Path(folder), left_out)
-        told: dict[Part, None] = {}  # each sentence once, if several clusters give the same
+    """Raises CountersignError only before the child process starts, never after."""
+    path = child_process.resolve_program_path(command[0])
+    left_out = [
+        name for name in child_process.find_credential_variables(os.environ) if name not in keep
+    ]
+    with create_private_temp_dir() as folder:
+        own = AgentCredentialFiles(agent, Path(folder), left_out)
+        told: dict[Part, None] = {}  # An ordered set: several clusters may give the same message
         for cluster in clusters:
             if new:
                 try:
-                    make_agent(cluster, agent, namespace, terminal)
+                    create_agent(cluster, agent, namespace, terminal)
                 except KubectlError as error:
                     raise (
-                        not_yours(cluster, agent, error) if error.not_permitted else error
+                        build_not_sponsor_error(cluster, agent, error)
+                        if error.is_rbac_denial
+                        else error
                     ) from None
-            told |= dict.fromkeys(log_in(own, cluster, agent, namespace))
-        if child_process.starts_elsewhere(command[0]):
+            told |= dict.fromkeys(log_in_agent(own, cluster, agent, namespace))
+        if child_process.may_delegate_execution(command[0]):
             said = f"{command[0]} may hand its work to a process that is already running, or runs elsewhere. That process may act as you, not as {agent}."
-            terminal.say(
-                yellow(said),
-                f" Start {command[0]} first, and run this in its terminal: {program()} run {agent} -- COMMAND",
+            terminal.print_line(
+                style_yellow(said),
+                f" Start {command[0]} first, and run this in its terminal: {get_program_name()} run {agent} -- COMMAND",
             )
         elif overrides_kubeconfig(command[0]):
-            terminal.say(
-                yellow(
+            terminal.print_line(
+                style_yellow(
                     f"{command[0]} is configured by autorun, which takes precedence: its commands use the agent and contexts that autorun set, not those given here. To change them, run autorun again."
                 )
             )
         else:
             for sentence in told:
-                terminal.say(sentence)
-        _tell_what_it_reaches(terminal, agent, left_out)
+                terminal.print_line(sentence)
+        _warn_of_reachable_credentials(terminal, agent, left_out)
 
-        # Tokens that could not be renewed: the person reads this only once for each.
+        # The expiry times of tokens whose renewal failed, so that the user is warned only once for
+        # each.
         late = set[str]()
 
-        def renew() -> float:
+        def renew_tokens() -> float:
             for token in own.tokens:
                 try:
-                    token.renew()
+                    token.renew_token()
                 except (CountersignError, OSError) as error:
-                    if token.ends not in late:
-                        late.add(token.ends)
-                        # The terminal may be closed while the agent goes on.
+                    if token.expires_at not in late:
+                        late.add(token.expires_at)
+                        # The terminal may have been closed while the agent keeps running.
                         with suppress(OSError):
-                            terminal.say(
-                                f"The token of {agent} could not be renewed, and expires at {token.ends}. The renewal is retried automatically; if your own session has expired, log in again. Error: {error}"
+                            terminal.print_line(
+                                f"The token of {agent} could not be renewed, and expires at {token.expires_at}. The renewal is retried automatically; if your own session has expired, log in again. Error: {error}"
                             )
-            return own.due(SystemClock().now())
+            return own.get_seconds_until_renewal(SystemClock().now())
 
         environment = {name: value for name, value in os.environ.items() if name not in left_out}
-        return child_process.run(
+        return child_process.run_child_process(
             [path, *command[1:]],
             {**environment, "KUBECONFIG": str(own.kubeconfig)},
-            renew,
-            own.due(SystemClock().now()),
+            renew_tokens,
+            own.get_seconds_until_renewal(SystemClock().now()),
         )
 
 
-def log_in(own: Login, cluster: Cluster, agent: str, namespace: str) -> Iterator[Part]:
-    """Log the agent in to a cluster.
+def log_in_agent(
+    login: AgentCredentialFiles, cluster: KubectlClient, agent: str, namespace: str
+) -> Iterator[Part]:
+    """Adds the agent's credentials for one cluster to its kubeconfig.
 
-    Yields sentences that the person should read. Raises CountersignError.
+    Yields messages for the user. Raises CountersignError.
     """
-    identity = identity_of(cluster, agent)
-    username = own.add(cluster, identity, namespace)
+    identity = fetch_agent_identity(cluster, agent)
+    username = login.add_cluster(cluster, identity, namespace)
     how = (
         "not as you"
-        if account_in(identity)
+        if find_agent_service_account(identity)
         else "identified as an agent, with the permissions of those credentials"
     )
-    yield bold(f"{agent} runs as {username}, {how}.")
-    if warning := why_not_held(cluster, identity, namespace):
-        yield yellow(warning)
-    if not _is_sponsor(cluster, identity):
-        yield yellow(
-            f"Its sponsor is {' and '.join(read_agent(identity).sponsors)}, not you, so Countersign attributes its requests to them. To become a sponsor, ask a cluster administrator to run: {program()} add agent {agent} --sponsor YOUR_USERNAME"
+    yield style_bold(f"{agent} runs as {username}, {how}.")
+    if warning := describe_agent_bypass(cluster, identity, namespace):
+        yield style_yellow(warning)
+    if not _is_user_sponsor(cluster, identity):
+        yield style_yellow(
+            f"Its sponsor is {' and '.join(read_agent(identity).sponsors)}, not you, so Countersign attributes its requests to them. To become a sponsor, ask a cluster administrator to run: {get_program_name()} add agent {agent} --sponsor YOUR_USERNAME"
         )
 
 
-def _tell_what_it_reaches(terminal: Terminal, agent: str, left_out: Sequence[str]) -> None:
-    if handed := [name for name in left_out if name != "KUBECONFIG"]:
-        terminal.say(
-            dim(
+def _warn_of_reachable_credentials(
+    terminal: Terminal, agent: str, removed_variables: Sequence[str]
+) -> None:
+    if handed := [name for name in removed_variables if name != "KUBECONFIG"]:
+        terminal.print_line(
+            style_dim(
                 f"Credentials removed from the agent's environment: {', '.join(handed)}. To pass one on, add --keep NAME."
             )
         )
-    if logins := child_process.logins_in_reach(Path.home(), os.environ.get("KUBECONFIG", "")):
-        terminal.say(
-            yellow(f"The agent can still read other cluster credentials: {', '.join(logins)}."),
+    if logins := child_process.find_cluster_credential_files(
+        Path.home(), os.environ.get("KUBECONFIG", "")
+    ):
+        terminal.print_line(
+            style_yellow(
+                f"The agent can still read other cluster credentials: {', '.join(logins)}."
+            ),
             f" With those, it would not be identified as {agent}.",
         )
-    if files := child_process.files_in_reach(Path.home()):
-        terminal.say(dim(f"The agent can still read your files, including {', '.join(files)}."))
+    if files := child_process.find_credential_files(Path.home()):
+        terminal.print_line(
+            style_dim(f"The agent can still read your files, including {', '.join(files)}.")
+        )
     if logins or files:
-        terminal.say(dim("To prevent this, run the agent in a container or as another user."))
+        terminal.print_line(
+            style_dim("To prevent this, run the agent in a container or as another user.")
+        )
 
 
-def _is_sponsor(cluster: Cluster, identity: JsonObject) -> bool:
-    """Whether the person is a sponsor of this agent, under any of their usernames.
+def _is_user_sponsor(cluster: KubectlClient, identity: JsonObject) -> bool:
+    """Whether the current user is a sponsor of this agent, under any of their usernames.
 
-    True if they have no right to find out.
+    Returns True if they lack the permission to check.
     """
-    sponsors = set(map(folded, read_agent(identity).sponsors))
+    sponsors = set(map(casefold_username, read_agent(identity).sponsors))
     try:
-        username = username_of(cluster)
-        if not sponsors or folded(username) in sponsors:
+        username = fetch_username(cluster)
+        if not sponsors or casefold_username(username) in sponsors:
             return True
-        person = reviewer_of(username, list_all(cluster, REVIEWERS))
+        person = find_reviewer(username, list_objects(cluster, REVIEWERS))
     except KubectlError as error:
-        if error.forbidden:
+        if error.is_forbidden:
             return True
         raise
-    return not sponsors.isdisjoint(map(folded, read_reviewer(person).aliases))
+    return not sponsors.isdisjoint(map(casefold_username, read_reviewer(person).aliases))
 
 
-def make_agent(
-    cluster: Cluster, agent: str, only_in: str, terminal: Terminal, *, yes: bool = False
+def create_agent(
+    cluster: KubectlClient, agent: str, namespace: str, terminal: Terminal, *, yes: bool = False
 ) -> None:
-    """Create the missing objects of the agent, after the person has agreed.
+    """Creates the agent's missing objects, after the user has confirmed.
 
     Raises CountersignError if another agent has the name.
     """
-    documents = agent_documents(
-        agent, [username_of(cluster)], new_namespace=True, only_in=[only_in] if only_in else []
+    documents = build_agent_manifests(
+        agent,
+        [fetch_username(cluster)],
+        new_namespace=True,
+        only_in=[namespace] if namespace else [],
     )
     identity = next(each for each in documents if each["kind"] == "AgentIdentity")
-    if live := existing(cluster, identity):
-        if account_in(live) != account_in(identity):
+    if live := get_existing_object(cluster, identity):
+        if find_agent_service_account(live) != find_agent_service_account(identity):
             raise CountersignError(
                 f"Agent {agent!a} already exists with another ServiceAccount. Remove --new to use it, or choose another name."
             )
-        identity["spec"] = live["spec"]  # its sponsors stay
-    add(cluster, terminal, documents, yes=yes)
+        identity["spec"] = live["spec"]  # Keep the existing identity's sponsors
+    apply_manifests(cluster, terminal, documents, yes=yes)
 
 
-def _add_namespace(parser: argparse.ArgumentParser, more: str) -> None:
+def _add_namespace_flag(parser: argparse.ArgumentParser, help_suffix: str) -> None:
     parser.add_argument(
         "-n",
         "--namespace",
         default="",
         metavar="NAME",
-        help=f"the default namespace for the agent's commands, instead of your current one{more}",
+        help=f"the default namespace for the agent's commands, instead of your current one{help_suffix}",
     )

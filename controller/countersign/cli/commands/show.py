@@ -7,11 +7,15 @@ from collections.abc import Sequence
 from datetime import datetime
 from typing import Final
 
-from countersign.cli.arguments import command_parser, kubectl_of
-from countersign.cli.kubectl import Cluster, list_all
+from countersign.cli.arguments import build_command_parser, build_kubectl
+from countersign.cli.kubectl import KubectlClient, list_objects
 from countersign.cli.layout import print_facts, print_text
 from countersign.cli.output import add_output_flag, print_document
-from countersign.cli.request_names import CHANGE_REQUESTS, each_by_itself, find
+from countersign.cli.request_names import (
+    CHANGE_REQUESTS,
+    find_change_requests,
+    process_each_request,
+)
 from countersign.cli.terminal import Terminal
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject
@@ -30,7 +34,7 @@ _EXAMPLES: Final = """\
 
 
 def show_command(arguments: Sequence[str]) -> int:
-    parser = command_parser(
+    parser = build_command_parser(
         "show", "Describe a change request, and print the statement that reviewers sign.", _EXAMPLES
     )
     parser.add_argument(
@@ -39,11 +43,13 @@ def show_command(arguments: Sequence[str]) -> int:
     add_output_flag(parser, "the ChangeRequest")
     options = parser.parse_args(arguments)
     if options.output:
-        return print_documents(kubectl_of(options), options.names, options.output)
-    return show(kubectl_of(options), Terminal(), options.names, SystemClock().now())
+        return print_documents(build_kubectl(options), options.names, options.output)
+    return show_change_requests(
+        build_kubectl(options), Terminal(), options.names, SystemClock().now()
+    )
 
 
-def print_documents(cluster: Cluster, names: Sequence[str], output_format: str) -> int:
+def print_documents(cluster: KubectlClient, names: Sequence[str], output_format: str) -> int:
     """As `kubectl get` does, print the object for one name, and a List for several."""
     documents: list[JsonObject] = []
 
@@ -51,7 +57,7 @@ def print_documents(cluster: Cluster, names: Sequence[str], output_format: str) 
         documents.append(document)
         return 0
 
-    status = each_by_itself(find(cluster, names), collect)
+    status = process_each_request(find_change_requests(cluster, names), collect)
     if len(names) > 1:
         print_document({"apiVersion": "v1", "kind": "List", "items": documents}, output_format)
     elif documents:
@@ -59,20 +65,22 @@ def print_documents(cluster: Cluster, names: Sequence[str], output_format: str) 
     return status
 
 
-def show(cluster: Cluster, terminal: Terminal, names: Sequence[str], now: datetime) -> int:
+def show_change_requests(
+    cluster: KubectlClient, terminal: Terminal, names: Sequence[str], now: datetime
+) -> int:
     def show_one(document: JsonObject) -> int:
         request = read_request(document)
         # Usernames from AWS and LDAP contain characters that are special in selectors.
         username = re.sub(r"[\\,=]", r"\\\g<0>", request.requester.username)
         selector = f"--field-selector=spec.requester.username={username}"
-        others = map(read_request, list_all(cluster, CHANGE_REQUESTS, selector))
+        others = map(read_request, list_objects(cluster, CHANGE_REQUESTS, selector))
         print_request(
             request, terminal, now, [each.state for each in others if each.name != request.name]
         )
-        terminal.say(f"\n{request.statement}")
+        terminal.print_line(f"\n{request.statement}")
         return 0
 
-    return each_by_itself(find(cluster, names), show_one)
+    return process_each_request(find_change_requests(cluster, names), show_one)
 
 
 def print_request(

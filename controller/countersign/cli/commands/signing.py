@@ -1,5 +1,5 @@
-"""Lets one person read change requests in a terminal and sign them, and shows whether the signature
-counts.
+"""Lets a reviewer read change requests in a terminal and sign a decision on them, and shows whether
+the approval was counted.
 """
 
 import time
@@ -8,31 +8,31 @@ from datetime import datetime
 from functools import partial
 from typing import Final, NamedTuple
 
-from countersign.api.names import GROUP, MOST_AT_ONCE
+from countersign.api.names import GROUP, MAX_REQUESTS_PER_SIGNATURE
 from countersign.api.outcomes import Outcome, ReviewerVerdict
 from countersign.api.views import read_reviewer
 from countersign.cli.commands.show import number_row, print_batch, print_request
-from countersign.cli.kubectl import Cluster, KubectlError, at_once
+from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
 from countersign.cli.layout import print_facts, print_text
-from countersign.cli.program_name import program
+from countersign.cli.program_name import get_program_name
 from countersign.cli.request_names import (
     CHANGE_REQUESTS,
     NoKeyError,
-    each_by_itself,
     format_command,
+    process_each_request,
 )
-from countersign.cli.ssh import OwnKeys, sign
-from countersign.cli.terminal import NoTerminalError, Terminal, complain, yellow
-from countersign.kube.document import JsonObject, items, name_of, text
+from countersign.cli.ssh import LocalSshKeys, sign_statement
+from countersign.cli.terminal import NoTerminalError, Terminal, print_error, style_yellow
+from countersign.kube.document import JsonObject, get_list, get_name, get_string
 from countersign.kube.errors import CountersignError
 from countersign.presentation.approvals import (
-    approval_of,
-    statement_of,
-    under_another_name,
-    why_refused,
+    add_name_suffix,
+    build_approval,
+    explain_approval_denial,
+    render_verified_statement,
 )
 from countersign.presentation.batches import describe_batch, is_batchable
-from countersign.presentation.change_requests import in_short
+from countersign.presentation.change_requests import join_truncated
 from countersign.presentation.details import format_status_message
 from countersign.presentation.production import find_production_signs
 from countersign.presentation.request_view import RequestView, read_request
@@ -44,13 +44,13 @@ from countersign.presentation.severity import (
 from countersign.presentation.text import Success
 
 _POLL_SECONDS: Final = 0.2
-_AT_ONCE: Final = 8  # each takes a kubectl of its own
-_DONE: Final = {
+_MAX_PARALLEL_SENDS: Final = 8  # Each one starts its own kubectl process
+_FINAL_OUTCOMES: Final = {
     ReviewerVerdict.APPROVE: (Outcome.APPROVED, Outcome.EXECUTED),
     ReviewerVerdict.REJECT: (Outcome.REJECTED,),
     ReviewerVerdict.CONFIRM: (Outcome.APPROVED, Outcome.EXECUTED),
 }
-"""For each verdict, the outcomes after which nobody needs to sign it any more."""
+"""For each verdict, the outcomes in which that verdict is no longer needed."""
 _PARTICIPLES: Final = {
     ReviewerVerdict.APPROVE: "approved",
     ReviewerVerdict.REJECT: "rejected",
@@ -58,58 +58,60 @@ _PARTICIPLES: Final = {
 }
 
 
-class _Asked(NamedTuple):
-    """A change request that this person can sign, and its statement."""
+class _SignableRequest(NamedTuple):
+    """A change request that this reviewer can sign, and the statement to sign."""
 
     request: RequestView
     statement: str
 
 
-class Signing(NamedTuple):  # dataclasses would take 20 ms to load
-    """One person at their terminal, with one verdict."""
+class ReviewSession(NamedTuple):  # A NamedTuple, because importing dataclasses takes 20 ms
+    """One reviewer at their terminal, giving one verdict on one or more change requests."""
 
     verdict: ReviewerVerdict
-    cluster: Cluster
+    cluster: KubectlClient
     terminal: Terminal
     now: datetime
     reviewer: JsonObject
-    own: OwnKeys
+    own_keys: LocalSshKeys
     comment: str
-    patience: float
+    timeout_seconds: float
 
     @property
     def _participle(self) -> str:
         return _PARTICIPLES[self.verdict]
 
-    def all_of(self, found: Iterable[JsonObject | CountersignError]) -> int:
-        """First report the requests that this person cannot sign.
+    def review_and_sign(self, requests: Iterable[JsonObject | CountersignError]) -> int:
+        """First reports the requests that this reviewer cannot sign.
 
-        Then show and sign the others: as one list if possible, otherwise one by one.
+        Then shows and signs the others: as one list if possible, otherwise one by one.
         """
-        asked: list[_Asked] = []
+        asked: list[_SignableRequest] = []
 
-        def choose(request: JsonObject) -> int:
-            chosen = self._open(request)
+        def add_if_signable(request: JsonObject) -> int:
+            chosen = self._check_signable(request)
             if isinstance(chosen, int):
                 return chosen
             asked.append(chosen)
             return 0
 
-        worst = each_by_itself(found, choose)
+        worst = process_each_request(requests, add_if_signable)
         asked.sort(key=lambda each: rank_severity(each.request, self.now))
-        return max(worst, each_by_itself(_pieces(asked), self._sign))
+        return max(worst, process_each_request(_split_into_batches(asked), self._sign_batch))
 
-    def _open(self, document: JsonObject) -> _Asked | int:
-        """1. It is open.  2. This person can sign it.  3. The statement says what the fields say.
+    def _check_signable(self, document: JsonObject) -> _SignableRequest | int:
+        """Checks that the request is open, that this reviewer can sign it, and that its statement
+        matches its fields.
 
-        An exit status if nobody has to sign it.
+        Returns an exit status instead if the request needs no signature from this reviewer.
         """
-        request, me = read_request(document), name_of(self.reviewer)
+        request, me = read_request(document), get_name(self.reviewer)
         name, outcome, message = request.name, request.outcome, request.message
-        if self.verdict is ReviewerVerdict.APPROVE and me in request.approvers:  # 1
-            self._tell([name], [request])
+        # Only an approval needs the reviewer's confirmation.
+        if self.verdict is ReviewerVerdict.APPROVE and me in request.approvers:
+            self._print_signing_result([name], [request])
             return 0
-        if outcome in _DONE[self.verdict]:
+        if outcome in _FINAL_OUTCOMES[self.verdict]:
             print_text(self.terminal, f"{name} no longer needs your review. {message}")
             return 0
         if outcome not in (Outcome.PENDING, Outcome.APPROVED):
@@ -118,75 +120,88 @@ class Signing(NamedTuple):  # dataclasses would take 20 ms to load
                 f"{name} can no longer be {self._participle}: its state is {request.state}. {message}",
             )
             return 1
-        self._check_person(request)  # 2
-        return _Asked(request, statement_of(document))  # 3
+        self._check_reviewer_can_sign(request)  # Several requests: one signature covers the list
+        # Create one Approval per request
+        return _SignableRequest(request, render_verified_statement(document))
 
-    def _sign(self, shown: Sequence[_Asked]) -> int:
-        """1. The person has read it, and agrees.  2. They sign once.  3. Each request gets its
-        Approval.  4. They count.
+    def _sign_batch(self, batch: Sequence[_SignableRequest]) -> int:
+        """Shows the requests, asks the reviewer to confirm, and signs once. Then creates an
+        Approval for each request, and waits until the operator has counted them.
         """
-        requests = [each.request for each in shown]
-        if len(shown) == 1:
+        requests = [each.request for each in batch]
+        if len(batch) == 1:
             print_request(requests[0], self.terminal, self.now)
         else:
             print_batch(requests, self.terminal, self.now)
-        # 1.
+        # Only an approval needs the reviewer's confirmation.
         names = [
             each.name
             for each in (
-                self._agreed(requests) if self.verdict is ReviewerVerdict.APPROVE else requests
+                self._ask_which_to_approve(requests)
+                if self.verdict is ReviewerVerdict.APPROVE
+                else requests
             )
         ]
         if not names:
-            self.terminal.say("Nothing was approved.")
+            self.terminal.print_line("Nothing was approved.")
             return 1
-        asked = [each for each in shown if each.request.name in names]
+        asked = [each for each in batch if each.request.name in names]
         comment = self.comment
         if self.verdict is ReviewerVerdict.REJECT and not comment:
             try:
-                comment = self.terminal.ask("Why do you reject it? The agent reads it: ")
+                comment = self.terminal.prompt("Why do you reject it? The agent reads it: ")
             except NoTerminalError as error:
                 raise NoTerminalError(
                     f"{error}\nIn a script, give the reason with --comment TEXT."
                 ) from None
-        key = self.own.keys[0]
+        key = self.own_keys.keys[0]
         if key.is_hardware:
-            self.terminal.say("Touch your hardware key when it blinks.")
+            self.terminal.print_line("Touch your hardware key when it blinks.")
         verdict = self.verdict.lower()
         lines: Sequence[str] = ()
         if len(asked) == 1:
-            signature = sign(asked[0].statement, f"{verdict}@{GROUP}", key)  # 2
+            # Several requests: one signature covers the list
+            signature = sign_statement(asked[0].statement, f"{verdict}@{GROUP}", key)
         else:
-            from countersign.signatures.statement_list import line_of, render_list  # noqa: PLC0415  # loaded by now
+            from countersign.signatures.statement_list import (  # noqa: PLC0415  # Imported lazily for a fast start; already loaded at this point
+                format_checksum_line,
+                render_statement_list,
+            )
 
             lines = [
-                line_of(request.name, statement.encode("ascii")) for request, statement in asked
+                format_checksum_line(request.name, statement.encode("ascii"))
+                for request, statement in asked
             ]
-            signature = sign(render_list(lines), f"{verdict}-list@{GROUP}", key)  # 2
-        taken = self._send_all(names, comment, signature, lines)  # 3
-        if len(taken) < len(shown):
-            self.terminal.say(f"You {self._participle} {len(taken)} of {len(shown)} requests.")
-        self._tell(taken, self._counted(taken))  # 4
-        return int(len(taken) < len(shown))
+            # Several requests: one signature covers the list
+            signature = sign_statement(render_statement_list(lines), f"{verdict}-list@{GROUP}", key)
+        # Create one Approval per request
+        taken = self._create_approvals(names, comment, signature, lines)
+        if len(taken) < len(batch):
+            self.terminal.print_line(
+                f"You {self._participle} {len(taken)} of {len(batch)} requests."
+            )
+        # Wait until the operator has counted them
+        self._print_signing_result(taken, self._wait_until_counted(taken))
+        return int(len(taken) < len(batch))
 
-    def _check_person(self, request: RequestView) -> None:
-        """Raises CountersignError early, before anybody types anything.
+    def _check_reviewer_can_sign(self, request: RequestView) -> None:
+        """Raises CountersignError early, before the reviewer types anything.
 
         The webhook checks all of it again.
         """
-        me, eligible = name_of(self.reviewer), request.eligible_reviewers
+        me, eligible = get_name(self.reviewer), request.eligible_reviewers
         if self.verdict is ReviewerVerdict.CONFIRM:
-            check_own(me, request)
+            check_can_confirm(me, request)
         elif eligible is not None and not request.is_eligible(me):
             raise CountersignError(
-                f"{me} cannot {self.verdict.lower()} {request.name}. Ask an eligible reviewer: {in_short(eligible) or 'none is registered yet'}.\n"
+                f"{me} cannot {self.verdict.lower()} {request.name}. Ask an eligible reviewer: {join_truncated(eligible) or 'none is registered yet'}.\n"
                 "The requester and the agent's sponsors are never eligible, and an environment may require a team."
             )
-        if not self.own.keys:
+        if not self.own_keys.keys:
             raise NoKeyError(
-                f"No key on this machine is registered for Reviewer {me}. Registered keys: {listed(self.reviewer, self.verdict)}.\n"
+                f"No key on this machine is registered for Reviewer {me}. Registered keys: {format_registered_keys(self.reviewer, self.verdict)}.\n"
                 "Choose a key with --key FILE, or set SSH_AUTH_SOCK to the ssh-agent that has it. A platform engineer can register another."
-                + "".join(f"\n{fault}" for fault in self.own.unread)
+                + "".join(f"\n{fault}" for fault in self.own_keys.unread)
                 + (
                     f"\nOr ask another reviewer to run: {format_command([request])}"
                     if self.verdict is ReviewerVerdict.CONFIRM
@@ -194,17 +209,18 @@ class Signing(NamedTuple):  # dataclasses would take 20 ms to load
                 )
             )
 
-    def _agreed(self, requests: Sequence[RequestView]) -> Sequence[RequestView]:
-        """Those that the person wants to sign.
+    def _ask_which_to_approve(self, requests: Sequence[RequestView]) -> Sequence[RequestView]:
+        """The requests that the reviewer confirms they want to approve.
 
-        Among several, each grave one asks for its name as it would alone.
+        In a list, each high-severity request still requires typing its target's name, as it would
+        alone.
         """
         if len(requests) == 1:
             if requires_typed_name(requests[0], self.now):
-                return requests if self._types_name(requests[0], "To approve") else ()
+                return requests if self._confirm_target_name(requests[0], "To approve") else ()
             return (
                 requests
-                if self.terminal.ask("Approve it? [y/N] ").lower()
+                if self.terminal.prompt("Approve it? [y/N] ").lower()
                 in ("y", "yes", *list_accepted_names(requests[0]))
                 else ()
             )
@@ -213,10 +229,10 @@ class Signing(NamedTuple):  # dataclasses would take 20 ms to load
             if not requires_typed_name(row.request, self.now):
                 rest.append(row.request)
                 continue
-            self.terminal.say()
-            # The list may have left the screen.
+            self.terminal.print_line()
+            # Print the entry again, because the list may have scrolled off the screen.
             print_facts(self.terminal, [number_row(place, row)])
-            if self._types_name(row.request, "Press Enter to skip it. To approve"):
+            if self._confirm_target_name(row.request, "Press Enter to skip it. To approve"):
                 named.append(row.request)
         if not rest:
             return named
@@ -228,108 +244,120 @@ class Signing(NamedTuple):  # dataclasses would take 20 ms to load
         )
         return (
             chosen
-            if self.terminal.ask(f"Approve {which}? [y/N] ").lower()
+            if self.terminal.prompt(f"Approve {which}? [y/N] ").lower()
             in ("y", "yes", str(len(chosen)))
             else ()
         )
 
-    def _types_name(self, request: RequestView, beginning: str) -> bool:
-        typed = self.terminal.ask(f"{beginning}, type the name of the target: ")
+    def _confirm_target_name(self, request: RequestView, prompt_prefix: str) -> bool:
+        typed = self.terminal.prompt(f"{prompt_prefix}, type the name of the target: ")
         if typed and typed not in list_accepted_names(request):
-            self.terminal.say(
-                yellow("That is not the target's name. Check that this is the target you mean.")
+            self.terminal.print_line(
+                style_yellow(
+                    "That is not the target's name. Check that this is the target you mean."
+                )
             )
         return typed in list_accepted_names(request)
 
-    def _send_all(
+    def _create_approvals(
         self, names: Sequence[str], comment: str, signature: str, lines: Sequence[str]
     ) -> Sequence[str]:
-        """The requests whose Approval was taken. Raises CountersignError if none was."""
+        """Returns the names of the requests whose Approval was accepted. Raises CountersignError if
+        none was.
+        """
         failed: dict[str, CountersignError] = {}
 
-        def send(name: str) -> None:
+        def try_create_approval(name: str) -> None:
             try:
-                self._send(name, comment, signature, lines)
+                self._create_approval(name, comment, signature, lines)
             except KubectlError as error:
-                failed[name] = _for_people(error)
+                failed[name] = _explain_approval_error(error)
 
-        for start in range(0, len(names), _AT_ONCE):
-            at_once(*(partial(send, name) for name in names[start : start + _AT_ONCE]))
+        for start in range(0, len(names), _MAX_PARALLEL_SENDS):
+            run_concurrently(
+                *(
+                    partial(try_create_approval, name)
+                    for name in names[start : start + _MAX_PARALLEL_SENDS]
+                )
+            )
         if len(failed) == len(names):
             raise failed[names[0]]
         for name, error in failed.items():
-            complain(CountersignError(f"{name}: {error}"))
+            print_error(CountersignError(f"{name}: {error}"))
         return [name for name in names if name not in failed]
 
-    def _send(self, request: str, comment: str, signature: str, lines: Sequence[str]) -> None:
-        """Create the Approval under the usual name.
+    def _create_approval(
+        self, request: str, comment: str, signature: str, lines: Sequence[str]
+    ) -> None:
+        """Creates the Approval under its default name.
 
-        If another Approval has this name, use a longer one.
+        If another Approval has this name, it uses a longer one.
         """
-        approval = approval_of(
-            request, name_of(self.reviewer), self.verdict, comment, signature, lines
+        approval = build_approval(
+            request, get_name(self.reviewer), self.verdict, comment, signature, lines
         )
         try:
-            self.cluster.write("create", approval)
+            self.cluster.send_manifest("create", approval)
         except KubectlError as error:
-            if not error.conflict:
+            if not error.is_conflict:
                 raise
-            self.cluster.write("create", under_another_name(approval))
+            self.cluster.send_manifest("create", add_name_suffix(approval))
 
-    def _counted(self, names: Sequence[str]) -> Sequence[RequestView]:
+    def _wait_until_counted(self, names: Sequence[str]) -> Sequence[RequestView]:
         """The change requests for which the operator has counted the signature.
 
-        Waits for all of them, but at most `patience` seconds.
+        Waits for all of them, but at most `timeout_seconds`.
         """
-        end = time.monotonic() + self.patience
+        end = time.monotonic() + self.timeout_seconds
         while True:
-            found: JsonObject = self.cluster.read("get", CHANGE_REQUESTS, *names)
+            found: JsonObject = self.cluster.run_json("get", CHANGE_REQUESTS, *names)
             counted = [
                 request
                 for request in map(
-                    read_request, items(found, "items") if len(names) > 1 else [found]
+                    read_request, get_list(found, "items") if len(names) > 1 else [found]
                 )
-                if request.outcome in _DONE[self.verdict]
-                or name_of(self.reviewer) in request.approvers
+                if request.outcome in _FINAL_OUTCOMES[self.verdict]
+                or get_name(self.reviewer) in request.approvers
             ]
             if len(counted) == len(names) or time.monotonic() >= end:
                 return counted
             time.sleep(_POLL_SECONDS)
 
-    def _tell(self, names: Sequence[str], counted: Sequence[RequestView]) -> None:
-        """Say what the signature has changed. `names`: all requests that were signed."""
+    def _print_signing_result(self, names: Sequence[str], counted: Sequence[RequestView]) -> None:
+        """Prints what the signature has changed. `names` are all requests that were signed."""
         recorded = Success(f"You {self._participle} {'it' if len(names) == 1 else 'them'}.")
         waiting = [request for request in counted if request.outcome == Outcome.PENDING]
         decided = {request.outcome: request for request in counted if request not in waiting}
-        for request in decided.values():  # of those with one outcome the messages differ in seconds
+        # One message per outcome, because the others differ only by seconds
+        for request in decided.values():
             print_text(self.terminal, Success(request.message))
         if waiting:
             others = (
-                in_short(waiting[0].remaining_reviewers, between=" or ")
+                join_truncated(waiting[0].remaining_reviewers, separator=" or ")
                 or "another reviewer (none is registered yet)"
             )
             print_text(self.terminal, recorded, f" {format_status_message(waiting[0])}")
             print_text(self.terminal, f"Ask {others} to run:")
-            self.terminal.say(f"  {format_command(waiting)}")
+            self.terminal.print_line(f"  {format_command(waiting)}")
         if len(counted) < len(names):
             rest = "it" if len(names) == 1 else f"{len(names) - len(counted)} of {len(names)}"
             print_text(
                 self.terminal,
                 recorded,
-                f" The operator has not counted {rest} yet. Check again with: {program()}",
+                f" The operator has not counted {rest} yet. Check again with: {get_program_name()}",
             )
 
 
-def _for_people(error: KubectlError) -> CountersignError:
-    """Why an Approval was not taken, without the API server's words.
+def _explain_approval_error(error: KubectlError) -> CountersignError:
+    """Explains why an Approval was rejected, without the API server's raw message.
 
-    Where kubectl did not reach it, the error has a remedy already.
+    If kubectl could not reach the API server, the error already names a remedy.
     """
     if 'unknown field "spec.statements"' in error.answer:
         return CountersignError(
             "This cluster has an older Countersign, which does not accept one signature for several requests. Review each request separately."
         )
-    if error.not_permitted:
+    if error.is_rbac_denial:
         return CountersignError(
             "You do not have permission to create Approvals. Ask your platform team for the ClusterRole countersign-reviewer."
         )
@@ -343,40 +371,44 @@ def _for_people(error: KubectlError) -> CountersignError:
             "denied request",
         )
     )
-    return CountersignError(why_refused(error.answer)) if is_raw else error
+    return CountersignError(explain_approval_denial(error.answer)) if is_raw else error
 
 
-def check_own(me: str, request: RequestView) -> None:
-    """Raises CountersignError if this person cannot confirm it, as far as the status says."""
-    if request.eligible_reviewers is not None and not request.awaits_confirmation_by(me):
-        able = in_short(request.eligible_reviewers)
+def check_can_confirm(reviewer_name: str, request: RequestView) -> None:
+    """Raises CountersignError if the request's status shows that this reviewer cannot confirm it."""
+    if request.eligible_reviewers is not None and not request.awaits_confirmation_by(reviewer_name):
+        able = join_truncated(request.eligible_reviewers)
         raise CountersignError(
             f"You cannot confirm {request.name} yourself. Ask a reviewer to approve it: {able or 'none is registered yet'}."
         )
 
 
-def _pieces(asked: Sequence[_Asked]) -> Iterator[Sequence[_Asked]]:
+def _split_into_batches(
+    signable: Sequence[_SignableRequest],
+) -> Iterator[Sequence[_SignableRequest]]:
     """The groups of requests that the person reads and signs at once. Production comes first."""
-    yield from ([each] for each in asked if find_production_signs(each.request))
-    rest = [each for each in asked if not find_production_signs(each.request)]
+    yield from ([each] for each in signable if find_production_signs(each.request))
+    rest = [each for each in signable if not find_production_signs(each.request)]
     together = [each for each in rest if is_batchable(each.request)]
-    for start in range(0, len(together), MOST_AT_ONCE):
-        yield together[start : start + MOST_AT_ONCE]
+    for start in range(0, len(together), MAX_REQUESTS_PER_SIGNATURE):
+        yield together[start : start + MAX_REQUESTS_PER_SIGNATURE]
     yield from ([each] for each in rest if not is_batchable(each.request))
 
 
-def keys_for(verdict: ReviewerVerdict, reviewer: JsonObject) -> Sequence[JsonObject]:
-    """The registered keys that sign this verdict."""
+def get_keys_for_verdict(verdict: ReviewerVerdict, reviewer: JsonObject) -> Sequence[JsonObject]:
+    """The reviewer's registered keys that are valid for this verdict."""
     view = read_reviewer(reviewer)
     return view.confirming_keys if verdict is ReviewerVerdict.CONFIRM else view.keys
 
 
-def listed(reviewer: JsonObject, verdict: ReviewerVerdict) -> str:
-    """These keys by name, fingerprint as `ssh-keygen -l` shows it, and end."""
-    from countersign.signatures.ssh_key import parse_public_key  # noqa: PLC0415  # loaded by now
+def format_registered_keys(reviewer: JsonObject, verdict: ReviewerVerdict) -> str:
+    """Lists the keys that are valid for this verdict, with name, fingerprint (as `ssh-keygen -l`
+    shows it) and expiry.
+    """
+    from countersign.signatures.ssh_key import parse_public_key  # noqa: PLC0415  # Imported lazily for a fast start; already loaded at this point
 
-    def one(key: JsonObject) -> str:
-        end = f" until {text(key, 'notAfter')}" if text(key, "notAfter") else ""
-        return f"{text(key, 'name')} ({parse_public_key(text(key, 'publicKey')).fingerprint}){end}"
+    def format_key(key: JsonObject) -> str:
+        end = f" until {get_string(key, 'notAfter')}" if get_string(key, "notAfter") else ""
+        return f"{get_string(key, 'name')} ({parse_public_key(get_string(key, 'publicKey')).fingerprint}){end}"
 
-    return ", ".join(map(one, keys_for(verdict, reviewer))) or "none"
+    return ", ".join(map(format_key, get_keys_for_verdict(verdict, reviewer))) or "none"

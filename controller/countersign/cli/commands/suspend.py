@@ -1,7 +1,7 @@
 """`kubectl countersign suspend`: makes the API server deny an agent's writes.
 
-The command writes the suspension into the identity's status. The operator compiles it into an
-admission policy, and a dry run proves that the API server has loaded that.
+The command writes the suspension into the AgentIdentity's status. The operator compiles it into an
+admission policy, and a dry run proves that the API server has loaded that policy.
 """
 
 import secrets
@@ -15,54 +15,58 @@ from typing import Final
 
 from countersign.api import sentences
 from countersign.api.names import MANUAL
-from countersign.api.suspension import MAX_REASON, describe, is_suspended
+from countersign.api.suspension import MAX_REASON, describe_suspension, is_suspended
 from countersign.api.types import Suspension
-from countersign.cli.arguments import command_parser, kubectl_of
+from countersign.cli.arguments import build_command_parser, build_kubectl
 from countersign.cli.commands.suspend_access import (
-    AgentAccess,
-    operator_heartbeat,
-    operator_namespace,
+    AgentPermissions,
+    find_operator_namespace,
+    read_operator_heartbeat,
 )
-from countersign.cli.kubectl import Cluster, KubectlError, at_once, username_of
-from countersign.cli.program_name import program
+from countersign.cli.kubectl import KubectlClient, KubectlError, fetch_username, run_concurrently
+from countersign.cli.program_name import get_program_name
 from countersign.cli.suspended_agents import (
     IDENTITIES,
     add_agent_arguments,
-    agent_names,
+    build_unknown_agent_error,
     list_identities,
-    suspension_of,
-    unknown_agent,
+    parse_agent_names,
+    parse_suspension,
 )
-from countersign.cli.terminal import Terminal, complain, red
+from countersign.cli.terminal import Terminal, print_error, style_red
 from countersign.kube.api import Clock
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import render_time
-from countersign.kube.words import listed
+from countersign.kube.words import format_truncated_list
 
 _EXAMPLES: Final = """\
   {program} suspend kiro --reason "deletes ConfigMaps in shop"
   {program} suspend --all       suspend every agent that is currently registered"""
-_POLL: Final = 0.1
-_USUAL: Final = 1.5
-"""Seconds. The API server loads policies about once a second."""
-_RENEWED_WITHIN: Final = 5.0
-"""Seconds. The operator renews its Lease every two."""
-_PATIENCE: Final = 30.0
-"""Seconds to wait for an operator that runs."""
-_PROCESSES: Final = 8
-_NAMED: Final = 10
+_POLL_SECONDS: Final = 0.1
+_EXPECTED_SECONDS: Final = 1.5
+"""How long a suspension usually takes. The API server reloads admission policies about once a
+second.
+"""
+_LEASE_RENEWAL_SECONDS: Final = 5.0
+"""A running operator renews its Lease within this time, since it does so every two seconds."""
+_TIMEOUT_SECONDS: Final = 30.0
+"""How many seconds to wait for the suspension while the operator is running."""
+_MAX_KUBECTL_PROCESSES: Final = 8
+_MAX_NAMES_LISTED: Final = 10
 _NO_PERMISSION: Final = "You do not have permission to suspend agents. Ask a cluster administrator, or somebody with the ClusterRole countersign-undo."
-_OLDER: Final = "This cluster's version of Countersign cannot suspend agents. Upgrade it."
+_OLD_VERSION_ERROR: Final = (
+    "This cluster's version of Countersign cannot suspend agents. Upgrade it."
+)
 _NO_OPERATOR: Final = (
     "No operator is running, so the suspension takes effect only when the operator starts."
 )
 
 
 def suspend_command(arguments: Sequence[str]) -> int:
-    """Exit status 0: the agents are stopped. 1: one of them may still write."""
-    parser = command_parser(
+    """Exit status 0: the agents are suspended. 1: one of them may still write."""
+    parser = build_command_parser(
         "suspend",
         "Stop an agent: the API server denies its writes, exec, attach and port-forward. It can still read.",
         _EXAMPLES,
@@ -75,63 +79,72 @@ def suspend_command(arguments: Sequence[str]) -> int:
         help="why the agent is suspended; it sees this text in each denial",
     )
     options = parser.parse_args(arguments)
-    names = agent_names(parser, options)
+    names = parse_agent_names(parser, options)
     # A reason that is too long or not UTF-8 must not delay the suspension.
     reason = options.reason.encode(errors="replace").decode()
     reason = reason if len(reason) <= MAX_REASON else f"{reason[: MAX_REASON - 1]}…"
-    return suspend(kubectl_of(options), Terminal(), SystemClock(), names, reason)
+    return suspend_agents(build_kubectl(options), Terminal(), SystemClock(), names, reason)
 
 
-def suspend(
-    cluster: Cluster,
+def suspend_agents(
+    cluster: KubectlClient,
     terminal: Terminal,
     clock: Clock,
     names: Sequence[str],
     reason: str = "",
     pause: Callable[[float], None] = time.sleep,
 ) -> int:
-    """`names`: empty for all agents. Raises CountersignError."""
-    username, known = at_once(partial(username_of, cluster), partial(list_identities, cluster))
+    """An empty `names` suspends all agents. Raises CountersignError."""
+    username, known = run_concurrently(
+        partial(fetch_username, cluster), partial(list_identities, cluster)
+    )
     if not names and not known:
         raise CountersignError(
             "No agent is registered, so none was suspended. Check that this is the right context: kubectl config current-context"
         )
-    # A misspelt name must not keep the other agents running.
+    # A misspelt name must not prevent suspending the other agents.
     unknown = [name for name in names if name not in known]
     for name in unknown:
-        complain(unknown_agent(name, list(known)))
+        print_error(build_unknown_agent_error(name, list(known)))
     agents = {name: known[name] for name in names or known if name in known}
     if not agents:
         return 1
     new = Suspension(secrets.token_hex(4), username, clock.now(), reason)
-    stored = _store(cluster, agents, new)
+    stored = _write_suspensions(cluster, agents, new)
     with ThreadPoolExecutor(1) as pool:
-        reading = pool.submit(AgentAccess.read, cluster, list(agents.values()))
-        outcome = _wait(cluster, terminal, clock, stored, pause)
-        _show_proven(terminal, {name: stored[name] for name in outcome.proven}, new)
+        reading = pool.submit(AgentPermissions.from_cluster, cluster, list(agents.values()))
+        outcome = _wait_until_suspended(cluster, terminal, clock, stored, pause)
+        _print_suspended_agents(terminal, {name: stored[name] for name in outcome.proven}, new)
         unproven = [name for name in agents if name not in outcome.proven]
         if unproven:
-            fault = outcome.fault if stored.keys() >= set(unproven) else _OLDER
-            terminal.say(red(f"NOT IN FORCE: {listed(unproven, _NAMED)} can still write. "), fault)
+            fault = outcome.fault if stored.keys() >= set(unproven) else _OLD_VERSION_ERROR
+            terminal.print_line(
+                style_red(
+                    f"NOT IN FORCE: {format_truncated_list(unproven, _MAX_NAMES_LISTED)} can still write. "
+                ),
+                fault,
+            )
         access = reading.result()
-    access.show_bindings(terminal, unproven)
-    is_closed = access.show_gaps(terminal, outcome.proven)
+    access.print_bindings_to_remove(terminal, unproven)
+    is_closed = access.print_suspension_bypasses(terminal, outcome.proven)
     if outcome.proven:
-        _show_next_steps(terminal, outcome.proven)
+        _print_next_steps(terminal, outcome.proven)
     return 0 if is_closed and not unproven and not unknown else 1
 
 
-def _patch(
-    cluster: Cluster, names: Sequence[str], body: JsonObject, *flags: str
+def _patch_identity_statuses(
+    cluster: KubectlClient, names: Sequence[str], body: JsonObject, *flags: str
 ) -> list[KubectlError]:
-    """Patch the status of each identity. Returns the errors; each may be about several."""
+    """Patches the status of each AgentIdentity. Returns the errors, each of which may concern
+    several identities.
+    """
 
-    def patch(part: Sequence[str]) -> KubectlError | None:
+    def patch_batch(batch: Sequence[str]) -> KubectlError | None:
         try:
-            cluster.text(
+            cluster.run_text(
                 "patch",
                 IDENTITIES,
-                *part,
+                *batch,
                 "--subresource=status",
                 "--type=merge",
                 f"--patch={dumps(body)}",
@@ -141,27 +154,43 @@ def _patch(
             return error
         return None
 
-    parts = [names[start::_PROCESSES] for start in range(min(len(names), _PROCESSES))]
-    return list(filter(None, at_once(*(partial(patch, part) for part in parts))))
+    parts = [
+        names[start::_MAX_KUBECTL_PROCESSES]
+        for start in range(min(len(names), _MAX_KUBECTL_PROCESSES))
+    ]
+    return list(filter(None, run_concurrently(*(partial(patch_batch, part) for part in parts))))
 
 
-def _store(
-    cluster: Cluster, agents: Mapping[str, JsonObject], new: Suspension
+def _write_suspensions(
+    cluster: KubectlClient, agents: Mapping[str, JsonObject], new_suspension: Suspension
 ) -> dict[str, Suspension]:
-    """Suspend those that are not suspended yet. Returns each agent's suspension, as it is stored.
+    """Suspends the agents that are not suspended yet. Returns each agent's stored suspension.
 
-    An agent is missing if the cluster's version has no suspensions. Raises CountersignError.
+    An agent is omitted if the installed Countersign version does not support suspensions. Raises
+    CountersignError.
     """
     active = [name for name, each in agents.items() if not is_suspended(each)]
-    written = {"id": new.id, "by": new.by, "since": render_time(new.since), "reason": new.reason}
-    errors = _patch(cluster, active, {"status": {"suspension": written}}) if active else []
+    written = {
+        "id": new_suspension.id,
+        "by": new_suspension.by,
+        "since": render_time(new_suspension.since),
+        "reason": new_suspension.reason,
+    }
+    errors = (
+        _patch_identity_statuses(cluster, active, {"status": {"suspension": written}})
+        if active
+        else []
+    )
     if not errors:
-        return {name: new if name in active else suspension_of(agents[name]) for name in agents}
-    # Somebody else may have suspended or deleted one of them at the same moment.
+        return {
+            name: new_suspension if name in active else parse_suspension(agents[name])
+            for name in agents
+        }
+    # Somebody else may have suspended or deleted one of the agents concurrently.
     agents = {name: each for name, each in list_identities(cluster).items() if name in agents}
-    stored = {name: suspension_of(each) for name, each in agents.items() if is_suspended(each)}
+    stored = {name: parse_suspension(each) for name, each in agents.items() if is_suspended(each)}
     for error in errors if len(stored) < len(agents) else ():
-        if error.not_permitted:
+        if error.is_rbac_denial:
             raise CountersignError(_NO_PERMISSION) from error
         if sentences.OPERATOR_OWNS_STATUS not in error.answer:
             raise error
@@ -169,32 +198,32 @@ def _store(
 
 
 @dataclass(frozen=True, slots=True)
-class _Outcome:
+class _SuspensionResult:
     proven: Sequence[str]
     fault: str = ""
-    """Why the others are not."""
+    """Why the other agents' suspensions are not proven to be in force."""
 
 
-def _wait(
-    cluster: Cluster,
+def _wait_until_suspended(
+    cluster: KubectlClient,
     terminal: Terminal,
     clock: Clock,
     stored: Mapping[str, Suspension],
-    pause: Callable[[float], None],
-) -> _Outcome:
-    """Repeat the dry run until it proves each suspension. Raises CountersignError."""
+    sleep: Callable[[float], None],
+) -> _SuspensionResult:
+    """Repeats a dry run until it proves that each suspension is in force. Raises CountersignError."""
     began, waiting, fault = clock.monotonic(), list(stored), ""
-    operator = _Operator(cluster, terminal, clock)
+    operator = _OperatorLivenessCheck(cluster, terminal, clock)
     while waiting and not fault:
-        errors = _patch(cluster, waiting, {}, "--dry-run=server")
-        if any(error.not_permitted for error in errors):
+        errors = _patch_identity_statuses(cluster, waiting, {}, "--dry-run=server")
+        if any(error.is_rbac_denial for error in errors):
             raise CountersignError(_NO_PERMISSION)
         proofs = sentences.parse_suspension_proofs("\n".join(error.answer for error in errors))
         waiting = [name for name in waiting if proofs.get(name) != stored[name].id]
         if not waiting:
             break
         waited = clock.monotonic() - began
-        if waited >= _PATIENCE:
+        if waited >= _TIMEOUT_SECONDS:
             said = next(
                 (
                     f"{each}\n"
@@ -204,19 +233,21 @@ def _wait(
                 "",
             )
             fault = (
-                f"The suspension is stored, but a dry run could not verify it within {_PATIENCE:.0f} s.\n"
+                f"The suspension is stored, but a dry run could not verify it within {_TIMEOUT_SECONDS:.0f} s.\n"
                 f"{said}To see why, run: kubectl -n {operator.namespace} logs deployment/countersign-operator"
             )
-        elif waited >= _USUAL and operator.is_down():
+        elif waited >= _EXPECTED_SECONDS and operator.is_down():
             fault = f"{_NO_OPERATOR} To see why, run: kubectl -n {operator.namespace} get pods"
-        pause(_POLL)
-    return _Outcome([name for name in stored if name not in waiting], fault)
+        sleep(_POLL_SECONDS)
+    return _SuspensionResult([name for name in stored if name not in waiting], fault)
 
 
-class _Operator:
-    """Compares two reads of the operator's Lease, so that this machine's clock does not count."""
+class _OperatorLivenessCheck:
+    """Detects a stopped operator by comparing two reads of its Lease, so that this machine's clock
+    does not matter.
+    """
 
-    def __init__(self, cluster: Cluster, terminal: Terminal, clock: Clock) -> None:
+    def __init__(self, cluster: KubectlClient, terminal: Terminal, clock: Clock) -> None:
         self._cluster = cluster
         self._terminal = terminal
         self._clock = clock
@@ -225,39 +256,43 @@ class _Operator:
 
     @cached_property
     def namespace(self) -> str:
-        return operator_namespace(self._cluster)
+        return find_operator_namespace(self._cluster)
 
     def is_down(self) -> bool:
-        """False until that is certain."""
+        """Returns False until two reads of the Lease have shown that the operator is down."""
         if self._last is None:
-            self._terminal.say("Waiting for the operator to write the admission policy…")
+            self._terminal.print_line("Waiting for the operator to write the admission policy…")
         elif self._clock.monotonic() < self._last[1]:
             return False
-        heartbeat = operator_heartbeat(self._cluster, self.namespace)
+        heartbeat = read_operator_heartbeat(self._cluster, self.namespace)
         if self._last is not None and heartbeat is not None and heartbeat == self._last[0]:
             return True
-        self._last = (heartbeat, self._clock.monotonic() + _RENEWED_WITHIN)
+        self._last = (heartbeat, self._clock.monotonic() + _LEASE_RENEWAL_SECONDS)
         return False
 
 
-def _show_proven(terminal: Terminal, proven: Mapping[str, Suspension], new: Suspension) -> None:
+def _print_suspended_agents(
+    terminal: Terminal, proven: Mapping[str, Suspension], new_suspension: Suspension
+) -> None:
     if not proven:
         return
-    if now := [name for name, each in proven.items() if each.id == new.id]:
-        terminal.say(f"Suspended: {listed(now, _NAMED)}.")
+    if now := [name for name, each in proven.items() if each.id == new_suspension.id]:
+        terminal.print_line(f"Suspended: {format_truncated_list(now, _MAX_NAMES_LISTED)}.")
     earlier: dict[Suspension, list[str]] = {}
     for name, each in proven.items():
-        if each.id != new.id:
+        if each.id != new_suspension.id:
             earlier.setdefault(each, []).append(name)
     for each, names in earlier.items():
-        terminal.say(f"Already suspended: {listed(names, _NAMED)}, {describe(each)}.")
-    terminal.say(
+        terminal.print_line(
+            f"Already suspended: {format_truncated_list(names, _MAX_NAMES_LISTED)}, {describe_suspension(each)}."
+        )
+    terminal.print_line(
         "The API server denies writes, exec, attach and port-forward (verified by a dry run). Reading still works.\n"
         f"Sessions that are already open continue, and so do running pods and Jobs: {MANUAL}suspend.md#limits"
     )
 
 
-def _show_next_steps(terminal: Terminal, names: Sequence[str]) -> None:
+def _print_next_steps(terminal: Terminal, names: Sequence[str]) -> None:
     one = names[0] if len(names) == 1 else "AGENT"
-    terminal.say(f"To list its changes:  {program()} changes --by {one}")
-    terminal.say(f"To resume it:         {program()} resume {one}")
+    terminal.print_line(f"To list its changes:  {get_program_name()} changes --by {one}")
+    terminal.print_line(f"To resume it:         {get_program_name()} resume {one}")

@@ -6,11 +6,11 @@ from importlib.metadata import version
 from typing import Final
 
 from countersign.api.names import GROUP
-from countersign.cli.arguments import command_parser, kubectl_of
-from countersign.cli.kubectl import Cluster, at_once, list_if_allowed
+from countersign.cli.arguments import build_command_parser, build_kubectl
+from countersign.cli.kubectl import KubectlClient, list_if_allowed, run_concurrently
 from countersign.cli.output import add_output_flag, print_document
 from countersign.cli.terminal import Terminal
-from countersign.kube.document import Json, items, name_of, namespace_of, text
+from countersign.kube.document import Json, get_list, get_name, get_namespace, get_string
 from countersign.kube.errors import CountersignError
 
 _OURS: Final = "--selector=app.kubernetes.io/part-of=countersign"
@@ -22,7 +22,7 @@ _EXAMPLES: Final = """\
 
 def version_command(arguments: Sequence[str]) -> int:
     """Like `kubectl version`, it prints the client's version even if the cluster cannot be read."""
-    parser = command_parser(
+    parser = build_command_parser(
         "version",
         "Print the version of this plugin, and the chart version and images of Countersign in the cluster.",
         _EXAMPLES,
@@ -33,7 +33,7 @@ def version_command(arguments: Sequence[str]) -> int:
     versions: Json = {"clientVersion": version("kubectl-countersign")}
     try:
         if not options.client:
-            versions |= _read_server_versions(kubectl_of(options))
+            versions |= _read_server_versions(build_kubectl(options))
     finally:
         if options.output:
             print_document(versions, options.output)
@@ -42,13 +42,13 @@ def version_command(arguments: Sequence[str]) -> int:
     return 0
 
 
-def _read_server_versions(cluster: Cluster) -> Json:
+def _read_server_versions(cluster: KubectlClient) -> Json:
     """The images are left out for somebody who may not list Deployments.
 
     For such a person, the version comes from the chart's ProtectedEnvironments, which reviewers
     may read. Raises CountersignError.
     """
-    environments, bindings, deployments = at_once(
+    environments, bindings, deployments = run_concurrently(
         partial(list_if_allowed, cluster, f"protectedenvironments.{GROUP}", _OURS),
         partial(
             list_if_allowed,
@@ -59,10 +59,15 @@ def _read_server_versions(cluster: Cluster) -> Json:
         partial(list_if_allowed, cluster, "deployments.apps", "--all-namespaces", _OURS),
     )
     # An agent could give our labels to a Deployment in another namespace.
-    own = {text(each, "namespace") for found in bindings or () for each in items(found, "subjects")}
-    ours = [each for each in deployments or () if namespace_of(each) in own]
+    own = {
+        get_string(each, "namespace")
+        for found in bindings or ()
+        for each in get_list(found, "subjects")
+    }
+    ours = [each for each in deployments or () if get_namespace(each) in own]
     labelled = (
-        text(each, "metadata", "labels", _VERSION_LABEL) for each in (*ours, *(environments or ()))
+        get_string(each, "metadata", "labels", _VERSION_LABEL)
+        for each in (*ours, *(environments or ()))
     )
     server_version = next(filter(None, labelled), "")
     if not server_version:
@@ -71,16 +76,16 @@ def _read_server_versions(cluster: Cluster) -> Json:
             "Ask a cluster administrator to run: helm list --all-namespaces"
         )
     images = {
-        name_of(each): text(container, "image")
+        get_name(each): get_string(container, "image")
         for each in ours
-        for container in items(each, "spec", "template", "spec", "containers")[:1]
+        for container in get_list(each, "spec", "template", "spec", "containers")[:1]
     }
     return {"serverVersion": server_version, "images": images}
 
 
 def _show_versions(versions: Json, terminal: Terminal) -> None:
-    terminal.say(f"Client Version: {versions['clientVersion']}")
+    terminal.print_line(f"Client Version: {versions['clientVersion']}")
     if "serverVersion" in versions:
-        terminal.say(f"Server Version: {versions['serverVersion']}")
+        terminal.print_line(f"Server Version: {versions['serverVersion']}")
     for name, image in versions.get("images", {}).items():
-        terminal.say(f"  {name}: {image}")
+        terminal.print_line(f"  {name}: {image}")

@@ -1,7 +1,8 @@
-"""`kubectl countersign wait`: waits until people have decided, then sends the refused command
+"""`kubectl countersign wait`: waits until reviewers have decided, then runs the denied command
 again.
 
-After an interruption, the same line continues. It only needs the right to read change requests.
+After an interruption, running the same command line continues. It only needs the permission to read
+change requests.
 """
 
 import math
@@ -12,32 +13,37 @@ import time
 from collections.abc import Sequence
 from typing import Final
 
-from countersign.api.names import OUTDATED
+from countersign.api.names import REASON_TARGET_CHANGED
 from countersign.api.outcomes import Outcome
 from countersign.api.status_types import Cause
 from countersign.cli import child_process
-from countersign.cli.arguments import ask_for_dashes, command_parser, divided, kubectl_of
-from countersign.cli.kubectl import Cluster, KubectlError
-from countersign.cli.process_lock import once
+from countersign.cli.arguments import (
+    build_command_parser,
+    build_kubectl,
+    fail_for_missing_double_dash,
+    split_at_double_dash,
+)
+from countersign.cli.kubectl import KubectlClient, KubectlError
+from countersign.cli.process_lock import run_job_once
 from countersign.cli.request_names import CHANGE_REQUESTS
 from countersign.cli.terminal import Terminal
 from countersign.kube.api import Clock
 from countersign.kube.clock import SystemClock
-from countersign.kube.document import JsonObject, items
+from countersign.kube.document import JsonObject, get_list
 from countersign.kube.errors import CountersignError
-from countersign.presentation.change_requests import in_short
+from countersign.presentation.change_requests import join_truncated
 from countersign.presentation.request_view import RequestView, read_request
 
-EXPIRED: Final = 75
-REJECTED: Final = 77
-"""Exit statuses that kubectl and Helm do not have: EX_TEMPFAIL and EX_NOPERM of sysexits(3)."""
+EXIT_EXPIRED: Final = 75
+EXIT_REJECTED: Final = 77
+"""Exit statuses that kubectl and Helm do not use: EX_TEMPFAIL and EX_NOPERM of sysexits(3)."""
 
-_NAME: Final = re.compile("-[0-9a-f]{8,}$")
+_NAME_SUFFIX: Final = re.compile("-[0-9a-f]{8,}$")
 """Matches the end of each change request's name (signatures/statement.py)."""
 
-_SECONDS: Final = 5.0
-_LATE: Final = 60.0  # seconds that the operator has to say that a request expired
-_ENDS: Final = {Outcome.REJECTED: REJECTED, Outcome.EXPIRED: EXPIRED}
+_POLL_SECONDS: Final = 5.0
+_EXPIRY_GRACE_SECONDS: Final = 60.0  # How long the operator may take to mark a request as expired
+_EXIT_BY_OUTCOME: Final = {Outcome.REJECTED: EXIT_REJECTED, Outcome.EXPIRED: EXIT_EXPIRED}
 _EXAMPLES: Final = """\
   {program} wait delete-namespace-shop-3f9a1c2e -- kubectl delete namespace shop
   {program} wait delete-namespace-shop-3f9a1c2e       wait without running a command
@@ -47,8 +53,8 @@ Exit status: the command's; 75 if the request expired or was withdrawn; 77 if a 
 
 
 def wait_command(arguments: Sequence[str]) -> int:
-    own, command = divided(arguments)
-    parser = command_parser(
+    own, command = split_at_double_dash(arguments)
+    parser = build_command_parser(
         "wait",
         "Wait until reviewers have decided on a change request. If they approve it, run the denied command once more.",
         _EXAMPLES,
@@ -61,16 +67,16 @@ def wait_command(arguments: Sequence[str]) -> int:
         help="the full name of a change request, as the denial gives it",
     )
     options, _ = parser.parse_known_args(own)
-    if others := [name for name in options.names if not _NAME.search(name)]:
+    if others := [name for name in options.names if not _NAME_SUFFIX.search(name)]:
         if others[0] == options.names[0]:
             raise CountersignError(
                 f"{others[0]!a} is not the full name of a change request. Copy the whole name from the denial message."
             )
-        ask_for_dashes(parser, own, others[0])
-    parser.parse_args(own)  # refuses unknown flags
+        fail_for_missing_double_dash(parser, own, others[0])
+    parser.parse_args(own)  # Fails on unknown flags
     names = list(dict.fromkeys(name.rpartition("/")[2] for name in options.names))
-    return wait(
-        kubectl_of(options),
+    return wait_and_run(
+        build_kubectl(options),
         names,
         command,
         Terminal(sys.stderr),
@@ -79,8 +85,8 @@ def wait_command(arguments: Sequence[str]) -> int:
     )
 
 
-def wait(
-    cluster: Cluster,
+def wait_and_run(
+    cluster: KubectlClient,
     names: Sequence[str],
     command: Sequence[str],
     terminal: Terminal,
@@ -88,60 +94,72 @@ def wait(
     *,
     progress: bool,
 ) -> int:
-    """The exit status. `progress`: whether somebody watches.
+    """Returns the exit status. `progress` prints progress messages, for a user at a terminal.
 
-    Raises CountersignError, without having sent the command.
+    If this raises CountersignError, the command was not run.
     """
     started = time.time()
-    found = [child_process.program(command[0]), *command[1:]] if command else []
-    requests = _read(cluster, names)
+    found = [child_process.resolve_program_path(command[0]), *command[1:]] if command else []
+    requests = _get_change_requests(cluster, names)
 
-    def work() -> int:
-        return _send(
-            _decided(cluster, requests, terminal, clock, progress=progress), found, terminal
+    def run_when_decided() -> int:
+        return _run_if_approved(
+            _wait_for_decision(cluster, requests, terminal, clock, progress=progress),
+            found,
+            terminal,
         )
 
-    # A name returns once its request is deleted; a UID never does.
+    # Identify the job by UIDs, because a name can be reused once its request is deleted.
     job = [*sorted(request.uid for request in requests), "--", *command]
-    return once(job, work, terminal.say, started) if command else work()
+    return (
+        run_job_once(job, run_when_decided, terminal.print_line, started)
+        if command
+        else run_when_decided()
+    )
 
 
-def _send(requests: Sequence[RequestView], command: Sequence[str], terminal: Terminal) -> int:
-    """Reports what people have decided, and runs the command if they have approved."""
+def _run_if_approved(
+    requests: Sequence[RequestView], command: Sequence[str], terminal: Terminal
+) -> int:
+    """Reports the reviewers' decision, and runs the command if they have approved."""
     for request in requests:
-        terminal.say(f"{request.name}: {request.message}")
+        terminal.print_line(f"{request.name}: {request.message}")
     status = max(
-        (_ENDS[Outcome(request.outcome)] for request in requests if _has_failed(request)),
+        (
+            _EXIT_BY_OUTCOME[Outcome(request.outcome)]
+            for request in requests
+            if _is_rejected_or_expired(request)
+        ),
         default=0,
     )
-    if status and all(map(_is_overtaken, requests)):
-        terminal.say(
+    if status and all(map(_is_obsolete, requests)):
+        terminal.print_line(
             "The request ended because its target or the rules changed; nobody rejected it. If you still need the change, run your original command again."
         )
     elif status and command:
-        terminal.say(
+        terminal.print_line(
             "The command was not run, because the request was not approved. Tell the person you work for, and do not try another way."
         )
     if status or not command:
         return status
     if all(request.outcome == Outcome.EXECUTED for request in requests):
-        terminal.say(
+        terminal.print_line(
             "The command was not run: the approved change was already made. "
             "Check what is left to do. If your command is for another change, or was interrupted, run it directly, without `wait`."
         )
         return 1
-    return child_process.run(command, os.environ, lambda: math.inf, math.inf)
+    return child_process.run_child_process(command, os.environ, lambda: math.inf, math.inf)
 
 
-def _decided(
-    cluster: Cluster,
+def _wait_for_decision(
+    cluster: KubectlClient,
     requests: Sequence[RequestView],
     terminal: Terminal,
     clock: Clock,
     *,
     progress: bool,
 ) -> Sequence[RequestView]:
-    """These change requests, once people have decided on all, or one of them has failed.
+    """Polls until all these change requests are decided, or one is rejected or has expired.
 
     Raises CountersignError.
     """
@@ -149,10 +167,16 @@ def _decided(
     shown = ""
     while True:
         try:
-            requests = _read(cluster, names)
-            told = "\n".join(_progress(request) for request in requests if _waits(request))
+            requests = _get_change_requests(cluster, names)
+            told = "\n".join(
+                _format_progress(request) for request in requests if _is_pending(request)
+            )
         except KubectlError as error:
-            if error.not_found or _is_late(requests, clock) or not any(map(_waits, requests)):
+            if (
+                error.is_not_found
+                or _is_expiry_overdue(requests, clock)
+                or not any(map(_is_pending, requests))
+            ):
                 raise
             told = f"The API server does not respond. Still waiting, and retrying automatically: {error}"
         else:
@@ -160,47 +184,47 @@ def _decided(
                 raise CountersignError(
                     f"{other.name} was deleted, and a new change request has its name. To wait for the new one, run the same command again."
                 )
-            if failed := [request for request in requests if _has_failed(request)]:
+            if failed := [request for request in requests if _is_rejected_or_expired(request)]:
                 return failed
             if not told:
                 return requests
-            if _is_late(requests, clock):
+            if _is_expiry_overdue(requests, clock):
                 raise KubectlError(
                     "The change request has passed its expiry time, but Countersign's operator has not updated its status. Ask the platform team to check the operator."
                 )
         if progress and told != shown:
-            terminal.say(told)
+            terminal.print_line(told)
             shown = told
-        time.sleep(_SECONDS)
+        time.sleep(_POLL_SECONDS)
 
 
-def _read(cluster: Cluster, names: Sequence[str]) -> Sequence[RequestView]:
-    found: JsonObject = cluster.read("get", CHANGE_REQUESTS, *names)
-    return list(map(read_request, items(found, "items") if len(names) > 1 else [found]))
+def _get_change_requests(cluster: KubectlClient, names: Sequence[str]) -> Sequence[RequestView]:
+    found: JsonObject = cluster.run_json("get", CHANGE_REQUESTS, *names)
+    return list(map(read_request, get_list(found, "items") if len(names) > 1 else [found]))
 
 
-def _waits(request: RequestView) -> bool:
+def _is_pending(request: RequestView) -> bool:
     return request.outcome == Outcome.PENDING
 
 
-def _has_failed(request: RequestView) -> bool:
-    return request.outcome in _ENDS
+def _is_rejected_or_expired(request: RequestView) -> bool:
+    return request.outcome in _EXIT_BY_OUTCOME
 
 
-def _is_overtaken(request: RequestView) -> bool:
-    """Whether it ended because its target or the rules have changed."""
+def _is_obsolete(request: RequestView) -> bool:
+    """Whether the change request ended because its target or the rules have changed."""
     return (
-        bool(request.condition_reasons & {"NotNeeded", OUTDATED})
+        bool(request.condition_reasons & {"NotNeeded", REASON_TARGET_CHANGED})
         or request.cause is Cause.TARGET_DELETED
     )
 
 
-def _progress(request: RequestView) -> str:
-    who = in_short(request.remaining_reviewers, between=" or ")
+def _format_progress(request: RequestView) -> str:
+    who = join_truncated(request.remaining_reviewers, separator=" or ")
     return f"{request.name}: {request.message or 'Waiting for approval.'}{f' Who can approve: {who}.' if who else ''}"
 
 
-def _is_late(requests: Sequence[RequestView], clock: Clock) -> bool:
-    """Whether one that waits should have ended by now."""
-    ends = [request.expires_at for request in requests if _waits(request)]
-    return bool(ends) and (clock.now() - min(ends)).total_seconds() > _LATE
+def _is_expiry_overdue(requests: Sequence[RequestView], clock: Clock) -> bool:
+    """Whether a pending request should have been marked as expired by now."""
+    ends = [request.expires_at for request in requests if _is_pending(request)]
+    return bool(ends) and (clock.now() - min(ends)).total_seconds() > _EXPIRY_GRACE_SECONDS

@@ -1,6 +1,6 @@
 """`kubectl countersign withdraw`: ends a change request that its requester no longer wants.
 
-The API server checks who may (policies/resource_writers.py).
+An admission policy checks who may withdraw it (policies/resource_writers.py).
 """
 
 import sys
@@ -9,9 +9,9 @@ from typing import Final
 
 from countersign.api.names import ANNOTATION_WITHDRAWN
 from countersign.api.outcomes import Outcome
-from countersign.cli.arguments import command_parser, kubectl_of
-from countersign.cli.kubectl import Cluster, KubectlError, username_of
-from countersign.cli.request_names import CHANGE_REQUESTS, find
+from countersign.cli.arguments import build_command_parser, build_kubectl
+from countersign.cli.kubectl import KubectlClient, KubectlError, fetch_username
+from countersign.cli.request_names import CHANGE_REQUESTS, find_change_requests
 from countersign.cli.terminal import Terminal
 from countersign.kube.errors import CountersignError
 from countersign.presentation.request_view import RequestView, read_request
@@ -23,11 +23,11 @@ _FOLLOW_UP: Final = (
     "For one hour, the agent should not delete, suspend or scale to zero anything in the same namespace that it did not create. "
     "Its sponsor can end that by withdrawing the request too."
 )
-_NO_RIGHT: Final = "You do not have permission to withdraw change requests. Ask a cluster administrator for the ClusterRole countersign-agent-requests."
+_NO_PERMISSION: Final = "You do not have permission to withdraw change requests. Ask a cluster administrator for the ClusterRole countersign-agent-requests."
 
 
 def withdraw_command(arguments: Sequence[str]) -> int:
-    parser = command_parser(
+    parser = build_command_parser(
         "withdraw",
         "Withdraw a pending change request: your own, or that of an agent that you sponsor.",
         _EXAMPLES,
@@ -41,31 +41,31 @@ def withdraw_command(arguments: Sequence[str]) -> int:
     options = parser.parse_args(arguments)
     if not all(name.rpartition("/")[2] for name in options.names):
         parser.error("a NAME is empty; in a script, check that the variable is set")
-    cluster, terminal = kubectl_of(options), Terminal(sys.stdout)
-    username = username_of(cluster)
+    cluster, terminal = build_kubectl(options), Terminal(sys.stdout)
+    username = fetch_username(cluster)
     for name in options.names:
-        terminal.say(_withdraw(cluster, _find_request(cluster, name), username))
+        terminal.print_line(_withdraw_request(cluster, _find_request(cluster, name), username))
     return 0
 
 
-def _find_request(cluster: Cluster, name: str) -> RequestView:
+def _find_request(cluster: KubectlClient, name: str) -> RequestView:
     """A whole name means exactly that request, even if it has a later round.
 
     Raises CountersignError.
     """
     try:
-        return read_request(cluster.read("get", CHANGE_REQUESTS, name.rpartition("/")[2]))
+        return read_request(cluster.run_json("get", CHANGE_REQUESTS, name.rpartition("/")[2]))
     except KubectlError as error:
-        if not error.not_found:
+        if not error.is_not_found:
             raise
-    [found] = find(cluster, [name])
+    [found] = find_change_requests(cluster, [name])
     if isinstance(found, CountersignError):
         raise found
     return read_request(found)
 
 
-def _withdraw(cluster: Cluster, request: RequestView, username: str) -> str:
-    """What to tell. Raises CountersignError."""
+def _withdraw_request(cluster: KubectlClient, request: RequestView, username: str) -> str:
+    """Returns the message for the user. Raises CountersignError."""
     name, outcome, withdrawn_by = request.name, request.outcome, request.withdrawn_by
     agent = request.requester.username if request.requester.agents else None
     if outcome == Outcome.APPROVED:
@@ -82,7 +82,7 @@ def _withdraw(cluster: Cluster, request: RequestView, username: str) -> str:
     return f"{name} is withdrawn." + (f" {_FOLLOW_UP}" if username == agent else "")
 
 
-def _take_over_withdrawal(cluster: Cluster, name: str, username: str) -> str:
+def _take_over_withdrawal(cluster: KubectlClient, name: str, username: str) -> str:
     """Follow-up denials continue after the agent's own withdrawal, but not after a sponsor's.
 
     The request is withdrawn either way, so a failure is reported but is not an error.
@@ -94,13 +94,13 @@ def _take_over_withdrawal(cluster: Cluster, name: str, username: str) -> str:
     return f"{name} is withdrawn. It no longer causes follow-up denials for the agent."
 
 
-def _annotate(cluster: Cluster, name: str, username: str, *flags: str) -> None:
+def _annotate(cluster: KubectlClient, name: str, username: str, *flags: str) -> None:
     """Raises CountersignError."""
     try:
-        cluster.text(
+        cluster.run_text(
             "annotate", f"{CHANGE_REQUESTS}/{name}", f"{ANNOTATION_WITHDRAWN}={username}", *flags
         )
     except KubectlError as error:
-        if error.not_permitted:
-            raise CountersignError(_NO_RIGHT) from error
+        if error.is_rbac_denial:
+            raise CountersignError(_NO_PERMISSION) from error
         raise

@@ -1,8 +1,9 @@
-"""SubjectAccessReview v1 ⇄ domain: what the API server asks an authorizer.
+"""Decodes the SubjectAccessReviews (v1) that the API server sends to an authorizer, and encodes the
+responses.
 
-As in http/admission_review.py, identity fields have no defaults. A review that we cannot read is an
-error, not a denial. The API server then does what its `failurePolicy` says (Deny), but only for
-requests that our match conditions select.
+As in http/admission_review.py, identity fields have no defaults. A review that we cannot parse is
+an error, not a denial. The API server then applies its `failurePolicy` (Deny), but only to requests
+that our match conditions select.
 """
 
 from typing import Annotated, Final
@@ -10,45 +11,48 @@ from typing import Annotated, Final
 import msgspec
 
 from countersign.decision.request import UserInfo
-from countersign.features.authorizer.rule import Access, Deny, NoOpinion, Opinion
-from countersign.http.admission_review import ReviewRefused, check_text
+from countersign.features.authorizer.rule import DenyOpinion, NoOpinion, Opinion, ResourceAttributes
+from countersign.http.admission_review import InvalidReviewError, check_utf8
 
 API_VERSION: Final = "authorization.k8s.io/v1"
 KIND: Final = "SubjectAccessReview"
 
 
-class _Spec(msgspec.Struct, frozen=True, gc=False, rename="camel"):
+class _AccessReviewSpec(msgspec.Struct, frozen=True, gc=False, rename="camel"):
     user: Annotated[str, msgspec.Meta(min_length=1)]
     groups: list[str] | None = None
     uid: str | None = None
     extra: dict[str, list[str] | None] | None = None
-    resource_attributes: Access | None = None
-    non_resource_attributes: Access | None = None
-    """A path, of which we read only the verb: the rule denies none."""
+    resource_attributes: ResourceAttributes | None = None
+    non_resource_attributes: ResourceAttributes | None = None
+    """A non-resource request. We read only its verb, because the authorizer denies no such request.
+    """
 
 
-class _Review(msgspec.Struct, frozen=True, gc=False, rename="camel"):
+class _AccessReview(msgspec.Struct, frozen=True, gc=False, rename="camel"):
     api_version: str
     kind: str
-    spec: _Spec
+    spec: _AccessReviewSpec
 
 
-_REVIEW: Final = msgspec.json.Decoder(_Review)
+_REVIEW: Final = msgspec.json.Decoder(_AccessReview)
 
 
-def decode(body: bytes) -> tuple[UserInfo, Access]:
-    """Who asks, and for what. Raises ReviewRefused with a sentence that names the field."""
+def decode_access_review(body: bytes) -> tuple[UserInfo, ResourceAttributes]:
+    """Returns the requester and the requested access. Raises ReviewRefused with a message that
+    names the invalid field.
+    """
     try:
-        check_text(body)
+        check_utf8(body)
         review = _REVIEW.decode(body)
     except (ValueError, RecursionError) as error:
         what = "it is nested too deeply" if isinstance(error, RecursionError) else str(error)
-        raise ReviewRefused(
+        raise InvalidReviewError(
             f"This {API_VERSION} {KIND} cannot be answered: {what}. So the access is not allowed."
         ) from error
     if review.api_version != API_VERSION or review.kind != KIND:
         got = f"{review.api_version[:64]!a} {review.kind[:64]!a}"
-        raise ReviewRefused(
+        raise InvalidReviewError(
             f"This address only answers {API_VERSION} {KIND}, and this is {got}: set subjectAccessReviewVersion to v1."
         )
     spec = review.spec
@@ -59,34 +63,42 @@ def decode(body: bytes) -> tuple[UserInfo, Access]:
         extra={key: tuple(values or ()) for key, values in (spec.extra or {}).items()},
     )
     match spec.resource_attributes, spec.non_resource_attributes:
-        case (Access() as access, None) | (None, Access() as access):
+        case (ResourceAttributes() as access, None) | (None, ResourceAttributes() as access):
             return user, access
         case _:
-            raise ReviewRefused(
+            raise InvalidReviewError(
                 f"This {KIND} cannot be answered: it must have either spec.resourceAttributes or spec.nonResourceAttributes."
             )
 
 
-class _Status(msgspec.Struct, frozen=True, gc=False, rename="camel", omit_defaults=True):
-    allowed: bool | None = None  # always present: the field is required
+class _AccessReviewStatus(
+    msgspec.Struct, frozen=True, gc=False, rename="camel", omit_defaults=True
+):
+    allowed: bool | None = None  # Always set, because the API requires this field
     denied: bool = False
     reason: str = ""
 
 
-class _Answered(msgspec.Struct, frozen=True, gc=False, rename="camel"):
-    status: _Status
+class _AccessReviewResponse(msgspec.Struct, frozen=True, gc=False, rename="camel"):
+    status: _AccessReviewStatus
     api_version: str = API_VERSION
     kind: str = KIND
 
 
 _ENCODER: Final = msgspec.json.Encoder()
-_NO_OPINION: Final = _ENCODER.encode(_Answered(_Status(allowed=False)))
+_NO_OPINION: Final = _ENCODER.encode(_AccessReviewResponse(_AccessReviewStatus(allowed=False)))
 
 
-def encode(opinion: Opinion) -> bytes:
-    """The SubjectAccessReview for an opinion. It cannot express an allow."""
+def encode_access_review(opinion: Opinion) -> bytes:
+    """The SubjectAccessReview response for an opinion. It can deny or give no opinion, but never
+    allow.
+    """
     match opinion:
-        case Deny(sentence=sentence):
-            return _ENCODER.encode(_Answered(_Status(allowed=False, denied=True, reason=sentence)))
+        case DenyOpinion(sentence=sentence):
+            return _ENCODER.encode(
+                _AccessReviewResponse(
+                    _AccessReviewStatus(allowed=False, denied=True, reason=sentence)
+                )
+            )
         case NoOpinion():
             return _NO_OPINION

@@ -1,33 +1,32 @@
-"""One authorization review, from question to opinion: a denial, or no opinion.
+"""Handles one SubjectAccessReview, with a denial or no opinion as the result.
 
-On an error the API server denies.
-
-1. who asks   2. the rule   3. record a denial   4. answer
+It identifies the requester, evaluates the rule, records a denial, and responds. On an error the API
+server denies.
 """
 
 from datetime import datetime
 
 from countersign.api.names import EXTRA_QUESTION
-from countersign.cache.views import State
+from countersign.cache.views import CachedState
 from countersign.decision.identify import Agent
 from countersign.decision.request import UserInfo
-from countersign.decision_log.record import DecisionLog, credential_of, shortened
-from countersign.features.authorizer.metrics import AccessCounters
-from countersign.features.authorizer.rule import Access, Deny, Opinion, authorize
+from countersign.decision_log.record import DecisionLog, extract_credential_fields, truncate_text
+from countersign.features.authorizer.metrics import AuthorizerMetrics
+from countersign.features.authorizer.rule import DenyOpinion, Opinion, ResourceAttributes, authorize
 from countersign.kube.api import Clock
-from countersign.kube.errors import UnableError
-from countersign.kube.times import rfc3339
+from countersign.kube.errors import CannotDecideError
+from countersign.kube.times import render_time_microseconds
 
 
-class Authorizing:
-    """The service behind /authorize. It decides from memory, and never waits."""
+class AuthorizationService:
+    """The service behind /authorize. It decides from the cache, and never waits."""
 
     def __init__(
         self,
-        state: State,
+        state: CachedState,
         clock: Clock,
         log: DecisionLog,
-        metrics: AccessCounters,
+        metrics: AuthorizerMetrics,
         *,
         our_namespace: str,
     ) -> None:
@@ -37,54 +36,61 @@ class Authorizing:
         self._metrics = metrics
         self._our_namespace = our_namespace
 
-    def authorize(self, user: UserInfo, access: Access) -> Opinion:
-        """The operator asks too, for an agent's posture.
+    def authorize(self, user: UserInfo, access: ResourceAttributes) -> Opinion:
+        """The operator also sends reviews, to assess an agent's posture.
 
-        It gets the same answer, but the log records only what agents try.
+        It gets the same answer, but the log records only the agents' own attempts.
 
-        An agent cannot pretend to be the operator: `extra` comes from the authenticator. Raises
-        UnableError if the cluster is not known yet, or if a denial cannot be recorded.
+        An agent cannot pretend to be the operator, because `extra` comes from the authenticator.
+        Raises UnableError if the cache is not synced yet, or if a denial cannot be recorded.
         """
-        who = self._state.snapshot().directory.identify(user)  # 1
-        opinion = authorize(access, who, self._our_namespace)  # 2
+        who = self._state.snapshot().directory.identify_user(user)  # Step 1: identify the requester
+        opinion = authorize(access, who, self._our_namespace)  # Step 2: evaluate the rule
         if EXTRA_QUESTION in user.extra:
-            self._metrics.questioned()
+            self._metrics.count_operator_review()
             return opinion
-        if isinstance(opinion, Deny) and isinstance(who, Agent):
-            self._record(user, who, access, opinion)  # 3
-        self._metrics.authorized(denied=isinstance(opinion, Deny), ground=opinion.ground.value)
+        if isinstance(opinion, DenyOpinion) and isinstance(who, Agent):
+            self._record_denial(user, who, access, opinion)  # Step 3: record the denial
+        self._metrics.count_opinion(
+            denied=isinstance(opinion, DenyOpinion), ground=opinion.ground.value
+        )
         return opinion
 
-    def _record(self, user: UserInfo, who: Agent, access: Access, opinion: Deny) -> None:
+    def _record_denial(
+        self, user: UserInfo, agent: Agent, access: ResourceAttributes, opinion: DenyOpinion
+    ) -> None:
         try:
-            self._log.append(_denial(user, who, access, opinion, now=self._clock.now()))
+            self._log.append(
+                _build_denial_record(user, agent, access, opinion, now=self._clock.now())
+            )
         except OSError as error:
-            raise UnableError(f"the denial could not be recorded: {error}.") from error
+            raise CannotDecideError(f"the denial could not be recorded: {error}.") from error
 
 
-def _denial(
-    user: UserInfo, who: Agent, access: Access, opinion: Deny, *, now: datetime
+def _build_denial_record(
+    user: UserInfo, agent: Agent, access: ResourceAttributes, opinion: DenyOpinion, *, now: datetime
 ) -> dict[str, object]:
-    """The record of a denial.
+    """The decision log's record of a denial.
 
-    The API server also asks if somebody only wants to know (`kubectl auth can-i`).
+    The API server also calls the authorizer when somebody only checks a permission (`kubectl auth
+    can-i`).
     """
     return {
-        "time": rfc3339(now),
-        "user": shortened(user.username),
-        "agents": list(who.identities),
-        "sponsors": list(who.sponsors),
+        "time": render_time_microseconds(now),
+        "user": truncate_text(user.username),
+        "agents": list(agent.identities),
+        "sponsors": list(agent.sponsors),
         "decision": "Deny",
         "reason": opinion.ground.value,
         "access": {
-            "verb": shortened(access.verb),
-            "group": shortened(access.group),
-            "version": shortened(access.version),
-            "resource": shortened(
+            "verb": truncate_text(access.verb),
+            "group": truncate_text(access.group),
+            "version": truncate_text(access.version),
+            "resource": truncate_text(
                 f"{access.resource}/{access.subresource}" if access.subresource else access.resource
             ),
-            "namespace": shortened(access.namespace),
-            "name": shortened(access.name),
+            "namespace": truncate_text(access.namespace),
+            "name": truncate_text(access.name),
         },
-        **credential_of(user),
+        **extract_credential_fields(user),
     }

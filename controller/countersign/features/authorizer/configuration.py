@@ -1,7 +1,7 @@
-"""The two files that make an API server ask us: its AuthorizationConfiguration and the kubeconfig
-for our webhook (docs/authorizer.md).
+"""Renders the two files that make an API server call our authorization webhook: its
+AuthorizationConfiguration and the kubeconfig for the webhook (docs/authorizer.md).
 
-We write them as text, since people read them. Their strings are JSON, which YAML accepts. They
+We render them as text, since people read them. Their strings are JSON, which YAML accepts. They
 contain no secrets. They only use fields that every Kubernetes with `apiserver.config.k8s.io/v1`
 knows (from 1.32 on), since an API server does not start with an unknown field.
 """
@@ -15,25 +15,25 @@ from typing import Final
 from urllib.parse import urlsplit
 
 from countersign.api.types import AgentIdentity
-from countersign.features.authorizer.rule import match_condition
-from countersign.kube.cel import literal
-from countersign.policies.matching import ACCESS
-from countersign.policies.shards import Shard, deal
+from countersign.features.authorizer.rule import build_match_condition
+from countersign.kube.cel import quote_string
+from countersign.policies.matching import ACCESS_REVIEW_REQUESTER
+from countersign.policies.shards import AgentShard, assign_to_shards
 
 CONFIGURATION_FILE: Final = "authorization.yaml"
 KUBECONFIG_FILE: Final = "kubeconfig"
 _NAME: Final = "countersign"
 _TIMEOUT: Final = "3s"
-_REMEMBERED: Final = "1s"
-"""How long the API server reuses an answer.
+_CACHE_TTL: Final = "1s"
+"""How long the API server caches an answer.
 
-This is short, so that the log has each attempt. A flood of the same request still causes only one
-call a second.
+This is short, so that the decision log has each attempt. A flood of the same request still causes
+only one call a second.
 """
 
 
 @dataclass(frozen=True, slots=True)
-class Endpoint:
+class AuthorizerEndpoint:
     """Where the API server finds /authorize.
 
     `server_name` is the name in the certificate, if it is not the host.
@@ -43,44 +43,46 @@ class Endpoint:
     server_name: str = ""
 
     @classmethod
-    def of_service(cls, cluster_ip: str, namespace: str) -> "Endpoint":
-        """The endpoint at the address of the Service, since hosts of the control plane cannot
-        resolve names of the cluster.
+    def from_service(cls, cluster_ip: str, namespace: str) -> "AuthorizerEndpoint":
+        """The endpoint at the Service's cluster IP, since control plane hosts cannot resolve
+        cluster DNS names.
         """
         host = f"[{cluster_ip}]" if ":" in cluster_ip else cluster_ip
         return cls(f"https://{host}/authorize", f"countersign-webhook.{namespace}.svc")
 
     @classmethod
-    def beside(cls, webhook_url: str) -> "Endpoint":
-        """On the server that answers at `webhook_url` (https://HOST:PORT/validate)."""
+    def from_webhook_url(cls, webhook_url: str) -> "AuthorizerEndpoint":
+        """The endpoint on the same server as `webhook_url` (https://HOST:PORT/validate)."""
         return cls(f"https://{urlsplit(webhook_url).netloc}/authorize")
 
 
 @dataclass(frozen=True, slots=True)
-class AuthorizerSite:
+class AuthorizerInstallation:
     namespace: str
     folder: str
     """Where the files are on the API server's host."""
-    endpoint: Endpoint
+    endpoint: AuthorizerEndpoint
     ca_bundle: bytes
-    """PEM."""
+    """The CA certificates that verify the webhook, as PEM."""
     shows_certificate: bool = False
-    """Whether the API server must show a client certificate. That is in the folder too."""
+    """Whether the API server must present a client certificate, which is then in `folder` too."""
 
 
-def files(site: AuthorizerSite, identities: Iterable[AgentIdentity]) -> dict[str, str]:
-    """Both files, by name."""
-    kubeconfig = _kubeconfig(site)
+def render_authorizer_files(
+    site: AuthorizerInstallation, identities: Iterable[AgentIdentity]
+) -> dict[str, str]:
+    """The AuthorizationConfiguration and the kubeconfig, by file name."""
+    kubeconfig = _render_kubeconfig(site)
     return {
-        CONFIGURATION_FILE: _configuration(
-            site, deal(tuple(identities), ACCESS).shards, kubeconfig
+        CONFIGURATION_FILE: _render_authorization_configuration(
+            site, assign_to_shards(tuple(identities), ACCESS_REVIEW_REQUESTER).shards, kubeconfig
         ),
         KUBECONFIG_FILE: kubeconfig,
     }
 
 
-def _kubeconfig(site: AuthorizerSite) -> str:
-    shown = (
+def _render_kubeconfig(site: AuthorizerInstallation) -> str:
+    credentials = (
         {
             "client-certificate": f"{site.folder}/client.crt",
             "client-key": f"{site.folder}/client.key",
@@ -104,20 +106,22 @@ def _kubeconfig(site: AuthorizerSite) -> str:
         f"{name}"
         f"    certificate-authority-data: {b64encode(site.ca_bundle).decode('ascii')}\n"
         "users:\n"
-        f"- {{name: kube-apiserver, user: {json.dumps(shown)}}}\n"
+        f"- {{name: kube-apiserver, user: {json.dumps(credentials)}}}\n"
         "contexts:\n"
         "- {name: countersign, context: {cluster: countersign, user: kube-apiserver}}\n"
         "current-context: countersign\n"
     )
 
 
-def _configuration(site: AuthorizerSite, shards: Sequence[Shard], kubeconfig: str) -> str:
-    """The authorizer Node comes first, as with kubeadm, since it answers the kubelets' many
-    requests. Ours come before RBAC, with one entry for each shard.
+def _render_authorization_configuration(
+    site: AuthorizerInstallation, shards: Sequence[AgentShard], kubeconfig: str
+) -> str:
+    """The Node authorizer comes first, as with kubeadm, since it answers the kubelets' many
+    requests. Our webhook comes before RBAC, with one entry for each shard.
     """
     digest = hashlib.sha256(kubeconfig.encode()).hexdigest()
     webhooks = "".join(
-        _webhook(site, _NAME if index == 0 else f"{_NAME}-{index}", shard, digest)
+        _render_webhook_entry(site, _NAME if index == 0 else f"{_NAME}-{index}", shard, digest)
         for index, shard in enumerate(shards)
     )
     return (
@@ -131,13 +135,19 @@ def _configuration(site: AuthorizerSite, shards: Sequence[Shard], kubeconfig: st
     )
 
 
-def _webhook(site: AuthorizerSite, name: str, shard: Shard, digest: str) -> str:
-    """The last condition is always true.
+def _render_webhook_entry(
+    site: AuthorizerInstallation, name: str, shard: AgentShard, digest: str
+) -> str:
+    """Render one entry of `authorizers`. Its last match condition is always true.
 
-    It contains the digest of the kubeconfig, since the API server only reads that file again if
-    this one changes (reload.go).
+    That condition contains the digest of the kubeconfig, since the API server only reloads the
+    kubeconfig when the AuthorizationConfiguration changes (reload.go).
     """
-    conditions = (match_condition(site.namespace), shard.matches, f'{literal(digest)} != ""')
+    conditions = (
+        build_match_condition(site.namespace),
+        shard.match_cel,
+        f'{quote_string(digest)} != ""',
+    )
     return (
         f"- type: Webhook\n"
         f"  name: {name}\n"
@@ -146,8 +156,8 @@ def _webhook(site: AuthorizerSite, name: str, shard: Shard, digest: str) -> str:
         "    matchConditionSubjectAccessReviewVersion: v1\n"
         "    failurePolicy: Deny\n"
         f"    timeout: {_TIMEOUT}\n"
-        f"    authorizedTTL: {_REMEMBERED}\n"
-        f"    unauthorizedTTL: {_REMEMBERED}\n"
+        f"    authorizedTTL: {_CACHE_TTL}\n"
+        f"    unauthorizedTTL: {_CACHE_TTL}\n"
         "    connectionInfo:\n"
         "      type: KubeConfigFile\n"
         f"      kubeConfigFile: {json.dumps(f'{site.folder}/{KUBECONFIG_FILE}')}\n"

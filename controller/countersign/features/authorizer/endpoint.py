@@ -13,38 +13,38 @@ from typing import Final, Protocol
 from fastapi import APIRouter, Request, Response
 
 from countersign.decision.request import UserInfo
-from countersign.features.authorizer.access_review import decode, encode
-from countersign.features.authorizer.metrics import AccessCounters
-from countersign.features.authorizer.rule import Access, Opinion
-from countersign.http.review_route import Reply, create_review_router
-from countersign.kube.errors import UnableError
+from countersign.features.authorizer.access_review import decode_access_review, encode_access_review
+from countersign.features.authorizer.metrics import AuthorizerMetrics
+from countersign.features.authorizer.rule import Opinion, ResourceAttributes
+from countersign.http.review_route import HttpReply, create_review_router
+from countersign.kube.errors import CannotDecideError
 
 PATH: Final = "/authorize"
 
 _log: Final = logging.getLogger(__name__)
 
 
-class AccessService(Protocol):
-    def authorize(self, user: UserInfo, access: Access) -> Opinion:
-        """Decide and record, without waiting. Raises UnableError."""
+class AuthorizerService(Protocol):
+    def authorize(self, user: UserInfo, access: ResourceAttributes) -> Opinion:
+        """Decide on the access and log the decision, without blocking. Raises CannotDecideError."""
 
 
-def build_authorizer_router(service: AccessService, metrics: AccessCounters) -> APIRouter:
+def build_authorizer_router(service: AuthorizerService, metrics: AuthorizerMetrics) -> APIRouter:
     router = create_review_router(metrics)
 
     @router.post(PATH)
     async def authorize(request: Request) -> Response:
-        user, access = decode(await request.body())
+        user, access = decode_access_review(await request.body())
         try:
-            return Reply(HTTPStatus.OK, encode(service.authorize(user, access)))
-        except UnableError as error:
-            metrics.failed("unable")
+            return HttpReply(HTTPStatus.OK, encode_access_review(service.authorize(user, access)))
+        except CannotDecideError as error:
+            metrics.count_internal_error("unable")
             why = str(error)
         except Exception:  # noqa: BLE001  # an error must not become "no opinion"
-            metrics.failed("error")
+            metrics.count_internal_error("error")
             _log.exception("deciding on an access by %s failed", ascii(user.username))
             why = "an internal error; see the webhook's log."
         text = f"Countersign has no opinion: {why}".encode()
-        return Reply(HTTPStatus.SERVICE_UNAVAILABLE, text, "text/plain", decided=False)
+        return HttpReply(HTTPStatus.SERVICE_UNAVAILABLE, text, "text/plain", decided=False)
 
     return router

@@ -1,4 +1,4 @@
-"""Keeps the ConfigMap with the API server's files up to date with the identities
+"""Keeps the ConfigMap with the API server's authorizer files in sync with the AgentIdentities
 (docs/authorizer.md).
 
 The chart creates the ConfigMap empty, so that uninstalling removes it. Agents may not write in our
@@ -10,20 +10,26 @@ from collections.abc import Sequence
 from typing import Final
 
 from countersign.api.types import AgentIdentity
-from countersign.features.authorizer.configuration import AuthorizerSite, Endpoint, files
+from countersign.features.authorizer.configuration import (
+    AuthorizerEndpoint,
+    AuthorizerInstallation,
+    render_authorizer_files,
+)
 from countersign.kube.api import Api, Clock, NotFoundError
-from countersign.kube.document import mapping, text
+from countersign.kube.document import get_mapping, get_string
 from countersign.policies.objects import WEBHOOK_SERVICE
 
 CONFIG_MAP: Final = "countersign-authorizer"
-INSPECTION: Final = 10.0  # seconds between two checks of the ConfigMap
+RESYNC_INTERVAL: Final = 10.0  # seconds between two checks of the ConfigMap
 
 _log = logging.getLogger(__name__)
 
 
-class ConfigMapFiles:
-    """`webhook_url` is "" if the API server calls the Service; `shows_certificate` as in
-    `AuthorizerSite`.
+class AuthorizerConfigReconciler:
+    """Writes the authorizer files into the ConfigMap.
+
+    `webhook_url` is "" if the API server calls the Service. `shows_certificate` says whether the
+    API server must present a client certificate.
     """
 
     def __init__(
@@ -42,46 +48,54 @@ class ConfigMapFiles:
         self._webhook_url = webhook_url
         self._folder = folder
         self._shows_certificate = shows_certificate
-        self._kept: tuple[object, float] | None = None
+        self._last_written: tuple[object, float] | None = None
 
-    async def maintain(self, identities: Sequence[AgentIdentity], ca_bundle: bytes) -> None:
+    async def apply_admission_objects(
+        self, identities: Sequence[AgentIdentity], ca_bundle: bytes
+    ) -> None:
         """Write the files if they changed. Raises ApiError."""
-        known, now = (tuple(identities), ca_bundle), self._clock.monotonic()
-        if self._kept is not None and self._kept[0] == known and now - self._kept[1] < INSPECTION:
+        inputs, now = (tuple(identities), ca_bundle), self._clock.monotonic()
+        if (
+            self._last_written is not None
+            and self._last_written[0] == inputs
+            and now - self._last_written[1] < RESYNC_INTERVAL
+        ):
             return
-        endpoint = await self._endpoint()
+        endpoint = await self._resolve_endpoint()
         if endpoint is None:
             _log.warning(
                 "the Service %s has no address yet, so no authorizer files are written",
                 WEBHOOK_SERVICE,
             )
             return
-        wanted = files(
-            AuthorizerSite(
+        wanted = render_authorizer_files(
+            AuthorizerInstallation(
                 self._namespace, self._folder, endpoint, ca_bundle, self._shows_certificate
             ),
             identities,
         )
-        await self._write(wanted)
-        self._kept = (known, now)
+        await self._update_config_map(wanted)
+        self._last_written = (inputs, now)
 
-    async def _endpoint(self) -> Endpoint | None:
+    async def _resolve_endpoint(self) -> AuthorizerEndpoint | None:
         if self._webhook_url:
-            return Endpoint.beside(self._webhook_url)
+            return AuthorizerEndpoint.from_webhook_url(self._webhook_url)
         service = await self._api.get(
             f"/api/v1/namespaces/{self._namespace}/services/{WEBHOOK_SERVICE}"
         )
-        address = text(service, "spec", "clusterIP")
+        address = get_string(service, "spec", "clusterIP")
         return (
-            Endpoint.of_service(address, self._namespace) if address not in {"", "None"} else None
+            AuthorizerEndpoint.from_service(address, self._namespace)
+            if address not in {"", "None"}
+            else None
         )
 
-    async def _write(self, wanted: dict[str, str]) -> None:
+    async def _update_config_map(self, desired_files: dict[str, str]) -> None:
         path = f"/api/v1/namespaces/{self._namespace}/configmaps/{CONFIG_MAP}"
         try:
-            if mapping(await self._api.get(path), "data") == wanted:
+            if get_mapping(await self._api.get(path), "data") == desired_files:
                 return
-            await self._api.patch(path, {"data": wanted})
+            await self._api.patch(path, {"data": desired_files})
         except NotFoundError:
             _log.warning(
                 "the ConfigMap %s is gone: `helm upgrade` with authorizer.enabled=true recreates it",

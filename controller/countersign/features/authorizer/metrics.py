@@ -1,9 +1,9 @@
-"""Prometheus metrics of /authorize, on the webhook's page."""
+"""Prometheus metrics of /authorize, served on the webhook's /metrics endpoint."""
 
 from prometheus_client import CollectorRegistry, Counter
 
 
-class AccessCounters:
+class AuthorizerMetrics:
     def __init__(self, registry: CollectorRegistry) -> None:
         self._opinions = Counter(
             "countersign_authorizer_opinions_total",
@@ -34,18 +34,20 @@ class AccessCounters:
         for cause in ("unable", "error"):
             self._failed.labels(cause)  # starts at 0, so that the first increase is visible
 
-    def authorized(self, *, denied: bool, ground: str) -> None:
+    def count_opinion(self, *, denied: bool, ground: str) -> None:
         self._opinions.labels("true" if denied else "false", ground).inc()
 
-    def questioned(self) -> None:
+    def count_operator_review(self) -> None:
         self._questions.inc()
 
-    def received(self) -> None:
+    def count_request(self) -> None:
         self._received.inc()
 
-    def unreadable(self, status: int) -> None:
+    def count_malformed_request(self, status: int) -> None:
         self._unreadable.labels(str(int(status))).inc()
 
-    def failed(self, cause: str) -> None:
-        """There was no opinion: `unable` while the state is not known, `error` for an exception."""
+    def count_internal_error(self, cause: str) -> None:
+        """Count a request that got no answer. `cause` is `unable` while the cluster state is
+        unknown, and `error` for an exception.
+        """
         self._failed.labels(cause).inc()

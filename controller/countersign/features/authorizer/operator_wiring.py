@@ -1,16 +1,16 @@
 """Makes the operator maintain the API server's files for the authorizer."""
 
-from countersign.features.authorizer.files import ConfigMapFiles
+from countersign.features.authorizer.files import AuthorizerConfigReconciler
 from countersign.operator.context import OperatorContext
 from countersign.operator.extension import OperatorExtension
-from countersign.operator.protection.compile import CompiledGuards
+from countersign.operator.protection.compile import AdmissionCompiler
 
 
-def extend_operator(context: OperatorContext, _: CompiledGuards) -> OperatorExtension:
+def extend_operator(context: OperatorContext, _: AdmissionCompiler) -> OperatorExtension:
     settings = context.settings
     if not settings.authorizer:
         return OperatorExtension()
-    files = ConfigMapFiles(
+    files = AuthorizerConfigReconciler(
         context.api,
         context.clock,
         namespace=settings.namespace,

@@ -1,29 +1,41 @@
-"""Denies agents some accesses that admission never sees, and that ordinary work does not need.
+"""Denies agents some API requests that admission never sees, and that ordinary work does not need.
 
-Admission does not see reads, impersonation, writes to policies and webhook configurations, and
-direct calls to a kubelet. The API server asks its authorizers about all of these. Ours denies an
-access, or has no opinion. It never allows one: RBAC still decides.
+Admission does not see reads, impersonation, writes to admission policies and webhook
+configurations, and direct calls to a kubelet. The API server asks its authorizers about all of
+these. Ours denies a request, or has no opinion. It never allows one: RBAC still decides.
 
-This module has the rule in two languages, both made from the rows of `BYPASSES`. The CEL is a match
-condition: the API server only asks us about accesses that it matches. The Python code finds the row
-again, since refusal, log and metric name it. It also helps if a host still has an old file with old
-conditions: an access that we no longer deny must pass there too.
+This module has the rule in two languages, both derived from `BYPASSES`. The CEL is a match
+condition: the API server only asks us about requests that it matches. The Python code finds the
+matching bypass again, since the denial message, the log and the metric name it. It also helps if a
+host still has an outdated file with old conditions: a request that we no longer deny must pass
+there too.
 """
 
 from dataclasses import dataclass
 from typing import TypeAlias
 
-from countersign.api.history import store_of
+from countersign.api.history import get_history_namespace
 from countersign.decision.identify import Actor, Agent
-from countersign.kube.cel import every, literal, literals, negated, some
-from countersign.rbac.bypasses import BYPASSES, OURS, Denied, Ground
+from countersign.kube.cel import (
+    join_with_and,
+    join_with_or,
+    negate,
+    quote_string,
+    quote_string_list,
+)
+from countersign.rbac.bypasses import (
+    BYPASSES,
+    OUR_NAMESPACE_PLACEHOLDER,
+    AuthorizerDenyRule,
+    AuthorizerReason,
+)
 
 
 @dataclass(frozen=True, slots=True)
-class Access:
-    """An access to a resource, as in a SubjectAccessReview.
+class ResourceAttributes:
+    """The `resourceAttributes` of a SubjectAccessReview.
 
-    Selectors do not count: if listing all namespaces is denied, listing with a selector is too.
+    Selectors are ignored: if listing in all namespaces is denied, so is listing with a selector.
     """
 
     verb: str
@@ -36,109 +48,129 @@ class Access:
 
 
 @dataclass(frozen=True, slots=True)
-class Deny:
-    """The API server shows the `sentence` to the requester."""
+class DenyOpinion:
+    """The authorizer denies the request. The API server shows `sentence` to the requester."""
 
-    ground: Ground
+    ground: AuthorizerReason
     sentence: str
 
 
 @dataclass(frozen=True, slots=True)
 class NoOpinion:
-    """The API server asks the next authorizer."""
+    """The authorizer does not decide, so the API server asks the next authorizer."""
 
-    ground: Ground
-
-
-Opinion: TypeAlias = Deny | NoOpinion
+    ground: AuthorizerReason
 
 
-def authorize(access: Access, who: Actor, our_namespace: str) -> Opinion:
-    """The opinion on one access of one requester."""
-    if not isinstance(who, Agent):
-        return NoOpinion(Ground.NO_AGENT)
+Opinion: TypeAlias = DenyOpinion | NoOpinion
+
+
+def authorize(access: ResourceAttributes, actor: Actor, our_namespace: str) -> Opinion:
+    """Deny one API request of one requester, or return no opinion."""
+    if not isinstance(actor, Agent):
+        return NoOpinion(AuthorizerReason.NO_AGENT)
     for bypass in BYPASSES:
-        for denied in bypass.denied:
-            if _denies(denied, access, our_namespace):
-                return Deny(
-                    denied.ground, _sentence(bypass.lets, _namespaces(denied, our_namespace))
+        for denied in bypass.deny_rules:
+            if _matches_deny_rule(denied, access, our_namespace):
+                return DenyOpinion(
+                    denied.ground,
+                    _format_denial_message(
+                        bypass.lets, _resolve_denied_namespaces(denied, our_namespace)
+                    ),
                 )
-    return NoOpinion(Ground.ORDINARY)
+    return NoOpinion(AuthorizerReason.ORDINARY)
 
 
-def _denies(denied: Denied, access: Access, our_namespace: str) -> bool:
+def _matches_deny_rule(
+    rule: AuthorizerDenyRule, access: ResourceAttributes, our_namespace: str
+) -> bool:
     return (
-        (not denied.groups or access.group in denied.groups)
-        and (not denied.verbs or access.verb.startswith(denied.verbs))
-        and access.verb not in denied.free
+        (not rule.groups or access.group in rule.groups)
+        and (not rule.verbs or access.verb.startswith(rule.verbs))
+        and access.verb not in rule.exempt_verbs
         and (
-            not denied.resources
-            or access.resource in denied.resources
-            or f"{access.resource}/{access.subresource}" in denied.resources
+            not rule.resources
+            or access.resource in rule.resources
+            or f"{access.resource}/{access.subresource}" in rule.resources
         )
-        and (not denied.namespaces or access.namespace in _namespaces(denied, our_namespace))
+        and (
+            not rule.namespaces
+            or access.namespace in _resolve_denied_namespaces(rule, our_namespace)
+        )
     )
 
 
-def match_condition(our_namespace: str) -> str:
-    """CEL: whether agents are denied this access."""
+def build_match_condition(our_namespace: str) -> str:
+    """A CEL expression that matches the API requests that agents are denied."""
     denials = (
-        _denies_in_cel(denied, our_namespace) for bypass in BYPASSES for denied in bypass.denied
+        _build_deny_rule_cel(denied, our_namespace)
+        for bypass in BYPASSES
+        for denied in bypass.deny_rules
     )
-    return every("has(request.resourceAttributes)", some(*denials))
+    return join_with_and("has(request.resourceAttributes)", join_with_or(*denials))
 
 
-def _denies_in_cel(denied: Denied, our_namespace: str) -> str:
+def _build_deny_rule_cel(rule: AuthorizerDenyRule, our_namespace: str) -> str:
     """The API server evaluates this for every request, so the condition that is most often false
     comes first.
     """
     verb, group, namespace = (
         f"request.resourceAttributes.{name}" for name in ("verb", "group", "namespace")
     )
-    return every(
-        *([f"{group} in {literals(denied.groups)}"] if denied.groups else []),
+    return join_with_and(
+        *([f"{group} in {quote_string_list(rule.groups)}"] if rule.groups else []),
         *(
-            [some(*(_is_about(resource) for resource in denied.resources))]
-            if denied.resources
+            [join_with_or(*(_build_resource_cel(resource) for resource in rule.resources))]
+            if rule.resources
             else []
         ),
         *(
-            [some(*(f"{verb}.startsWith({literal(prefix)})" for prefix in denied.verbs))]
-            if denied.verbs
+            [join_with_or(*(f"{verb}.startsWith({quote_string(prefix)})" for prefix in rule.verbs))]
+            if rule.verbs
             else []
         ),
-        *([negated(f"{verb} in {literals(denied.free)}")] if denied.free else []),
         *(
-            [f"{namespace} in {literals(_namespaces(denied, our_namespace))}"]
-            if denied.namespaces
+            [negate(f"{verb} in {quote_string_list(rule.exempt_verbs)}")]
+            if rule.exempt_verbs
+            else []
+        ),
+        *(
+            [f"{namespace} in {quote_string_list(_resolve_denied_namespaces(rule, our_namespace))}"]
+            if rule.namespaces
             else []
         ),
     )
 
 
-def _is_about(resource: str) -> str:
+def _build_resource_cel(resource: str) -> str:
     name, _, subresource = resource.partition("/")
-    found = f"request.resourceAttributes.resource == {literal(name)}"
+    same_resource = f"request.resourceAttributes.resource == {quote_string(name)}"
     return (
-        every(found, f"request.resourceAttributes.subresource == {literal(subresource)}")
+        join_with_and(
+            same_resource, f"request.resourceAttributes.subresource == {quote_string(subresource)}"
+        )
         if subresource
-        else found
+        else same_resource
     )
 
 
-def _namespaces(denied: Denied, our_namespace: str) -> tuple[str, ...]:
+def _resolve_denied_namespaces(rule: AuthorizerDenyRule, our_namespace: str) -> tuple[str, ...]:
     return tuple(
         each
-        for name in denied.namespaces
-        for each in ((our_namespace, store_of(our_namespace)) if name == OURS else (name,))
+        for name in rule.namespaces
+        for each in (
+            (our_namespace, get_history_namespace(our_namespace))
+            if name == OUR_NAMESPACE_PLACEHOLDER
+            else (name,)
+        )
     )
 
 
-def _sentence(lets: str, namespaces: tuple[str, ...]) -> str:
+def _format_denial_message(action: str, namespaces: tuple[str, ...]) -> str:
     places = " or ".join(
         f"in {namespace}" if namespace else "in all namespaces at once" for namespace in namespaces
     )
     return (
-        f"countersign authorizer: agents may not {lets}{' ' + places if places else ''}. "
+        f"countersign authorizer: agents may not {action}{' ' + places if places else ''}. "
         "Changing RBAC does not help. Ask the person you work for to do it."
     )

@@ -1,19 +1,21 @@
 """Adds the route /authorize to the webhook."""
 
-from countersign.features.authorizer.authorize import Authorizing
+from countersign.features.authorizer.authorize import AuthorizationService
 from countersign.features.authorizer.endpoint import build_authorizer_router
-from countersign.features.authorizer.metrics import AccessCounters
+from countersign.features.authorizer.metrics import AuthorizerMetrics
 from countersign.webhook.extension import WebhookContext, WebhookExtension
 
 
 def extend_webhook(context: WebhookContext) -> WebhookExtension:
     if not context.settings.authorizer:
         return WebhookExtension()
-    counters = AccessCounters(context.metrics.registry)
+    counters = AuthorizerMetrics(context.metrics.registry)
     service = build_authorizer(context, counters)
     return WebhookExtension(routers=[build_authorizer_router(service, counters)])
 
 
-def build_authorizer(context: WebhookContext, counters: AccessCounters) -> Authorizing:
+def build_authorizer(context: WebhookContext, counters: AuthorizerMetrics) -> AuthorizationService:
     outside, namespace = context.outside, context.settings.namespace
-    return Authorizing(outside.state, outside.clock, outside.log, counters, our_namespace=namespace)
+    return AuthorizationService(
+        outside.state, outside.clock, outside.log, counters, our_namespace=namespace
+    )

@@ -1,1 +1,1 @@
-"""Makes coding tools log in as an agent by themselves (docs/autorun.md)."""
+"""Configures coding tools to authenticate as an agent automatically (docs/autorun.md)."""

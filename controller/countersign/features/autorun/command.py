@@ -1,5 +1,5 @@
-"""`kubectl countersign autorun`: coding tools log in as an agent from now on, however they are
-started.
+"""`kubectl countersign autorun`: configures coding tools to always authenticate as an agent,
+however they are started.
 """
 
 import argparse
@@ -14,51 +14,64 @@ from typing import Final
 from countersign.api.names import GROUP
 from countersign.api.views import read_agent
 from countersign.cli.agent_kubeconfig import (
-    Context,
-    Login,
-    check_login,
-    check_mark,
-    private_folder,
+    AgentContext,
+    AgentCredentialFiles,
+    create_private_temp_dir,
+    verify_agent_subject,
+    verify_service_account_identity,
 )
-from countersign.cli.agent_setup import personal_agent
-from countersign.cli.agent_token import account_in, identity_of, not_yours
-from countersign.cli.arguments import command_parser, contexts_of, flags_of, kubectl_of
-from countersign.cli.child_process import ending_in_order
-from countersign.cli.commands.run import log_in, make_agent
-from countersign.cli.current_context import current_context
-from countersign.cli.kubectl import Cluster, KubectlError, list_all
-from countersign.cli.program_name import program
-from countersign.cli.resource_names import agent_name
+from countersign.cli.agent_setup import derive_personal_agent_name
+from countersign.cli.agent_token import (
+    build_not_sponsor_error,
+    fetch_agent_identity,
+    find_agent_service_account,
+)
+from countersign.cli.arguments import (
+    build_command_parser,
+    build_kubectl,
+    build_kubectl_per_context,
+    collect_kubectl_flags,
+)
+from countersign.cli.child_process import use_exit_handlers
+from countersign.cli.commands.run import create_agent, log_in_agent
+from countersign.cli.current_context import load_current_context
+from countersign.cli.kubectl import KubectlClient, KubectlError, list_objects
+from countersign.cli.program_name import get_program_name
+from countersign.cli.resource_names import derive_agent_name
 from countersign.cli.terminal import (
     NoTerminalError,
     Terminal,
-    bold,
-    dim,
-    green,
-    red,
-    write_document,
-    yellow,
+    style_bold,
+    style_dim,
+    style_green,
+    style_red,
+    style_yellow,
+    write_utf8_output,
 )
 from countersign.features.autorun import login_wrapper, token_cache, tool_config
-from countersign.features.autorun.dependencies import check_lasting
-from countersign.features.autorun.kubeconfig import kubeconfig_text, login_entry, managed_files
+from countersign.features.autorun.dependencies import check_files_are_permanent
+from countersign.features.autorun.kubeconfig import (
+    build_exec_plugin_entry,
+    render_agent_kubeconfig,
+    render_managed_files,
+)
 from countersign.features.autorun.paths import (
+    AUTORUN_DOCS,
     EXPORTS,
     KUBECONFIG,
-    PAGE,
     PLUGIN,
     RECORD,
     SCRIPT,
-    is_agents,
-    own_folder,
-    plugin,
-    short,
+    abbreviate_home_path,
+    get_autorun_dir,
+    get_plugin_path,
+    is_agent_kubeconfig,
 )
-from countersign.features.autorun.plan import Plan, Record, recorded
-from countersign.features.autorun.tool_detection import ANY_TOOL, tool_in
-from countersign.features.autorun.tool_identities import coverage
-from countersign.features.autorun.tools import TOOLS, exports
-from countersign.kube.document import items, name_of, text
+from countersign.features.autorun.plan import AutorunRecord, FileChangePlan, load_autorun_record
+from countersign.features.autorun.tool_detection import ANY_TOOL, detect_coding_tool
+from countersign.features.autorun.tool_identities import check_tool_coverage
+from countersign.features.autorun.tools import TOOLS, render_exports_script
+from countersign.kube.document import get_list, get_name, get_string
 from countersign.kube.errors import CountersignError
 
 _EXAMPLES: Final = """\
@@ -72,52 +85,54 @@ _EXAMPLES: Final = """\
 
 
 def autorun_command(arguments: Sequence[str]) -> int:
-    options = _options(arguments)
+    options = _parse_options(arguments)
     if options.managed:
         contexts = [
-            _for_everybody(cluster, options.agent, options.namespace)
-            for cluster in contexts_of(options)
+            _build_managed_context(cluster, options.agent, options.namespace)
+            for cluster in build_kubectl_per_context(options)
         ]
-        write_document(
+        write_utf8_output(
             "\n".join(
-                f"==> {place} <==\n{file}" for place, file in managed_files(options.agent, contexts)
+                f"==> {place} <==\n{file}"
+                for place, file in render_managed_files(options.agent, contexts)
             )
         )
         return 0
     if os.name == "nt":
         raise CountersignError(
-            f"autorun needs Linux, macOS or WSL. On Windows, start each agent with: {program()} run AGENT -- COMMAND"
+            f"autorun needs Linux, macOS or WSL. On Windows, start each agent with: {get_program_name()} run AGENT -- COMMAND"
         )
-    files = [str(Path(file).absolute()) for file in kubectl_of(options).kubeconfigs()]
-    if (tool := tool_in(os.environ)) or any(map(is_agents, files)):
+    files = [str(Path(file).absolute()) for file in build_kubectl(options).list_kubeconfig_files()]
+    if (tool := detect_coding_tool(os.environ)) or any(map(is_agent_kubeconfig, files)):
         raise CountersignError(
-            f"Only a person may change autorun, and this shell was started by {tool or ANY_TOOL}. Nothing was changed. If you are a person, run the command in your own terminal. If you are an AI agent, ask the person you work for. See {PAGE}"
+            f"Only a person may change autorun, and this shell was started by {tool or ANY_TOOL}. Nothing was changed. If you are a person, run the command in your own terminal. If you are an AI agent, ask the person you work for. See {AUTORUN_DOCS}"
         )
-    # Each call begins with the files as they would be without us, so it replaces the last one.
-    plan, last = Plan(), recorded()
-    with ending_in_order():
-        tool_config.take_out(plan, last, everywhere=options.off)
-        login_wrapper.unwrap(plan, last, files)
+    # Start from the files as they would be without autorun, so that each call replaces the previous
+    # configuration.
+    plan, last = FileChangePlan(), load_autorun_record()
+    with use_exit_handlers():
+        tool_config.remove_kubeconfig_from_tools(plan, last, everywhere=options.off)
+        login_wrapper.unwrap_exec_plugins(plan, last, files)
         for name in (KUBECONFIG, EXPORTS, SCRIPT, RECORD):
-            plan.write(own_folder() / name, None, ["- the whole file"])
-        token_cache.forget()  # a trial must not get what is remembered
+            plan.stage_write(get_autorun_dir() / name, None, ["- the whole file"])
+        token_cache.clear_credential_cache()  # The credential check must not use a cached token
         if options.off:
-            _switch_off(plan, Terminal(), yes=options.yes)
+            _disable_autorun(plan, Terminal(), yes=options.yes)
             return 0
         try:
-            _switch_on(
+            _enable_autorun(
                 plan,
-                Record(options.agent, kubeconfigs=files, edits=last.edits),
+                AutorunRecord(options.agent, kubeconfigs=files, edits=last.edits),
                 options,
                 Terminal(),
             )
         finally:
-            token_cache.forget()
+            token_cache.clear_credential_cache()
     return 0
 
 
-def _options(arguments: Sequence[str]) -> argparse.Namespace:
-    parser = command_parser(
+def _parse_options(arguments: Sequence[str]) -> argparse.Namespace:
+    parser = build_command_parser(
         "autorun",
         "Configure the coding tools on this machine to authenticate as an agent, however they are started. Your own commands still use your credentials.\n"
         "This prevents accidents, but is not a security boundary: an agent that clears its environment variables uses your credentials again.",
@@ -127,7 +142,7 @@ def _options(arguments: Sequence[str]) -> argparse.Namespace:
         "agent",
         metavar="AGENT",
         nargs="?",
-        type=agent_name,
+        type=derive_agent_name,
         help=f"name of an AgentIdentity (kubectl get agentidentities.{GROUP})",
     )
     what = parser.add_mutually_exclusive_group()
@@ -168,157 +183,182 @@ def _options(arguments: Sequence[str]) -> argparse.Namespace:
         )
     if options.wrap_login and (options.off or options.managed):
         parser.error("--wrap-login cannot be combined with --off or --managed: remove it")
-    if not options.managed and any(flag.startswith("--as") for flag in flags_of(options)):
+    if not options.managed and any(
+        flag.startswith("--as") for flag in collect_kubectl_flags(options)
+    ):
         parser.error(
             "the agent's tokens are requested with your own credentials: remove --as and --as-group"
         )
     return options
 
 
-def _switch_on(plan: Plan, record: Record, options: argparse.Namespace, terminal: Terminal) -> None:
-    tools = [tool for tool in TOOLS if tool.is_here()]
+def _enable_autorun(
+    plan: FileChangePlan, record: AutorunRecord, options: argparse.Namespace, terminal: Terminal
+) -> None:
+    tools = [tool for tool in TOOLS if tool.is_installed()]
     if not tools and not options.wrap_login:
         raise CountersignError(
             f"No supported coding tool was found ({', '.join(tool.name for tool in TOOLS)}). Install one first. "
-            f"For other tools, add --wrap-login: {PAGE}#other-tools"
+            f"For other tools, add --wrap-login: {AUTORUN_DOCS}#other-tools"
         )
-    for warning in check_lasting(plugin(), record.kubeconfigs):
-        terminal.say(yellow(warning))
+    for warning in check_files_are_permanent(get_plugin_path(), record.kubeconfigs):
+        terminal.print_line(style_yellow(warning))
     for tool in tools:
-        tool_config.put_in(plan, record, tool)
-    clusters = [_contexts(cluster, record, options, terminal) for cluster in contexts_of(options)]
+        tool_config.add_kubeconfig_to_tool(plan, record, tool)
+    clusters = [
+        _build_agent_contexts(cluster, record, options, terminal)
+        for cluster in build_kubectl_per_context(options)
+    ]
     chosen = {each[0].name: each[0] for each in clusters}
     contexts = {
         **chosen,
         **{context.name: context for each in clusters for context in each},
         **chosen,
     }
-    record.servers = [text(each.place, "cluster", "server") for each in chosen.values()]
+    record.servers = [get_string(each.place, "cluster", "server") for each in chosen.values()]
     told = f"+ authenticates as {record.agent}, with the context {', '.join(contexts)}"
-    plan.write(
-        own_folder() / KUBECONFIG, kubeconfig_text(record.agent, list(contexts.values())), [told]
+    plan.stage_write(
+        get_autorun_dir() / KUBECONFIG,
+        render_agent_kubeconfig(record.agent, list(contexts.values())),
+        [told],
     )
-    plan.write(
-        own_folder() / EXPORTS,
-        exports(own_folder()),
+    plan.stage_write(
+        get_autorun_dir() / EXPORTS,
+        render_exports_script(get_autorun_dir()),
         ["+ exports that kubeconfig to the tools' shells"],
     )
     if options.wrap_login:
-        login_wrapper.wrap(
+        login_wrapper.wrap_exec_plugins(
             plan, record, {context.name: each[0] for each in reversed(clusters) for context in each}
         )
     flags = [
-        *(flag for flag in flags_of(options) if flag.startswith("--kubeconfig")),
+        *(flag for flag in collect_kubectl_flags(options) if flag.startswith("--kubeconfig")),
         *(f"--context={name}" for name in chosen),
     ]
     flags += [f"--namespace={options.namespace}"] if options.namespace else []
     record.line = shlex.join(
         [record.agent, *flags, *(["--wrap-login"] if options.wrap_login else [])]
     )
-    plan.write(
-        own_folder() / RECORD, record.text(), ["+ a backup of your original files, used by --off"]
+    plan.stage_write(
+        get_autorun_dir() / RECORD,
+        record.to_json(),
+        ["+ a backup of your original files, used by --off"],
     )
-    if _apply(plan, terminal, yes=options.yes):
-        terminal.say(
-            bold("Restart any coding tool that is running."),
+    if _confirm_and_apply(plan, terminal, yes=options.yes):
+        terminal.print_line(
+            style_bold("Restart any coding tool that is running."),
             f" The tools start in context {next(iter(chosen))}, regardless of your current context.",
         )
-    for found in coverage():
-        terminal.say(
+    for found in check_tool_coverage():
+        terminal.print_line(
             *(
-                (yellow(found.message), f" Remedy: {found.remedy}")
+                (style_yellow(found.message), f" Remedy: {found.remedy}")
                 if found.remedy
-                else (green(found.message),)
+                else (style_green(found.message),)
             )
         )
-    terminal.say(
-        dim(
-            f"autorun prevents accidents, but is not a security boundary: an agent that clears its environment variables acts as you. See {PAGE}"
+    terminal.print_line(
+        style_dim(
+            f"autorun prevents accidents, but is not a security boundary: an agent that clears its environment variables acts as you. See {AUTORUN_DOCS}"
         )
     )
 
 
-def _contexts(
-    cluster: Cluster, record: Record, options: argparse.Namespace, terminal: Terminal
-) -> list[Context]:
-    """The contexts that `run` would give the agent there, the chosen one first, with a login that
-    was tried. Raises CountersignError.
+def _build_agent_contexts(
+    cluster: KubectlClient, record: AutorunRecord, options: argparse.Namespace, terminal: Terminal
+) -> list[AgentContext]:
+    """The kubeconfig contexts that `run` would give the agent in this cluster, the selected one
+    first. Verifies that their credentials work. Raises CountersignError.
     """
     if options.new:
         try:
-            make_agent(cluster, record.agent, options.namespace, terminal, yes=options.yes)
+            create_agent(cluster, record.agent, options.namespace, terminal, yes=options.yes)
         except KubectlError as error:
             raise (
-                not_yours(cluster, record.agent, error) if error.not_permitted else error
+                build_not_sponsor_error(cluster, record.agent, error)
+                if error.is_rbac_denial
+                else error
             ) from None
-    identity = identity_of(cluster, record.agent, making=f"autorun --new {record.agent}")
-    with private_folder() as folder:
-        login = Login(record.agent, Path(folder))
-        sentences = list(log_in(login, cluster, record.agent, options.namespace))
+    identity = fetch_agent_identity(
+        cluster, record.agent, create_command=f"autorun --new {record.agent}"
+    )
+    with create_private_temp_dir() as folder:
+        login = AgentCredentialFiles(record.agent, Path(folder))
+        sentences = list(log_in_agent(login, cluster, record.agent, options.namespace))
         chosen = login.contexts[0]
-        user = login_entry(
-            plugin(),
+        user = build_exec_plugin_entry(
+            get_plugin_path(),
             record.agent,
             chosen.name,
             chosen.place,
             [f"--from={file}" for file in record.kubeconfigs],
         )
         contexts = [replace(each, user=user) for each in login.contexts]
-        login.kubeconfig.write_text(kubeconfig_text(record.agent, contexts), encoding="utf-8")
-        agents = cluster.logged_in_by(str(login.kubeconfig))
-        if account := account_in(identity):
-            check_login(agents, account)
+        login.kubeconfig.write_text(
+            render_agent_kubeconfig(record.agent, contexts), encoding="utf-8"
+        )
+        agents = cluster.with_kubeconfig(str(login.kubeconfig))
+        if account := find_agent_service_account(identity):
+            verify_service_account_identity(agents, account)
         else:
-            check_mark(agents, identity)
+            verify_agent_subject(agents, identity)
     for sentence in sentences:
-        terminal.say(sentence)
+        terminal.print_line(sentence)
     return contexts
 
 
-def _for_everybody(cluster: Cluster, agent: str, namespace: str) -> Context:
-    """A context that names nothing of this machine. Raises CountersignError."""
-    identities = {name_of(each): each for each in list_all(cluster, f"agentidentities.{GROUP}")}
+def _build_managed_context(cluster: KubectlClient, agent: str, namespace: str) -> AgentContext:
+    """A kubeconfig context for company-wide rollout, with nothing specific to this machine. Raises
+    CountersignError.
+    """
+    identities = {
+        get_name(each): each for each in list_objects(cluster, f"agentidentities.{GROUP}")
+    }
     each_has_one = any(
-        name == personal_agent(agent, person)
+        name == derive_personal_agent_name(agent, person)
         for name, each in identities.items()
         for person in read_agent(each).sponsors
     )
     if not each_has_one and agent not in identities:
         raise CountersignError(
-            f"There is no agent {agent!a}. First create one for each person: {program()} add agent {agent} --each FILE"
+            f"There is no agent {agent!a}. First create one for each person: {get_program_name()} add agent {agent} --each FILE"
         )
-    own = current_context(cluster)
-    name, place = text(items(own, "contexts")[0], "name"), items(own, "clusters")[0]
-    return Context(
+    own = load_current_context(cluster)
+    name, place = get_string(get_list(own, "contexts")[0], "name"), get_list(own, "clusters")[0]
+    return AgentContext(
         name,
         place,
         namespace,
-        login_entry(PLUGIN, agent, name, place, ["--each"] if each_has_one else []),
+        build_exec_plugin_entry(PLUGIN, agent, name, place, ["--each"] if each_has_one else []),
     )
 
 
-def _switch_off(plan: Plan, terminal: Terminal, *, yes: bool) -> None:
-    if _apply(plan, terminal, yes=yes):
-        terminal.say("autorun is off. Restart any coding tool that is running.")
-    with suppress(OSError):  # the person has put something there
-        own_folder().rmdir()
+def _disable_autorun(plan: FileChangePlan, terminal: Terminal, *, yes: bool) -> None:
+    if _confirm_and_apply(plan, terminal, yes=yes):
+        terminal.print_line("autorun is off. Restart any coding tool that is running.")
+    with suppress(OSError):  # The user has put their own files into the directory
+        get_autorun_dir().rmdir()
 
 
-def _apply(plan: Plan, terminal: Terminal, *, yes: bool) -> bool:
-    """Shows the changes, asks, and writes. False if there are none. Raises CountersignError."""
-    if not plan.changes():
-        terminal.say("Nothing to change.")
+def _confirm_and_apply(plan: FileChangePlan, terminal: Terminal, *, yes: bool) -> bool:
+    """Shows the file changes, asks for confirmation, and writes them. Returns False if there are
+    none. Raises CountersignError.
+    """
+    if not plan.list_changes():
+        terminal.print_line("Nothing to change.")
         return False
-    for file, lines in plan.changes().items():
-        terminal.say(bold(short(file)))
+    for file, lines in plan.list_changes().items():
+        terminal.print_line(style_bold(abbreviate_home_path(file)))
         for line in lines:
-            terminal.say("  ", {"+": green, "-": red}.get(line[0], dim)(line))
+            terminal.print_line(
+                "  ", {"+": style_green, "-": style_red}.get(line[0], style_dim)(line)
+            )
     try:
-        if not yes and terminal.ask("Change these files? [y/N] ").lower() not in ("y", "yes"):
+        if not yes and terminal.prompt("Change these files? [y/N] ").lower() not in ("y", "yes"):
             raise CountersignError("Cancelled. No file was changed.")
     except NoTerminalError as error:
         raise NoTerminalError(
             f"{error}\nTo apply the changes without a prompt, add --yes."
         ) from None
-    plan.apply()
+    plan.apply_changes()
     return True

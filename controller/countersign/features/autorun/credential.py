@@ -1,7 +1,8 @@
-"""Fetches an agent's credential with the person's login, while the agent reads our output.
+"""Fetches an agent's credential using the user's own credentials, in a process whose output the
+agent can read.
 
-What a login prints may be a code or a link with which anybody becomes the person. So none of it is
-passed on, not even in an error.
+The user's exec plugin may print a code or link with which anybody could log in as the user. So none
+of its output is passed on, not even in an error.
 """
 
 import json
@@ -15,207 +16,220 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from countersign.cli.agent_kubeconfig import check_mark
-from countersign.cli.agent_setup import personal_agent
-from countersign.cli.agent_token import account_in, identity_of, new_token
-from countersign.cli.current_context import current_context
-from countersign.cli.kubectl import Kubectl, KubectlError, without_defaults
-from countersign.features.autorun.tool_detection import PERSON
-from countersign.kube.document import Json, JsonObject, items, mapping, text
+from countersign.cli.agent_kubeconfig import verify_agent_subject
+from countersign.cli.agent_setup import derive_personal_agent_name
+from countersign.cli.agent_token import (
+    fetch_agent_identity,
+    find_agent_service_account,
+    request_agent_token,
+)
+from countersign.cli.current_context import load_current_context
+from countersign.cli.kubectl import Kubectl, KubectlError, disable_kuberc
+from countersign.features.autorun.tool_detection import PERSON_VARIABLE
+from countersign.kube.document import Json, JsonObject, get_list, get_mapping, get_string
 from countersign.kube.errors import CountersignError
 
-PATIENCE = 15.0
-"""Seconds. A login that takes longer is waiting for the person."""
-_LOG_IN: Final = "Ask the person you work for to log in."
-_SET_UP: Final = "Tell the person you work for."
+LOGIN_TIMEOUT = 15.0
+"""In seconds. An exec plugin that takes longer is assumed to be waiting for the user."""
+_LOG_IN_HINT: Final = "Ask the person you work for to log in."
+_SETUP_HINT: Final = "Tell the person you work for."
 
 
-class NoLoginError(CountersignError):
-    """Its sentence is fit for an agent."""
+class NoCredentialError(CountersignError):
+    """No credential could be fetched. The message is safe to show to an agent."""
 
 
 @dataclass(frozen=True, slots=True)
-class Wanted:
+class CredentialRequest:
     agent: str
     server: str
     context: str
-    """The person's, like `kubeconfigs`."""
+    """The user's own context, from the user's files in `kubeconfigs`."""
     kubeconfigs: tuple[str, ...]
-    each: bool = False
-    """Whether the person's name is added to `agent`."""
+    per_user: bool = False
+    """Whether each user has their own agent, so that the user's name is appended to `agent`."""
 
 
-class _Unseen(Kubectl):
-    """kubectl with the person's files, whatever KUBECONFIG says here."""
+class _SilentKubectl(Kubectl):
+    """Runs kubectl with the user's kubeconfig files regardless of KUBECONFIG, and never shows its
+    output.
+    """
 
     def __init__(self, files: Sequence[str], *flags: str) -> None:
         super().__init__(flags)
         self._files = files
 
-    def kubeconfigs(self) -> Sequence[str]:
+    def list_kubeconfig_files(self) -> Sequence[str]:
         return self._files
 
-    def text(self, *arguments: str) -> str:
+    def run_text(self, *arguments: str) -> str:
         try:
-            command = self.command(*arguments)
+            command = self.build_command_line(*arguments)
         except KubectlError:
-            raise NoLoginError(f"There is no kubectl in the PATH. {_SET_UP}") from None
-        return self.output(command, {})
+            raise NoCredentialError(f"There is no kubectl in the PATH. {_SETUP_HINT}") from None
+        return self.capture_output(command, {})
 
-    def output(self, command: Sequence[str], variables: Mapping[str, str]) -> str:
-        """In a session of its own, so that it has no terminal to ask at.
+    def capture_output(self, command: Sequence[str], variables: Mapping[str, str]) -> str:
+        """Run the command in a new session, so that it has no terminal to prompt on.
 
-        Raises KubectlError, NoLoginError.
+        Raises KubectlError or NoCredentialError.
         """
-        own = {"KUBECONFIG": os.pathsep.join(self._files), PERSON: "1", "BROWSER": "false"}
-        with subprocess.Popen(  # noqa: S603  # kubectl, or the login program in the person's kubeconfig
+        own = {"KUBECONFIG": os.pathsep.join(self._files), PERSON_VARIABLE: "1", "BROWSER": "false"}
+        with subprocess.Popen(  # noqa: S603  # kubectl, or the exec plugin from the user's kubeconfig
             command,
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,
-            env=without_defaults({**os.environ, **variables, **own}),
+            env=disable_kuberc({**os.environ, **variables, **own}),
             start_new_session=True,
             encoding="utf-8",
             errors="replace",
         ) as process:
             try:
-                printed, said = process.communicate(timeout=PATIENCE)
+                printed, stderr = process.communicate(timeout=LOGIN_TIMEOUT)
             except subprocess.TimeoutExpired:
-                raise NoLoginError(
-                    f"The credential plugin or the API server does not respond. {_LOG_IN}"
+                raise NoCredentialError(
+                    f"The credential plugin or the API server does not respond. {_LOG_IN_HINT}"
                 ) from None
             finally:
                 if process.returncode is None:
                     with suppress(ProcessLookupError):
-                        # A waiting login would keep its port from the person's next one.
+                        # An exec plugin that keeps waiting would block its port for the user's next
+                        # login.
                         os.killpg(process.pid, signal.SIGKILL)
         if process.returncode:
-            raise KubectlError("", said)
+            raise KubectlError("", stderr)
         return printed
 
 
-def fetch(wanted: Wanted) -> tuple[str, Json]:
-    """The agent's name, and the status of an ExecCredential. Raises NoLoginError."""
+def fetch_agent_credential(request: CredentialRequest) -> tuple[str, Json]:
+    """Return the agent's name and the status of an ExecCredential. Raises NoCredentialError."""
     try:
-        return _fetch(wanted)
-    except NoLoginError:
+        return _fetch_with_user_credentials(request)
+    except NoCredentialError:
         raise
     except KubectlError as error:
         if "getting credentials" in error.answer:
-            raise NoLoginError(_LOG_IN) from None
+            raise NoCredentialError(_LOG_IN_HINT) from None
         if (
             "forbidden" in error.answer.lower()
             or "not found" in error.answer
             or "resource type" in error.answer
         ):
-            raise NoLoginError(
-                f"The API server did not issue a token for this agent. {_SET_UP}"
+            raise NoCredentialError(
+                f"The API server did not issue a token for this agent. {_SETUP_HINT}"
             ) from None
         if "connect" in error.answer:
-            raise NoLoginError(
+            raise NoCredentialError(
                 "The cluster cannot be reached. Try again; if the error persists, tell the person you work for."
             ) from None
-        raise NoLoginError(_LOG_IN) from None
+        raise NoCredentialError(_LOG_IN_HINT) from None
     except CountersignError:
-        raise NoLoginError(
-            f"This agent is not registered in the cluster, or the credentials no longer match its AgentIdentity. {_SET_UP}"
+        raise NoCredentialError(
+            f"This agent is not registered in the cluster, or the credentials no longer match its AgentIdentity. {_SETUP_HINT}"
         ) from None
     except (OSError, ValueError):
-        raise NoLoginError(_LOG_IN) from None
+        raise NoCredentialError(_LOG_IN_HINT) from None
 
 
-def _fetch(wanted: Wanted) -> tuple[str, Json]:
-    person = _Unseen(wanted.kubeconfigs, f"--context={_context(wanted)}")
-    agent = wanted.agent
-    if wanted.each:
-        agent = personal_agent(
-            agent, text(person.read("auth", "whoami"), "status", "userInfo", "username")
+def _fetch_with_user_credentials(request: CredentialRequest) -> tuple[str, Json]:
+    person = _SilentKubectl(request.kubeconfigs, f"--context={_choose_user_context(request)}")
+    agent = request.agent
+    if request.per_user:
+        agent = derive_personal_agent_name(
+            agent, get_string(person.run_json("auth", "whoami"), "status", "userInfo", "username")
         )
-    identity = identity_of(person, agent)
-    if account := account_in(identity):
-        token, ends = new_token(person, agent, account)
+    identity = fetch_agent_identity(person, agent)
+    if account := find_agent_service_account(identity):
+        token, ends = request_agent_token(person, agent, account)
         return agent, {"token": token, "expirationTimestamp": ends}
-    check_mark(person, identity)  # each time: the context may hold the person's usual login by now
-    return agent, _marked(person)
+    # check every time, since the context may have been overwritten with the user's own credentials
+    verify_agent_subject(person, identity)
+    return agent, _extract_context_credential(person)
 
 
-def _context(wanted: Wanted) -> str:
-    """A context of the server that will get the token: the named one, else the current one, else
-    the first.
+def _choose_user_context(request: CredentialRequest) -> str:
+    """Choose a context for the server that the token is for: the requested one, or else the current
+    one, or else the first.
     """
-    config = _Unseen(wanted.kubeconfigs).read("config", "view")
+    config = _SilentKubectl(request.kubeconfigs).run_json("config", "view")
     places = {
-        text(each, "name")
-        for each in items(config, "clusters")
-        if text(each, "cluster", "server").rstrip("/") == wanted.server.rstrip("/")
+        get_string(each, "name")
+        for each in get_list(config, "clusters")
+        if get_string(each, "cluster", "server").rstrip("/") == request.server.rstrip("/")
     }
-    # They would start us again.
+    # Skip user entries that call `agent-login`, since they would recurse.
     ours = {
-        text(each, "name")
-        for each in items(config, "users")
-        if is_agent_login(mapping(each, "user"))
+        get_string(each, "name")
+        for each in get_list(config, "users")
+        if uses_agent_login_plugin(get_mapping(each, "user"))
     }
     names = [
-        text(each, "name")
-        for each in items(config, "contexts")
-        if text(each, "context", "cluster") in places and text(each, "context", "user") not in ours
+        get_string(each, "name")
+        for each in get_list(config, "contexts")
+        if get_string(each, "context", "cluster") in places
+        and get_string(each, "context", "user") not in ours
     ]
     if not names:
-        raise NoLoginError(f"No context for this cluster was found. {_LOG_IN}")
+        raise NoCredentialError(f"No context for this cluster was found. {_LOG_IN_HINT}")
     return next(
-        name for name in (wanted.context, text(config, "current-context"), *names) if name in names
+        name
+        for name in (request.context, get_string(config, "current-context"), *names)
+        if name in names
     )
 
 
-def is_agent_login(user: JsonObject) -> bool:
-    """Whether this entry of a kubeconfig starts us.
+def uses_agent_login_plugin(user: JsonObject) -> bool:
+    """Whether this kubeconfig user entry has nothing but the `agent-login` exec plugin.
 
-    A token or certificate beside the program would win.
+    A token or certificate in the same entry would take precedence over the plugin.
     """
-    return user.keys() == {"exec"} and "agent-login" in items(user, "exec", "args")
+    return user.keys() == {"exec"} and "agent-login" in get_list(user, "exec", "args")
 
 
-def impersonates(user: JsonObject) -> bool:
+def uses_impersonation(user: JsonObject) -> bool:
     return any(key == "as" or key.startswith("as-") for key in user)
 
 
-def _marked(person: _Unseen) -> Json:
-    """What the context itself would send.
+def _extract_context_credential(person: _SilentKubectl) -> Json:
+    """Return the credential that the context itself would send.
 
-    As in client-go, a token or certificate wins over a program.
+    As in client-go, a token or certificate takes precedence over an exec plugin.
     """
-    own = current_context(person)
-    user = mapping((items(own, "users") or [{}])[0], "user")
+    own = load_current_context(person)
+    user = get_mapping((get_list(own, "users") or [{}])[0], "user")
     status = {
         "token": Path(user["tokenFile"]).read_text().strip()
         if "tokenFile" in user
-        else text(user, "token"),
-        "clientCertificateData": b64decode(text(user, "client-certificate-data")).decode(),
-        "clientKeyData": b64decode(text(user, "client-key-data")).decode(),
+        else get_string(user, "token"),
+        "clientCertificateData": b64decode(get_string(user, "client-certificate-data")).decode(),
+        "clientKeyData": b64decode(get_string(user, "client-key-data")).decode(),
     }
-    program = mapping(user, "exec")
-    # Without `as`, the credential would be the person's.
-    if impersonates(user) or not (program or any(status.values())):
-        raise NoLoginError(
-            f"Credentials that use `as` or `auth-provider` cannot be passed to an agent. {_SET_UP}"
+    program = get_mapping(user, "exec")
+    # An ExecCredential cannot carry `as`, and without it the credential would be the user's own.
+    if uses_impersonation(user) or not (program or any(status.values())):
+        raise NoCredentialError(
+            f"Credentials that use `as` or `auth-provider` cannot be passed to an agent. {_SETUP_HINT}"
         )
     if any(status.values()):
         return {key: value for key, value in status.items() if value}
-    place = mapping(items(own, "clusters")[0], "cluster")
-    config = {each["name"]: each["extension"] for each in items(place, "extensions")}.get(
+    place = get_mapping(get_list(own, "clusters")[0], "cluster")
+    config = {each["name"]: each["extension"] for each in get_list(place, "extensions")}.get(
         "client.authentication.k8s.io/exec"
     )
     spec = {
         "interactive": False,
         **({"cluster": {**place, "config": config}} if program.get("provideClusterInfo") else {}),
     }
-    variables = {each["name"]: each["value"] for each in items(program, "env")}
+    variables = {each["name"]: each["value"] for each in get_list(program, "env")}
     variables["KUBERNETES_EXEC_INFO"] = json.dumps(
         {"apiVersion": program["apiVersion"], "kind": "ExecCredential", "spec": spec}
     )
     return dict(
-        mapping(
-            json.loads(person.output([program["command"], *items(program, "args")], variables)),
+        get_mapping(
+            json.loads(
+                person.capture_output([program["command"], *get_list(program, "args")], variables)
+            ),
             "status",
         )
     )

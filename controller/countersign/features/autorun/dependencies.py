@@ -1,4 +1,6 @@
-"""The files that the agent's kubeconfig needs at each login, and whether they will last."""
+"""Checks that the files that the agent's kubeconfig needs for each authentication are not
+temporary.
+"""
 
 import re
 import tempfile
@@ -9,22 +11,24 @@ from typing import Final
 from countersign.api.names import MANUAL
 from countersign.kube.errors import CountersignError
 
-_RUN_ONCE: Final = re.compile(
+_TOOL_CACHE_PATHS: Final = re.compile(
     r"/(archive|environments)-v\d+/|/pipx/\.cache/|/(\.cache|Caches)/pipx/"
 )
 """Where `uvx` and `pipx run` put a program until they prune their caches."""
-_OF_ONE_SHELL: Final = re.compile(r"/kubie-config[^/]*$|/\.switch_tmp/|^/dev/fd/|^/proc/")
-"""Kubeconfigs of kubie, of kubeswitch, and of a shell's process substitution."""
+_PER_SHELL_KUBECONFIGS: Final = re.compile(r"/kubie-config[^/]*$|/\.switch_tmp/|^/dev/fd/|^/proc/")
+"""Matches the temporary kubeconfigs of kubie, kubeswitch and shell process substitution."""
 
 
-def check_lasting(plugin: str, kubeconfigs: Sequence[str]) -> list[str]:
-    """Warnings about files that may disappear. Raises CountersignError for one that will."""
-    if _RUN_ONCE.search(plugin):
+def check_files_are_permanent(plugin: str, kubeconfigs: Sequence[str]) -> list[str]:
+    """Return warnings about files that may be deleted. Raises CountersignError for a file that
+    certainly will be.
+    """
+    if _TOOL_CACHE_PATHS.search(plugin):
         raise CountersignError(
             f"The coding tools would run {plugin} to authenticate, but it is in a cache folder and may be deleted. "
             f"Install the plugin permanently, then run autorun again: {MANUAL}install.md#the-plugin"
         )
-    if passing := next(filter(_OF_ONE_SHELL.search, kubeconfigs), None):
+    if passing := next(filter(_PER_SHELL_KUBECONFIGS.search, kubeconfigs), None):
         raise CountersignError(
             f"The agent's tokens would be requested with {passing}, which is deleted when this shell ends. "
             "Specify your permanent kubeconfig with --kubeconfig FILE."

@@ -2,10 +2,12 @@
 
 from collections.abc import Iterator
 
-from countersign.cli.commands.doctor_setup import Finding, State
-from countersign.features.autorun.tool_identities import coverage
+from countersign.cli.commands.doctor_setup import Finding, FindingState
+from countersign.features.autorun.tool_identities import check_tool_coverage
 
 
 def check_coding_tools() -> Iterator[Finding]:
-    for tool in coverage():
-        yield Finding(State.CHECK if tool.remedy else State.OK, *tool, bypass=bool(tool.remedy))
+    for tool in check_tool_coverage():
+        yield Finding(
+            FindingState.CHECK if tool.remedy else FindingState.OK, *tool, bypass=bool(tool.remedy)
+        )

@@ -1,6 +1,7 @@
-"""`kubectl countersign agent-login`: the login program in the kubeconfigs that `autorun` writes.
+"""`kubectl countersign agent-login`: the exec credential plugin in the kubeconfigs that `autorun`
+writes.
 
-They outlive an upgrade, so its arguments stay.
+Those kubeconfigs outlive an upgrade, so this command's arguments must stay compatible.
 """
 
 import argparse
@@ -13,19 +14,19 @@ from pathlib import Path
 from time import time
 
 from countersign.cli.agent_token import EXEC_API
-from countersign.cli.child_process import end_in_order
-from countersign.cli.program_name import program
-from countersign.cli.terminal import Terminal, write_document
-from countersign.features.autorun.credential import Wanted, fetch
-from countersign.features.autorun.paths import PAGE
-from countersign.features.autorun.token_cache import answer
-from countersign.features.autorun.tool_detection import ANY_TOOL, tool_in
-from countersign.kube.document import text
+from countersign.cli.child_process import install_exit_handlers
+from countersign.cli.program_name import get_program_name
+from countersign.cli.terminal import Terminal, write_utf8_output
+from countersign.features.autorun.credential import CredentialRequest, fetch_agent_credential
+from countersign.features.autorun.paths import AUTORUN_DOCS
+from countersign.features.autorun.token_cache import get_cached_credential
+from countersign.features.autorun.tool_detection import ANY_TOOL, detect_coding_tool
+from countersign.kube.document import get_string
 
 
 def login_command(arguments: Sequence[str]) -> int:
     parser = argparse.ArgumentParser(
-        prog=f"{program()} agent-login",
+        prog=f"{get_program_name()} agent-login",
         description="Print an agent's credential. This is the credential plugin that `autorun` configures; kubectl and other clients run it for you.",
         allow_abbrev=False,
     )
@@ -52,42 +53,49 @@ def login_command(arguments: Sequence[str]) -> int:
         help="append the person's name to AGENT, as `add agent --each` does",
     )
     options = parser.parse_args(arguments)
-    end_in_order()
+    install_exit_handlers()
     files = options.files or (
         os.environ.get("COUNTERSIGN_OWN_KUBECONFIG") or str(Path.home() / ".kube/config")
     ).split(os.pathsep)
-    got, is_repeated = answer(
-        Wanted(options.agent, options.server, options.context, tuple(files), options.each),
-        _asker(),
-        fetch,
+    got, is_repeated = get_cached_credential(
+        CredentialRequest(
+            options.agent, options.server, options.context, tuple(files), options.each
+        ),
+        _identify_parent_process(),
+        fetch_agent_credential,
         time,
     )
     if not is_repeated:
-        said = f"Authenticated as agent {got.agent}, because this shell was started by {tool_in(os.environ) or ANY_TOOL}."
-        Terminal(sys.stderr).say(
-            f"No login for {got.agent}. {got.failure}" if got.failure else said, f" {PAGE}"
+        said = f"Authenticated as agent {got.agent}, because this shell was started by {detect_coding_tool(os.environ) or ANY_TOOL}."
+        Terminal(sys.stderr).print_line(
+            f"No login for {got.agent}. {got.failure}" if got.failure else said, f" {AUTORUN_DOCS}"
         )
     if got.failure:
         return 1
-    write_document(
-        json.dumps({"apiVersion": _version(), "kind": "ExecCredential", "status": got.status})
+    write_utf8_output(
+        json.dumps(
+            {"apiVersion": _get_exec_api_version(), "kind": "ExecCredential", "status": got.status}
+        )
     )
     return 0
 
 
-def _version() -> str:
-    """Clients take only the version that they asked for, and clouds' entries ask for v1beta1."""
+def _get_exec_api_version() -> str:
+    """Clients accept only the ExecCredential version that they requested, and cloud providers'
+    kubeconfig entries request v1beta1.
+    """
     with suppress(ValueError):
         return (
-            text(json.loads(os.environ.get("KUBERNETES_EXEC_INFO", "")), "apiVersion") or EXEC_API
+            get_string(json.loads(os.environ.get("KUBERNETES_EXEC_INFO", "")), "apiVersion")
+            or EXEC_API
         )
     return EXEC_API
 
 
-def _asker() -> str:
-    """The client's process.
+def _identify_parent_process() -> str:
+    """An identifier of the client process that started this plugin.
 
-    In sandboxes on Linux each has the same number, so its start time is added (proc_pid_stat(5),
+    In Linux sandboxes every client has the same PID, so its start time is added (proc_pid_stat(5),
     field 22).
     """
     with suppress(OSError):

@@ -1,9 +1,9 @@
-"""`--wrap-login`: puts a script before the person's login program, which looks at who has started
-the command.
+"""`--wrap-login`: wraps the user's exec plugin in a script that checks whether a coding tool
+started the command.
 
-Nobody may be locked out. So the person's entry stays, and the context gets a new one that also
-works without the script. A certificate or token is never wrapped: it would have to leave the
-kubeconfig, and every copy of that file would stop working.
+Users must never be locked out. So their kubeconfig user entry stays, and the context gets a new
+entry that also works without the script. A certificate or token is never wrapped: it would have to
+be moved out of the kubeconfig, and every copy of that file would stop working.
 """
 
 import json
@@ -13,58 +13,85 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Final
 
-from countersign.cli.agent_kubeconfig import Context, kubeconfig, private_folder
-from countersign.cli.agent_token import write_private
+from countersign.cli.agent_kubeconfig import (
+    AgentContext,
+    build_agent_kubeconfig,
+    create_private_temp_dir,
+)
+from countersign.cli.agent_token import write_private_json
 from countersign.cli.kubectl import Kubectl, KubectlError
-from countersign.features.autorun.credential import impersonates
-from countersign.features.autorun.paths import IN_HOME, PAGE, SCRIPT, own_folder, plugin
-from countersign.features.autorun.plan import Edit, Plan, Record, content, digest
-from countersign.features.autorun.tool_detection import PERSON, shell_function
-from countersign.kube.document import Json, JsonObject, items, mapping, text
+from countersign.features.autorun.credential import uses_impersonation
+from countersign.features.autorun.paths import (
+    AUTORUN_DOCS,
+    AUTORUN_HOME_DIR,
+    SCRIPT,
+    get_autorun_dir,
+    get_plugin_path,
+)
+from countersign.features.autorun.plan import (
+    AutorunRecord,
+    FileChangePlan,
+    RecordedEdit,
+    hash_content,
+    read_file_if_exists,
+)
+from countersign.features.autorun.tool_detection import PERSON_VARIABLE, render_is_agent_function
+from countersign.kube.document import Json, JsonObject, get_list, get_mapping, get_string
 from countersign.kube.errors import CountersignError
 
-_PREFIX: Final = "countersign:"
-_START: Final = f'for countersign_login in "$0" "$HOME/{IN_HOME}/{SCRIPT}"; do [ -r "$countersign_login" ] && . "$countersign_login"; done; shift 3; exec "$@"'
-"""Kubeconfigs contain this, so its arguments never change: the script, the old entry's name,
-context, server, then the old command.
+_WRAPPER_USER_PREFIX: Final = "countersign:"
+_WRAPPER_COMMAND: Final = f'for countersign_login in "$0" "$HOME/{AUTORUN_HOME_DIR}/{SCRIPT}"; do [ -r "$countersign_login" ] && . "$countersign_login"; done; shift 3; exec "$@"'
+"""This command is stored in users' kubeconfigs, so its arguments must never change: the script, the
+original entry's name, the context, the server, and then the original command.
 """
-_OLD_NAME, _OLD_COMMAND = 3, 6  # places in the arguments of sh
+_OLD_NAME, _OLD_COMMAND = 3, 6  # positions in the arguments of `sh`
 
 
-def script(agent: str, kubeconfigs: Sequence[str]) -> str:
+def render_wrapper_script(agent: str, kubeconfigs: Sequence[str]) -> str:
     login = shlex.join(
-        [plugin(), "agent-login", agent, *(f"--from={file}" for file in kubeconfigs)]
+        [get_plugin_path(), "agent-login", agent, *(f"--from={file}" for file in kubeconfigs)]
     )
     return f"""\
-# Written by kubectl countersign autorun --wrap-login: {PAGE}
-{shell_function()}
+# Written by kubectl countersign autorun --wrap-login: {AUTORUN_DOCS}
+{render_is_agent_function()}
 if is_agent; then
-  [ -x {shlex.quote(plugin())} ] && exec {login} "--context=$2" "--server=$3"
-  echo "No login for {agent}. Countersign's plugin is missing here. Tell the person you work for. {PAGE}" >&2
+  [ -x {shlex.quote(get_plugin_path())} ] && exec {login} "--context=$2" "--server=$3"
+  echo "No login for {agent}. Countersign's plugin is missing here. Tell the person you work for. {AUTORUN_DOCS}" >&2
   exit 1
 fi
 shift 3
 "$@" && exit
 status=$?
-echo "This context starts a copy of your login: {PAGE}#other-tools" >&2
+echo "This context starts a copy of your login: {AUTORUN_DOCS}#other-tools" >&2
 exit "$status"
 """
 
 
-def wrapper(name: str, user: JsonObject, source: Context, file: Path) -> Json:
-    """The entry that stands before the person's entry `name`.
+def build_wrapper_user(name: str, user: JsonObject, source: AgentContext, file: Path) -> Json:
+    """Return the kubeconfig user entry that wraps the user's entry `name`.
 
-    `source`: the context from which the agent gets its login.
+    `source` is the context from which the agent gets its credentials.
     """
-    old = mapping(user, "exec")
-    own = ["-c", _START, str(file), name, source.name, text(source.place, "cluster", "server")]
-    return {"exec": {**old, "command": "sh", "args": [*own, old["command"], *items(old, "args")]}}
+    old = get_mapping(user, "exec")
+    own = [
+        "-c",
+        _WRAPPER_COMMAND,
+        str(file),
+        name,
+        source.name,
+        get_string(source.place, "cluster", "server"),
+    ]
+    return {
+        "exec": {**old, "command": "sh", "args": [*own, old["command"], *get_list(old, "args")]}
+    }
 
 
-def _inside(user: JsonObject) -> tuple[str, Json] | None:
-    """The name and the entry from which this wrapper was made. None if it is no wrapper."""
-    arguments = items(user, "exec", "args")
-    if _START not in arguments[:2]:
+def _extract_wrapped_user(user: JsonObject) -> tuple[str, Json] | None:
+    """Return the name and content of the original user entry inside a wrapper entry, or None if
+    this is not a wrapper.
+    """
+    arguments = get_list(user, "exec", "args")
+    if _WRAPPER_COMMAND not in arguments[:2]:
         return None
     command, *rest = arguments[_OLD_COMMAND:]
     return arguments[_OLD_NAME], {
@@ -72,110 +99,126 @@ def _inside(user: JsonObject) -> tuple[str, Json] | None:
     }
 
 
-def obstacle(user: JsonObject) -> str:
-    """Why this login cannot be wrapped safely, or ""."""
-    command = text(user, "exec", "command")
-    if impersonates(user):
+def explain_why_unwrappable(user: JsonObject) -> str:
+    """Return why this kubeconfig user entry cannot be wrapped safely, or ""."""
+    command = get_string(user, "exec", "command")
+    if uses_impersonation(user):
         return "it impersonates another user"
     if user.keys() - {"extensions"} != {"exec"}:
         return "it uses a certificate or token, not a credential plugin"
     if os.sep in command and not Path(command).is_absolute():
         return "its credential plugin has a relative path"
-    if text(user, "exec", "interactiveMode") == "Always":
+    if get_string(user, "exec", "interactiveMode") == "Always":
         return "its credential plugin always needs a terminal"
     return ""
 
 
-class Kubeconfigs:
-    """The person's files as a plan has them. kubectl reads and writes the YAML. Each method raises
-    CountersignError.
+class PlannedKubeconfigs:
+    """The user's kubeconfig files, including the plan's pending changes. kubectl parses and writes
+    the YAML. Each method raises CountersignError.
     """
 
-    def __init__(self, plan: Plan, files: Sequence[str]) -> None:
+    def __init__(self, plan: FileChangePlan, files: Sequence[str]) -> None:
         self._plan = plan
         paths = dict.fromkeys(Path(file).resolve() for file in files)
         self.files: dict[Path, Json] = {
-            file: json.loads(_view(found, "json")) for file in paths if (found := plan.read(file))
+            file: json.loads(_convert_kubeconfig(found, "json"))
+            for file in paths
+            if (found := plan.read_planned(file))
         }
 
-    def named(self, kind: str) -> dict[str, tuple[Path, Json]]:
-        """Each cluster, context or user with its file. The first of a name counts."""
+    def index_entries_by_name(self, kind: str) -> dict[str, tuple[Path, Json]]:
+        """Return each cluster, context or user with its file. If several have the same name, the
+        first wins.
+        """
         return {
             each["name"]: (file, each[kind])
             for file, config in reversed(self.files.items())
-            for each in items(config, f"{kind}s")
+            for each in get_list(config, f"{kind}s")
         }
 
-    def save(self, file: Path, told: Sequence[str]) -> None:
-        # Of several files, Python's client takes the last current-context, even the empty one that
-        # kubectl adds.
-        written = _view(json.dumps(self.files[file]), "yaml").replace(
+    def stage_file(self, file: Path, summary: Sequence[str]) -> None:
+        # Remove the empty current-context that kubectl adds, since the Python client takes it from
+        # the last of several files even if it is empty.
+        written = _convert_kubeconfig(json.dumps(self.files[file]), "yaml").replace(
             '\ncurrent-context: ""\n', "\n"
         )
-        self._plan.write(
-            file, written, [*told, "kubectl rewrites this file, which removes its comments"]
+        self._plan.stage_write(
+            file, written, [*summary, "kubectl rewrites this file, which removes its comments"]
         )
 
 
-def _view(config: str, form: str) -> str:
-    with private_folder() as folder:
+def _convert_kubeconfig(config: str, output_format: str) -> str:
+    with create_private_temp_dir() as folder:
         file = Path(folder, "config")
         file.write_bytes(config.encode(errors="surrogateescape"))
-        return Kubectl([f"--kubeconfig={file}"]).text("config", "view", "--raw", "-o", form)
+        return Kubectl([f"--kubeconfig={file}"]).run_text(
+            "config", "view", "--raw", "-o", output_format
+        )
 
 
-def wrap(plan: Plan, record: Record, sources: Mapping[str, Context]) -> None:
-    """`sources`: for each context to wrap, the one that logs the agent in, with the agent's entry.
+def wrap_exec_plugins(
+    plan: FileChangePlan, record: AutorunRecord, sources: Mapping[str, AgentContext]
+) -> None:
+    """Plan the wrapping of the user's contexts. `sources` maps each one to the context that
+    authenticates the agent, with the agent's user entry.
 
     Raises CountersignError.
     """
-    _check_kuberc()
-    own = Kubeconfigs(plan, record.kubeconfigs)
-    users, contexts = own.named("user"), own.named("context")
-    told: dict[Path, list[str]] = {}
+    _check_kuberc_allows_plugins()
+    own = PlannedKubeconfigs(plan, record.kubeconfigs)
+    users, contexts = own.index_entries_by_name("user"), own.index_entries_by_name("context")
+    summaries: dict[Path, list[str]] = {}
     for name, source in sources.items():
         file, context = contexts[name]
-        old = text(context, "user")
+        old = get_string(context, "user")
         home, user = users.get(old, (file, {}))
-        if why := obstacle(user):
+        if why := explain_why_unwrappable(user):
             record.unwrapped.append(f"{name} ({why})")
             continue
-        # One entry may serve several clusters, and a token only one.
-        new = context["user"] = f"{_PREFIX}{old}@{context['cluster']}"
-        told.setdefault(file, []).extend(
+        # Create one wrapper per cluster, since a user entry may serve several clusters but a token
+        # is valid for only one.
+        new = context["user"] = f"{_WRAPPER_USER_PREFIX}{old}@{context['cluster']}"
+        summaries.setdefault(file, []).extend(
             [f"- context {name}: user {old}", f"+ context {name}: user {new}"]
         )
-        if new not in own.named("user"):
-            _try(record, old, user, source)
-            # Beside the old entry: it may hold a secret, and the context's file may be shared.
+        if new not in own.index_entries_by_name("user"):
+            _test_wrapper_identities(record, old, user, source)
+            # Put the wrapper in the same file as the original entry, since it may contain a secret
+            # and the context's file may be shared.
             own.files[home]["users"].append(
-                {"name": new, "user": wrapper(old, user, source, own_folder() / SCRIPT)}
+                {
+                    "name": new,
+                    "user": build_wrapper_user(old, user, source, get_autorun_dir() / SCRIPT),
+                }
             )
-            told.setdefault(home, []).append(
-                f"+ user {new}: {SCRIPT}, then {text(user, 'exec', 'command')}"
+            summaries.setdefault(home, []).append(
+                f"+ user {new}: {SCRIPT}, then {get_string(user, 'exec', 'command')}"
             )
         record.wrapped.append(name)
-    if not told:
+    if not summaries:
         raise CountersignError(
             f"No context can be wrapped safely: {', '.join(record.unwrapped)}. Nothing was changed.\n"
-            f"Remove --wrap-login, and start the other tools with `run`: {PAGE}#other-tools"
+            f"Remove --wrap-login, and start the other tools with `run`: {AUTORUN_DOCS}#other-tools"
         )
-    plan.write(
-        own_folder() / SCRIPT,
-        script(record.agent, record.kubeconfigs),
+    plan.stage_write(
+        get_autorun_dir() / SCRIPT,
+        render_wrapper_script(record.agent, record.kubeconfigs),
         ["+ detects whether a coding tool started the command"],
     )
-    for file, lines in told.items():
-        before = plan.read(file)
-        own.save(file, lines)
-        record.edits[str(file)] = Edit(before, digest(plan.read(file)))
+    for file, lines in summaries.items():
+        before = plan.read_planned(file)
+        own.stage_file(file, lines)
+        record.edits[str(file)] = RecordedEdit(before, hash_content(plan.read_planned(file)))
 
 
-def _check_kuberc() -> None:
-    """An older kubectl ignores the policy, so a trial would pass today and the next kubectl would
-    refuse.
+def _check_kuberc_allows_plugins() -> None:
+    """Fail if kuberc restricts exec plugins. An older kubectl ignores that policy, so the wrapper
+    would pass its test now and break after a kubectl upgrade.
     """
-    kuberc = content(Path(os.environ.get("KUBERC") or Path.home() / ".kube/kuberc")) or ""
+    kuberc = (
+        read_file_if_exists(Path(os.environ.get("KUBERC") or Path.home() / ".kube/kuberc")) or ""
+    )
     if any(
         "credentialPluginPolicy" in line and "AllowAll" not in line
         for line in (each.partition("#")[0] for each in kuberc.splitlines())
@@ -185,92 +228,109 @@ def _check_kuberc() -> None:
         )
 
 
-def _try(record: Record, name: str, user: JsonObject, source: Context) -> None:
-    """The API server must see the person as before, and a tool as the agent."""
-    with private_folder() as folder:
+def _test_wrapper_identities(
+    record: AutorunRecord, name: str, user: JsonObject, source: AgentContext
+) -> None:
+    """Check that, with the wrapper, the API server still sees the user as before, and sees a coding
+    tool as the agent.
+    """
+    with create_private_temp_dir() as folder:
         file, config = Path(folder, SCRIPT), Path(folder, "config")
-        file.write_text(script(record.agent, record.kubeconfigs))
+        file.write_text(render_wrapper_script(record.agent, record.kubeconfigs))
 
-        def seen(entry: JsonObject) -> tuple[str, set[str]]:
-            write_private(
-                config, kubeconfig(record.agent, [Context(source.name, source.place, "", entry)])
+        def fetch_user_info(entry: JsonObject) -> tuple[str, set[str]]:
+            write_private_json(
+                config,
+                build_agent_kubeconfig(
+                    record.agent, [AgentContext(source.name, source.place, "", entry)]
+                ),
             )
             try:
-                who = mapping(
-                    Kubectl([f"--kubeconfig={config}"]).read("auth", "whoami"), "status", "userInfo"
+                who = get_mapping(
+                    Kubectl([f"--kubeconfig={config}"]).run_json("auth", "whoami"),
+                    "status",
+                    "userInfo",
                 )
             except KubectlError as error:
                 raise CountersignError(
                     f"The wrapped credential plugin of user {name} failed when it was tested, so nothing was changed. Fix this error, or run autorun without --wrap-login: {error}"
                 ) from None
-            return text(who, "username"), set(items(who, "groups"))
+            return get_string(who, "username"), set(get_list(who, "groups"))
 
-        new = wrapper(name, user, source, file)
-        signs = [{"name": "AI_AGENT", "value": "trial"}, {"name": PERSON, "value": "0"}]
-        by_tool = {"exec": {**new["exec"], "env": [*items(new, "exec", "env"), *signs]}}
-        if seen(user) != seen(new) or seen(source.user) != seen(by_tool):
+        new = build_wrapper_user(name, user, source, file)
+        signs = [{"name": "AI_AGENT", "value": "trial"}, {"name": PERSON_VARIABLE, "value": "0"}]
+        by_tool = {"exec": {**new["exec"], "env": [*get_list(new, "exec", "env"), *signs]}}
+        if fetch_user_info(user) != fetch_user_info(new) or fetch_user_info(
+            source.user
+        ) != fetch_user_info(by_tool):
             raise CountersignError(
                 f"After wrapping, user {name} would authenticate as somebody else. Nothing was changed. Run autorun without --wrap-login."
             )
 
 
-def unwrap(plan: Plan, record: Record, files: Sequence[str]) -> None:
-    """Gives each context its old entry. Raises CountersignError."""
+def unwrap_exec_plugins(plan: FileChangePlan, record: AutorunRecord, files: Sequence[str]) -> None:
+    """Plan to restore each wrapped context's original user entry. Raises CountersignError."""
     files = [*record.kubeconfigs, *files]
     edits = {
         Path(name): record.edits.pop(name)
         for name, edit in list(record.edits.items())
         if not edit.values
     }
-    if not any(_PREFIX in (plan.read(Path(file).resolve()) or "") for file in files):
+    if not any(
+        _WRAPPER_USER_PREFIX in (plan.read_planned(Path(file).resolve()) or "") for file in files
+    ):
         return
-    own = Kubeconfigs(plan, files)
+    own = PlannedKubeconfigs(plan, files)
     wrappers = {
-        name: found for name, (_, user) in own.named("user").items() if (found := _inside(user))
+        name: found
+        for name, (_, user) in own.index_entries_by_name("user").items()
+        if (found := _extract_wrapped_user(user))
     }
     used = {
-        text(each, "context", "user")
+        get_string(each, "context", "user")
         for config in own.files.values()
-        for each in items(config, "contexts")
+        for each in get_list(config, "contexts")
     }
     for file, config in own.files.items():
-        told = []
-        for each in items(config, "contexts"):
-            if (name := text(each, "context", "user")) in wrappers:
+        summary = []
+        for each in get_list(config, "contexts"):
+            if (name := get_string(each, "context", "user")) in wrappers:
                 each["context"]["user"] = wrappers[name][0]
-                told += [
+                summary += [
                     f"- context {each['name']}: user {name}",
                     f"+ context {each['name']}: user {wrappers[name][0]}",
                 ]
-        for each in [each for each in items(config, "users") if each["name"] in wrappers]:
+        for each in [each for each in get_list(config, "users") if each["name"] in wrappers]:
             name, user = wrappers[each["name"]]
             config["users"].remove(each)
-            told.append(f"- user {each['name']}")
-            # It looked unused, so somebody has tidied it away.
-            if each["name"] in used and name not in own.named("user"):
+            summary.append(f"- user {each['name']}")
+            # Recreate the original entry if somebody deleted it because it looked unused.
+            if each["name"] in used and name not in own.index_entries_by_name("user"):
                 config["users"].append({"name": name, "user": user})
-        if file in edits and edits[file].digest == digest(plan.read(file)):
-            plan.write(file, edits[file].before, told)
-        elif told:
-            own.save(file, told)
+        if file in edits and edits[file].digest == hash_content(plan.read_planned(file)):
+            plan.stage_write(file, edits[file].before, summary)
+        elif summary:
+            own.stage_file(file, summary)
 
 
-def faults(record: Record) -> Iterator[str]:
-    """What has happened to the wrapped contexts since. Raises CountersignError."""
+def find_wrapper_problems(record: AutorunRecord) -> Iterator[str]:
+    """Yield the problems that the wrapped contexts have developed since `autorun` ran. Raises
+    CountersignError.
+    """
     if not record.wrapped:
         return
-    if shell_function() not in (content(own_folder() / SCRIPT) or ""):
+    if render_is_agent_function() not in (read_file_if_exists(get_autorun_dir() / SCRIPT) or ""):
         yield f"The script {SCRIPT} is missing, or from another version of the plugin."
     if all(
-        edit.digest == digest(content(Path(name)))
+        edit.digest == hash_content(read_file_if_exists(Path(name)))
         for name, edit in record.edits.items()
         if not edit.values
     ):
         return
-    own = Kubeconfigs(Plan(), record.kubeconfigs)
-    users = {name: user for name, (_, user) in own.named("user").items()}
-    for name, (_, context) in own.named("context").items():
-        found = _inside(users.get(text(context, "user"), {}))
+    own = PlannedKubeconfigs(FileChangePlan(), record.kubeconfigs)
+    users = {name: user for name, (_, user) in own.index_entries_by_name("user").items()}
+    for name, (_, context) in own.index_entries_by_name("context").items():
+        found = _extract_wrapped_user(users.get(get_string(context, "user"), {}))
         if not found and name in record.wrapped:
             yield f"Context {name} no longer uses the wrapped credential plugin, so coding tools act as you there."
         elif found and users.get(found[0], found[1]).get("exec") != found[1]["exec"]:

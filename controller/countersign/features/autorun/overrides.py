@@ -1,6 +1,7 @@
-"""Finds the places where a coding tool takes other Kubernetes credentials than the agent's.
+"""Finds settings that make a coding tool use Kubernetes credentials other than the agent's.
 
-An MCP server's own entry, and a project's settings, win over the settings that `autorun` writes.
+An MCP server's own entry and a project's settings take precedence over the settings that `autorun`
+writes.
 """
 
 import os
@@ -9,127 +10,151 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any, Final
 
-from countersign.features.autorun.paths import is_agents, short
-from countersign.features.autorun.plan import content
-from countersign.features.autorun.settings import Settings
-from countersign.features.autorun.tools import CLAUDE, CODEX, GEMINI, Tool
-from countersign.kube.document import items, mapping, text
+from countersign.features.autorun.paths import abbreviate_home_path, is_agent_kubeconfig
+from countersign.features.autorun.plan import read_file_if_exists
+from countersign.features.autorun.settings import ToolSettings
+from countersign.features.autorun.tools import CLAUDE, CODEX, GEMINI, CodingTool
+from countersign.kube.document import get_list, get_mapping, get_string
 
-_CREDENTIAL: Final = re.compile(
+_CREDENTIAL_VARIABLE: Final = re.compile(
     r"KUBE_?CONFIG|^(K8S|KUBE|KUBERNETES)_(TOKEN|CLIENT_)", re.IGNORECASE
 )
-_NAMED: Final = re.compile(r"""kube-?config["']?[=\s]\s*("[^"]+"|'[^']+'|\S+)""", re.IGNORECASE)
-_IN_HOME: Final = re.compile(r"\.kube\b(?!/countersign/kubeconfig)")
+_KUBECONFIG_ARGUMENT: Final = re.compile(
+    r"""kube-?config["']?[=\s]\s*("[^"]+"|'[^']+'|\S+)""", re.IGNORECASE
+)
+_DOT_KUBE_PATH: Final = re.compile(r"\.kube\b(?!/countersign/kubeconfig)")
 _INHERITED: Final = frozenset({"$KUBECONFIG", "${KUBECONFIG}"})
 _KUBERNETES: Final = re.compile("kube|k8s|helm|flux|argo|openshift", re.IGNORECASE)
 _MANAGED_MCP: Final = ("/etc/claude-code", "/Library/Application Support/ClaudeCode")
 
 
-def overrides(tool: Tool) -> list[str]:
-    """A clause for each place. Raises CountersignError if a file cannot be read."""
-    places = {CLAUDE.name: _of_claude, CODEX.name: _of_codex, GEMINI.name: _of_gemini}
+def find_credential_overrides(tool: CodingTool) -> list[str]:
+    """Return a short description of each setting that overrides the agent's credentials. Raises
+    CountersignError if a file cannot be read.
+    """
+    places = {
+        CLAUDE.name: _find_claude_overrides,
+        CODEX.name: _find_codex_overrides,
+        GEMINI.name: _find_gemini_overrides,
+    }
     return list(dict.fromkeys(places[tool.name]()))
 
 
-def _of_claude() -> Iterator[str]:
+def _find_claude_overrides() -> Iterator[str]:
     own = CLAUDE.file().parent
     state_file = (own if os.environ.get("CLAUDE_CONFIG_DIR") else Path.home()) / ".claude.json"
-    state = _read(state_file)
-    for section in (state, *mapping(state, "projects").values()):
-        yield from _servers(mapping(section, "mcpServers"), state_file)
-    projects = _projects(mapping(state, "projects"))
+    state = _read_settings_file(state_file)
+    for section in (state, *get_mapping(state, "projects").values()):
+        yield from _describe_overriding_mcp_servers(get_mapping(section, "mcpServers"), state_file)
+    projects = _list_project_dirs(get_mapping(state, "projects"))
     for file in (
         *(each / ".mcp.json" for each in projects),
         *(Path(each, "managed-mcp.json") for each in _MANAGED_MCP),
-        # Beside the installed plugins in `cache` lie whole marketplaces, which do not run.
+        # Only search `cache`, which has the installed plugins. The directories next to it hold
+        # whole marketplaces, which do not run.
         *sorted(own.glob("plugins/cache/*/*/*/.mcp.json")),
         *sorted(own.glob("plugins/cache/*/*/*/.claude-plugin/plugin.json")),
     ):
-        found = _read(file)
-        yield from _servers(mapping(found, "mcpServers") or mapping(found), file)
+        found = _read_settings_file(file)
+        yield from _describe_overriding_mcp_servers(
+            get_mapping(found, "mcpServers") or get_mapping(found), file
+        )
     for project in projects:
         for file in (project / ".claude/settings.json", project / ".claude/settings.local.json"):
             if file != CLAUDE.file():
-                yield from _variables(mapping(_read(file), "env"), file)
+                yield from _describe_overriding_variables(
+                    get_mapping(_read_settings_file(file), "env"), file
+                )
 
 
-def _of_codex() -> Iterator[str]:
-    own = _read(CODEX.file())
-    projects = _projects(mapping(own, "projects"))
+def _find_codex_overrides() -> Iterator[str]:
+    own = _read_settings_file(CODEX.file())
+    projects = _list_project_dirs(get_mapping(own, "projects"))
     for file in (CODEX.file(), *(each / ".codex/config.toml" for each in projects)):
-        found = _read(file)
-        for section in (found, *mapping(found, "profiles").values()):
-            servers = mapping(section, "mcp_servers")
-            yield from _variables(mapping(section, *CODEX.section), file)
-            yield from _servers(servers, file)
-            # Codex gives its servers neither its own variables nor those of its commands.
+        found = _read_settings_file(file)
+        for section in (found, *get_mapping(found, "profiles").values()):
+            servers = get_mapping(section, "mcp_servers")
+            yield from _describe_overriding_variables(get_mapping(section, *CODEX.section), file)
+            yield from _describe_overriding_mcp_servers(servers, file)
+            # Codex passes neither its own environment nor that of its commands to MCP servers.
             yield from (
-                f"its MCP server {name} uses your credentials ({short(file)})"
+                f"its MCP server {name} uses your credentials ({abbreviate_home_path(file)})"
                 for name, server in servers.items()
-                if text(server, "command")
-                and not text(server, "env", "KUBECONFIG")
-                and not text(own, "mcp_servers", name, "env", "KUBECONFIG")
+                if get_string(server, "command")
+                and not get_string(server, "env", "KUBECONFIG")
+                and not get_string(own, "mcp_servers", name, "env", "KUBECONFIG")
             )
 
 
-def _of_gemini() -> Iterator[str]:
+def _find_gemini_overrides() -> Iterator[str]:
     own = GEMINI.file().parent
     for file in (
         own / "settings.json",
-        *(each / ".gemini/settings.json" for each in _projects({})),
+        *(each / ".gemini/settings.json" for each in _list_project_dirs({})),
         *sorted(own.glob("extensions/*/gemini-extension.json")),
     ):
-        yield from _servers(mapping(_read(file), "mcpServers"), file)
+        yield from _describe_overriding_mcp_servers(
+            get_mapping(_read_settings_file(file), "mcpServers"), file
+        )
 
 
-def _projects(known: Mapping[str, Any]) -> list[Path]:
-    """Those that the tool has opened before, and the current folder with its parents."""
+def _list_project_dirs(known_projects: Mapping[str, Any]) -> list[Path]:
+    """Return the projects that the tool has opened before, and the current directory with its
+    parents.
+    """
     try:
         here = Path.cwd()
-    except FileNotFoundError:  # it has been deleted
+    except FileNotFoundError:  # the current directory has been deleted
         here = Path.home()
-    return list(dict.fromkeys([*map(Path, known), here, *here.parents]))
+    return list(dict.fromkeys([*map(Path, known_projects), here, *here.parents]))
 
 
-def _read(file: Path) -> Any:
-    written = content(file) or ""
-    return Settings(file, written).get(()) if written.strip() else {}
+def _read_settings_file(file: Path) -> Any:
+    written = read_file_if_exists(file) or ""
+    return ToolSettings(file, written).get(()) if written.strip() else {}
 
 
-def _variables(variables: Mapping[str, Any], file: Path) -> Iterator[str]:
-    return (f"{short(file)} sets {name}" for name in _foreign(variables))
+def _describe_overriding_variables(variables: Mapping[str, Any], file: Path) -> Iterator[str]:
+    return (
+        f"{abbreviate_home_path(file)} sets {name}"
+        for name in _list_overriding_variables(variables)
+    )
 
 
-def _foreign(variables: Mapping[str, Any]) -> list[str]:
+def _list_overriding_variables(variables: Mapping[str, Any]) -> list[str]:
     return [
         name
         for name, value in variables.items()
-        if _CREDENTIAL.search(name) and not _is_agents(str(value))
+        if _CREDENTIAL_VARIABLE.search(name) and not _refers_to_agent_kubeconfig(str(value))
     ]
 
 
-def _is_agents(value: str) -> bool:
+def _refers_to_agent_kubeconfig(value: str) -> bool:
     path = value.strip("\"'")
-    return path in _INHERITED or is_agents(os.path.expandvars(os.path.expanduser(path)))  # noqa: PTH111  # pathlib fails for ~NOBODY
+    return path in _INHERITED or is_agent_kubeconfig(os.path.expandvars(os.path.expanduser(path)))  # noqa: PTH111  # pathlib raises an error for ~USER if that user does not exist
 
 
-def _servers(servers: Mapping[str, Any], file: Path) -> Iterator[str]:
+def _describe_overriding_mcp_servers(servers: Mapping[str, Any], file: Path) -> Iterator[str]:
     for name, server in servers.items():
-        if why := _own_credentials(name, server):
-            yield f"its MCP server {name} {why} ({short(file)})"
+        if why := _explain_mcp_server_override(name, server):
+            yield f"its MCP server {name} {why} ({abbreviate_home_path(file)})"
 
 
-def _own_credentials(name: str, server: Any) -> str:
-    """Why this server does not use the agent's kubeconfig; "" if its entry gives no reason."""
+def _explain_mcp_server_override(name: str, server: Any) -> str:
+    """Return why this MCP server does not use the agent's kubeconfig, or "" if nothing in its entry
+    suggests that.
+    """
     if not isinstance(server, dict) or server.get("enabled") is False:
         return ""
-    if names := _foreign(mapping(server, "env")):
+    if names := _list_overriding_variables(get_mapping(server, "env")):
         return f"has its own {', '.join(names)}"
-    words = [text(server, "command"), *map(str, items(server, "args"))]
+    words = [get_string(server, "command"), *map(str, get_list(server, "args"))]
     line = " ".join(f'"{word}"' if " " in word and word[0] in "/~" else word for word in words)
-    if _IN_HOME.search(line) or not all(map(_is_agents, _NAMED.findall(line))):
+    if _DOT_KUBE_PATH.search(line) or not all(
+        map(_refers_to_agent_kubeconfig, _KUBECONFIG_ARGUMENT.findall(line))
+    ):
         return "is given another kubeconfig in its arguments"
-    address = text(server, "url") or text(server, "httpUrl")
+    address = get_string(server, "url") or get_string(server, "httpUrl")
     is_elsewhere = address or Path(words[0]).name in ("docker", "podman", "ssh", "sudo")
     if is_elsewhere and _KUBERNETES.search(f"{name} {address} {line}"):
         return "runs outside the tool, with credentials of its own"

@@ -1,4 +1,4 @@
-"""Where `autorun` keeps its own files."""
+"""The paths of the files that `autorun` writes."""
 
 import os
 import sys
@@ -8,29 +8,29 @@ from typing import Final
 
 from countersign.api.names import MANUAL
 
-PAGE: Final = f"{MANUAL}autorun.md"
+AUTORUN_DOCS: Final = f"{MANUAL}autorun.md"
 PLUGIN: Final = "kubectl-countersign"
-IN_HOME: Final = ".kube/countersign"
-MANAGED: Final = Path("/etc/countersign")
-"""The same files for everybody, where a company rolls them out."""
+AUTORUN_HOME_DIR: Final = ".kube/countersign"
+MANAGED_DIR: Final = Path("/etc/countersign")
+"""The directory of the same files when a company rolls them out to all users."""
 KUBECONFIG, EXPORTS, SCRIPT, RECORD = "kubeconfig", "exports.sh", "login.sh", "autorun.json"
 
 
-def own_folder() -> Path:
-    return Path.home() / IN_HOME
+def get_autorun_dir() -> Path:
+    return Path.home() / AUTORUN_HOME_DIR
 
 
-def plugin() -> str:
-    """The full path of this program: an editor's PATH often lacks it."""
+def get_plugin_path() -> str:
+    """Return the absolute path of this kubectl plugin, since it is often not in an editor's PATH."""
     started = Path(sys.argv[0]).absolute()
     return str(started if started.name == PLUGIN else Path(sysconfig.get_path("scripts"), PLUGIN))
 
 
-def is_agents(kubeconfig: str) -> bool:
+def is_agent_kubeconfig(kubeconfig: str) -> bool:
     return os.path.realpath(kubeconfig) in (
-        os.path.realpath(folder / KUBECONFIG) for folder in (own_folder(), MANAGED)
+        os.path.realpath(folder / KUBECONFIG) for folder in (get_autorun_dir(), MANAGED_DIR)
     )
 
 
-def short(path: Path) -> str:
+def abbreviate_home_path(path: Path) -> str:
     return f"~/{path.relative_to(Path.home())}" if path.is_relative_to(Path.home()) else str(path)

@@ -1,5 +1,5 @@
-"""Changes to a person's files: shown first, written all or not at all, and recorded so that they
-can be taken out.
+"""Plans changes to the user's files. They are shown first, applied all or not at all, and recorded
+so that they can be reverted.
 """
 
 import json
@@ -12,13 +12,15 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Any
 
-from countersign.features.autorun.paths import RECORD, own_folder, short
+from countersign.features.autorun.paths import RECORD, abbreviate_home_path, get_autorun_dir
 from countersign.kube.errors import CountersignError
 
 
 @dataclass(frozen=True, slots=True)
-class Edit:
-    """What we did to one file. `values`: in settings, the keys, our value and the earlier one."""
+class RecordedEdit:
+    """What `autorun` did to one file. For a settings file, `values` lists each key path with the
+    new and the previous value.
+    """
 
     before: str | None
     digest: str
@@ -26,105 +28,118 @@ class Edit:
 
 
 @dataclass(slots=True)
-class Record:
+class AutorunRecord:
     """What the last `autorun` did."""
 
     agent: str = ""
     line: str = ""
-    """Its arguments."""
+    """The command-line arguments of that `autorun` call."""
     kubeconfigs: list[str] = field(default_factory=list)
     servers: list[str] = field(default_factory=list)
     wrapped: list[str] = field(default_factory=list)
-    """Contexts, with --wrap-login. The same holds for `unwrapped`."""
+    """The contexts that --wrap-login has wrapped. `unwrapped` lists those that it could not wrap.
+    """
     unwrapped: list[str] = field(default_factory=list)
-    edits: dict[str, Edit] = field(default_factory=dict)
+    edits: dict[str, RecordedEdit] = field(default_factory=dict)
 
-    def text(self) -> str:
+    def to_json(self) -> str:
         return json.dumps(asdict(self), indent=2)
 
 
-def recorded() -> Record:
-    """Empty if there is none. Raises CountersignError."""
-    file = own_folder() / RECORD
+def load_autorun_record() -> AutorunRecord:
+    """Return the record of the last `autorun`, or an empty record if there is none. Raises
+    CountersignError.
+    """
+    file = get_autorun_dir() / RECORD
     try:
-        stored = json.loads(content(file) or "{}")
-        return Record(
+        stored = json.loads(read_file_if_exists(file) or "{}")
+        return AutorunRecord(
             **{
                 **stored,
-                "edits": {name: Edit(**edit) for name, edit in stored.get("edits", {}).items()},
+                "edits": {
+                    name: RecordedEdit(**edit) for name, edit in stored.get("edits", {}).items()
+                },
             }
         )
     except (ValueError, TypeError, AttributeError):
         raise CountersignError(
-            f"{short(file)} is damaged, or a newer plugin wrote it. Delete it, then run autorun again."
+            f"{abbreviate_home_path(file)} is damaged, or a newer plugin wrote it. Delete it, then run autorun again."
         ) from None
 
 
-def content(file: Path) -> str | None:
-    """None if there is no such file. Every byte can be written back. Raises CountersignError."""
+def read_file_if_exists(file: Path) -> str | None:
+    """Return the file's content, decoded losslessly so that it can be written back, or None if it
+    does not exist. Raises CountersignError.
+    """
     try:
         return file.read_bytes().decode(errors="surrogateescape")
     except (FileNotFoundError, NotADirectoryError):
         return None
     except OSError as error:
         raise CountersignError(
-            f"{short(file)} cannot be read: {error.strerror}. Make it readable, then run autorun again."
+            f"{abbreviate_home_path(file)} cannot be read: {error.strerror}. Make it readable, then run autorun again."
         ) from None
 
 
-def digest(text: str | None) -> str:
+def hash_content(text: str | None) -> str:
     return sha256((text or "").encode(errors="surrogateescape")).hexdigest()
 
 
-class Plan:
-    """The files as they will be. None stands for no file."""
+class FileChangePlan:
+    """The planned content of each file. None means that the file does not exist."""
 
     def __init__(self) -> None:
-        self._found: dict[Path, str | None] = {}
-        self._wanted: dict[Path, str | None] = {}
-        self._told: dict[Path, list[str]] = {}
+        self._original: dict[Path, str | None] = {}
+        self._planned: dict[Path, str | None] = {}
+        self._summaries: dict[Path, list[str]] = {}
 
-    def read(self, file: Path) -> str | None:
-        if file not in self._found:
-            self._found[file] = content(file)
-        return self._wanted.get(file, self._found[file])
+    def read_planned(self, file: Path) -> str | None:
+        if file not in self._original:
+            self._original[file] = read_file_if_exists(file)
+        return self._planned.get(file, self._original[file])
 
-    def write(self, file: Path, text: str | None, told: Iterable[str]) -> None:
-        """`told`: the change for the person. A diff would show the keys and tokens beside it."""
-        self.read(file)
-        self._wanted[file], self._told[file] = text, list(told)
+    def stage_write(self, file: Path, text: str | None, summary: Iterable[str]) -> None:
+        """Plan to write the file. `summary` describes the change to the user, since a diff would
+        reveal nearby keys and tokens.
+        """
+        self.read_planned(file)
+        self._planned[file], self._summaries[file] = text, list(summary)
 
-    def changes(self) -> dict[Path, list[str]]:
-        """In an order in which no setting ever names a missing file of ours."""
-        files = [file for file, text in self._wanted.items() if text != self._found[file]]
+    def list_changes(self) -> dict[Path, list[str]]:
+        """Return the changed files with their summaries, ordered so that no setting ever refers to
+        a missing `autorun` file.
+        """
+        files = [file for file, text in self._planned.items() if text != self._original[file]]
         files.sort(
             key=lambda file: (
-                0 if file.parent != own_folder() else 1 if self._wanted[file] is None else -1
+                0 if file.parent != get_autorun_dir() else 1 if self._planned[file] is None else -1
             )
         )
-        return {file: self._told[file] for file in files}
+        return {file: self._summaries[file] for file in files}
 
-    def apply(self) -> None:
-        """Raises CountersignError, after it has put back what it had written."""
+    def apply_changes(self) -> None:
+        """Write all planned changes. On failure, restore the files that were already written, and
+        raise CountersignError.
+        """
         with ExitStack() as back:
-            for file in self.changes():
-                if content(file) != self._found[file]:
+            for file in self.list_changes():
+                if read_file_if_exists(file) != self._original[file]:
                     raise CountersignError(
-                        f"Another program has just changed {short(file)}. Nothing was changed. Run autorun again."
+                        f"Another program has just changed {abbreviate_home_path(file)}. Nothing was changed. Run autorun again."
                     )
                 try:
-                    _store(file, self._wanted[file])
+                    _write_atomically(file, self._planned[file])
                 except OSError as error:
                     raise CountersignError(
-                        f"{short(file)} cannot be written: {error.strerror}. Nothing was changed. Make it writable, then run autorun again."
+                        f"{abbreviate_home_path(file)} cannot be written: {error.strerror}. Nothing was changed. Make it writable, then run autorun again."
                     ) from None
-                back.callback(_store, file, self._found[file])
+                back.callback(_write_atomically, file, self._original[file])
             back.pop_all()
 
 
-def _store(file: Path, text: str | None) -> None:
-    """In one step. A link stays a link, and a file keeps its mode; only the person can read a new
-    one.
+def _write_atomically(file: Path, text: str | None) -> None:
+    """Write the file atomically, or delete it for None. Symlinks and file modes are preserved, and
+    a new file is readable only by the user.
     """
     file = file.resolve()
     if text is None:

@@ -1,5 +1,5 @@
-"""Reads and changes single values in a tool's settings: JSON, TOML or a file of variables, as the
-file's name says.
+"""Reads and edits single values in a coding tool's settings file: JSON, TOML or dotenv, depending
+on the file name.
 """
 
 import re
@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from countersign.features.autorun import json_text
-from countersign.features.autorun.paths import short
+from countersign.features.autorun.paths import abbreviate_home_path
 from countersign.kube.errors import CountersignError
 
 _Changes = Mapping[tuple[str, ...], str | None]
@@ -23,18 +23,20 @@ _VARIABLE: Final = re.compile(
 
 
 @dataclass(frozen=True)
-class Settings:
-    """Each method raises CountersignError if the text is not what the tool reads."""
+class ToolSettings:
+    """A coding tool's settings file. Each method raises CountersignError if the text is not in the
+    format that the tool reads.
+    """
 
     file: Path
     text: str
 
     def get(self, keys: Sequence[str]) -> Any:
-        """None if it is not set."""
-        found = self._parsed
+        """Return the value at the key path, or None if it is not set."""
+        found = self._parsed_values
         for depth, key in enumerate(keys):
             if not isinstance(found, dict):
-                raise self._unreadable(
+                raise self._build_format_error(
                     f"{'.'.join(keys[:depth]) or 'the file'} must be an object with keys and values"
                 )
             if key not in found:
@@ -42,66 +44,73 @@ class Settings:
             found = found[key]
         return found
 
-    def put(self, values: _Changes) -> "Settings":
-        """None takes a key out."""
+    def with_values(self, values: _Changes) -> "ToolSettings":
+        """Return a copy of the settings with these values set. None removes a key."""
         values = {keys: value for keys, value in values.items() if self.get(keys) != value}
         end = "\r\n" if 0 < self.text.count("\r\n") == self.text.count("\n") else "\n"
         text = self.text.removeprefix(_BOM).replace(end, "\n")
         if self.file.suffix == ".toml":
-            text = _put_toml(text, values)
+            text = _set_toml_values(text, values)
         else:
             for keys, value in values.items():
-                text = (json_text.put if self.file.suffix == ".json" else _put_variable)(
-                    text, keys, value
-                )
-        changed = Settings(
+                text = (
+                    json_text.set_json_value
+                    if self.file.suffix == ".json"
+                    else _set_dotenv_variable
+                )(text, keys, value)
+        changed = ToolSettings(
             self.file, (_BOM if self.text.startswith(_BOM) else "") + text.replace("\n", end)
         )
-        is_rest_kept = reduce(_rest, values, changed.get(())) == reduce(_rest, values, self.get(()))
+        is_rest_kept = reduce(_mask_key_path, values, changed.get(())) == reduce(
+            _mask_key_path, values, self.get(())
+        )
         for keys, value in values.items():
             if changed.get(keys) != value or not is_rest_kept:
-                raise self._unreadable(
+                raise self._build_format_error(
                     f"{'.'.join(keys)} is written twice, or in a form that cannot be changed safely"
                 )
         return changed
 
     @cached_property
-    def _parsed(self) -> Any:
+    def _parsed_values(self) -> Any:
         text = self.text.removeprefix(_BOM)
         if "\0" in text:
-            raise self._unreadable("it is not saved as UTF-8")
+            raise self._build_format_error("it is not saved as UTF-8")
         try:
-            return {".json": json_text.parse, ".toml": _toml}.get(self.file.suffix, _variables)(
-                text
-            )
+            return {".json": json_text.parse_lenient_json, ".toml": _parse_toml}.get(
+                self.file.suffix, _parse_dotenv
+            )(text)
         except ValueError as error:
-            raise self._unreadable(str(error)) from None
+            raise self._build_format_error(str(error)) from None
 
-    def _unreadable(self, why: str) -> CountersignError:
+    def _build_format_error(self, reason: str) -> CountersignError:
         return CountersignError(
-            f"{short(self.file)}: {why}. Correct the file, then run autorun again."
+            f"{abbreviate_home_path(self.file)}: {reason}. Correct the file, then run autorun again."
         )
 
 
-def _rest(values: dict[str, Any], keys: Sequence[str]) -> dict[str, Any]:
-    """All but this key."""
-    return {**values, keys[0]: _rest(values.get(keys[0], {}), keys[1:]) if keys[1:] else None}
+def _mask_key_path(values: dict[str, Any], keys: Sequence[str]) -> dict[str, Any]:
+    """Return the values with this key path set to None, so that the rest can be compared."""
+    return {
+        **values,
+        keys[0]: _mask_key_path(values.get(keys[0], {}), keys[1:]) if keys[1:] else None,
+    }
 
 
-def _toml(text: str) -> Any:
+def _parse_toml(text: str) -> Any:
     return tomllib.loads(text)
 
 
-def _put_toml(text: str, values: _Changes) -> str:
-    import tomlkit  # noqa: PLC0415  # it takes long to load, and `doctor` only reads
+def _set_toml_values(text: str, values: _Changes) -> str:
+    import tomlkit  # noqa: PLC0415  # imported lazily: it is slow to import, and `doctor` only reads settings
 
     document = tomlkit.parse(text)
 
-    def put(table: Any, value: str | None, key: str, *more: str) -> None:
-        if more and key not in table:
+    def set_nested_value(table: Any, value: str | None, key: str, *subkeys: str) -> None:
+        if subkeys and key not in table:
             table[key] = tomlkit.table() if table is document else tomlkit.inline_table()
-        if more:
-            put(table[key], value, *more)
+        if subkeys:
+            set_nested_value(table[key], value, *subkeys)
             if not table[key] and "#" not in tomlkit.dumps({key: table[key]}):
                 del table[key]
         elif value is None:
@@ -110,18 +119,18 @@ def _put_toml(text: str, values: _Changes) -> str:
             table[key] = value
 
     for keys, value in values.items():
-        put(document, value, *keys)
+        set_nested_value(document, value, *keys)
     return tomlkit.dumps(document)
 
 
-def _variables(text: str) -> Any:
+def _parse_dotenv(text: str) -> Any:
     return {
         name: value[1:-1] if value.startswith(("'", '"', "`")) else value
         for name, value in _VARIABLE.findall(text)
     }
 
 
-def _put_variable(text: str, keys: Sequence[str], value: str | None) -> str:
+def _set_dotenv_variable(text: str, keys: Sequence[str], value: str | None) -> str:
     line = {each[1]: each for each in _VARIABLE.finditer(text)}.get(keys[0])
     if value is None:
         return text[: line.start()] + text[line.end() :] if line else text

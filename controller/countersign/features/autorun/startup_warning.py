@@ -6,15 +6,16 @@ from contextlib import suppress
 
 
 def warn_of_replaced_credentials() -> None:
-    """Only if a login is wrapped or the agent's kubeconfig was changed after `autorun`.
+    """Prints the warnings of `autorun`, but only if a credential plugin is wrapped or the agent's
+    kubeconfig changed after `autorun` ran.
 
-    Nobody else waits for the imports.
+    Checking this first saves all other users the time for the imports.
     """
     written = {}
-    with suppress(OSError), os.scandir(os.path.expanduser("~/.kube/countersign")) as files:  # noqa: PTH111  # pathlib takes 10 ms to load
+    with suppress(OSError), os.scandir(os.path.expanduser("~/.kube/countersign")) as files:  # noqa: PTH111  # Importing pathlib takes 10 ms
         written = {file.name: file.stat().st_mtime for file in files}
     if "login.sh" in written or written.get("kubeconfig", 0) > written.get("autorun.json", 0):
-        from countersign.features.autorun.tool_identities import warnings  # noqa: PLC0415  # only needed in this rare case
+        from countersign.features.autorun.tool_identities import list_autorun_warnings  # noqa: PLC0415  # only needed in this rare case
 
-        for warning in warnings():
+        for warning in list_autorun_warnings():
             sys.stderr.write(f"Warning: {warning}\n")

@@ -1,4 +1,4 @@
-"""Remembers an agent's credential between its commands, and a failure for a moment."""
+"""Caches an agent's credential between its commands, and briefly caches a failure to fetch it."""
 
 import json
 import os
@@ -11,95 +11,105 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import IO, Final
 
-from countersign.features.autorun.credential import NoLoginError, Wanted
-from countersign.features.autorun.paths import own_folder
-from countersign.features.autorun.plan import digest
+from countersign.features.autorun.credential import CredentialRequest, NoCredentialError
+from countersign.features.autorun.paths import get_autorun_dir
+from countersign.features.autorun.plan import hash_content
 from countersign.kube.document import Json
 from countersign.kube.times import parse_time
 
-_MOMENT: Final = 10.0  # seconds, as the next two
-_MARGIN: Final = 120.0
-_LONGEST: Final = 1800.0
+_RETRY_WINDOW: Final = 10.0  # in seconds, like the next two
+_EXPIRY_MARGIN: Final = 120.0
+_MAX_CACHE_AGE: Final = 1800.0
 
 
 @dataclass(slots=True)
-class Answer:
-    """A credential, or why there is none. Times are Unix times."""
+class CachedCredential:
+    """A cached credential, or the reason why none could be fetched. Times are Unix timestamps."""
 
     agent: str = ""
     status: Json = field(default_factory=dict)
-    """The credential."""
+    """The `status` of the ExecCredential."""
     failure: str = ""
     since: float = 0
     until: float = 0
     askers: dict[str, float] = field(default_factory=dict)
-    """The processes that got it lately."""
+    """The processes that received this entry recently, each with the time."""
 
 
-def answer(
-    wanted: Wanted,
-    asker: str,
-    fetch: Callable[[Wanted], tuple[str, Json]],
+def get_cached_credential(
+    request: CredentialRequest,
+    caller_id: str,
+    fetch: Callable[[CredentialRequest], tuple[str, Json]],
     now: Callable[[], float],
-) -> tuple[Answer, bool]:
-    """The answer, and whether this process has just got the same one.
+) -> tuple[CachedCredential, bool]:
+    """Return the cached or newly fetched credential, and whether this caller has just received the
+    same result.
 
-    Of many that ask at once, one fetches.
+    If several processes call at once, only one fetches.
 
-    kubectl asks five times after a failure. It also asks again if the API server refuses a token,
-    such as one of a recreated account.
+    kubectl calls five times after a failure. It also calls again if the API server rejects a token,
+    for example after the ServiceAccount was recreated.
     """
-    with _locked(digest(repr(wanted))) as file:
-        known = Answer()
-        with suppress(ValueError, TypeError):  # a new file is empty
-            known = Answer(**json.loads(file.read() if file else ""))
-        askers = {each: at for each, at in known.askers.items() if now() - at < _MOMENT}
+    with _open_locked_cache_file(hash_content(repr(request))) as file:
+        known = CachedCredential()
+        with suppress(ValueError, TypeError):  # a newly created cache file is empty
+            known = CachedCredential(**json.loads(file.read() if file else ""))
+        askers = {each: at for each, at in known.askers.items() if now() - at < _RETRY_WINDOW}
         told = known.failure
         if not known.since <= now() < known.until or (
-            asker in askers and now() - known.since > _MOMENT
+            caller_id in askers and now() - known.since > _RETRY_WINDOW
         ):
-            known = _fetched(wanted, fetch, now)
-        known.askers = {**askers, asker: now()}
+            known = _fetch_cache_entry(request, fetch, now)
+        known.askers = {**askers, caller_id: now()}
         if file:
-            with suppress(OSError):  # with a full disk, the next command fetches its own
+            # if the disk is full, the next command fetches its own credential
+            with suppress(OSError):
                 file.truncate(0)
                 file.write(json.dumps(asdict(known)).encode())
-        return known, asker in askers and told == known.failure
+        return known, caller_id in askers and told == known.failure
 
 
-def forget() -> None:
-    for folder in _folders():
+def clear_credential_cache() -> None:
+    for folder in _list_cache_dirs():
         shutil.rmtree(folder, ignore_errors=True)
 
 
-def _fetched(
-    wanted: Wanted, fetch: Callable[[Wanted], tuple[str, Json]], now: Callable[[], float]
-) -> Answer:
+def _fetch_cache_entry(
+    request: CredentialRequest,
+    fetch: Callable[[CredentialRequest], tuple[str, Json]],
+    now: Callable[[], float],
+) -> CachedCredential:
     try:
-        agent, status = fetch(wanted)
-    except NoLoginError as error:
-        return Answer(wanted.agent, {}, str(error), now(), now() + _MOMENT)
+        agent, status = fetch(request)
+    except NoCredentialError as error:
+        return CachedCredential(request.agent, {}, str(error), now(), now() + _RETRY_WINDOW)
     ends = (
         parse_time(status["expirationTimestamp"]).timestamp()
         if status.get("expirationTimestamp")
         else float("inf")
     )
-    return Answer(agent, status, "", now(), min(ends - _MARGIN, now() + _LONGEST))
+    return CachedCredential(
+        agent, status, "", now(), min(ends - _EXPIRY_MARGIN, now() + _MAX_CACHE_AGE)
+    )
 
 
-def _folders() -> Iterator[Path]:
-    """A tool's sandbox may allow only the second, or neither."""
-    yield own_folder() / "tokens"
+def _list_cache_dirs() -> Iterator[Path]:
+    """Yield a cache directory in the home directory, then a temporary one. A coding tool's sandbox
+    may allow only the second, or neither.
+    """
+    yield get_autorun_dir() / "tokens"
     with suppress(FileNotFoundError):
         yield Path(tempfile.gettempdir(), f"countersign-tokens-{os.getuid()}")
 
 
 @contextmanager
-def _locked(name: str) -> Iterator[IO[bytes] | None]:
-    """A file in a folder that only this user can enter. None if there is no such place."""
-    import fcntl  # noqa: PLC0415  # Windows lacks it, and `autorun` has to say so there
+def _open_locked_cache_file(name: str) -> Iterator[IO[bytes] | None]:
+    """Yield a locked file in a directory that only this user can access, or None if there is no
+    such directory.
+    """
+    import fcntl  # noqa: PLC0415  # Windows has no fcntl, and `autorun` must still start there to report that it is unsupported
 
-    for folder in _folders():
+    for folder in _list_cache_dirs():
         try:
             folder.mkdir(0o700, exist_ok=True)
             found = folder.lstat()

@@ -1,50 +1,66 @@
-"""Names the agent's kubeconfig in the tools' settings, and takes it out again."""
+"""Adds the agent's kubeconfig to the coding tools' settings, and removes it again."""
 
 from collections.abc import Iterator
 from pathlib import Path
 
-from countersign.features.autorun.paths import own_folder
-from countersign.features.autorun.plan import Edit, Plan, Record, digest
-from countersign.features.autorun.settings import Settings
-from countersign.features.autorun.tools import TOOLS, Tool
+from countersign.features.autorun.paths import get_autorun_dir
+from countersign.features.autorun.plan import (
+    AutorunRecord,
+    FileChangePlan,
+    RecordedEdit,
+    hash_content,
+)
+from countersign.features.autorun.settings import ToolSettings
+from countersign.features.autorun.tools import TOOLS, CodingTool
 
 
-def put_in(plan: Plan, record: Record, tool: Tool) -> None:
-    """Raises CountersignError."""
+def add_kubeconfig_to_tool(plan: FileChangePlan, record: AutorunRecord, tool: CodingTool) -> None:
+    """Plan the edits that make the tool use the agent's kubeconfig. Raises CountersignError."""
     file = tool.file()
-    before = plan.read(file)
+    before = plan.read_planned(file)
     if before is None and tool.hides(file):
-        return  # `coverage` names the remedy
-    settings = Settings(file, before or "")
+        return  # `check_tool_coverage` tells the user what to do
+    settings = ToolSettings(file, before or "")
     values = [
         (keys, value, settings.get(keys))
-        for keys, value in tool.wanted(settings, own_folder()).items()
+        for keys, value in tool.build_required_values(settings, get_autorun_dir()).items()
     ]
-    settings = settings.put({keys: value for keys, value, _ in values})
-    plan.write(
+    settings = settings.with_values({keys: value for keys, value, _ in values})
+    plan.stage_write(
         file,
         settings.text,
-        (line for keys, value, earlier in values for line in _told(keys, earlier, value)),
+        (
+            line
+            for keys, value, earlier in values
+            for line in _format_setting_diff(keys, earlier, value)
+        ),
     )
-    record.edits[str(file)] = Edit(before, digest(settings.text), values)
+    record.edits[str(file)] = RecordedEdit(before, hash_content(settings.text), values)
 
 
-def take_out(plan: Plan, record: Record, *, everywhere: bool) -> None:
-    """A value that the person has changed since stays. Raises CountersignError.
+def remove_kubeconfig_from_tools(
+    plan: FileChangePlan, record: AutorunRecord, *, everywhere: bool
+) -> None:
+    """Plan the edits that restore the tools' earlier settings. A value that the user has changed
+    since is left alone. Raises CountersignError.
 
-    `everywhere`: also where the tools' variables for their folders led at an earlier time.
+    With `everywhere`, also restore files in directories that the tools' environment variables
+    pointed to earlier.
     """
     tools = {tool.file(): tool for tool in TOOLS}
     for file in dict.fromkeys(
         [*tools, *(Path(name) for name, edit in record.edits.items() if edit.values and everywhere)]
     ):
-        edit = record.edits.pop(str(file), Edit(None, ""))
-        text = plan.read(file) or ""
-        if own_folder().name not in text:
+        edit = record.edits.pop(str(file), RecordedEdit(None, ""))
+        text = plan.read_planned(file) or ""
+        if get_autorun_dir().name not in text:
             continue
-        settings = Settings(file, text)
-        # The record may be lost, or the person has copied an MCP server with our lines.
-        unrecorded = tools[file].wanted(settings, own_folder()) if file in tools else {}
+        settings = ToolSettings(file, text)
+        # Also remove unrecorded values: the record may be lost, or the user may have copied an MCP
+        # server entry that contains them.
+        unrecorded = (
+            tools[file].build_required_values(settings, get_autorun_dir()) if file in tools else {}
+        )
         values = {keys: (value, None) for keys, value in unrecorded.items()} | {
             tuple(keys): (new, old) for keys, new, old in edit.values
         }
@@ -56,14 +72,16 @@ def take_out(plan: Plan, record: Record, *, everywhere: bool) -> None:
         told = [
             line
             for keys, earlier in back.items()
-            for line in _told(keys, settings.get(keys), earlier)
+            for line in _format_setting_diff(keys, settings.get(keys), earlier)
         ]
-        plan.write(
-            file, edit.before if edit.digest == digest(text) else settings.put(back).text, told
+        plan.stage_write(
+            file,
+            edit.before if edit.digest == hash_content(text) else settings.with_values(back).text,
+            told,
         )
 
 
-def _told(keys: tuple[str, ...], old: str | None, new: str | None) -> Iterator[str]:
+def _format_setting_diff(keys: tuple[str, ...], old: str | None, new: str | None) -> Iterator[str]:
     return (
         f"{sign} {'.'.join(keys)} = {value}"
         for sign, value in (("-", old), ("+", new))

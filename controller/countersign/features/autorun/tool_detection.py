@@ -1,18 +1,21 @@
-"""The variables by which a command can tell that a coding tool has started it.
+"""The environment variables that show that a coding tool has started a command.
 
-One table serves Python and the shell.
+The Python code and the generated shell script use the same table.
 """
 
 from collections.abc import Iterator, Mapping
 from fnmatch import fnmatchcase
 from typing import Final
 
-PERSON: Final = "COUNTERSIGN_PERSON"
-"""With the value 1, no sign counts. The manual names it; no message may (invariant 12)."""
+PERSON_VARIABLE: Final = "COUNTERSIGN_PERSON"
+"""Setting this variable to 1 turns tool detection off. The documentation names it, but no message
+may, since agents read those (invariant 12).
+"""
 ANY_TOOL: Final = "an AI tool"
 
-SIGNS: Final = {
-    # Not CLAUDECODE: Claude Code's extensions also set it in the terminals of people's editors.
+TOOL_VARIABLES: Final = {
+    # CLAUDECODE is not listed, since Claude Code's extensions also set it in editor terminals that
+    # people use.
     "Claude Code": "CLAUDE_CODE_CHILD_SESSION CLAUDE_CODE_SESSION_ID CLAUDE_CODE_ENTRYPOINT CLAUDE_CODE_IS_COWORK CLAUDE_CODE",
     "Codex": "CODEX_THREAD_ID CODEX_SANDBOX CODEX_CI",
     "Cursor": "CURSOR_AGENT CURSOR_SANDBOX CURSOR_EXTENSION_HOST_ROLE=agent-exec",
@@ -36,31 +39,35 @@ SIGNS: Final = {
     "Amazon Q": "AWS_EXECUTION_ENV=*AmazonQ-For-CLI*",
     ANY_TOOL: "AI_AGENT",
 }
-"""NAME counts unless its value says no. NAME=PATTERN counts if its value fits."""
-_NO: Final = ("0", "false", "False", "FALSE")
+"""NAME matches if the variable is set and not false or 0. NAME=PATTERN matches if its value fits
+the glob.
+"""
+_FALSE_VALUES: Final = ("0", "false", "False", "FALSE")
 
 
-def _signs() -> Iterator[tuple[str, str, str]]:
-    for tool, signs in SIGNS.items():
+def _iter_tool_variables() -> Iterator[tuple[str, str, str]]:
+    for tool, signs in TOOL_VARIABLES.items():
         for sign in signs.split():
             name, _, pattern = sign.partition("=")
             yield tool, name, pattern
 
 
-def tool_in(environment: Mapping[str, str]) -> str:
-    """The tool to which this environment belongs, or ""."""
-    if environment.get(PERSON) != "1":
-        for tool, name, pattern in _signs():
+def detect_coding_tool(environment: Mapping[str, str]) -> str:
+    """Return the name of the coding tool that these environment variables indicate, or ""."""
+    if environment.get(PERSON_VARIABLE) != "1":
+        for tool, name, pattern in _iter_tool_variables():
             value = environment.get(name) or "0"
-            if fnmatchcase(value, pattern) if pattern else value not in _NO:
+            if fnmatchcase(value, pattern) if pattern else value not in _FALSE_VALUES:
                 return tool
     return ""
 
 
-def shell_function() -> str:
-    """`is_agent`, which answers like `tool_in` and starts no program."""
-    lines = [f"case ${{{PERSON}:-0}} in 1) return 1 ;; esac"]
-    for _, name, pattern in _signs():
-        fits = pattern or f"{'|'.join(_NO)}) ;; *"
+def render_is_agent_function() -> str:
+    """Return the shell function `is_agent`, which decides like `detect_coding_tool` without
+    starting any process.
+    """
+    lines = [f"case ${{{PERSON_VARIABLE}:-0}} in 1) return 1 ;; esac"]
+    for _, name, pattern in _iter_tool_variables():
+        fits = pattern or f"{'|'.join(_FALSE_VALUES)}) ;; *"
         lines.append(f"case ${{{name}:-0}} in {fits}) return 0 ;; esac")
     return "\n  ".join(["is_agent() {", *lines, "return 1"]) + "\n}"

@@ -1,6 +1,6 @@
-"""Which coding tools on this machine log in as the agent, and which as the person.
+"""Reports which coding tools on this machine authenticate as the agent, and which as the user.
 
-It reads their settings and tries the agent's credentials, but starts no tool.
+It reads their settings and tests the agent's credentials, but starts no tool.
 """
 
 import re
@@ -9,116 +9,133 @@ from functools import cache
 from pathlib import Path
 from typing import NamedTuple
 
-from countersign.cli.kubectl import Kubectl, KubectlError, username_of
-from countersign.cli.program_name import program
-from countersign.features.autorun.credential import is_agent_login
-from countersign.features.autorun.login_wrapper import Kubeconfigs, faults
-from countersign.features.autorun.overrides import overrides
+from countersign.cli.kubectl import Kubectl, KubectlError, fetch_username
+from countersign.cli.program_name import get_program_name
+from countersign.features.autorun.credential import uses_agent_login_plugin
+from countersign.features.autorun.login_wrapper import PlannedKubeconfigs, find_wrapper_problems
+from countersign.features.autorun.overrides import find_credential_overrides
 from countersign.features.autorun.paths import (
+    AUTORUN_DOCS,
     KUBECONFIG,
-    MANAGED,
-    PAGE,
-    is_agents,
-    own_folder,
-    short,
+    MANAGED_DIR,
+    abbreviate_home_path,
+    get_autorun_dir,
+    is_agent_kubeconfig,
 )
-from countersign.features.autorun.plan import Plan, Record, content, recorded
-from countersign.features.autorun.settings import Settings
-from countersign.features.autorun.tools import CODEX, GEMINI, TOOLS, Tool, others_here
-from countersign.kube.document import text
+from countersign.features.autorun.plan import (
+    AutorunRecord,
+    FileChangePlan,
+    load_autorun_record,
+    read_file_if_exists,
+)
+from countersign.features.autorun.settings import ToolSettings
+from countersign.features.autorun.tools import (
+    CODEX,
+    GEMINI,
+    TOOLS,
+    CodingTool,
+    list_other_installed_tools,
+)
+from countersign.kube.document import get_string
 from countersign.kube.errors import CountersignError
 
 
-class Coverage(NamedTuple):
-    """Without a remedy, all is well."""
+class ToolCoverage(NamedTuple):
+    """A finding about one coding tool. An empty `remedy` means that there is no problem."""
 
     message: str
     remedy: str = ""
 
 
-def coverage() -> Iterator[Coverage]:
-    """Of the tools that have a folder in this person's settings."""
+def check_tool_coverage() -> Iterator[ToolCoverage]:
+    """Yield findings for the coding tools that have a settings directory for this user."""
     try:
-        record = recorded()
-        broken, spoiled = list(faults(record)), list(_spoiled(record))
+        record = load_autorun_record()
+        broken, spoiled = list(find_wrapper_problems(record)), list(_check_agent_kubeconfig(record))
     except CountersignError as error:
-        yield Coverage(str(error), PAGE)
+        yield ToolCoverage(str(error), AUTORUN_DOCS)
         return
-    yield from (Coverage(fault, _again(record)) for fault in (*broken, *spoiled))
+    yield from (ToolCoverage(fault, _format_rerun_command(record)) for fault in (*broken, *spoiled))
     is_wrapped = bool(record.wrapped) and not broken
-    others, trial = others_here(), cache(try_login)
+    others, trial = list_other_installed_tools(), cache(probe_kubeconfig_username)
     for tool in TOOLS:
         if tool is GEMINI and is_wrapped and tool.file().parent.is_dir():
-            others.append(tool.name)  # its sign holds where its setting does not
-            yield from _gemini_servers(record)
+            # Gemini's own environment variable still identifies it where its setting has no effect
+            others.append(tool.name)
+            yield from _check_gemini_mcp_servers(record)
         elif tool.file().parent.is_dir() and not spoiled:
             try:
-                yield _of(tool, record, trial)
+                yield _check_one_tool(tool, record, trial)
             except CountersignError as error:
-                yield Coverage(f"{tool.name}: not covered. {error}", _again(record))
+                yield ToolCoverage(
+                    f"{tool.name}: not covered. {error}", _format_rerun_command(record)
+                )
     if is_wrapped:
-        yield Coverage(
+        yield ToolCoverage(
             f"{', '.join(others) or 'Other tools'}: your credential plugin is wrapped in context {', '.join(record.wrapped)}. "
             "Their commands and MCP servers were not tested. To check, have each run `kubectl auth whoami`: it must show the agent."
         )
         if record.unwrapped:
-            yield Coverage(
+            yield ToolCoverage(
                 f"Those tools still use your credentials in context {', '.join(record.unwrapped)}.",
-                f"{PAGE}#other-tools",
+                f"{AUTORUN_DOCS}#other-tools",
             )
     elif others:
         remedy = (
-            _again(record)
+            _format_rerun_command(record)
             if record.wrapped
-            else f"{_again(record)} --wrap-login (read first: {PAGE}#other-tools)"
+            else f"{_format_rerun_command(record)} --wrap-login (read first: {AUTORUN_DOCS}#other-tools)"
         )
-        yield Coverage(
+        yield ToolCoverage(
             f"{', '.join(others)}: not covered. Commands started from there use your credentials, not the agent's.",
             remedy,
         )
 
 
-def warnings() -> list[str]:
-    """For the start of any command: clouds' login commands overwrite contexts without a word."""
+def list_autorun_warnings() -> list[str]:
+    """Return warnings to print at the start of any command, since cloud CLIs' login commands
+    overwrite contexts silently.
+    """
     try:
-        record = recorded()
+        record = load_autorun_record()
         return [
-            f"{fault} To repair it, run: {_again(record)}"
-            for fault in (*faults(record), *_spoiled(record))
+            f"{fault} To repair it, run: {_format_rerun_command(record)}"
+            for fault in (*find_wrapper_problems(record), *_check_agent_kubeconfig(record))
         ]
     except CountersignError:
-        return []  # `doctor` says it
+        return []  # `doctor` reports this error
 
 
-def overrules_run(command: str) -> bool:
+def overrides_run_kubeconfig(command: str) -> bool:
     """Whether this program's settings replace the KUBECONFIG that `run` gives it."""
     tools = [tool for tool in TOOLS if tool.program == Path(command).name and tool is not GEMINI]
     try:
-        return any(is_agents(_named(tool)[1]) for tool in tools)
+        return any(is_agent_kubeconfig(_find_effective_kubeconfig(tool)[1]) for tool in tools)
     except CountersignError:
         return False
 
 
-def _spoiled(record: Record) -> Iterator[str]:
-    """An agent that runs a cloud's login command writes the person's login into its own kubeconfig.
+def _check_agent_kubeconfig(record: AutorunRecord) -> Iterator[str]:
+    """Yield problems in the agent's kubeconfig. An agent that runs a cloud CLI's login command
+    writes the user's credentials into it.
 
     Raises CountersignError.
     """
     if not record.servers:
         return
-    own = Kubeconfigs(Plan(), [str(own_folder() / KUBECONFIG)])
+    own = PlannedKubeconfigs(FileChangePlan(), [str(get_autorun_dir() / KUBECONFIG)])
     places = {
         name
-        for name, (_, place) in own.named("cluster").items()
-        if text(place, "server") in record.servers
+        for name, (_, place) in own.index_entries_by_name("cluster").items()
+        if get_string(place, "server") in record.servers
     }
     programs = {
-        name: text(user, "exec", "command")
-        for name, (_, user) in own.named("user").items()
-        if is_agent_login(user)
+        name: get_string(user, "exec", "command")
+        for name, (_, user) in own.index_entries_by_name("user").items()
+        if uses_agent_login_plugin(user)
     }
-    for name, (_, context) in own.named("context").items():
-        if text(context, "cluster") in places and text(context, "user") not in programs:
+    for name, (_, context) in own.index_entries_by_name("context").items():
+        if get_string(context, "cluster") in places and get_string(context, "user") not in programs:
             yield f"The agent's kubeconfig has different credentials in context {name}, so coding tools may act as you there."
     yield from (
         f"Coding tools cannot authenticate, because {each} is missing."
@@ -127,82 +144,90 @@ def _spoiled(record: Record) -> Iterator[str]:
     )
 
 
-def _again(record: Record) -> str:
-    return f"{program()} autorun {record.line or 'AGENT'}"
+def _format_rerun_command(record: AutorunRecord) -> str:
+    return f"{get_program_name()} autorun {record.line or 'AGENT'}"
 
 
-def _named(tool: Tool) -> tuple[Settings, str]:
-    """The settings that decide the tool's KUBECONFIG, and its value."""
-    for file in tool.files() if (MANAGED / KUBECONFIG).exists() else [tool.file()]:
-        settings = Settings(file, content(file) or "")
+def _find_effective_kubeconfig(tool: CodingTool) -> tuple[ToolSettings, str]:
+    """Return the settings file that determines the tool's KUBECONFIG, and the value that it sets."""
+    for file in (
+        tool.list_settings_files() if (MANAGED_DIR / KUBECONFIG).exists() else [tool.file()]
+    ):
+        settings = ToolSettings(file, read_file_if_exists(file) or "")
         if named := settings.get((*tool.section, "KUBECONFIG")):
             return settings, str(named)
-    return Settings(tool.file(), ""), ""
+    return ToolSettings(tool.file(), ""), ""
 
 
-def try_login(kubeconfig: str) -> str:
-    """The username that the API server sees with this file. Raises KubectlError."""
+def probe_kubeconfig_username(kubeconfig: str) -> str:
+    """Return the username that the API server sees with this kubeconfig. Raises KubectlError."""
     try:
-        return username_of(Kubectl().logged_in_by(kubeconfig))
+        return fetch_username(Kubectl().with_kubeconfig(kubeconfig))
     except KubectlError as error:
-        if error.not_permitted and (named := re.search('User "([^"]+)"', error.answer)):
-            return named[1]  # it has logged in, and may only not ask who it is
+        if error.is_rbac_denial and (named := re.search('User "([^"]+)"', error.answer)):
+            return named[1]  # authentication worked, and only the `whoami` call was forbidden
         raise
 
 
-def _gemini_servers(record: Record) -> Iterator[Coverage]:
+def _check_gemini_mcp_servers(record: AutorunRecord) -> Iterator[ToolCoverage]:
     try:
-        if found := overrides(GEMINI):
-            yield _overridden(GEMINI, found, record)
+        if found := find_credential_overrides(GEMINI):
+            yield _report_overridden_tool(GEMINI, found, record)
     except CountersignError as error:
-        yield Coverage(f"{GEMINI.name}: not covered. {error}", _again(record))
+        yield ToolCoverage(f"{GEMINI.name}: not covered. {error}", _format_rerun_command(record))
 
 
-def _overridden(tool: Tool, gaps: list[str], record: Record) -> Coverage:
-    return Coverage(
+def _report_overridden_tool(
+    tool: CodingTool, gaps: list[str], record: AutorunRecord
+) -> ToolCoverage:
+    return ToolCoverage(
         f"{tool.name}: not always covered: {'; '.join(gaps)}.",
-        f"remove these settings, or point them to {short(own_folder() / KUBECONFIG)}. "
-        f"Then run `{_again(record)}`: {PAGE}#what-is-covered",
+        f"remove these settings, or point them to {abbreviate_home_path(get_autorun_dir() / KUBECONFIG)}. "
+        f"Then run `{_format_rerun_command(record)}`: {AUTORUN_DOCS}#what-is-covered",
     )
 
 
-def _of(tool: Tool, record: Record, trial: Callable[[str], str]) -> Coverage:
-    """Raises CountersignError."""
-    settings, named = _named(tool)
+def _check_one_tool(
+    tool: CodingTool, record: AutorunRecord, probe_username: Callable[[str], str]
+) -> ToolCoverage:
+    """Check whether this tool authenticates as the agent. Raises CountersignError."""
+    settings, named = _find_effective_kubeconfig(tool)
     edit = record.edits.get(str(tool.file()))
     is_created = not tool.file().exists() or (edit is not None and edit.before is None)
     if is_created and (hidden := tool.hides(tool.file())):
         does = "hides" if tool.file().exists() else "would hide"
-        return Coverage(
-            f"{tool.name}: not covered, because {short(tool.file())} {does} {short(hidden)} from it.",
-            f"run `{program()} autorun --off`, copy what it needs into {short(tool.file())}, then run: {_again(record)}",
+        return ToolCoverage(
+            f"{tool.name}: not covered, because {abbreviate_home_path(tool.file())} {does} {abbreviate_home_path(hidden)} from it.",
+            f"run `{get_program_name()} autorun --off`, copy what it needs into {abbreviate_home_path(tool.file())}, then run: {_format_rerun_command(record)}",
         )
-    if not is_agents(named):
-        return Coverage(
+    if not is_agent_kubeconfig(named):
+        return ToolCoverage(
             f"{tool.name}: not covered. Its commands {f'use {named}' if named else 'act as you'}.",
-            _again(record),
+            _format_rerun_command(record),
         )
-    config = content(Path(named))
+    config = read_file_if_exists(Path(named))
     if not config:
-        return Coverage(
-            f"{tool.name}: cannot authenticate, because {short(Path(named))} is missing.",
-            _again(record),
+        return ToolCoverage(
+            f"{tool.name}: cannot authenticate, because {abbreviate_home_path(Path(named))} is missing.",
+            _format_rerun_command(record),
         )
-    if tool is CODEX:  # a company's settings do not know the person's MCP servers
-        settings = Settings(tool.file(), content(tool.file()) or "")
+    if tool is CODEX:  # company-managed settings do not list the user's MCP servers
+        settings = ToolSettings(tool.file(), read_file_if_exists(tool.file()) or "")
     gap = tool.gap(settings)
-    if found := overrides(tool):
-        return _overridden(tool, [*found, *filter(None, [gap])], record)
+    if found := find_credential_overrides(tool):
+        return _report_overridden_tool(tool, [*found, *filter(None, [gap])], record)
     if gap:
-        return Coverage(f"{tool.name}: not always covered: {gap}.", f"{PAGE}#what-is-covered")
+        return ToolCoverage(
+            f"{tool.name}: not always covered: {gap}.", f"{AUTORUN_DOCS}#what-is-covered"
+        )
     try:
-        username = trial(named)
+        username = probe_username(named)
     except KubectlError as error:
         why = next(iter(re.findall("No login for .*", error.answer)), str(error))
-        return Coverage(
-            f"{tool.name}: cannot authenticate, because {short(Path(named))} does not work: {why}",
-            _again(record),
+        return ToolCoverage(
+            f"{tool.name}: cannot authenticate, because {abbreviate_home_path(Path(named))} does not work: {why}",
+            _format_rerun_command(record),
         )
-    return Coverage(
-        f"{tool.name}: covered. Its settings use only {short(Path(named))}, which authenticates as {username}."
+    return ToolCoverage(
+        f"{tool.name}: covered. Its settings use only {abbreviate_home_path(Path(named))}, which authenticates as {username}."
     )

@@ -1,5 +1,5 @@
-"""The coding tools: where each keeps its settings, what has to stand there, and when that is not
-enough.
+"""The supported coding tools: where each stores its settings, which values `autorun` must set, and
+when those are not enough.
 """
 
 import os
@@ -12,49 +12,55 @@ from pathlib import Path
 from shlex import quote
 from typing import Final
 
-from countersign.features.autorun.json_text import is_plain
-from countersign.features.autorun.paths import EXPORTS, IN_HOME, KUBECONFIG, is_agents, short
-from countersign.features.autorun.plan import content
-from countersign.features.autorun.settings import Settings
-from countersign.kube.document import mapping
+from countersign.features.autorun.json_text import is_strict_json
+from countersign.features.autorun.paths import (
+    AUTORUN_HOME_DIR,
+    EXPORTS,
+    KUBECONFIG,
+    abbreviate_home_path,
+    is_agent_kubeconfig,
+)
+from countersign.features.autorun.plan import read_file_if_exists
+from countersign.features.autorun.settings import ToolSettings
+from countersign.kube.document import get_mapping
 
 Values = dict[tuple[str, ...], str]
-_VARIABLES: Final = ("KUBECONFIG", "KUBE_CONFIG_PATH")
-"""Terraform's providers read only the second."""
+_KUBECONFIG_VARIABLES: Final = ("KUBECONFIG", "KUBE_CONFIG_PATH")
+"""Terraform's providers read only KUBE_CONFIG_PATH."""
 _ENV_FILE: Final = ("env", "CLAUDE_ENV_FILE")
 _POLICY: Final = "shell_environment_policy"
 
 
 @dataclass(frozen=True, slots=True)
-class Tool:
-    """A tool whose settings give variables to the commands that it starts."""
+class CodingTool:
+    """A coding tool whose settings can set environment variables for the commands that it starts."""
 
     name: str
     program: str
     file: Callable[[], Path]
     section: tuple[str, ...]
-    """Where the variables stand in its settings."""
-    gap: Callable[[Settings], str]
-    """When commands get the person's login in spite of the variables; "" if we know of no such
-    case.
+    """The key path of the environment variables in the tool's settings."""
+    gap: Callable[[ToolSettings], str]
+    """Describes when commands still use the user's credentials despite the variables, or returns ""
+    if no such case is known.
     """
-    more: Callable[[Settings, Path], Values] = lambda _settings, _folder: {}
+    more: Callable[[ToolSettings, Path], Values] = lambda _settings, _folder: {}
     managed: Mapping[str, Path] = field(default_factory=dict)
-    """A company's settings, by `sys.platform`."""
+    """The path of the company-managed settings, by `sys.platform`."""
     hides: Callable[[Path], Path | None] = lambda _file: None
-    """The person's file that the tool no longer reads once its settings file exists."""
+    """Returns the user's file that the tool stops reading once its settings file exists."""
 
-    def is_here(self) -> bool:
+    def is_installed(self) -> bool:
         return self.file().parent.is_dir() or bool(shutil.which(self.program))
 
-    def wanted(self, settings: Settings, folder: Path) -> Values:
-        """What makes the tool use the agent's files in `folder`."""
-        return _naming(self.section, folder) | self.more(settings, folder)
+    def build_required_values(self, settings: ToolSettings, folder: Path) -> Values:
+        """Return the settings that make the tool use the agent's files in `folder`."""
+        return _build_kubeconfig_values(self.section, folder) | self.more(settings, folder)
 
-    def files(self) -> list[Path]:
-        """Its settings, those that count most first."""
+    def list_settings_files(self) -> list[Path]:
+        """Return the tool's settings files, highest precedence first."""
         company = self.managed.get(sys.platform)
-        # A company may have put our lines into any of these.
+        # A company may have put Countersign's settings into any of these files.
         if company and company.parent.suffix == ".d":
             return [
                 *sorted(company.parent.glob("*.json"), reverse=True),
@@ -64,87 +70,96 @@ class Tool:
         return [company, self.file()] if company else [self.file()]
 
 
-def exports(folder: Path) -> str:
-    """The file that Claude Code reads before each command."""
-    return "".join(f"export {name}={quote(str(folder / KUBECONFIG))}\n" for name in _VARIABLES)
+def render_exports_script(folder: Path) -> str:
+    """Return the shell script that Claude Code sources before each command."""
+    return "".join(
+        f"export {name}={quote(str(folder / KUBECONFIG))}\n" for name in _KUBECONFIG_VARIABLES
+    )
 
 
-def _naming(section: tuple[str, ...], folder: Path) -> Values:
-    return {(*section, name): str(folder / KUBECONFIG) for name in _VARIABLES}
+def _build_kubeconfig_values(section: tuple[str, ...], folder: Path) -> Values:
+    return {(*section, name): str(folder / KUBECONFIG) for name in _KUBECONFIG_VARIABLES}
 
 
-def _folder(variable: str, usual: str) -> Path:
-    return Path(os.environ.get(variable) or Path.home() / usual).expanduser().absolute()
+def _resolve_config_dir(variable: str, default_dir: str) -> Path:
+    return Path(os.environ.get(variable) or Path.home() / default_dir).expanduser().absolute()
 
 
-def _env_file(settings: Settings) -> Path:
+def _get_claude_env_file(settings: ToolSettings) -> Path:
     return Path(str(settings.get(_ENV_FILE) or os.environ.get(_ENV_FILE[1]) or ""))
 
 
-def _is_ours(env_file: Path) -> bool:
-    return is_agents(str(env_file.parent / KUBECONFIG))
+def _is_autorun_env_file(env_file: Path) -> bool:
+    return is_agent_kubeconfig(str(env_file.parent / KUBECONFIG))
 
 
-def _claude_more(settings: Settings, folder: Path) -> Values:
-    """An `export KUBECONFIG` in the shell's profile wins over `env`, and this file wins over the
-    profile. A person's own file stays.
+def _build_claude_extra_values(settings: ToolSettings, folder: Path) -> Values:
+    """Set CLAUDE_ENV_FILE, because an `export KUBECONFIG` in the shell profile overrides `env`, and
+    that file overrides the profile. A user's own CLAUDE_ENV_FILE is left alone.
     """
-    named = _env_file(settings)
+    named = _get_claude_env_file(settings)
     return (
         {}
-        if named.name and not _is_ours(named) and settings.file == CLAUDE.file()
+        if named.name and not _is_autorun_env_file(named) and settings.file == CLAUDE.file()
         else {_ENV_FILE: str(folder / EXPORTS)}
     )
 
 
-def _claude_gap(settings: Settings) -> str:
-    if not is_plain(settings.text):
-        return f"it ignores {short(settings.file)} while that file contains a comment or a trailing comma"
-    named = _env_file(settings)
-    if _is_ours(named) or (named.is_file() and f"{IN_HOME}/{EXPORTS}" in (content(named) or "")):
+def _find_claude_coverage_gap(settings: ToolSettings) -> str:
+    if not is_strict_json(settings.text):
+        return f"it ignores {abbreviate_home_path(settings.file)} while that file contains a comment or a trailing comma"
+    named = _get_claude_env_file(settings)
+    if _is_autorun_env_file(named) or (
+        named.is_file() and f"{AUTORUN_HOME_DIR}/{EXPORTS}" in (read_file_if_exists(named) or "")
+    ):
         return ""
     return "a KUBECONFIG in your shell's profile takes precedence, because CLAUDE_ENV_FILE is not Countersign's"
 
 
-def _mcp_servers(settings: Settings) -> list[str]:
-    """Those that Codex starts itself. They get neither its environment nor that of its commands."""
+def _list_codex_mcp_servers(settings: ToolSettings) -> list[str]:
+    """Return the MCP servers that Codex starts itself. They inherit neither its environment nor
+    that of its commands.
+    """
     return [
         name
-        for name in mapping(settings.get(()), "mcp_servers")
+        for name in get_mapping(settings.get(()), "mcp_servers")
         if settings.get(("mcp_servers", name, "command"))
     ]
 
 
-def _codex_more(settings: Settings, folder: Path) -> Values:
+def _build_codex_extra_values(settings: ToolSettings, folder: Path) -> Values:
     return {
         keys: value
-        for name in _mcp_servers(settings)
-        for keys, value in _naming(("mcp_servers", name, "env"), folder).items()
+        for name in _list_codex_mcp_servers(settings)
+        for keys, value in _build_kubeconfig_values(("mcp_servers", name, "env"), folder).items()
     }
 
 
-def _codex_gap(settings: Settings) -> str:
+def _find_codex_coverage_gap(settings: ToolSettings) -> str:
     only = settings.get((_POLICY, "include_only"))
     if only and not all(
-        any(fnmatchcase(name, str(pattern).upper()) for pattern in only) for name in _VARIABLES
+        any(fnmatchcase(name, str(pattern).upper()) for pattern in only)
+        for name in _KUBECONFIG_VARIABLES
     ):
-        return f'include_only in {short(settings.file)} lacks "KUBE*"'
+        return f'include_only in {abbreviate_home_path(settings.file)} lacks "KUBE*"'
     return ""
 
 
-def _gemini_hides(file: Path) -> Path | None:
-    """Gemini CLI loads only the first file of variables that it finds, and ours comes first."""
+def _find_shadowed_gemini_env(file: Path) -> Path | None:
+    """Return the .env file that `autorun`'s file would shadow. Gemini CLI loads only the first one
+    that it finds.
+    """
     other = file.parent.parent / ".env"
     return other if other.is_file() else None
 
 
-CLAUDE: Final[Tool] = Tool(
+CLAUDE: Final[CodingTool] = CodingTool(
     "Claude Code",
     "claude",
-    lambda: _folder("CLAUDE_CONFIG_DIR", ".claude") / "settings.json",
+    lambda: _resolve_config_dir("CLAUDE_CONFIG_DIR", ".claude") / "settings.json",
     ("env",),
-    _claude_gap,
-    _claude_more,
+    _find_claude_coverage_gap,
+    _build_claude_extra_values,
     {
         "linux": Path("/etc/claude-code/managed-settings.d/countersign.json"),
         "darwin": Path(
@@ -152,28 +167,28 @@ CLAUDE: Final[Tool] = Tool(
         ),
     },
 )
-CODEX: Final = Tool(
+CODEX: Final = CodingTool(
     "Codex",
     "codex",
-    lambda: _folder("CODEX_HOME", ".codex") / "config.toml",
+    lambda: _resolve_config_dir("CODEX_HOME", ".codex") / "config.toml",
     (_POLICY, "set"),
-    _codex_gap,
-    _codex_more,
+    _find_codex_coverage_gap,
+    _build_codex_extra_values,
     dict.fromkeys(("linux", "darwin"), Path("/etc/codex/managed_config.toml")),
 )
-GEMINI: Final = Tool(
+GEMINI: Final = CodingTool(
     "Gemini CLI",
     "gemini",
-    lambda: _folder("GEMINI_CLI_HOME", "") / ".gemini/.env",
+    lambda: _resolve_config_dir("GEMINI_CLI_HOME", "") / ".gemini/.env",
     (),
     lambda _settings: (
         "it uses your credentials where your shell sets KUBECONFIG, in folders that you have not trusted, and in or below projects with their own .env"
     ),
-    hides=_gemini_hides,
+    hides=_find_shadowed_gemini_env,
 )
 TOOLS: Final = (CLAUDE, CODEX, GEMINI)
 
-_WITHOUT_SETTING: Final = {
+_OTHER_TOOL_DIRS: Final = {
     "Kiro": ".kiro",
     "Cursor": ".cursor",
     "GitHub Copilot": ".copilot .vscode/extensions/github.copilot*",
@@ -188,10 +203,12 @@ _WITHOUT_SETTING: Final = {
 }
 
 
-def others_here() -> list[str]:
-    """Tools that only their signs give away, if they have a folder in the person's home."""
+def list_other_installed_tools() -> list[str]:
+    """Return the installed coding tools that have no suitable setting, and can only be detected by
+    their environment variables.
+    """
     return [
         name
-        for name, folders in _WITHOUT_SETTING.items()
+        for name, folders in _OTHER_TOOL_DIRS.items()
         if any(any(Path.home().glob(each)) for each in folders.split())
     ]

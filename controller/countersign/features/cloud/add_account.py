@@ -1,5 +1,5 @@
-"""`kubectl countersign add cloud-account`: registers a ServiceAccount that a cloud trusts, and says
-who may ask for its tokens.
+"""`kubectl countersign add cloud-account`: registers a ServiceAccount that a cloud provider trusts,
+and grants the permission to request its tokens.
 """
 
 import argparse
@@ -7,27 +7,39 @@ from collections.abc import Iterator, Sequence
 from datetime import timedelta
 from typing import Final
 
-from countersign.api.cloud import ROLE_FORMS, Cloud, cloud_of
+from countersign.api.cloud import ROLE_FORMATS, CloudProvider, detect_cloud_provider
 from countersign.api.names import GROUP, MANUAL, RBAC
 from countersign.api.types import Mode
 from countersign.cli.agent_setup import AGENTS_NAMESPACE
-from countersign.cli.agent_token import identity_of
-from countersign.cli.apply import add_flags, existing, is_dry_run, submit
-from countersign.cli.arguments import command_parser, duration, kubectl_of
+from countersign.cli.agent_token import fetch_agent_identity
+from countersign.cli.apply import (
+    add_apply_flags,
+    apply_or_print_manifests,
+    get_existing_object,
+    is_dry_run,
+)
+from countersign.cli.arguments import build_command_parser, build_kubectl, parse_duration_argument
 from countersign.cli.commands import protect
-from countersign.cli.kubectl import Cluster, list_all
-from countersign.cli.resource_names import agent_name, namespace_name
-from countersign.features.cloud.checks import annotated_role
-from countersign.kube.document import Json, JsonObject, items, mapping, name_of, strings
+from countersign.cli.kubectl import KubectlClient, list_objects
+from countersign.cli.resource_names import derive_agent_name, validate_namespace_name
+from countersign.features.cloud.checks import get_annotated_cloud_role
+from countersign.kube.document import (
+    Json,
+    JsonObject,
+    get_list,
+    get_mapping,
+    get_name,
+    get_string_map,
+)
 from countersign.kube.durations import parse_duration
 from countersign.kube.errors import CountersignError
 
-_USUAL: Final[dict[Cloud, Json]] = {
-    Cloud.AWS: {"audience": "sts.amazonaws.com", "session": "1h"},
-    Cloud.AZURE: {"audience": "api://AzureADTokenExchange"},
-    Cloud.GOOGLE: {},
+_CLOUD_DEFAULTS: Final[dict[CloudProvider, Json]] = {
+    CloudProvider.AWS: {"audience": "sts.amazonaws.com", "session": "1h"},
+    CloudProvider.AZURE: {"audience": "api://AzureADTokenExchange"},
+    CloudProvider.GOOGLE: {},
 }
-_INHERITED: Final = (
+_INHERITED_FIELDS: Final = (
     "protectFrom",
     "except",
     "ownWork",
@@ -45,7 +57,7 @@ _EXAMPLES: Final = """\
 
 
 def cloud_account_command(arguments: Sequence[str]) -> int:
-    parser = command_parser(
+    parser = build_command_parser(
         "add cloud-account",
         "Register a ServiceAccount that a cloud trusts, so that requesting its tokens requires approval.",
         _EXAMPLES,
@@ -55,7 +67,7 @@ def cloud_account_command(arguments: Sequence[str]) -> int:
         metavar="[NAMESPACE/]NAME",
         help="the ServiceAccount; it is created if needed (default namespace: cloud)",
     )
-    parser.add_argument("--role", metavar="ROLE", help=ROLE_FORMS)
+    parser.add_argument("--role", metavar="ROLE", help=ROLE_FORMATS)
     parser.add_argument(
         "--audience",
         metavar="TEXT",
@@ -63,13 +75,13 @@ def cloud_account_command(arguments: Sequence[str]) -> int:
     )
     parser.add_argument(
         "--session",
-        type=_as_written,
+        type=_validate_duration,
         metavar="TIME",
         help="the maximum session duration of the cloud role (default for AWS: 1h)",
     )
     parser.add_argument(
         "--use-within",
-        type=_as_written,
+        type=_validate_duration,
         metavar="TIME",
         help="how long after approval new tokens can be requested (default: 1h)",
     )
@@ -82,7 +94,7 @@ def cloud_account_command(arguments: Sequence[str]) -> int:
         "--agent",
         action="append",
         default=[],
-        type=agent_name,
+        type=derive_agent_name,
         metavar="NAME",
         help="an agent that may request tokens (repeatable)",
     )
@@ -93,12 +105,12 @@ def cloud_account_command(arguments: Sequence[str]) -> int:
         metavar="USERNAME",
         help="a person who may request tokens (repeatable)",
     )
-    add_flags(parser)
+    add_apply_flags(parser)
     options = parser.parse_args(arguments)
     place, _, name = options.account.lower().rpartition("/")
     namespace, cluster = (
-        namespace_name(place or "cloud"),
-        None if is_dry_run(options) else kubectl_of(options),
+        validate_namespace_name(place or "cloud"),
+        None if is_dry_run(options) else build_kubectl(options),
     )
     home = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}}
     account = {
@@ -106,121 +118,135 @@ def cloud_account_command(arguments: Sequence[str]) -> int:
         "kind": "ServiceAccount",
         "metadata": {"name": name, "namespace": namespace},
     }
-    environment = _environment(cluster, home) if cluster else protect.environment(namespace, 1)
+    environment = (
+        _build_namespace_environment(cluster, home)
+        if cluster
+        else protect.build_environment_manifest(namespace, 1)
+    )
     entries = {
         (each["namespace"], each["name"]): each
-        for each in items(environment, "spec", "cloudAccounts")
+        for each in get_list(environment, "spec", "cloudAccounts")
     }
     found = {
         "namespace": namespace,
         "name": name,
-        "role": annotated_role(existing(cluster, account)) if cluster else "",
+        "role": get_annotated_cloud_role(get_existing_object(cluster, account)) if cluster else "",
     }
-    entries[namespace, name] = _entry(entries.get((namespace, name), found), options)
+    entries[namespace, name] = _build_cloud_account_entry(
+        entries.get((namespace, name), found), options
+    )
     environment["spec"]["cloudAccounts"] = list(entries.values())
-    askers = [_subject("User", each) for each in options.user] + [
-        each for agent in options.agent for each in _subjects(cluster, agent)
+    askers = [_build_rbac_reference("User", each) for each in options.user] + [
+        each for agent in options.agent for each in _build_agent_rbac_subjects(cluster, agent)
     ]
-    # The rights come last, when the environment is in force.
-    return submit(
+    # Apply the RBAC objects last, when the environment already protects the account.
+    return apply_or_print_manifests(
         options,
         [
             home,
             environment,
             account,
-            *(_rights(cluster, namespace, name, askers) if askers else ()),
+            *(_build_token_rbac_manifests(cluster, namespace, name, askers) if askers else ()),
         ],
         replace=True,
     )
 
 
-def _as_written(written: str) -> str:
-    """A valid duration, in the person's own notation."""
-    duration(written)
-    return written
+def _validate_duration(value: str) -> str:
+    """Checks that the text is a valid duration, and returns it as the user wrote it."""
+    parse_duration_argument(value)
+    return value
 
 
-def _entry(old: JsonObject, options: argparse.Namespace) -> Json:
+def _build_cloud_account_entry(old: JsonObject, options: argparse.Namespace) -> Json:
     given = {key: getattr(options, key) for key in ("role", "audience", "session", "unsigned")} | {
         "useWithin": options.use_within
     }
     entry = {**old, **{key: value for key, value in given.items() if value is not None}}
-    cloud = cloud_of(entry["role"])
+    cloud = detect_cloud_provider(entry["role"])
     if cloud is None:
         raise CountersignError(
-            f"The cloud role is missing or not valid. Specify --role as {ROLE_FORMS}."
+            f"The cloud role is missing or not valid. Specify --role as {ROLE_FORMATS}."
         )
-    entry |= {key: value for key, value in _USUAL[cloud].items() if key not in entry}
+    entry |= {key: value for key, value in _CLOUD_DEFAULTS[cloud].items() if key not in entry}
     if missing := [f"--{key}" for key in ("audience", "session") if key not in entry]:
         raise CountersignError(
             f"For {cloud}, also specify {' and '.join(missing)}. See {MANUAL}cloud-{cloud.lower()}.md"
         )
-    if cloud is Cloud.AWS and parse_duration(entry["session"]) < timedelta(hours=1):
+    if cloud is CloudProvider.AWS and parse_duration(entry["session"]) < timedelta(hours=1):
         raise CountersignError(
             "--session is too short: every AWS role allows sessions of at least 1h. Set --session to the role's MaxSessionDuration."
         )
     return entry
 
 
-def _environment(cluster: Cluster, home: JsonObject) -> Json:
-    """The namespace's own environment.
+def _build_namespace_environment(cluster: KubectlClient, namespace_manifest: JsonObject) -> Json:
+    """The ProtectedEnvironment named after the namespace.
 
-    A new one copies the strictest that covers the namespace, so that the same people are held back.
+    A new one copies the strictest environment that covers the namespace, so that the same
+    requesters require approval.
     """
-    from countersign.api.v1alpha1 import parse_environment  # noqa: PLC0415  # `--help` does without the schemas
+    from countersign.api.v1alpha1 import parse_environment  # noqa: PLC0415  # Imported lazily: `--help` does not need the schemas
 
-    namespace = name_of(home)
-    new = protect.environment(namespace, 1)
-    if existing(cluster, new):
-        return protect.environment(namespace, old=protect.live(cluster, namespace))
+    namespace = get_name(namespace_manifest)
+    new = protect.build_environment_manifest(namespace, 1)
+    if get_existing_object(cluster, new):
+        return protect.build_environment_manifest(
+            namespace, old=protect.get_existing_environment(cluster, namespace)
+        )
     labels = {
-        **strings(existing(cluster, home), "metadata", "labels"),
+        **get_string_map(get_existing_object(cluster, namespace_manifest), "metadata", "labels"),
         "kubernetes.io/metadata.name": namespace,
     }
     ranked = {
-        (each.mode is Mode.ENFORCE, each.protect_from.strictness, each.approvals.required): mapping(
-            document, "spec"
-        )
-        for document in list_all(cluster, f"protectedenvironments.{GROUP}")
-        if (each := parse_environment(document)).covers(namespace, labels)
+        (
+            each.mode is Mode.ENFORCE,
+            each.protect_from.strictness,
+            each.approvals.required,
+        ): get_mapping(document, "spec")
+        for document in list_objects(cluster, f"protectedenvironments.{GROUP}")
+        if (each := parse_environment(document)).covers_namespace(namespace, labels)
     }
     if ranked:
         new["spec"] |= {
-            key: value for key, value in ranked[max(ranked)].items() if key in _INHERITED
+            key: value for key, value in ranked[max(ranked)].items() if key in _INHERITED_FIELDS
         }
     return new
 
 
-def _subject(kind: str, name: str) -> Json:
+def _build_rbac_reference(kind: str, name: str) -> Json:
     return {"apiGroup": RBAC, "kind": kind, "name": name}
 
 
-def _subjects(cluster: Cluster | None, agent: str) -> Iterator[Json]:
-    """The agent as RBAC names it.
+def _build_agent_rbac_subjects(cluster: KubectlClient | None, agent: str) -> Iterator[Json]:
+    """The RBAC subjects that match exactly this agent.
 
-    A wider subject would give tokens to somebody who is not held back.
+    A wider subject would give tokens to somebody whose requests do not require approval.
     """
     usual = [{"kind": "ServiceAccount", "namespace": AGENTS_NAMESPACE, "name": agent}]
-    for each in items(identity_of(cluster, agent), "spec", "subjects") if cluster else usual:
+    for each in (
+        get_list(fetch_agent_identity(cluster, agent), "spec", "subjects") if cluster else usual
+    ):
         kind, name = each["kind"], each["name"]
         if each.get("groups") or each.get("extra") or (kind == "User" and {"*", "?"} & set(name)):
             raise CountersignError(
                 f"An RBAC binding cannot select exactly the identities of agent {agent}. Instead of --agent, specify each person who runs it with --user."
             )
         if kind != "ServiceAccount":
-            yield _subject(kind, name)
+            yield _build_rbac_reference(kind, name)
         elif name == "*":
-            yield _subject("Group", f"system:serviceaccounts:{each['namespace']}")
+            yield _build_rbac_reference("Group", f"system:serviceaccounts:{each['namespace']}")
         else:
             yield {"kind": kind, "namespace": each["namespace"], "name": name}
 
 
-def _rights(
-    cluster: Cluster | None, namespace: str, name: str, askers: Sequence[Json]
+def _build_token_rbac_manifests(
+    cluster: KubectlClient | None, namespace: str, name: str, subjects: Sequence[Json]
 ) -> Iterator[Json]:
-    """To find the account, to wait for signatures, and to ask for its tokens.
+    """The roles and bindings needed to find the account, to wait for approval, and to request its
+    tokens.
 
-    Those who had these rights keep them.
+    Existing subjects of the bindings are preserved.
     """
     reads = {
         "apiGroups": [GROUP],
@@ -238,7 +264,11 @@ def _rights(
         ("Role", {"name": f"cloud-login-{name}", "namespace": namespace}, asks),
     ):
         role = {"apiVersion": f"{RBAC}/v1", "kind": kind, "metadata": metadata}
-        binding = {**role, "kind": f"{kind}Binding", "roleRef": _subject(kind, metadata["name"])}
-        before = items(existing(cluster, binding), "subjects") if cluster else ()
+        binding = {
+            **role,
+            "kind": f"{kind}Binding",
+            "roleRef": _build_rbac_reference(kind, metadata["name"]),
+        }
+        before = get_list(get_existing_object(cluster, binding), "subjects") if cluster else ()
         yield {**role, "rules": [rule]}
-        yield {**binding, "subjects": [*before, *(each for each in askers if each not in before)]}
+        yield {**binding, "subjects": [*before, *(each for each in subjects if each not in before)]}

@@ -1,6 +1,6 @@
-"""Asks AWS's token service whom it takes a token for.
+"""Asks AWS STS which role session it issues for a token.
 
-AssumeRoleWithWebIdentity needs no signed request, so no SDK.
+AssumeRoleWithWebIdentity needs no signed request, so no AWS SDK is required.
 """
 
 import json
@@ -17,11 +17,11 @@ from xml.etree import ElementTree as ET
 
 from countersign.api.cloud import CloudAccount
 from countersign.api.names import MANUAL
-from countersign.kube.document import text
+from countersign.kube.document import get_string
 from countersign.kube.durations import render_duration
 from countersign.kube.errors import CountersignError
 
-_SHORTEST, _LONGEST = 900, 43_200  # seconds of a session
+_SHORTEST, _LONGEST = 900, 43_200  # the shortest and longest STS session, in seconds
 _PARTITIONS: Final = {
     "aws": ("us-east-1", "amazonaws.com"),
     "aws-cn": ("cn-north-1", "amazonaws.com.cn"),
@@ -32,23 +32,27 @@ _PARTITIONS: Final = {
     "aws-iso-e": ("eu-isoe-west-1", "cloud.adc-e.uk"),
     "aws-iso-f": ("us-isof-south-1", "csp.hci.ic.gov"),
 }
-"""The default region and the DNS suffix (botocore's partitions.json)."""
+"""Each AWS partition's default region and DNS suffix (botocore's partitions.json)."""
 _ARN: Final = ".//{*}AssumedRoleUser/{*}Arn"
 
 
-def identity(account: CloudAccount, environment: Mapping[str, str]) -> str:
-    """The ARN of a session.
+def verify_aws_session(account: CloudAccount, environment: Mapping[str, str]) -> str:
+    """Assume the role, and return the session's ARN.
 
-    Raises CountersignError, also if the role gives longer sessions than reviewers have read.
+    Raises CountersignError, also if the role allows longer sessions than reviewers were told.
     """
-    answer = _assume(environment, _SHORTEST)
+    answer = _assume_role_with_web_identity(environment, _SHORTEST)
     if not (arn := answer.findtext(_ARN)):
         raise CountersignError(
             f"AWS denied the token of {account}: {answer.findtext('.//{*}Code')}: {answer.findtext('.//{*}Message')}\n"
             f"Ask the platform team to check the role's trust policy: {MANUAL}cloud-aws.md"
         )
     longer = max(int(account.session.total_seconds()) + 1, _SHORTEST)
-    if not account.unsigned and longer <= _LONGEST and _assume(environment, longer).findtext(_ARN):
+    if (
+        not account.unsigned
+        and longer <= _LONGEST
+        and _assume_role_with_web_identity(environment, longer).findtext(_ARN)
+    ):
         raise CountersignError(
             f"{account.role} allows longer sessions than the {render_duration(account.session)} shown to reviewers, so the command was not started. "
             "Ask the platform team to lower its MaxSessionDuration, or to register the real duration."
@@ -57,23 +61,25 @@ def identity(account: CloudAccount, environment: Mapping[str, str]) -> str:
 
 
 def delete_cached_sessions(arn: str) -> None:
-    """The AWS CLI saves each session's keys in the home folder, where they outlast the command."""
+    """Delete the role session's keys that the AWS CLI caches in the home directory, where they
+    would outlive the command.
+    """
     with suppress(OSError, RuntimeError):
         for file in (Path.home() / ".aws/cli/cache").glob("*.json"):
             with suppress(OSError, ValueError):
-                if text(json.loads(file.read_bytes()), "AssumedRoleUser", "Arn") == arn:
+                if get_string(json.loads(file.read_bytes()), "AssumedRoleUser", "Arn") == arn:
                     file.unlink()
 
 
-def endpoint(environment: Mapping[str, str]) -> str:
+def resolve_sts_endpoint(environment: Mapping[str, str]) -> str:
     partition = environment["AWS_ROLE_ARN"].split(":")[1]
     region, suffix = _PARTITIONS.get(partition, _PARTITIONS["aws"])
     usual = f"https://sts.{environment.get('AWS_REGION') or region}.{suffix}"
     return environment.get("AWS_ENDPOINT_URL_STS") or environment.get("AWS_ENDPOINT_URL") or usual
 
 
-def _assume(environment: Mapping[str, str], seconds: int) -> ET.Element:
-    url = endpoint(environment)
+def _assume_role_with_web_identity(environment: Mapping[str, str], seconds: int) -> ET.Element:
+    url = resolve_sts_endpoint(environment)
     asked = {
         "Action": "AssumeRoleWithWebIdentity",
         "Version": "2011-06-15",
@@ -91,11 +97,11 @@ def _assume(environment: Mapping[str, str], seconds: int) -> ET.Element:
             else None
         )
         try:
-            answer = urlopen(url, urlencode(asked).encode(), timeout=30, context=trust)  # noqa: S310  # the command sends the token there too
+            answer = urlopen(url, urlencode(asked).encode(), timeout=30, context=trust)  # noqa: S310  # the user's command sends the token to the same URL anyway
         except HTTPError as refusal:
             answer = refusal
         with answer:
-            return ET.fromstring(answer.read(1 << 20))  # noqa: S314  # it loads no external entities
+            return ET.fromstring(answer.read(1 << 20))  # noqa: S314  # ElementTree loads no external entities
     except (OSError, ValueError, HTTPException, ET.ParseError) as error:
         raise CountersignError(
             f"AWS's token service at {url} returned no usable response: {error}. Check AWS_REGION and your proxy, then retry."

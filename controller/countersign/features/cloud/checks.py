@@ -1,20 +1,24 @@
-"""Finds ServiceAccounts that a cloud trusts, and that Countersign does not hold as it should."""
+"""Finds ServiceAccounts that a cloud provider trusts, but that Countersign does not protect
+correctly.
+"""
 
 from collections.abc import Iterator, Sequence
 from typing import Final
 
 from countersign.api.names import MANUAL
 from countersign.api.types import Mode, ProtectFrom
-from countersign.cli.commands.doctor_setup import ClusterObjects, Finding, State
-from countersign.kube.document import JsonObject, full_name_of, name_of, strings
-from countersign.kube.words import listed
+from countersign.cli.commands.doctor_setup import ClusterObjects, Finding, FindingState
+from countersign.kube.document import JsonObject, get_name, get_namespaced_name, get_string_map
+from countersign.kube.words import format_truncated_list
 
-_NAMED: Final = 20
+_MAX_NAMES_SHOWN: Final = 20
 
 
-def annotated_role(account: JsonObject) -> str:
-    """The role that EKS, GKE or AKS gives to the account's pods; "" for none."""
-    notes = strings(account, "metadata", "annotations")
+def get_annotated_cloud_role(account: JsonObject) -> str:
+    """Return the cloud role that EKS, GKE or AKS gives to the ServiceAccount's pods, or "" if there
+    is none.
+    """
+    notes = get_string_map(account, "metadata", "annotations")
     tenant, client = (
         notes.get(f"azure.workload.identity/{part}-id", "") for part in ("tenant", "client")
     )
@@ -26,30 +30,32 @@ def annotated_role(account: JsonObject) -> str:
 
 
 def check_cloud_accounts(objects: ClusterObjects) -> Iterator[Finding]:
-    for each in open_doors(objects.service_accounts, objects.environments, objects.namespaces):
-        yield Finding(State.CHECK, *each, bypass=True)
+    for each in find_cloud_account_gaps(
+        objects.service_accounts, objects.environments, objects.namespaces
+    ):
+        yield Finding(FindingState.CHECK, *each, bypass=True)
 
 
-def open_doors(
+def find_cloud_account_gaps(
     accounts: Sequence[JsonObject],
     environments: Sequence[JsonObject],
     namespaces: Sequence[JsonObject],
 ) -> Iterator[tuple[str, str]]:
     """Findings for `doctor`, each with its remedy."""
-    from countersign.api.v1alpha1 import parse_environment  # noqa: PLC0415  # `--help` does without the schemas
+    from countersign.api.v1alpha1 import parse_environment  # noqa: PLC0415  # imported lazily, so that `--help` does not load the schemas
 
     parsed = list(map(parse_environment, environments))
     known = [(str(account), account.role) for each in parsed for account in each.cloud_accounts]
-    roles = {full_name_of(each): annotated_role(each) for each in accounts}
+    roles = {get_namespaced_name(each): get_annotated_cloud_role(each) for each in accounts}
     if unknown := sorted({name for name, role in roles.items() if role} - dict(known).keys()):
         yield (
-            f"A cloud trusts these ServiceAccounts, but they are not registered as cloud accounts: {listed(unknown, _NAMED)}. Any pod that uses one gets its cloud role without approval.",
+            f"A cloud trusts these ServiceAccounts, but they are not registered as cloud accounts: {format_truncated_list(unknown, _MAX_NAMES_SHOWN)}. Any pod that uses one gets its cloud role without approval.",
             f"kubectl countersign add cloud-account {unknown[0]} (add --unsigned if its role cannot delete anything). See {MANUAL}cloud.md",
         )
-    # AKS needs no tenant.
+    # Compare only the suffix, since the tenant annotation is optional on AKS.
     if wrong := sorted({name for name, role in known if not role.endswith(roles.get(name, ""))}):
         yield (
-            f"The annotations of these cloud accounts name a different role from the one shown to reviewers: {listed(wrong, _NAMED)}.",
+            f"The annotations of these cloud accounts name a different role from the one shown to reviewers: {format_truncated_list(wrong, _MAX_NAMES_SHOWN)}.",
             f"register the correct role: kubectl countersign add cloud-account {wrong[0]} --role ROLE",
         )
     strict = [
@@ -57,16 +63,16 @@ def open_doors(
         for each in parsed
         if each.protect_from is not ProtectFrom.AGENTS and each.mode is Mode.ENFORCE
     ]
-    held = {str(account) for each in strict for account in each.signed_accounts}
-    labels = {name_of(each): strings(each, "metadata", "labels") for each in namespaces}
+    held = {str(account) for each in strict for account in each.protected_cloud_accounts}
+    labels = {get_name(each): get_string_map(each, "metadata", "labels") for each in namespaces}
     free = {
         account.namespace
         for each in parsed
-        for account in each.signed_accounts
+        for account in each.protected_cloud_accounts
         if str(account) not in held
     }
     for namespace in sorted(free):
-        if any(each.covers(namespace, labels.get(namespace, {})) for each in strict):
+        if any(each.covers_namespace(namespace, labels.get(namespace, {})) for each in strict):
             yield (
                 f"People need approval in namespace {namespace}, but can use some of its cloud accounts without it.",
                 f"set protectFrom in the environment that lists them: kubectl countersign protect {namespace} --from People",

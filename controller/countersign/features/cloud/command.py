@@ -1,4 +1,4 @@
-"""`kubectl countersign cloud`: runs a command with a login to a cloud, once people have signed for
+"""`kubectl countersign cloud`: runs a command with cloud credentials, once reviewers have approved
 it (docs/cloud.md).
 """
 
@@ -16,39 +16,46 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Final
 
-from countersign.api.cloud import TOKEN, Cloud, CloudAccount, cloud_of
+from countersign.api.cloud import TOKEN_LIFETIME, CloudAccount, CloudProvider, detect_cloud_provider
 from countersign.api.intent import ANNOTATION_INTENT, Intent
 from countersign.api.names import ANNOTATION_REASON, GROUP
 from countersign.cli import child_process
 from countersign.cli.arguments import (
-    ask_for_dashes,
-    command_parser,
-    divided,
-    flags_of,
-    kubectl_of,
+    build_command_parser,
+    build_kubectl,
+    collect_kubectl_flags,
+    fail_for_missing_double_dash,
+    split_at_double_dash,
 )
 from countersign.cli.commands.wait import wait_command
-from countersign.cli.kubectl import Cluster, KubectlError, list_all, raw_prefix, username_of
-from countersign.cli.process_lock import once
-from countersign.cli.program_name import program
+from countersign.cli.kubectl import (
+    KubectlClient,
+    KubectlError,
+    detect_raw_path_prefix,
+    fetch_username,
+    list_objects,
+)
+from countersign.cli.process_lock import run_job_once
+from countersign.cli.program_name import get_program_name
 from countersign.cli.request_names import CHANGE_REQUESTS
 from countersign.cli.terminal import Terminal
 from countersign.features.cloud.environment import (
     TOKEN_FILE,
-    login_variables,
-    other_logins,
-    without_logins,
+    build_cloud_token_variables,
+    find_cloud_credential_variables,
+    remove_cloud_credentials,
 )
-from countersign.kube.document import JsonObject, name_of, text, uid_of
+from countersign.kube.document import JsonObject, get_name, get_string, get_uid
 from countersign.kube.errors import CountersignError
-from countersign.kube.words import listed
+from countersign.kube.words import format_truncated_list
 from countersign.presentation.request_view import read_request
 
-_RENEW, _RETRY, _BEHIND = 120.0, 30.0, 2.0  # seconds
-_REQUEST: Final = re.compile(r"create-serviceaccounts-login-[-a-z0-9]*-[0-9a-f]{8,}\b")
-"""kubectl does not print the causes of a refusal.
+_RENEW_SECONDS, _RETRY_SECONDS, _REPLICA_LAG_SECONDS = 120.0, 30.0, 2.0  # All in seconds
+_CHANGE_REQUEST_NAME: Final = re.compile(r"create-serviceaccounts-login-[-a-z0-9]*-[0-9a-f]{8,}\b")
+"""Finds the change request's name in a denial message, because kubectl does not print the denial's
+`causes`.
 
-The form of a name never changes (signatures/statement.py).
+The format of these names never changes (signatures/statement.py).
 """
 _EXAMPLES: Final = """\
   {program} cloud planner -- terraform plan -out=plan.out     use an account that requires no approval
@@ -59,8 +66,8 @@ Exit status: the command's; 75 if the request expired, 77 if a reviewer rejected
 
 
 def cloud_command(arguments: Sequence[str]) -> int:
-    own, command = divided(arguments)
-    parser = command_parser(
+    own, command = split_at_double_dash(arguments)
+    parser = build_command_parser(
         "cloud",
         "Request cloud credentials, wait for approval, then run a command with those credentials.",
         _EXAMPLES,
@@ -77,201 +84,223 @@ def cloud_command(arguments: Sequence[str]) -> int:
     )
     _, more = parser.parse_known_args(own)
     if more and not more[0].startswith("-"):
-        ask_for_dashes(parser, own, more[0])
+        fail_for_missing_double_dash(parser, own, more[0])
     options = parser.parse_args(own)
     if not command:
         parser.error(
             f"specify a command after --, for example: {parser.prog} {options.account} -- terraform apply plan.out"
         )
-    cluster, terminal = kubectl_of(options), Terminal(sys.stderr)
+    cluster, terminal = build_kubectl(options), Terminal(sys.stderr)
 
-    def wait(name: str) -> int:
+    def wait_for_approval(request_name: str) -> int:
         if options.reason:
             try:
-                cluster.text(
+                cluster.run_text(
                     "annotate",
                     "--overwrite",
                     CHANGE_REQUESTS,
-                    name,
+                    request_name,
                     f"{ANNOTATION_REASON}={options.reason}",
                 )
             except KubectlError as error:
-                terminal.say(
+                terminal.print_line(
                     f"Your reason could not be added to the change request, so tell the reviewers yourself. The request is still open. Error: {error}"
                 )
-        return wait_command([*flags_of(options), name])
+        return wait_command([*collect_kubectl_flags(options), request_name])
 
-    with child_process.ending_in_order(), TemporaryDirectory(prefix="countersign-cloud-") as folder:
-        return run(
+    with (
+        child_process.use_exit_handlers(),
+        TemporaryDirectory(prefix="countersign-cloud-") as folder,
+    ):
+        return run_with_cloud_credentials(
             cluster,
             options.account,
-            [child_process.program(command[0]), *command[1:]],
+            [child_process.resolve_program_path(command[0]), *command[1:]],
             Path(folder),
             terminal,
-            wait,
+            wait_for_approval,
         )
 
 
-def run(
-    cluster: Cluster,
-    name: str,
+def run_with_cloud_credentials(
+    cluster: KubectlClient,
+    account_name: str,
     command: Sequence[str],
     folder: Path,
     terminal: Terminal,
     wait: Callable[[str], int],
 ) -> int:
-    """The exit status. `folder`: only this user can read it.
+    """Returns the command's exit status. `folder` must be readable only by this user.
 
-    Raises CountersignError, without having started the command.
+    If this raises CountersignError, the command was not started.
     """
-    from countersign.agent_rules.cloud import login  # noqa: PLC0415  # `--help` does without the rules and TLS
-    from countersign.features.cloud import aws  # noqa: PLC0415  # as above
+    from countersign.agent_rules.cloud import build_cloud_login_change  # noqa: PLC0415  # Imported lazily: `--help` needs neither the rules nor ssl
+    from countersign.features.cloud import aws  # noqa: PLC0415  # Imported lazily: `--help` needs neither the rules nor ssl
 
     started = time.time()
-    registered, environment = _registered(cluster, name), without_logins(os.environ, folder)
-    entries = _entries(registered, name)
+    registered, environment = (
+        _list_cloud_accounts(cluster, account_name),
+        remove_cloud_credentials(os.environ, folder),
+    )
+    entries = _find_account_entries(registered, account_name)
     account = max(entries, key=lambda each: each.session)
     read_intent = partial(
-        _read_intent,
+        _read_command_intent,
         command,
         environment,
-        _planners(cluster, registered, account, folder, terminal),
+        _find_planner_accounts(cluster, registered, account, folder, terminal),
     )
     intent = None if account.unsigned else read_intent()
-    tokens = Tokens(cluster, account, folder, terminal)
-    tokens.prepare({ANNOTATION_INTENT: intent.annotation} if intent else {})
-    # A webhook from before `scope` computes the digest without it.
+    tokens = CloudTokenRefresher(cluster, account, folder, terminal)
+    tokens.write_token_request({ANNOTATION_INTENT: intent.annotation} if intent else {})
+    # Older webhook versions compute the digest without `scope`, so accept both forms.
     forms = [intent, replace(intent, scope={})] if intent else []
-    request = tokens.first([login(entries, account.audience, each).new for each in forms])
+    request = tokens.request_first_token(
+        [build_cloud_login_change(entries, account.audience, each).new for each in forms]
+    )
 
-    def start() -> int:
-        if request and (status := wait(name_of(request))):
-            terminal.say(
+    def start_when_approved() -> int:
+        if request and (status := wait(get_name(request))):
+            terminal.print_line(
                 "The command was not started, because the request was not approved. Tell the person you work for, and do not try another way."
             )
             return status
         if request:
-            tokens.signed()
+            tokens.fetch_after_approval()
         if intent and intent != read_intent():
             raise CountersignError(
                 "The plan or its state has changed since the approval, so the command was not started. To request approval for the new plan, run the same command again."
             )
-        environment.update(login_variables(account, folder, username_of(cluster)))
-        if left_out := other_logins(os.environ):
-            terminal.say(
+        environment.update(build_cloud_token_variables(account, folder, fetch_username(cluster)))
+        if left_out := find_cloud_credential_variables(os.environ):
+            terminal.print_line(
                 f"Your own cloud credentials are not passed to the command: {', '.join(left_out)}."
             )
         with ExitStack() as cleanup:
-            if (cloud := cloud_of(account.role)) is Cloud.AWS:
-                arn = aws.identity(account, environment)
+            if (cloud := detect_cloud_provider(account.role)) is CloudProvider.AWS:
+                arn = aws.verify_aws_session(account, environment)
                 cleanup.callback(aws.delete_cached_sessions, arn)
-                terminal.say(f"Authenticated to AWS as {arn}")
+                terminal.print_line(f"Authenticated to AWS as {arn}")
             else:
-                terminal.say(
+                terminal.print_line(
                     f"The credentials are for {account.role}. They were not verified with {cloud}."
                 )
-            return child_process.run(command, environment, tokens.renew, _RENEW)
+            return child_process.run_child_process(
+                command, environment, tokens.renew_token, _RENEW_SECONDS
+            )
 
     if request is None:
-        return start()
-    return once([uid_of(request), str(Path.cwd()), *command], start, terminal.say, started)
+        return start_when_approved()
+    return run_job_once(
+        [get_uid(request), str(Path.cwd()), *command],
+        start_when_approved,
+        terminal.print_line,
+        started,
+    )
 
 
-def _planners(
-    cluster: Cluster,
+def _find_planner_accounts(
+    cluster: KubectlClient,
     registered: Sequence[CloudAccount],
     account: CloudAccount,
     folder: Path,
     terminal: Terminal,
-) -> list["Tokens"]:
-    """The accounts beside this one that need no approval."""
+) -> list["CloudTokenRefresher"]:
+    """The cloud accounts of the same namespace and cloud provider that require no approval."""
     signed = {str(each) for each in registered if not each.unsigned}
     return [
-        Tokens(cluster, each, folder / f"planner-{each.name}", terminal)
+        CloudTokenRefresher(cluster, each, folder / f"planner-{each.name}", terminal)
         for each in registered
         if str(each) not in signed
-        and (each.namespace, cloud_of(each.role)) == (account.namespace, cloud_of(account.role))
+        and (each.namespace, detect_cloud_provider(each.role))
+        == (account.namespace, detect_cloud_provider(account.role))
     ]
 
 
-def _read_intent(
-    command: Sequence[str], environment: Mapping[str, str], planners: Sequence["Tokens"]
+def _read_command_intent(
+    command: Sequence[str],
+    environment: Mapping[str, str],
+    planners: Sequence["CloudTokenRefresher"],
 ) -> Intent:
-    """OpenTofu asks its key provider, such as AWS KMS, before it reads a plan. So a plan that
-    cannot be read without credentials is tried with those of each planner.
+    """OpenTofu calls its key provider, such as AWS KMS, before it reads a plan. So if a plan cannot
+    be read without credentials, this retries with those of each planner account.
 
     Raises CountersignError.
     """
-    from countersign.features.cloud.intent import UnreadablePlanError, intent_of  # noqa: PLC0415  # as in `run`
+    from countersign.features.cloud.intent import UnreadablePlanError, derive_command_intent  # noqa: PLC0415  # Imported lazily for a fast `--help`
 
     try:
-        return intent_of(command, environment)
+        return derive_command_intent(command, environment)
     except UnreadablePlanError as error:
         failure = error
     for planner in planners:
         planner.folder.mkdir(exist_ok=True)
-        planner.prepare({})
+        planner.write_token_request({})
         try:
-            planner.first([])
-        except CountersignError:  # the caller may not use this account
+            planner.request_first_token([])
+        except CountersignError:  # The caller may not use this account
             continue
-        variables = login_variables(planner.account, planner.folder, username_of(planner.cluster))
+        variables = build_cloud_token_variables(
+            planner.account, planner.folder, fetch_username(planner.cluster)
+        )
         try:
-            return intent_of(command, {**environment, **variables})
+            return derive_command_intent(command, {**environment, **variables})
         except UnreadablePlanError as error:
             failure = error
     raise failure
 
 
-def _registered(cluster: Cluster, name: str) -> list[CloudAccount]:
+def _list_cloud_accounts(cluster: KubectlClient, name: str) -> list[CloudAccount]:
     """The cloud accounts of all environments. Raises CountersignError."""
-    from countersign.api.v1alpha1 import parse_environment  # noqa: PLC0415  # as in `run`
+    from countersign.api.v1alpha1 import parse_environment  # noqa: PLC0415  # Imported lazily for a fast `--help`
 
     try:
-        environments = list_all(cluster, f"protectedenvironments.{GROUP}")
+        environments = list_objects(cluster, f"protectedenvironments.{GROUP}")
     except KubectlError as error:
-        raise (_not_permitted(name) if error.not_permitted else error) from None
+        raise (_build_forbidden_error(name) if error.is_rbac_denial else error) from None
     return [account for each in environments for account in parse_environment(each).cloud_accounts]
 
 
-def _entries(known: Sequence[CloudAccount], name: str) -> list[CloudAccount]:
-    """What the environments say about one account.
+def _find_account_entries(accounts: Sequence[CloudAccount], name: str) -> list[CloudAccount]:
+    """The entries for one cloud account, from all environments that list it.
 
-    As in the webhook, entries that need signatures win. Raises CountersignError.
+    As in the webhook, entries that require approval take precedence. Raises CountersignError.
     """
-    found = [each for each in known if name.lower() in (each.name, str(each))]
+    found = [each for each in accounts if name.lower() in (each.name, str(each))]
     if not found:
         raise CountersignError(
-            f"There is no cloud account {name!a}. Registered: {listed(sorted(set(map(str, known))), 10) or 'none'}. "
-            f"Use one of those, or ask the platform team to register it with: {program()} add cloud-account"
+            f"There is no cloud account {name!a}. Registered: {format_truncated_list(sorted(set(map(str, accounts))), 10) or 'none'}. "
+            f"Use one of those, or ask the platform team to register it with: {get_program_name()} add cloud-account"
         )
     if len(names := sorted(set(map(str, found)))) > 1:
         raise CountersignError(
-            f"Several cloud accounts have this name. Specify one of: {listed(names, 10)}"
+            f"Several cloud accounts have this name. Specify one of: {format_truncated_list(names, 10)}"
         )
     return [each for each in found if not each.unsigned] or found
 
 
-def _not_permitted(account: str) -> CountersignError:
+def _build_forbidden_error(account: str) -> CountersignError:
     return CountersignError(
         f"You do not have permission to request credentials for cloud account {account}. Ask the platform team to run: "
-        f"{program()} add cloud-account {account} --agent NAME (for a person: --user NAME)"
+        f"{get_program_name()} add cloud-account {account} --agent NAME (for a person: --user NAME)"
     )
 
 
 @dataclass(frozen=True)  # cached_property needs a class without slots
-class Tokens:
-    """Keeps a fresh token in the folder, where the cloud's tools read it for each new session."""
+class CloudTokenRefresher:
+    """Keeps a fresh ServiceAccount token in the directory, where the cloud's tools read it for each
+    new session.
+    """
 
-    cluster: Cluster
+    cluster: KubectlClient
     account: CloudAccount
     folder: Path
     terminal: Terminal
 
-    def prepare(self, annotations: dict[str, str]) -> None:
+    def write_token_request(self, annotations: dict[str, str]) -> None:
         spec = {
             "audiences": [self.account.audience],
-            "expirationSeconds": int(TOKEN.total_seconds()),
+            "expirationSeconds": int(TOKEN_LIFETIME.total_seconds()),
         }
         asked = {
             "apiVersion": "authentication.k8s.io/v1",
@@ -281,67 +310,70 @@ class Tokens:
         }
         (self.folder / "request.json").write_text(json.dumps(asked), encoding="ascii")
 
-    def first(self, digests: Sequence[str]) -> JsonObject | None:
-        """The change request to wait for; None if a token came.
+    def request_first_token(self, digests: Sequence[str]) -> JsonObject | None:
+        """Requests a token. Returns the change request to wait for, or None if a token was issued.
 
-        `digests`: those that ours may have, since a refusal may name others. Raises CountersignError.
+        `digests` identify our change request, because a denial may also name others. Raises
+        CountersignError.
         """
         try:
-            self._fetch(self.cluster)
+            self._fetch_and_store_token(self.cluster)
         except KubectlError as error:
-            if error.not_permitted:
-                raise _not_permitted(str(self.account)) from None
+            if error.is_rbac_denial:
+                raise _build_forbidden_error(str(self.account)) from None
             named = (
-                self.cluster.read("get", CHANGE_REQUESTS, name)
-                for name in dict.fromkeys(_REQUEST.findall(error.answer))
+                self.cluster.run_json("get", CHANGE_REQUESTS, name)
+                for name in dict.fromkeys(_CHANGE_REQUEST_NAME.findall(error.answer))
             )
             request: JsonObject | None = next(
-                (each for each in named if text(each, "spec", "change", "new") in digests), None
+                (each for each in named if get_string(each, "spec", "change", "new") in digests),
+                None,
             )
             if request is None:
                 raise
         else:
             return None
-        name = name_of(request)
-        self.terminal.say(
+        name = get_name(request)
+        self.terminal.print_line(
             f"These cloud credentials require approval: {name}. Give this name to the person you work for, and leave this command running. Reviewers will see:"
         )
         for line in read_request(request).change_lines:
-            self.terminal.say(f"  {line}")
+            self.terminal.print_line(f"  {line}")
         return request
 
-    def signed(self) -> None:
+    def fetch_after_approval(self) -> None:
         """Raises KubectlError."""
         try:
-            self._fetch(self.cluster)
-        except KubectlError:  # one replica of the webhook may not have heard of the signature yet
-            time.sleep(_BEHIND)
-            self._fetch(self.cluster)
+            self._fetch_and_store_token(self.cluster)
+        except KubectlError:  # A webhook replica may not have seen the approval yet
+            time.sleep(_REPLICA_LAG_SECONDS)
+            self._fetch_and_store_token(self.cluster)
 
-    def renew(self) -> float:
-        """Seconds until the next call.
+    def renew_token(self) -> float:
+        """Renews the token, and returns the seconds until the next renewal.
 
-        The command is never stopped: Terraform would lose its state.
+        A failure never stops the command, because Terraform would lose its state.
         """
-        cluster = self.cluster.unattended()
+        cluster = self.cluster.without_stdin()
         try:
-            # After the signature's end, a real request would ask the reviewers again.
-            self._ask(cluster, "?dryRun=All")
-            self._fetch(cluster)
+            # Try a dry run first: after the approval has expired, a real request would open a new
+            # change request.
+            self._send_token_request(cluster, "?dryRun=All")
+            self._fetch_and_store_token(cluster)
         except (KubectlError, OSError) as error:
-            if isinstance(error, KubectlError) and error.forbidden:
-                self.terminal.say(
+            if isinstance(error, KubectlError) and error.is_forbidden:
+                self.terminal.print_line(
                     f"No more tokens are issued for {self.account}. The command keeps running, and its credentials work until the current cloud session expires."
                 )
                 return math.inf
-            self.terminal.say(
+            self.terminal.print_line(
                 f"The token of {self.account} could not be renewed. The command keeps running, and the renewal is retried automatically: {error}"
             )
-            return _RETRY
-        return _RENEW
+            return _RETRY_SECONDS
+        return _RENEW_SECONDS
 
-    def _fetch(self, cluster: Cluster) -> None:
-        answer, whole = self._ask(cluster), self.folder / "next"
+    def _fetch_and_store_token(self, cluster: KubectlClient) -> None:
+        answer, whole = self._send_token_request(cluster), self.folder / "next"
         try:
             token = json.loads(answer)["status"]["token"]
         except (ValueError, LookupError, TypeError):
@@ -352,17 +384,17 @@ class Tokens:
         whole.write_text(token, encoding="ascii")
         whole.replace(self.folder / TOKEN_FILE)
 
-    def _ask(self, cluster: Cluster, query: str = "") -> str:
-        """`kubectl create token` cannot send an annotation."""
+    def _send_token_request(self, cluster: KubectlClient, query: str = "") -> str:
+        """Sends a raw request, because `kubectl create token` cannot send an annotation."""
         path = (
             f"/api/v1/namespaces/{self.account.namespace}/serviceaccounts/{self.account.name}/token"
         )
-        return cluster.text(
+        return cluster.run_text(
             "create",
-            f"--raw={self._prefix}{path}{query}",
+            f"--raw={self._api_path_prefix}{path}{query}",
             f"--filename={self.folder / 'request.json'}",
         )
 
     @cached_property
-    def _prefix(self) -> str:
-        return raw_prefix(self.cluster)
+    def _api_path_prefix(self) -> str:
+        return detect_raw_path_prefix(self.cluster)

@@ -1,4 +1,4 @@
-"""The environment in which the clouds' tools find one token, and no other login."""
+"""Builds an environment in which cloud CLIs and SDKs find one token, and no other credentials."""
 
 import configparser
 import json
@@ -8,32 +8,37 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from countersign.api.cloud import Cloud, CloudAccount, cloud_of
+from countersign.api.cloud import CloudAccount, CloudProvider, detect_cloud_provider
 
-TOKEN_FILE: Final = "token"  # noqa: S105  # a file's name
-_OF_A_CLOUD: Final = re.compile(
+TOKEN_FILE: Final = "token"  # noqa: S105  # this is a file name, not a secret
+_CLOUD_VARIABLE: Final = re.compile(
     "(AWS|AMAZON|AZURE|ARM|GOOGLE|GCLOUD|CLOUDSDK|GCP|OCI)_", re.IGNORECASE
 )
-_SETTING: Final = re.compile(
+_NON_CREDENTIAL_VARIABLE: Final = re.compile(
     "REGION|ZONE|PROJECT|SUBSCRIPTION_ID|_CA_|ENDPOINT_URL|_USE_(FIPS|DUALSTACK|AZUREAD)|METADATA_DISABLED|RETRY|ATTEMPTS|PAGER|OUTPUT|ENVIRONMENT|AUTHORITY_HOST"
 )
 
 
-def other_logins(environment: Mapping[str, str]) -> list[str]:
-    """A cloud's variable counts as a login unless it is known to be a setting."""
+def find_cloud_credential_variables(environment: Mapping[str, str]) -> list[str]:
+    """Return the cloud variables that may hold credentials, which is all of them except known
+    configuration variables.
+    """
     return sorted(
-        name for name in environment if _OF_A_CLOUD.match(name) and not _SETTING.search(name)
+        name
+        for name in environment
+        if _CLOUD_VARIABLE.match(name) and not _NON_CREDENTIAL_VARIABLE.search(name)
     )
 
 
-def without_logins(environment: Mapping[str, str], folder: Path) -> dict[str, str]:
-    """The tools also look for logins in the home folder.
+def remove_cloud_credentials(environment: Mapping[str, str], folder: Path) -> dict[str, str]:
+    """Return the environment without cloud credentials.
 
-    Here they find empty files in `folder` instead.
+    Cloud tools also look for credentials in the home directory, so point them to empty files in
+    `folder` instead.
     """
-    empty, left_out = folder / "no-login", other_logins(environment)
+    empty, left_out = folder / "no-login", find_cloud_credential_variables(environment)
     empty.touch()
-    region = _region(environment)
+    region = _resolve_aws_region(environment)
     return {
         **(dict.fromkeys(("AWS_REGION", "AWS_DEFAULT_REGION"), region) if region else {}),
         **{name: value for name, value in environment.items() if name not in left_out},
@@ -52,8 +57,10 @@ def without_logins(environment: Mapping[str, str], folder: Path) -> dict[str, st
     }
 
 
-def _region(environment: Mapping[str, str]) -> str:
-    """The only setting that the command keeps of the person's AWS profile."""
+def _resolve_aws_region(environment: Mapping[str, str]) -> str:
+    """Return the AWS region, which is the only setting that the command inherits from the user's
+    AWS profile.
+    """
     profiles, name = (
         configparser.RawConfigParser(strict=False),
         environment.get("AWS_PROFILE", "default"),
@@ -69,10 +76,14 @@ def _region(environment: Mapping[str, str]) -> str:
     return environment.get("AWS_REGION") or environment.get("AWS_DEFAULT_REGION") or stored
 
 
-def login_variables(account: CloudAccount, folder: Path, username: str) -> dict[str, str]:
-    """They name the file TOKEN_FILE in `folder`."""
-    token, cloud = str(folder / TOKEN_FILE), cloud_of(account.role)
-    if cloud is Cloud.AWS:
+def build_cloud_token_variables(
+    account: CloudAccount, folder: Path, username: str
+) -> dict[str, str]:
+    """Return the environment variables that make the cloud's tools authenticate with the file
+    TOKEN_FILE in `folder`.
+    """
+    token, cloud = str(folder / TOKEN_FILE), detect_cloud_provider(account.role)
+    if cloud is CloudProvider.AWS:
         session = re.sub(
             "[^-A-Za-z0-9_+=,.@]", ".", username.removeprefix("system:serviceaccount:")
         )[-64:].ljust(2, ".")
@@ -81,7 +92,7 @@ def login_variables(account: CloudAccount, folder: Path, username: str) -> dict[
             "AWS_WEB_IDENTITY_TOKEN_FILE": token,
             "AWS_ROLE_SESSION_NAME": session,
         }
-    if cloud is Cloud.AZURE:
+    if cloud is CloudProvider.AZURE:
         tenant, _, client = account.role.partition("/")
         sdk = {
             "AZURE_TENANT_ID": tenant,

@@ -1,6 +1,7 @@
-"""What a command says that it will do to a cloud.
+"""Derives a command's intent: what it is going to change in a cloud.
 
-Of a plan, only actions and addresses leave this module: its values hold secrets.
+From a Terraform plan, only actions and resource addresses leave this module, since its values
+contain secrets.
 """
 
 import hashlib
@@ -15,104 +16,133 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Final
 
-from countersign.api.digests import sha256
-from countersign.api.intent import ACTIONS, LONGEST, MOST_LISTED, Intent, Plan, is_line
+from countersign.api.digests import hash_canonical_json
+from countersign.api.intent import (
+    ACTIONS,
+    MAX_LINE_LENGTH,
+    MAX_LISTED_ACTIONS,
+    Intent,
+    TerraformPlanSummary,
+    is_short_printable_line,
+)
 from countersign.api.names import MANUAL
-from countersign.features.cloud.plan_file import is_saved_plan, state_in_folder, state_in_plan
-from countersign.kube.document import JsonObject, items, mapping, text
+from countersign.features.cloud.plan_file import (
+    is_saved_plan,
+    read_state_location_from_dir,
+    read_state_location_from_plan,
+)
+from countersign.kube.document import JsonObject, get_list, get_mapping, get_string
 from countersign.kube.errors import CountersignError
 
 _TERRAFORM: Final = re.compile(r"(terraform|(open)?tofu)([-_]?v?[0-9.]+)?(\.exe)?", re.IGNORECASE)
-_WITH_VALUE: Final = re.compile(
+_OPTIONS_WITH_VALUE: Final = re.compile(
     "--?(backup|deprecation|exclude(-file)?|invoke|json-into|lock-timeout|parallelism|replace|state(-out)?|target(-file)?|var(-file)?)"
 )
-"""Options of `apply` whose value may be the next word."""
-_HOLDS_DATA: Final = re.compile(
+"""Options of `terraform apply` whose value may be the next argument."""
+_STATEFUL_RESOURCE_TYPE: Final = re.compile(
     "_(backup|bucket|cluster|database|db|disk|dynamodb|file_system|kms|rds|snapshot|vault|volume|zone)(_|$)"
 )
-_SECRET: Final = re.compile(
+_SECRET_ARGUMENT: Final = re.compile(
     "passw|passphrase|secret(?!-id|smanager)|token|credential|(private|api|access).?key|^--?(var|value)$",
     re.IGNORECASE,
 )
-_SELECTING: Final = (
+_TARGET_VARIABLES: Final = (
     *("AWS_REGION", "GOOGLE_PROJECT", "GOOGLE_CLOUD_PROJECT", "CLOUDSDK_CORE_PROJECT"),
     *("ARM_SUBSCRIPTION_ID", "AZURE_SUBSCRIPTION_ID"),
 )
-"""Variables that send the same command to other resources."""
+"""Environment variables that point the same command at different cloud resources."""
 
 
 class UnreadablePlanError(CountersignError):
-    """`show` failed on a file that exists. With credentials for its encryption key, it may work."""
+    """`terraform show` failed on a plan file that exists. It may succeed with credentials for the
+    plan's encryption key.
+    """
 
 
-def intent_of(command: Sequence[str], environment: Mapping[str, str]) -> Intent:
+def derive_command_intent(command: Sequence[str], environment: Mapping[str, str]) -> Intent:
     """Raises CountersignError if the command applies a plan that cannot be read."""
-    folder = _working_folder(command)
-    settings = " ".join(f"{name}={environment[name]}" for name in _SELECTING if name in environment)
+    folder = _resolve_working_dir(command)
+    settings = " ".join(
+        f"{name}={environment[name]}" for name in _TARGET_VARIABLES if name in environment
+    )
     scope = {
         "folder": str(folder),
-        **state_in_folder(folder, environment),
+        **read_state_location_from_dir(folder, environment),
         **({"settings": settings} if settings else {}),
     }
-    showing = _showing(command)
+    showing = _build_show_command(command)
     if not showing:
         if not _TERRAFORM.fullmatch(Path(command[0]).name):
             for key in scope.keys() & {"workspace", "backend"}:
                 scope[key] += " (selected in the folder; the command may select another)"
-        if files := _plan_files(command, folder):
+        if files := _list_saved_plan_files(command, folder):
             scope["plan files"] = ", ".join(files)
-        line = shlex.join([Path(command[0]).name, *_without_secrets(command[1:])])
-        return Intent(command=_line(line), scope=_lines(scope))
+        line = shlex.join([Path(command[0]).name, *_redact_secret_arguments(command[1:])])
+        return Intent(command=_to_statement_line(line), scope=_sanitize_scope_values(scope))
     file = folder / showing[-1]
-    document = _show(showing, _variables(command), environment, file)
+    document = _read_plan_json(showing, _extract_var_options(command), environment, file)
     if (
-        not text(document, "format_version").startswith("1.")
+        not get_string(document, "format_version").startswith("1.")
         or "planned_values" not in document
         or document.get("errored")
     ):
         raise CountersignError(
             f"{showing[-1]} is not a complete plan in JSON format version 1. Save one with `plan -out=FILE`."
         )
-    if state := state_in_plan(file):
+    if state := read_state_location_from_plan(file):
         scope |= state
     else:
         selected = scope.get("workspace", "default")
         scope["workspace"] = f"{selected} (selected in the folder; the plan's own cannot be read)"
-    plan = plan_of(document)
-    # A webhook from before `scope` ignores that field, but binds the plan's digest.
-    return Intent(replace(plan, digest=sha256([plan.digest, scope])), scope=_lines(scope))
+    plan = summarize_plan(document)
+    # Include the scope in the plan's digest, since an older webhook ignores `scope`, but the
+    # approval still covers that digest.
+    return Intent(
+        replace(plan, digest=hash_canonical_json([plan.digest, scope])),
+        scope=_sanitize_scope_values(scope),
+    )
 
 
-def _show(
-    showing: Sequence[str], variables: Sequence[str], environment: Mapping[str, str], file: Path
+def _read_plan_json(
+    show_command: Sequence[str],
+    variables: Sequence[str],
+    environment: Mapping[str, str],
+    file: Path,
 ) -> JsonObject:
-    """OpenTofu needs the variables for an encryption key; other programs may reject them."""
-    attempts = [showing, *([[*showing[:-1], *variables, showing[-1]]] if variables else [])]
+    """Run `show`, and retry with the -var options if it fails. OpenTofu needs them for an
+    encryption key, but other programs may reject them.
+    """
+    attempts = [
+        show_command,
+        *([[*show_command[:-1], *variables, show_command[-1]]] if variables else []),
+    ]
     why = ""
     for attempt in attempts:
         try:
-            done = subprocess.run(  # noqa: S603  # the program that we are to run
+            done = subprocess.run(  # noqa: S603  # the program that the user asked to run
                 attempt, env=environment, stdin=subprocess.DEVNULL, capture_output=True, check=True
             )
-            return mapping(json.loads(done.stdout))
+            return get_mapping(json.loads(done.stdout))
         except subprocess.CalledProcessError as error:
-            said = re.sub(r"\x1b\[[0-9;]*m|[│╷╵]", "", error.stderr.decode(errors="replace"))
-            why = " ".join(said[max(said.find("Error:"), 0) :].split())[:LONGEST]
+            stderr = re.sub(r"\x1b\[[0-9;]*m|[│╷╵]", "", error.stderr.decode(errors="replace"))
+            why = " ".join(stderr[max(stderr.find("Error:"), 0) :].split())[:MAX_LINE_LENGTH]
         except (OSError, ValueError) as error:
             why = str(error)
     if not file.exists():
         raise CountersignError(
-            f"The plan {showing[-1]} cannot be read: there is no {file}. Save one with `plan -out=FILE`."
+            f"The plan {show_command[-1]} cannot be read: there is no {file}. Save one with `plan -out=FILE`."
         )
     raise UnreadablePlanError(
-        f"The plan {showing[-1]} cannot be read: {why}\n"
+        f"The plan {show_command[-1]} cannot be read: {why}\n"
         "It is read before the approval, without your cloud credentials. If its encryption key is in a cloud, "
         f"an account that needs no approval must be allowed to use that key: {MANUAL}cloud.md#encrypted-plans"
     )
 
 
-def _showing(command: Sequence[str]) -> list[str]:
-    """The command that prints the saved plan as JSON. Empty if this command applies none."""
+def _build_show_command(command: Sequence[str]) -> list[str]:
+    """Return the command that prints the saved plan as JSON, or [] if this command applies no saved
+    plan.
+    """
     program, *words = command
     at = next((place for place, word in enumerate(words) if not word.startswith("-")), 0)
     if not _TERRAFORM.fullmatch(Path(program).name) or words[at : at + 1] != ["apply"]:
@@ -120,12 +150,12 @@ def _showing(command: Sequence[str]) -> list[str]:
     files = [
         word
         for before, word in pairwise(words[at:])
-        if not word.startswith("-") and not _WITH_VALUE.fullmatch(before)
+        if not word.startswith("-") and not _OPTIONS_WITH_VALUE.fullmatch(before)
     ]
     return [program, *words[:at], "show", "-json", files[-1]] if files else []
 
 
-def _variables(command: Sequence[str]) -> list[str]:
+def _extract_var_options(command: Sequence[str]) -> list[str]:
     return [
         word
         for before, word in pairwise(command)
@@ -133,22 +163,24 @@ def _variables(command: Sequence[str]) -> list[str]:
     ]
 
 
-def _words(command: Sequence[str]) -> list[str]:
+def _split_nested_arguments(command: Sequence[str]) -> list[str]:
     """The arguments, and the words inside them, as in `sh -c 'terraform apply plan.out'`."""
     inner = (each for word in command[1:] for each in re.split(r"""[\s;&|'"]+""", word))
     return list(dict.fromkeys([*command[1:], *inner]))
 
 
-def _working_folder(command: Sequence[str]) -> Path:
+def _resolve_working_dir(command: Sequence[str]) -> Path:
     is_terraform = _TERRAFORM.fullmatch(Path(command[0]).name)
-    words = command[1:] if is_terraform else _words(command)
+    words = command[1:] if is_terraform else _split_nested_arguments(command)
     named = (word.removeprefix("-chdir=") for word in words if word.startswith("-chdir="))
     return Path(next(named, "")).resolve()
 
 
-def _plan_files(command: Sequence[str], folder: Path) -> list[str]:
-    """The saved plans that a wrapper's arguments name, each with its checksum."""
-    names = dict.fromkeys(each for word in _words(command) for each in (word, word.split("=")[-1]))
+def _list_saved_plan_files(command: Sequence[str], folder: Path) -> list[str]:
+    """Return the saved plans that a wrapper script's arguments name, each with its checksum."""
+    names = dict.fromkeys(
+        each for word in _split_nested_arguments(command) for each in (word, word.split("=")[-1])
+    )
     return [
         f"{name} (sha256:{hashlib.sha256((folder / name).read_bytes()).hexdigest()})"
         for name in names
@@ -156,40 +188,44 @@ def _plan_files(command: Sequence[str], folder: Path) -> list[str]:
     ]
 
 
-def _lines(scope: Mapping[str, str]) -> dict[str, str]:
-    return {key: _line(value) for key, value in scope.items()}
+def _sanitize_scope_values(scope: Mapping[str, str]) -> dict[str, str]:
+    return {key: _to_statement_line(value) for key, value in scope.items()}
 
 
-def plan_of(document: JsonObject) -> Plan:
-    """From the output of `show -json`.
+def summarize_plan(document: JsonObject) -> TerraformPlanSummary:
+    """Summarize the output of `terraform show -json`.
 
-    Within one action, types that usually hold data come first.
+    Within each action, resource types that usually hold data come first.
     """
     changes = [
         (
             ACTIONS.index(action),
-            not _HOLDS_DATA.search(text(each, "type")),
-            text(each, "address") + " (deposed)" * ("deposed" in each),
+            not _STATEFUL_RESOURCE_TYPE.search(get_string(each, "type")),
+            get_string(each, "address") + " (deposed)" * ("deposed" in each),
         )
-        for each in items(document, "resource_changes")
-        if (action := _action(set(items(each, "change", "actions"))))
+        for each in get_list(document, "resource_changes")
+        if (action := _classify_plan_action(set(get_list(each, "change", "actions"))))
     ]
     invocations = [
-        (ACTIONS.index("invoke"), True, text(each, "address"))
-        for each in items(document, "action_invocations")
+        (ACTIONS.index("invoke"), True, get_string(each, "address"))
+        for each in get_list(document, "action_invocations")
     ]
     ranked = sorted([*changes, *invocations])
     whole = [(ACTIONS[rank], address) for rank, _, address in ranked if ACTIONS[rank] != "create"]
-    listed = tuple((action, _line(address)) for action, address in whole[:MOST_LISTED])
-    return Plan(
+    listed = tuple(
+        (action, _to_statement_line(address)) for action, address in whole[:MAX_LISTED_ACTIONS]
+    )
+    return TerraformPlanSummary(
         counts=dict(Counter(ACTIONS[rank] for rank, _, _ in ranked)),
         listed=listed,
-        digest=sha256(whole),
+        digest=hash_canonical_json(whole),
     )
 
 
-def _action(steps: set[str]) -> str | None:
-    """A step that a later Terraform adds counts as a change."""
+def _classify_plan_action(steps: set[str]) -> str | None:
+    """Map Terraform's actions for one resource to a single action. One that a later Terraform
+    version adds counts as a change.
+    """
     if "delete" in steps:
         return "replace" if "create" in steps else "destroy"
     if "forget" in steps:
@@ -199,29 +235,33 @@ def _action(steps: set[str]) -> str | None:
     return "create" if steps == {"create"} else "change"
 
 
-def _without_secrets(words: Sequence[str]) -> Iterator[str]:
-    for before, word in pairwise(["", *words]):
+def _redact_secret_arguments(arguments: Sequence[str]) -> Iterator[str]:
+    for before, word in pairwise(["", *arguments]):
         name, equals, _ = word.partition("=")
         if (
             before.startswith("-")
             and "=" not in before
-            and _SECRET.search(before)
+            and _SECRET_ARGUMENT.search(before)
             and not word.startswith("--")
         ):
             yield "HIDDEN"
         else:
-            yield f"{name}=HIDDEN" if equals and _SECRET.search(name) and " " not in name else word
+            yield (
+                f"{name}=HIDDEN"
+                if equals and _SECRET_ARGUMENT.search(name) and " " not in name
+                else word
+            )
 
 
-def _line(words: str) -> str:
-    """One printable line that fits into a statement.
+def _to_statement_line(value: str) -> str:
+    """Return one printable line that fits into a signed statement.
 
-    A cut is marked as in signatures/statement.py.
+    Truncation is marked as in signatures/statement.py.
     """
-    whole = "".join(char if char.isprintable() else ascii(char)[1:-1] for char in words)
-    if is_line(whole):
+    whole = "".join(char if char.isprintable() else ascii(char)[1:-1] for char in value)
+    if is_short_printable_line(whole):
         return whole
-    kept, mark = whole[:LONGEST], f"... (cut, {sha256(whole)[:8]})"
-    while not is_line(kept + mark):
+    kept, mark = whole[:MAX_LINE_LENGTH], f"... (cut, {hash_canonical_json(whole)[:8]})"
+    while not is_short_printable_line(kept + mark):
         kept = kept[:-1]
     return kept + mark

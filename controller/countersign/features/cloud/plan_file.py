@@ -1,8 +1,8 @@
-"""Which state a Terraform or OpenTofu command works on.
+"""Determines which state a Terraform or OpenTofu command works on.
 
-`show -json` names neither backend nor workspace, so they are read from the saved plan: a ZIP file
-whose member `tfplan` is a protobuf message (Terraform's planfile.proto). Only settings that locate a
-state leave this module, since a backend's other settings hold credentials.
+`show -json` names neither the backend nor the workspace, so they are read from the saved plan: a
+ZIP file whose member `tfplan` is a protobuf message (Terraform's planfile.proto). Only the settings
+that locate a state leave this module, since a backend's other settings contain credentials.
 """
 
 import json
@@ -14,22 +14,25 @@ from pathlib import Path
 from typing import Final
 from zipfile import BadZipFile, ZipFile
 
-from countersign.kube.document import mapping, text
+from countersign.kube.document import get_mapping, get_string
 
-_LOCATING: Final = (
+_STATE_LOCATION_KEYS: Final = (
     *("hostname", "organization", "name", "address", "storage_account_name", "container_name"),
     *("bucket", "workspace_key_prefix", "prefix", "key", "path", "workspace_dir"),
     *("namespace", "secret_suffix", "schema_name"),
 )
 _URL_SECRETS: Final = re.compile(r"(?<=://)[^/]*@|\?.*")
-_BACKEND, _TYPE, _CONFIG, _WORKSPACE = 13, 1, 2, 3  # field numbers of Plan and of Backend
+# protobuf field numbers in Terraform's Plan and Backend messages
+_BACKEND, _TYPE, _CONFIG, _WORKSPACE = 13, 1, 2, 3
 _VARINT, _BYTES, _MORE = 0, 2, 0x80  # protobuf's wire types, and the continuation bit
-_UNREADABLE: Final = (OSError, ValueError, LookupError, BadZipFile, zlib.error, RuntimeError)
+_READ_ERRORS: Final = (OSError, ValueError, LookupError, BadZipFile, zlib.error, RuntimeError)
 
 
 def is_saved_plan(file: Path) -> bool:
-    """OpenTofu's encrypted plans count, although they look like its encrypted states."""
-    with suppress(*_UNREADABLE):
+    """Whether the file is a saved plan. OpenTofu's encrypted plans count, although they cannot be
+    told from its encrypted state files.
+    """
+    with suppress(*_READ_ERRORS):
         if not file.is_file():
             return False
         with file.open("rb") as stream:
@@ -40,45 +43,51 @@ def is_saved_plan(file: Path) -> bool:
     return False
 
 
-def state_in_plan(file: Path) -> dict[str, str]:
-    """Workspace, backend and lineage. Empty if the plan is encrypted, or in an unknown format."""
-    with suppress(*_UNREADABLE), ZipFile(file) as archive:
-        backend = dict(_fields(dict(_fields(archive.read("tfplan")))[_BACKEND]))
+def read_state_location_from_plan(file: Path) -> dict[str, str]:
+    """Return the plan's workspace, backend and lineage, or {} if the plan is encrypted or in an
+    unknown format.
+    """
+    with suppress(*_READ_ERRORS), ZipFile(file) as archive:
+        backend = dict(
+            _iter_protobuf_fields(dict(_iter_protobuf_fields(archive.read("tfplan")))[_BACKEND])
+        )
         config = backend.get(_CONFIG, b"")
-        settings = {name: _packed_text(config, name) for name in _LOCATING}
-        lineage = text(json.loads(archive.read("tfstate")), "lineage")
+        settings = {name: _find_msgpack_string(config, name) for name in _STATE_LOCATION_KEYS}
+        lineage = get_string(json.loads(archive.read("tfstate")), "lineage")
         return {
             "workspace": backend[_WORKSPACE].decode(),
-            "backend": _describe(backend[_TYPE].decode(), settings),
+            "backend": _describe_backend(backend[_TYPE].decode(), settings),
             **({"lineage": lineage} if lineage else {}),
         }
     return {}
 
 
-def state_in_folder(folder: Path, environment: Mapping[str, str]) -> dict[str, str]:
-    """The selected workspace, and the backend that `init` has configured; each only if it is set."""
+def read_state_location_from_dir(folder: Path, environment: Mapping[str, str]) -> dict[str, str]:
+    """Return the selected workspace, and the backend that `terraform init` has configured. Unset
+    values are omitted.
+    """
     data = folder / environment.get("TF_DATA_DIR", ".terraform")
     found = {"workspace": environment.get("TF_WORKSPACE", "")}
     with suppress(OSError, ValueError):
         found["workspace"] = found["workspace"] or (data / "environment").read_text("utf-8").strip()
     with suppress(OSError, ValueError):
-        backend = mapping(json.loads((data / "terraform.tfstate").read_bytes()), "backend")
-        config = {**mapping(backend, "config", "workspaces"), **mapping(backend, "config")}
-        settings = {name: text(config, name) for name in _LOCATING}
-        found["backend"] = _describe(text(backend, "type"), settings)
+        backend = get_mapping(json.loads((data / "terraform.tfstate").read_bytes()), "backend")
+        config = {**get_mapping(backend, "config", "workspaces"), **get_mapping(backend, "config")}
+        settings = {name: get_string(config, name) for name in _STATE_LOCATION_KEYS}
+        found["backend"] = _describe_backend(get_string(backend, "type"), settings)
     return {key: value for key, value in found.items() if value}
 
 
-def _describe(kind: str, settings: Mapping[str, str]) -> str:
+def _describe_backend(backend_type: str, settings: Mapping[str, str]) -> str:
     named = (f"{name}={_URL_SECRETS.sub('', value)}" for name, value in settings.items() if value)
-    return " ".join((kind, *named))
+    return " ".join((backend_type, *named))
 
 
-def _fields(message: bytes) -> Iterator[tuple[int, bytes]]:
+def _iter_protobuf_fields(message: bytes) -> Iterator[tuple[int, bytes]]:
     """The length-delimited fields of a protobuf message. Raises LookupError or ValueError."""
     at = 0
 
-    def varint() -> int:
+    def read_varint() -> int:
         nonlocal at
         value, shift = 0, 0
         while True:
@@ -88,8 +97,8 @@ def _fields(message: bytes) -> Iterator[tuple[int, bytes]]:
                 return value
 
     while at < len(message):
-        number, wire_type = divmod(varint(), 8)
-        value = varint()
+        number, wire_type = divmod(read_varint(), 8)
+        value = read_varint()
         if wire_type == _BYTES:
             yield number, message[at : at + value]
             at += value
@@ -97,7 +106,7 @@ def _fields(message: bytes) -> Iterator[tuple[int, bytes]]:
             raise ValueError(wire_type)
 
 
-def _packed_text(packed: bytes, key: str) -> str:
+def _find_msgpack_string(packed: bytes, key: str) -> str:
     """The string under this key in MessagePack, at any depth; "" if there is none."""
     name = re.escape(bytes([0xA0 + len(key)]) + key.encode())
     found = re.search(name + rb"(?:([\xa0-\xbf])|\xd9(.)|\xda(..))", packed, re.DOTALL)

@@ -1,4 +1,5 @@
-"""Sends a message to an address that somebody adds to the Secret of addresses, or removes from it.
+"""Notifies an address when somebody adds it to, or removes it from, the Secret of notification
+addresses.
 
 So a team sees at once that an address works, and nobody can silence an address secretly.
 """
@@ -10,38 +11,41 @@ from pathlib import Path
 
 from countersign.api.names import DEFAULT_ENVIRONMENT
 from countersign.decision.snapshot import Snapshot
-from countersign.features.notifications.known_addresses import KnownAddresses
-from countersign.features.notifications.messages import added, removed
+from countersign.features.notifications.known_addresses import KnownAddressStore
+from countersign.features.notifications.messages import (
+    build_address_added_notification,
+    build_address_removed_notification,
+)
 from countersign.features.notifications.outbox import Delivery, Outbox
 from countersign.features.notifications.recipients import (
     Address,
-    AddressBook,
-    parse_book,
-    read_folder,
+    Recipients,
+    parse_recipients,
+    read_mounted_secret,
 )
 from countersign.kube.api import Clock
-from countersign.operator.events import ApiNotices
+from countersign.operator.events import ApiEventRecorder
 from countersign.operator.metrics import OperatorMetrics
-from countersign.operator.reports import Post, environment_notice
+from countersign.operator.reports import NotificationSender, build_environment_event
 
 _log = logging.getLogger(__name__)
 
 
-class AddressChanges:
-    """`book`: the current addresses."""
+class AddressChangeReconciler:
+    """Notifies added and removed addresses. `recipients` has the current addresses."""
 
     def __init__(
         self,
         clock: Clock,
-        post: Post,
+        post: NotificationSender,
         outbox: Outbox,
-        known: KnownAddresses,
-        notices: ApiNotices,
+        known: KnownAddressStore,
+        notices: ApiEventRecorder,
         meter: OperatorMetrics,
         *,
         folder: Path,
     ) -> None:
-        self.book = AddressBook()
+        self.recipients = Recipients()
         self._clock = clock
         self._post = post
         self._outbox = outbox
@@ -49,54 +53,65 @@ class AddressChanges:
         self._notices = notices
         self._meter = meter
         self._folder = folder
-        self._texts: Mapping[str, str] | None = None  # None until they could be read
+        self._texts: Mapping[str, str] | None = None  # None until the address files were read
         self._known: frozenset[Address] | None = None
-        self._under_way: dict[Address, Delivery] = {}
+        self._pending_deliveries: dict[Address, Delivery] = {}
 
     async def reconcile(self, snapshot: Snapshot) -> None:
-        """Raises ApiError."""
-        await self._read()
+        """Reload the addresses, and notify those that were added or removed. Raises ApiError."""
+        await self._load_addresses()
         if self._texts is None:
             return
-        failing = self._outbox.failing & {address.url for address in self.book.all()}
-        self._meter.addresses_failing(len(self.book.faults) + len(failing))
+        failing = self._outbox.failing_urls & {
+            address.url for address in self.recipients.list_all_addresses()
+        }
+        self._meter.set_failing_addresses(len(self.recipients.errors) + len(failing))
         if self._known is None:
-            self._known = await self._secret.read()
-        changed = self._known ^ self.book.all()
-        for address in sorted(changed - self._under_way.keys()):
-            await self._tell(address, snapshot)
+            self._known = await self._secret.load_addresses()
+        changed = self._known ^ self.recipients.list_all_addresses()
+        for address in sorted(changed - self._pending_deliveries.keys()):
+            await self._notify_address_change(address, snapshot)
         settled = frozenset(
-            address for address, delivery in self._under_way.items() if not delivery.left
+            address
+            for address, delivery in self._pending_deliveries.items()
+            if not delivery.pending
         )
         if settled:
-            await self._secret.write(self._known ^ settled)
+            await self._secret.save_addresses(self._known ^ settled)
             self._known ^= settled
-            self._under_way = {
-                address: delivery for address, delivery in self._under_way.items() if delivery.left
+            self._pending_deliveries = {
+                address: delivery
+                for address, delivery in self._pending_deliveries.items()
+                if delivery.pending
             }
 
-    async def _read(self) -> None:
+    async def _load_addresses(self) -> None:
         try:
-            texts = await asyncio.to_thread(read_folder, self._folder)
+            texts = await asyncio.to_thread(read_mounted_secret, self._folder)
         except OSError as error:
             _log.info("reading the addresses failed, next attempt soon: %s", error)
             return
         if texts == self._texts:
             return
-        self.book, self._texts = await asyncio.to_thread(parse_book, texts, self._post.fault), texts
-        for fault in self.book.faults:
+        self.recipients, self._texts = (
+            await asyncio.to_thread(parse_recipients, texts, self._post.check_url),
+            texts,
+        )
+        for fault in self.recipients.errors:
             _log.error("notifications: %s", fault)
 
-    async def _tell(self, address: Address, snapshot: Snapshot) -> None:
-        is_new = address in self.book.all()
-        news = (added if is_new else removed)(address, snapshot.cluster.name)
-        self._under_way[address] = self._outbox.put(
-            f"address {address.name} {address.url}", news, [address], self._clock.now()
+    async def _notify_address_change(self, address: Address, snapshot: Snapshot) -> None:
+        is_new = address in self.recipients.list_all_addresses()
+        notification = (
+            build_address_added_notification if is_new else build_address_removed_notification
+        )(address, snapshot.cluster.name)
+        self._pending_deliveries[address] = self._outbox.enqueue(
+            f"address {address.name} {address.url}", notification, [address], self._clock.now()
         )
         if is_new:
             return
-        uid = snapshot.default.meta.uid if snapshot.default else ""
+        uid = snapshot.default_environment.meta.uid if snapshot.default_environment else ""
         sentence = f"A notification address of {address.name} was removed or is no longer valid. If that was not intended, restore it in Countersign's notification Secret."
-        await self._notices.tell(
-            environment_notice(DEFAULT_ENVIRONMENT, uid, "AddressRemoved", sentence)
+        await self._notices.record_event(
+            build_environment_event(DEFAULT_ENVIRONMENT, uid, "AddressRemoved", sentence)
         )

@@ -1,6 +1,6 @@
-"""Sends messages with apprise, which knows about 150 services.
+"""Sends notifications with apprise, which supports about 150 services.
 
-It is only imported if there is an address, since that takes 0.3 s and 10 MB.
+apprise is imported only if an address is configured, because the import takes 0.3 s and 10 MB.
 """
 
 import logging
@@ -8,86 +8,96 @@ import re
 from typing import TYPE_CHECKING, Final
 from urllib.parse import unquote
 
-from countersign.operator.reports import News
+from countersign.operator.reports import Notification
 
 if TYPE_CHECKING:
     from apprise import NotifyBase
 
-_SECONDS: Final = 10.0  # for one message; apprise gives up earlier if a server is silent for 4 s
-_UNKNOWN: Final = "is not a URL that apprise supports (https://appriseit.com/services)"
-_ENDS_EARLY: Final = (
+# Per notification; apprise gives up earlier if a server is silent for 4 s
+_SEND_TIMEOUT_SECONDS: Final = 10.0
+_UNKNOWN_SERVICE_ERROR: Final = (
+    "is not a URL that apprise supports (https://appriseit.com/services)"
+)
+_UNESCAPED_CREDENTIALS_ERROR: Final = (
     "has a special character in its username or password, so another server might get the password: "
     "write @ as %40, / as %2F, # as %23, ? as %3F, : as %3A and % as %25"
 )
-# USER:PASS/WORD@HOST.
-_CUT_LOGIN: Final = re.compile(r"[^/?#@:]*:[^/?#@]*[/?#][^=]*[^/=]@(?P<host>[^/?#:=]*)")
+# Matches a URL whose password has an unescaped delimiter: USER:PASS/WORD@HOST.
+_UNESCAPED_CREDENTIALS: Final = re.compile(r"[^/?#@:]*:[^/?#@]*[/?#][^=]*[^/=]@(?P<host>[^/?#:=]*)")
+# Matches a valid mail URL that only looks like one with an unescaped password:
 # HOST:PORT/SOMEBODY@ELSEWHERE.
-_MAIL_TO: Final = re.compile(r"mailtos?://[^/?#@:]*:(25|465|587|2525)/", re.IGNORECASE)
+_MAIL_URL_WITH_PORT: Final = re.compile(r"mailtos?://[^/?#@:]*:(25|465|587|2525)/", re.IGNORECASE)
 
 
-class ApprisePost:
-    """The `Post` port."""
+class AppriseSender:
+    """Implements `NotificationSender` with apprise."""
 
     def __init__(self) -> None:
-        # Both libraries may log URLs with passwords: apprise those that it cannot read, urllib3 all
-        # of them on the level debug.
+        # Both libraries may log URLs that contain passwords: apprise logs URLs that it cannot
+        # parse, and urllib3 logs all URLs at debug level.
         logging.getLogger("apprise").propagate = False
         logging.getLogger("urllib3").setLevel(logging.INFO)
 
-    def fault(self, url: str) -> str:
-        service = self._service(url)
-        if _ends_early(url, service.host if service else ""):
-            return _ENDS_EARLY
-        return "" if service else _UNKNOWN
+    def check_url(self, url: str) -> str:
+        service = self._build_apprise_service(url)
+        if _has_unescaped_credentials(url, service.host if service else ""):
+            return _UNESCAPED_CREDENTIALS_ERROR
+        return "" if service else _UNKNOWN_SERVICE_ERROR
 
-    def send(self, url: str, news: News) -> str:
-        from apprise import Apprise, NotifyFormat, NotifyType  # noqa: PLC0415  # needed only if there is an address
+    def send(self, url: str, notification: Notification) -> str:
+        from apprise import Apprise, NotifyFormat, NotifyType  # noqa: PLC0415  # Imported lazily: needed only if an address is configured
 
-        service, fault = self._service(url), self.fault(url)
+        service, fault = self._build_apprise_service(url), self.check_url(url)
         if service is None or fault:
             return fault
         sender = Apprise(asset=service.asset)
         sender.add(service)
-        kind = NotifyType.WARNING if news.waits else NotifyType.SUCCESS
+        kind = NotifyType.WARNING if notification.needs_action else NotifyType.SUCCESS
         result = sender.notify(
-            title=news.title, body=news.text, notify_type=kind, body_format=NotifyFormat.TEXT
+            title=notification.title,
+            body=notification.text,
+            notify_type=kind,
+            body_format=NotifyFormat.TEXT,
         )
         return (
             ""
             if result
-            else _without_secrets(" ".join(entry.message for entry in result.logs()), url, service)
+            else _redact_url_secrets(
+                " ".join(entry.message for entry in result.logs()), url, service
+            )
         )
 
-    def _service(self, url: str) -> "NotifyBase | None":
-        from apprise import Apprise, AppriseAsset, OverflowMode  # noqa: PLC0415  # as above
+    def _build_apprise_service(self, url: str) -> "NotifyBase | None":
+        from apprise import Apprise, AppriseAsset, OverflowMode  # noqa: PLC0415  # Imported lazily: needed only if an address is configured
 
         asset = AppriseAsset(
             app_id="Countersign",
             app_desc="Countersign",
             storage_mode="memory",
-            service_timeout=_SECONDS,
+            service_timeout=_SEND_TIMEOUT_SECONDS,
         )
         service = Apprise.instantiate(url, asset=asset)
         if service is not None and service.overflow_mode is OverflowMode.UPSTREAM:
-            service.overflow_mode = OverflowMode.TRUNCATE  # some services refuse what is too long
+            # Some services reject messages that are too long
+            service.overflow_mode = OverflowMode.TRUNCATE
         return service
 
 
-def _ends_early(url: str, host: str | None) -> bool:
-    """Whether the username or password has a character that ends it (RFC 3986, section 3.2).
-    apprise would take a part of the password for the `host`.
+def _has_unescaped_credentials(url: str, host: str | None) -> bool:
+    """Whether the username or password contains an unescaped URL delimiter (RFC 3986, section 3.2).
+    apprise would then treat part of the password as the `host`.
     """
     rest = url.partition("://")[2]
     login, at, _ = re.split("[/?#]", rest, maxsplit=1)[0].rpartition("@")
     if at:
         return "@" in login or login.count(":") > 1
-    cut = _CUT_LOGIN.match(rest)
-    return cut is not None and cut["host"] != host and not _MAIL_TO.match(url)
+    cut = _UNESCAPED_CREDENTIALS.match(rest)
+    return cut is not None and cut["host"] != host and not _MAIL_URL_WITH_PORT.match(url)
 
 
-def _without_secrets(text: str, url: str, service: "NotifyBase") -> str:
-    """Leaves out every part of the URL that apprise itself hides."""
-    shown = service.url(privacy=True)  # type: ignore[no-untyped-call]  # apprise has no type there
+def _redact_url_secrets(text: str, url: str, service: "NotifyBase") -> str:
+    """Removes from the text every part of the URL that apprise itself masks."""
+    shown = service.url(privacy=True)  # type: ignore[no-untyped-call]  # apprise has no type annotation for this method
     for part in re.findall(r"[^\s/:@?&=,]{4,}", url):
         if part not in shown:
             text = text.replace(part, "…").replace(unquote(part), "…")

@@ -1,8 +1,8 @@
-"""Sends people messages about change requests.
+"""Notifies people about change requests.
 
-People who can sign learn that a request waits. Later, these people and the agent's sponsors learn
-how it ended. The condition `Told` lists who got a message. The operator writes it after sending, so
-after a change of the leader some people may get the last message twice.
+Eligible reviewers learn that a request is pending. Later, they and the agent's sponsors learn how
+it ended. The condition `Told` lists who was notified. The operator writes it after sending, so
+after a change of leader some people may get the last notification twice.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -14,149 +14,179 @@ from countersign.api.names import ANNOTATION_REASON, GROUP
 from countersign.api.outcomes import Outcome
 from countersign.api.status import read_condition, read_progress
 from countersign.api.types import ChangeRequest, Reviewer
-from countersign.decision.open_requests import environments_now
-from countersign.decision.quorum import tally
+from countersign.decision.open_requests import find_current_environments
+from countersign.decision.quorum import count_approvals
 from countersign.decision.snapshot import Snapshot
-from countersign.features.notifications.messages import news_of, unconfirmed
+from countersign.features.notifications.messages import (
+    build_request_notification,
+    build_unconfirmed_notification,
+)
 from countersign.features.notifications.outbox import Delivery, Outbox
-from countersign.features.notifications.recipients import Address, AddressBook
+from countersign.features.notifications.recipients import Address, Recipients
 from countersign.kube.api import Clock
-from countersign.kube.document import JsonObject, name_of, strings
+from countersign.kube.document import JsonObject, get_name, get_string_map
 from countersign.kube.times import parse_time
-from countersign.kube.words import listed
-from countersign.operator.reports import Condition, Report
-from countersign.operator.status import StatusBoard
+from countersign.kube.words import format_truncated_list
+from countersign.operator.reports import Condition, StatusReport
+from countersign.operator.status import StatusWriter
 
 CONDITION: Final = "Told"
-_NAMED: Final = 10
-_ALONE_FOR: Final = timedelta(minutes=10)
-"""How long people have to confirm their own changes before somebody hears of it.
+_MAX_LISTED_NAMES: Final = 10
+_CONFIRMATION_GRACE: Final = timedelta(minutes=10)
+"""How long a person has to confirm their own change before a notification is sent.
 
-An agent with their login may wait for a tired finger.
+An agent that uses their credentials may be waiting for them to confirm without reading.
 """
 _OVERDUE: Final = timedelta(hours=1)
-"""After this time without success, the request's status says who has no message yet."""
-_NEWS_FOR: Final = timedelta(minutes=5)
-"""People who never heard of a request only get a message about its end if that was so recently.
+"""If sending has not succeeded after this time, the request's status says who has not been notified
+yet.
+"""
+_MAX_OUTCOME_AGE: Final = timedelta(minutes=5)
+"""People who were never notified of a request are only notified of its outcome within this time.
 
-So a new address gets no old messages.
+So a new address gets no old notifications.
 """
 
 
 @dataclass(frozen=True, slots=True)
-class _Telling:
+class _PendingNotification:
     stage: str
     delivery: Delivery
     without_address: tuple[str, ...]
 
 
-class PeopleTold:
-    """Runs after `Lifecycle`, whose status it reads."""
+class RequestNotificationReconciler:
+    """Sends notifications about change requests. It runs after `ChangeRequestReconciler`, whose
+    status it reads.
+    """
 
     def __init__(
-        self, clock: Clock, statuses: StatusBoard, outbox: Outbox, book: Callable[[], AddressBook]
+        self,
+        clock: Clock,
+        statuses: StatusWriter,
+        outbox: Outbox,
+        get_recipients: Callable[[], Recipients],
     ) -> None:
         self._clock = clock
         self._statuses = statuses
         self._outbox = outbox
-        self._book = book
-        self._tellings: dict[str, _Telling] = {}
+        self._get_recipients = get_recipients
+        self._pending: dict[str, _PendingNotification] = {}
         self._reasons: dict[str, str] = {}
         self._changed: set[str] = set()
-        self._last_book: AddressBook | None = None
+        self._last_recipients: Recipients | None = None
 
-    def observe(self, event: str, document: JsonObject) -> None:
-        """Take an event on a change request: the agent's reason is an annotation."""
-        name = name_of(document)
+    def handle_request_event(self, event: str, document: JsonObject) -> None:
+        """Mark a change request as changed after a watch event, and save the agent's reason from
+        its annotation.
+        """
+        name = get_name(document)
         self._reasons.pop(name, None)
         self._changed.add(name)
         if event != "DELETED" and (
-            reason := strings(document, "metadata", "annotations").get(ANNOTATION_REASON)
+            reason := get_string_map(document, "metadata", "annotations").get(ANNOTATION_REASON)
         ):
             self._reasons[name] = reason
 
     async def reconcile(self, snapshot: Snapshot) -> None:
-        """Raises ApiError."""
-        now, book = self._clock.now(), self._book()
+        """Queue and send the notifications that are due, and record who was notified. Raises
+        ApiError.
+        """
+        now, book = self._clock.now(), self._get_recipients()
         changed = (
             snapshot.requests.keys()
-            if book != self._last_book
+            if book != self._last_recipients
             else self._changed & snapshot.requests.keys()
         )
-        self._last_book, self._changed = book, set()
+        self._last_recipients, self._changed = book, set()
         if book.entries:
             for request in sorted(
                 (snapshot.requests[name] for name in changed),
                 key=lambda request: request.meta.created or now,
             ):
-                self._tell(request, snapshot, book, now)
+                self._queue_notification(request, snapshot, book, now)
         self._outbox.flush(now)
-        for name, telling in tuple(self._tellings.items()):
+        for name, telling in tuple(self._pending.items()):
             if name in snapshot.requests and (
-                not telling.delivery.left or now - telling.delivery.since >= _OVERDUE
+                not telling.delivery.pending or now - telling.delivery.queued_at >= _OVERDUE
             ):
-                await self._statuses.report(
-                    Report("changerequests", snapshot.requests[name].meta, (_condition(telling),))
+                await self._statuses.write_status(
+                    StatusReport(
+                        "changerequests",
+                        snapshot.requests[name].meta,
+                        (_build_told_condition(telling),),
+                    )
                 )
-            if name not in snapshot.requests or not telling.delivery.left:
-                del self._tellings[name]
+            if name not in snapshot.requests or not telling.delivery.pending:
+                del self._pending[name]
 
-    def _tell(
-        self, request: ChangeRequest, snapshot: Snapshot, book: AddressBook, now: datetime
+    def _queue_notification(
+        self, request: ChangeRequest, snapshot: Snapshot, recipients: Recipients, now: datetime
     ) -> None:
-        """Send one message for each stage: to the people who can sign, and after the decision also
-        to the requester and the sponsors.
+        """Queue one notification for each stage of a request: to the eligible reviewers, and after
+        the decision also to the requester and the sponsors.
         """
         name = request.meta.name
-        status = self._statuses.current("changerequests", name, request.meta.uid)
-        stage, before, telling = _stage(request, status), _told(status), self._tellings.get(name)
+        status = self._statuses.get_cached_status("changerequests", name, request.meta.uid)
+        stage, before, pending = (
+            _get_notification_stage(request, status),
+            _get_notified_stage(status),
+            self._pending.get(name),
+        )
         if not stage or stage == before:
             return
-        if not before and telling is None and not _is_news(status, now):
-            return  # quickly, since a new leader looks at every request that the cluster keeps
-        page = snapshot.page.host if snapshot.page else ""
-        able, confirmer = _able(request, snapshot, now)
-        waits = stage == Outcome.PENDING
-        if confirmer and waits and now - (request.meta.created or now) < _ALONE_FOR:
-            self._changed.add(name)  # look again in the next round
+        if not before and pending is None and not _is_worth_notifying(status, now):
+            # return early, since a new leader goes through every change request in the cluster
             return
-        news = (
-            unconfirmed(request, page)
+        page = snapshot.page.host if snapshot.page else ""
+        able, confirmer = _select_reviewers_to_notify(request, snapshot, now)
+        waits = stage == Outcome.PENDING
+        if confirmer and waits and now - (request.meta.created or now) < _CONFIRMATION_GRACE:
+            self._changed.add(name)  # check again in the next pass
+            return
+        notification = (
+            build_unconfirmed_notification(request, page)
             if confirmer and waits
-            else news_of(request, status, self._reasons.get(name, ""), now, page)
+            else build_request_notification(request, status, self._reasons.get(name, ""), now, page)
         )
-        if telling is not None and telling.stage == stage:
+        if pending is not None and pending.stage == stage:
             # Send the newest text, since the agent may have added its reason.
-            telling.delivery.news = news
+            pending.delivery.notification = notification
             return
         has_heard = bool(before) or (
-            telling is not None and not self._outbox.withdraw(telling.delivery)
+            pending is not None and not self._outbox.cancel_delivery(pending.delivery)
         )
-        if not (has_heard or _is_news(status, now)):
-            self._tellings.pop(name, None)
+        if not (has_heard or _is_worth_notifying(status, now)):
+            self._pending.pop(name, None)
             return
-        addresses = {address for reviewer in able for address in book.of_reviewer(reviewer)}
+        addresses = {
+            address for reviewer in able for address in recipients.find_reviewer_addresses(reviewer)
+        }
         if not waits:
-            addresses |= book.of_users(
+            addresses |= recipients.find_user_addresses(
                 [request.requester.username, *request.requester.sponsors],
                 snapshot.reviewers.values(),
             )
         without = tuple(
-            reviewer.meta.name for reviewer in able if waits and not book.of_reviewer(reviewer)
+            reviewer.meta.name
+            for reviewer in able
+            if waits and not recipients.find_reviewer_addresses(reviewer)
         )
-        self._tellings[name] = _Telling(
-            stage, self._outbox.put(f"request {name}", news, addresses, now), without
+        self._pending[name] = _PendingNotification(
+            stage, self._outbox.enqueue(f"request {name}", notification, addresses, now), without
         )
 
 
-def _able(
+def _select_reviewers_to_notify(
     request: ChangeRequest, snapshot: Snapshot, now: datetime
 ) -> tuple[Sequence[Reviewer], bool]:
-    """Everybody to tell, and whether the person who asked can confirm it alone.
+    """The reviewers to notify, and whether the requester can confirm the change alone.
 
-    Then the others hear of it only if it is asked for again and again.
+    In that case the others are only notified if the change is requested repeatedly.
     """
-    result = tally(request, snapshot, now=now, environments=environments_now(request, snapshot))
+    result = count_approvals(
+        request, snapshot, now=now, environments=find_current_environments(request, snapshot)
+    )
     names = (
         result.eligible
         if not result.confirmer
@@ -165,22 +195,22 @@ def _able(
     return [snapshot.reviewers[name] for name in names], bool(result.confirmer)
 
 
-def _is_news(status: JsonObject, now: datetime) -> bool:
-    """Whether people who have not heard of the request need a message: it waits, or people have
-    just decided on it. An expired request is no news.
+def _is_worth_notifying(status: JsonObject, now: datetime) -> bool:
+    """Whether people who were never notified of the request should be: it is pending, or was
+    decided just now. An expired request needs no notification.
     """
     outcome = read_progress(status).outcome
     since = read_condition(status, "Settled").last_transition_time
     return outcome == Outcome.PENDING or (
-        outcome != Outcome.EXPIRED and now - parse_time(since) <= _NEWS_FOR
+        outcome != Outcome.EXPIRED and now - parse_time(since) <= _MAX_OUTCOME_AGE
     )
 
 
-def _stage(request: ChangeRequest, status: JsonObject) -> str:
-    """The outcome to tell people; "" if the operator has not processed the request yet.
+def _get_notification_stage(request: ChangeRequest, status: JsonObject) -> str:
+    """The outcome to notify people of, or "" if the operator has not processed the request yet.
 
-    Only a deletion has a message of its own when it is made, which says how to undo it. One without
-    `review` may have ended days ago, before an upgrade.
+    Only an executed deletion gets a notification of its own, which says how to undo it. One without
+    `status.review` gets none, since it may have ended days ago, before an upgrade.
     """
     progress = read_progress(status)
     outcome = progress.outcome or ""
@@ -190,34 +220,38 @@ def _stage(request: ChangeRequest, status: JsonObject) -> str:
     return Outcome.APPROVED if outcome == Outcome.EXECUTED and not has_own_message else outcome
 
 
-def _told(status: JsonObject) -> str:
+def _get_notified_stage(status: JsonObject) -> str:
     return read_condition(status, CONDITION).reason
 
 
-def _condition(telling: _Telling) -> Condition:
-    delivery = telling.delivery
+def _build_told_condition(pending: _PendingNotification) -> Condition:
+    delivery = pending.delivery
     sentences = (
-        ("Notified", _names(delivery.reached)),
+        ("Notified", _list_recipient_names(delivery.reached)),
         (
             "Not notified, because sending failed (see the operator's log)",
-            _names(delivery.failed | delivery.left),
+            _list_recipient_names(delivery.failed | delivery.pending),
         ),
-        ("Not notified, because they have no notification address", telling.without_address),
+        ("Not notified, because they have no notification address", pending.without_address),
     )
-    message = " ".join(f"{what}: {listed(names, _NAMED)}." for what, names in sentences if names)
+    message = " ".join(
+        f"{what}: {format_truncated_list(names, _MAX_LISTED_NAMES)}."
+        for what, names in sentences
+        if names
+    )
     holds = (
         bool(delivery.reached)
         and not delivery.failed
-        and not delivery.left
-        and not telling.without_address
+        and not delivery.pending
+        and not pending.without_address
     )
     return Condition(
         CONDITION,
         holds=holds,
-        reason=telling.stage,
+        reason=pending.stage,
         message=message or "There was nobody to notify.",
     )
 
 
-def _names(addresses: Iterable[Address]) -> tuple[str, ...]:
+def _list_recipient_names(addresses: Iterable[Address]) -> tuple[str, ...]:
     return tuple(sorted({address.name for address in addresses}))

@@ -1,7 +1,7 @@
-"""Remembers the addresses that get messages about change requests.
+"""Persists the addresses that receive notifications about change requests.
 
-Without this memory, somebody could remove an address and restart the operator, and the reviewer
-would never learn of it.
+Otherwise somebody could remove an address and restart the operator, and the reviewer would never be
+notified of the removal.
 """
 
 import base64
@@ -9,34 +9,34 @@ from collections import defaultdict
 from collections.abc import Iterable
 from typing import Final
 
-from countersign.features.notifications.recipients import Address, each_recipient
+from countersign.features.notifications.recipients import Address, split_mail_url_by_recipient
 from countersign.kube.api import Api, NotFoundError
-from countersign.kube.document import JsonObject, strings
+from countersign.kube.document import JsonObject, get_string_map
 from countersign.kube.owner import ChartRole
 
-KNOWN_SECRET: Final = "countersign-notified"  # noqa: S105  # the name of an object
+KNOWN_SECRET: Final = "countersign-notified"  # noqa: S105  # The name of a Secret, not a password
 
 
-class KnownAddresses:
-    """A Secret that only the operator reads and writes."""
+class KnownAddressStore:
+    """Stores the addresses in a Secret that only the operator reads and writes."""
 
     def __init__(self, api: Api, owner: ChartRole, *, namespace: str) -> None:
         self._api = api
         self._owner = owner
         self._secrets = f"/api/v1/namespaces/{namespace}/secrets"
 
-    async def read(self) -> frozenset[Address]:
+    async def load_addresses(self) -> frozenset[Address]:
         """Raises ApiError."""
-        data = strings(await self._present(), "data")
+        data = get_string_map(await self._read_secret(), "data")
         texts = {name: base64.b64decode(text).decode() for name, text in data.items()}
         return frozenset(
             Address(name, url)
             for name, text in texts.items()
             for line in text.splitlines()
-            for url in each_recipient(line)
+            for url in split_mail_url_by_recipient(line)
         )
 
-    async def write(self, addresses: Iterable[Address]) -> None:
+    async def save_addresses(self, addresses: Iterable[Address]) -> None:
         """Raises ApiError."""
         lines: defaultdict[str, list[str]] = defaultdict(list)
         for address in sorted(addresses):
@@ -45,10 +45,10 @@ class KnownAddresses:
             name: base64.b64encode("\n".join(urls).encode()).decode()
             for name, urls in lines.items()
         }
-        if present := await self._present():
+        if present := await self._read_secret():
             await self._api.replace(f"{self._secrets}/{KNOWN_SECRET}", {**present, "data": data})
             return
-        references = await self._owner.references()
+        references = await self._owner.fetch_owner_references()
         if not references:  # Countersign is being uninstalled
             return
         metadata = {
@@ -61,7 +61,7 @@ class KnownAddresses:
             {"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "data": data},
         )
 
-    async def _present(self) -> JsonObject:
+    async def _read_secret(self) -> JsonObject:
         try:
             return await self._api.get(f"{self._secrets}/{KNOWN_SECRET}")
         except NotFoundError:

@@ -1,6 +1,6 @@
-"""The texts of messages to people.
+"""Builds the text of notifications.
 
-Text from strangers never becomes a link, a mention or markup in any service.
+Untrusted text never becomes a link, a mention or markup in any service.
 """
 
 from collections.abc import Iterable, Sequence
@@ -8,12 +8,12 @@ from datetime import datetime
 from typing import Final
 
 from countersign.api.outcomes import Outcome, ReviewerVerdict
-from countersign.api.protected_kinds import NAMESPACES, SCALED, SERVICES
+from countersign.api.protected_kinds import NAMESPACES, SCALABLE_KINDS, SERVICES
 from countersign.api.types import Approval, ChangeRequest
 from countersign.api.v1alpha1 import render_change_request
 from countersign.features.notifications.recipients import Address
 from countersign.kube.document import JsonObject
-from countersign.operator.reports import News
+from countersign.operator.reports import Notification
 from countersign.presentation.facts import (
     describe_deletion,
     describe_environments,
@@ -21,39 +21,39 @@ from countersign.presentation.facts import (
     describe_usage,
     describe_warnings,
 )
-from countersign.presentation.markup import harmless
+from countersign.presentation.markup import escape_markup
 from countersign.presentation.request_view import read_request
 from countersign.presentation.text import Fact
 from countersign.presentation.titles import format_title_with_cluster
 
-_SHOWN: Final = 10  # the most pieces of news in one message
-_NAMED: Final = 5  # the most changes of one request
+_MAX_BATCH_SHOWN: Final = 10  # The maximum number of notifications shown in one message
+_MAX_CHANGES_LISTED: Final = 5  # The maximum number of changes listed for one request
 
 
-def news_of(
+def build_request_notification(
     request: ChangeRequest, status: JsonObject, reason: str, now: datetime, page: str = ""
-) -> News:
-    """`reason`: the reason that the agent gave, or "". `page`: the host on which people sign with
-    passkeys, or "".
+) -> Notification:
+    """`reason` is the reason that the agent gave, or "". `ui_host` is the host of the web UI where
+    reviewers approve with passkeys, or "".
     """
-    what, link = harmless(_what(request)), _link(request, page)
+    what, link = escape_markup(_describe_request(request)), _format_ui_link(request, page)
     view = read_request({**render_change_request(request), "status": status})
     outcome = view.outcome
-    fate = _sentences([describe_deletion(view, now)])
+    fate = _format_facts([describe_deletion(view, now)])
     if outcome == Outcome.EXECUTED and view.is_deletion:
         undo = describe_undo(view, now)
-        return News(
-            f"{_deleted(request)}: {what.partition(' ')[2]}",
-            "\n".join([harmless(view.message), *fate, *undo, *link]),
+        return Notification(
+            f"{_describe_executed_deletion(request)}: {what.partition(' ')[2]}",
+            "\n".join([escape_markup(view.message), *fate, *undo, *link]),
         )
     if outcome != Outcome.PENDING:
-        return News(f"{outcome}: {what}", "\n".join([harmless(view.message), *link]))
+        return Notification(f"{outcome}: {what}", "\n".join([escape_markup(view.message), *link]))
     requester = request.requester
     who = " and ".join(requester.agents) or requester.username
     sponsors = f", run by {' and '.join(requester.sponsors)}," if requester.sponsors else ""
     lines = [
         *(
-            _sentences(
+            _format_facts(
                 [
                     describe_environments(view),
                     describe_warnings(view, now),
@@ -61,104 +61,115 @@ def news_of(
                 ]
             )
             if view.is_deletion or view.is_scale_to_zero
-            else [harmless(_change(request))]
+            else [escape_markup(_describe_change(request))]
         ),
-        harmless(f"{who}{sponsors} requested it."),
+        escape_markup(f"{who}{sponsors} requested it."),
         *fate,
         f"Review it before {request.expires_at:%Y-%m-%d %H:%M} UTC:",
         *link,
         f"kubectl countersign approve {request.meta.name}",
     ]
-    if reason:  # last, since some services cut long messages at the end
+    if reason:  # The reason comes last, because some services truncate long messages
         lines.append(
-            f'Reason given by the requester (not verified): "{harmless(reason).replace(chr(34), chr(39))}"'
+            f'Reason given by the requester (not verified): "{escape_markup(reason).replace(chr(34), chr(39))}"'
         )
-    return News(f"Approval needed: {what}", "\n".join(lines), waits=True)
+    return Notification(f"Approval needed: {what}", "\n".join(lines), needs_action=True)
 
 
-def unconfirmed(request: ChangeRequest, page: str) -> News:
-    """For the person whose login asked for it, and for the others if it is asked for again and
-    again.
+def build_unconfirmed_notification(request: ChangeRequest, ui_host: str) -> Notification:
+    """Goes to the person whose identity made the request, and to the other recipients if the
+    request is made repeatedly.
     """
     lines = [
-        f"{harmless(request.requester.username)} requested this change, and has not confirmed it with a confirming key.",
+        f"{escape_markup(request.requester.username)} requested this change, and has not confirmed it with a confirming key.",
         "If that is your username but you did not request it, an AI agent or somebody else is using your credentials. Do not confirm it, and tell your platform team.",
-        *_link(request, page),
+        *_format_ui_link(request, ui_host),
     ]
-    return News(f"Not confirmed: {harmless(_what(request))}", "\n".join(lines), waits=True)
+    return Notification(
+        f"Not confirmed: {escape_markup(_describe_request(request))}",
+        "\n".join(lines),
+        needs_action=True,
+    )
 
 
-def signed_in_your_name(approval: Approval, request: ChangeRequest, page: str) -> News:
-    """For the reviewer.
+def build_signature_receipt(
+    approval: Approval, request: ChangeRequest, ui_host: str
+) -> Notification:
+    """Notifies a reviewer that their key has signed a decision.
 
-    Only an approval can still be stopped by them: nobody rejects their own change.
+    Only an approval can still be stopped by that reviewer, because nobody can reject their own
+    change.
     """
-    what = harmless(_what(request))
+    what = escape_markup(_describe_request(request))
     if approval.verdict is not ReviewerVerdict.APPROVE:
         verb = "confirmed" if approval.verdict is ReviewerVerdict.CONFIRM else "rejected"
         warning = "If that was not you, somebody has your key: tell your platform team now."
-        return News(f"You {verb} this: {what}", "\n".join([warning, *_link(request, page)]))
+        return Notification(
+            f"You {verb} this: {what}", "\n".join([warning, *_format_ui_link(request, ui_host)])
+        )
     lines = [
         "If that was not you, reject it now, and tell your platform team that somebody has your key:",
-        *_link(request, page),
+        *_format_ui_link(request, ui_host),
         f"kubectl countersign reject {request.meta.name}",
     ]
-    return News(f"You approved this: {what}", "\n".join(lines))
+    return Notification(f"You approved this: {what}", "\n".join(lines))
 
 
-def _link(request: ChangeRequest, page: str) -> list[str]:
-    return [f"https://{page}/requests/{request.meta.name}"] if page else []
+def _format_ui_link(request: ChangeRequest, ui_host: str) -> list[str]:
+    return [f"https://{ui_host}/requests/{request.meta.name}"] if ui_host else []
 
 
-def added(address: Address, cluster: str) -> News:
-    """To an address that is new."""
-    return News(
+def build_address_added_notification(address: Address, cluster: str) -> Notification:
+    """The first notification to a new address."""
+    return Notification(
         f"Notifications for {address.name} about {cluster} now go to this address",
         "Countersign sends one when a change request needs approval, and when it is decided.\nTo list the pending ones: kubectl countersign",
     )
 
 
-def removed(address: Address, cluster: str) -> News:
-    """The last message to an address, so that nobody can silence it secretly."""
-    return News(
+def build_address_removed_notification(address: Address, cluster: str) -> Notification:
+    """The last notification to a removed address, so that nobody can remove it unnoticed."""
+    return Notification(
         f"Notifications for {address.name} about {cluster} no longer go to this address",
         "Somebody removed this address from Countersign's Secret. If you did not expect that, tell your platform team.\n"
         "To list pending change requests: kubectl countersign",
     )
 
 
-def together(news: Sequence[News]) -> News:
-    """One message for all of it, beginning with what waits."""
-    if len(news) == 1:
-        return news[0]
-    ordered = sorted(news, key=lambda each: not each.waits)
-    parts = [f"{each.title}\n{each.text}" for each in ordered[:_SHOWN]]
-    if sum(each.waits for each in news) > 1:
+def combine_notifications(notifications: Sequence[Notification]) -> Notification:
+    """Combines the notifications into one, beginning with those that need action."""
+    if len(notifications) == 1:
+        return notifications[0]
+    ordered = sorted(notifications, key=lambda each: not each.needs_action)
+    parts = [f"{each.title}\n{each.text}" for each in ordered[:_MAX_BATCH_SHOWN]]
+    if sum(each.needs_action for each in notifications) > 1:
         parts.insert(0, "To review related requests together: kubectl countersign")
-    if len(news) > _SHOWN:
+    if len(notifications) > _MAX_BATCH_SHOWN:
         parts.append(
-            f"And {len(news) - _SHOWN} more. To list all pending change requests: kubectl countersign"
+            f"And {len(notifications) - _MAX_BATCH_SHOWN} more. To list all pending change requests: kubectl countersign"
         )
-    return News(
-        f"{ordered[0].title}, and {len(news) - 1} more", "\n\n".join(parts), waits=ordered[0].waits
+    return Notification(
+        f"{ordered[0].title}, and {len(notifications) - 1} more",
+        "\n\n".join(parts),
+        needs_action=ordered[0].needs_action,
     )
 
 
-def _what(request: ChangeRequest) -> str:
+def _describe_request(request: ChangeRequest) -> str:
     title = format_title_with_cluster(read_request(render_change_request(request)))
     return title[0].lower() + title[1:]
 
 
-def _sentences(facts: Iterable[Fact]) -> list[str]:
-    return [harmless(fact.sentence) for fact in facts if fact.lines]
+def _format_facts(facts: Iterable[Fact]) -> list[str]:
+    return [escape_markup(fact.sentence) for fact in facts if fact.lines]
 
 
-def _deleted(request: ChangeRequest) -> str:
-    """The signature for a deletion also covers scaling to zero, and giving up an address.
+def _describe_executed_deletion(request: ChangeRequest) -> str:
+    """An approved deletion also covers scaling to zero, and releasing a load balancer's address.
 
-    The status does not say which was done.
+    The status does not say which of these happened.
     """
-    if request.target.kind in SCALED and request.change.replicas is None:
+    if request.target.kind in SCALABLE_KINDS and request.change.replicas is None:
         return "Deleted or scaled to zero"
     return (
         "Deleted, or load balancer removed"
@@ -167,27 +178,27 @@ def _deleted(request: ChangeRequest) -> str:
     )
 
 
-def _change(request: ChangeRequest) -> str:
+def _describe_change(request: ChangeRequest) -> str:
     """The loss of protection comes first, since an agent could hide it behind other changes."""
     if request.target.is_access:
-        return " ".join([*request.change.lines[:1], _listed(request.change.lines[1:])])
+        return " ".join([*request.change.lines[:1], _join_truncated(request.change.lines[1:])])
     left = (
-        f"The namespace leaves {_listed(request.environments)}, which no longer protects it. "
-        if _relabels(request)
+        f"The namespace leaves {_join_truncated(request.environments)}, which no longer protects it. "
+        if _is_namespace_relabel(request)
         else ""
     )
-    return f"{left}What changes: {_listed(request.change.lines)}"
+    return f"{left}What changes: {_join_truncated(request.change.lines)}"
 
 
-def _relabels(request: ChangeRequest) -> bool:
-    """Whether the request takes a namespace out of environments.
+def _is_namespace_relabel(request: ChangeRequest) -> bool:
+    """Whether the request removes a namespace from environments by changing its labels.
 
-    Other updates of namespaces need no signatures.
+    No other update of a namespace requires approval.
     """
     return request.operation == "UPDATE" and request.target.kind == NAMESPACES
 
 
-def _listed(parts: Sequence[str]) -> str:
-    return "; ".join(parts[:_NAMED]) + (
-        f"; and {len(parts) - _NAMED} more" if len(parts) > _NAMED else ""
+def _join_truncated(parts: Sequence[str]) -> str:
+    return "; ".join(parts[:_MAX_CHANGES_LISTED]) + (
+        f"; and {len(parts) - _MAX_CHANGES_LISTED} more" if len(parts) > _MAX_CHANGES_LISTED else ""
     )

@@ -4,26 +4,26 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from typing import Final
 
-from countersign.cache.informer import path_of
-from countersign.features.notifications.address_changes import AddressChanges
-from countersign.features.notifications.apprise import ApprisePost
-from countersign.features.notifications.change_requests import PeopleTold
-from countersign.features.notifications.known_addresses import KnownAddresses
+from countersign.cache.informer import get_collection_path
+from countersign.features.notifications.address_changes import AddressChangeReconciler
+from countersign.features.notifications.apprise import AppriseSender
+from countersign.features.notifications.change_requests import RequestNotificationReconciler
+from countersign.features.notifications.known_addresses import KnownAddressStore
 from countersign.features.notifications.outbox import Outbox
-from countersign.features.notifications.signatures import SignaturesTold
+from countersign.features.notifications.signatures import ApprovalNotificationReconciler
 from countersign.operator.context import OperatorContext
 from countersign.operator.extension import OperatorExtension
-from countersign.operator.protection.compile import CompiledGuards
+from countersign.operator.protection.compile import AdmissionCompiler
 
 _MESSAGES_AT_ONCE: Final = 4
 
 
-def extend_operator(context: OperatorContext, _: CompiledGuards) -> OperatorExtension:
+def extend_operator(context: OperatorContext, _: AdmissionCompiler) -> OperatorExtension:
     senders = ThreadPoolExecutor(_MESSAGES_AT_ONCE, "notifications")
-    post = ApprisePost()
+    post = AppriseSender()
     outbox = Outbox(post, senders, context.metrics)
-    known = KnownAddresses(context.api, context.owner, namespace=context.settings.namespace)
-    addresses = AddressChanges(
+    known = KnownAddressStore(context.api, context.owner, namespace=context.settings.namespace)
+    addresses = AddressChangeReconciler(
         context.clock,
         post,
         outbox,
@@ -32,14 +32,18 @@ def extend_operator(context: OperatorContext, _: CompiledGuards) -> OperatorExte
         context.metrics,
         folder=context.settings.notifications,
     )
-    signatures = SignaturesTold(context.clock, context.statuses, outbox, lambda: addresses.book)
-    context.watches.follow(path_of("approvals"), signatures.observe)
-    told = PeopleTold(context.clock, context.statuses, outbox, lambda: addresses.book)
-    context.watches.follow(path_of("changerequests"), told.observe)
+    signatures = ApprovalNotificationReconciler(
+        context.clock, context.statuses, outbox, lambda: addresses.recipients
+    )
+    context.watches.add_listener(get_collection_path("approvals"), signatures.handle_approval_event)
+    told = RequestNotificationReconciler(
+        context.clock, context.statuses, outbox, lambda: addresses.recipients
+    )
+    context.watches.add_listener(get_collection_path("changerequests"), told.handle_request_event)
     return OperatorExtension(
         after_requests=(addresses, signatures, told),
-        notify=lambda topic, news: outbox.put(
-            topic, news, addresses.book.all(), context.clock.now()
+        notify=lambda topic, news: outbox.enqueue(
+            topic, news, addresses.recipients.list_all_addresses(), context.clock.now()
         ),
         close=partial(senders.shutdown, wait=False, cancel_futures=True),
     )

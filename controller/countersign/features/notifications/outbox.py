@@ -1,6 +1,6 @@
-"""Sends news to addresses in its own threads, so that a slow server delays nothing else.
+"""Sends notifications from worker threads, so that a slow server delays nothing else.
 
-It combines several news, limits their rate, and retries.
+It batches notifications, limits their rate, and retries failures.
 """
 
 import logging
@@ -11,21 +11,23 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Final
 
-from countersign.features.notifications.messages import together
+from countersign.features.notifications.messages import combine_notifications
 from countersign.features.notifications.recipients import Address
 from countersign.operator.metrics import OperatorMetrics
-from countersign.operator.reports import News, Post
+from countersign.operator.reports import Notification, NotificationSender
 
-GATHER: Final = timedelta(seconds=10)
-"""How long the first news waits for more. An agent needs about this long to give its reason."""
-PACE: Final = timedelta(seconds=30)
-"""The shortest time between two messages to one URL. News that comes in between goes into the next
-message.
+BATCH_WINDOW: Final = timedelta(seconds=10)
+"""How long the first notification waits for others to be batched with it. An agent needs about this
+long to annotate its reason.
 """
-LONGEST_PAUSE: Final = timedelta(minutes=5)
-PERSIST: Final = timedelta(days=1)
-"""How long to try to send one piece of news to a URL that does not work: as long as a change
-request waits by default.
+MIN_SEND_INTERVAL: Final = timedelta(seconds=30)
+"""The minimum time between two messages to one URL. Notifications that arrive in between are
+batched into the next message.
+"""
+MAX_BACKOFF: Final = timedelta(minutes=5)
+RETRY_PERIOD: Final = timedelta(days=1)
+"""How long to retry a notification to a failing URL. This equals the default lifetime of a pending
+change request.
 """
 
 _log = logging.getLogger(__name__)
@@ -33,116 +35,126 @@ _log = logging.getLogger(__name__)
 
 @dataclass(eq=False, slots=True)
 class Delivery:
-    """One piece of news on its way. `left` is empty once each address was reached or given up."""
+    """A queued notification. `pending` is empty once delivery to each address has succeeded or was
+    given up.
+    """
 
-    news: News
-    since: datetime
-    left: set[Address]
+    notification: Notification
+    queued_at: datetime
+    pending: set[Address]
     reached: set[Address] = field(default_factory=set)
     failed: set[Address] = field(default_factory=set)
 
-    def settle(self, url: str, into: set[Address]) -> None:
-        settled = {address for address in self.left if address.url == url}
-        self.left -= settled
+    def move_pending_addresses(self, url: str, into: set[Address]) -> None:
+        settled = {address for address in self.pending if address.url == url}
+        self.pending -= settled
         into |= settled
 
 
 @dataclass(slots=True)
-class _Line:
-    """The state of one URL: when it may get the next message, and the messages that are being sent
-    to it.
+class _UrlSendState:
+    """The state of one URL: when it may get the next message, and the batch that is being sent to
+    it.
     """
 
-    free_at: datetime
+    next_send_at: datetime
     failures: int = 0
     sending: "Future[str] | None" = None
     batch: Sequence[Delivery] = ()
 
 
 class Outbox:
-    """Holds one piece of news for each topic: a later one replaces it.
+    """Queues one notification per topic; a newer one replaces the older.
 
-    So it never holds more than there are change requests.
+    The queue therefore never holds more notifications than there are change requests.
     """
 
-    def __init__(self, post: Post, threads: Executor, meter: OperatorMetrics) -> None:
+    def __init__(self, post: NotificationSender, threads: Executor, meter: OperatorMetrics) -> None:
         self._post = post
         self._threads = threads
         self._meter = meter
         self._deliveries: dict[str, Delivery] = {}
-        self._lines: dict[str, _Line] = {}
+        self._lines: dict[str, _UrlSendState] = {}
 
     @property
-    def failing(self) -> frozenset[str]:
-        """The URLs that did not take their last message, also if it was given up."""
+    def failing_urls(self) -> frozenset[str]:
+        """The URLs whose last delivery failed, including deliveries that were given up."""
         return frozenset(url for url, line in self._lines.items() if line.failures)
 
-    def put(self, topic: str, news: News, addresses: Iterable[Address], now: datetime) -> Delivery:
-        delivery = Delivery(news, now, set(addresses))
+    def enqueue(
+        self, topic: str, notification: Notification, addresses: Iterable[Address], now: datetime
+    ) -> Delivery:
+        delivery = Delivery(notification, now, set(addresses))
         self._deliveries[topic] = delivery
         return delivery
 
-    def withdraw(self, delivery: Delivery) -> bool:
-        """Send it to nobody. False if somebody has it already, or is getting it now."""
+    def cancel_delivery(self, delivery: Delivery) -> bool:
+        """Cancels a delivery. Returns False if it has already reached an address, or is being sent
+        now.
+        """
         if delivery.reached or any(
             line.sending and delivery in line.batch for line in self._lines.values()
         ):
             return False
-        delivery.left.clear()
+        delivery.pending.clear()
         return True
 
     def flush(self, now: datetime) -> None:
-        """Process the results of the threads, and send the messages that are due.
+        """Processes the results of the worker threads, and sends the batches that are due.
 
         Call it every few seconds.
         """
         for url, line in self._lines.items():
             if line.sending is not None and line.sending.done():
-                self._take_in(url, line, line.sending, now)
+                self._process_send_result(url, line, line.sending, now)
         batches: defaultdict[str, list[Delivery]] = defaultdict(list)
-        # A message begins with the newest news.
+        # Iterate in reverse, so that a batch begins with the newest notification.
         for topic, delivery in reversed(list(self._deliveries.items())):
-            if now - delivery.since >= PERSIST:
-                delivery.failed |= delivery.left
-                delivery.left.clear()
-            if not delivery.left:
+            if now - delivery.queued_at >= RETRY_PERIOD:
+                delivery.failed |= delivery.pending
+                delivery.pending.clear()
+            if not delivery.pending:
                 del self._deliveries[topic]
-            for url in {address.url for address in delivery.left}:
+            for url in {address.url for address in delivery.pending}:
                 batches[url].append(delivery)
         self._lines = {
             url: line
             for url, line in self._lines.items()
-            if url in batches or line.sending or line.free_at > now or line.failures
+            if url in batches or line.sending or line.next_send_at > now or line.failures
         }
         for url, batch in batches.items():
-            line = self._lines.setdefault(url, _Line(free_at=now))
+            line = self._lines.setdefault(url, _UrlSendState(next_send_at=now))
             if line.sending is None and now >= max(
-                line.free_at, min(each.since for each in batch) + GATHER
+                line.next_send_at, min(each.queued_at for each in batch) + BATCH_WINDOW
             ):
                 line.batch = batch
                 line.sending = self._threads.submit(
-                    self._post.send, url, together([each.news for each in batch])
+                    self._post.send,
+                    url,
+                    combine_notifications([each.notification for each in batch]),
                 )
 
-    def _take_in(self, url: str, line: _Line, sending: "Future[str]", now: datetime) -> None:
+    def _process_send_result(
+        self, url: str, state: _UrlSendState, sending: "Future[str]", now: datetime
+    ) -> None:
         error = sending.exception()
-        # The text of an error might contain a password.
+        # Use only the exception's type, because its message might contain a password.
         fault = type(error).__name__ if error is not None else sending.result()
-        self._meter.notified(sent=not fault)
-        line.sending = None
+        self._meter.count_notification(sent=not fault)
+        state.sending = None
         if not fault:
-            line.failures, line.free_at = 0, now + PACE
-            for delivery in line.batch:
-                delivery.settle(url, delivery.reached)
+            state.failures, state.next_send_at = 0, now + MIN_SEND_INTERVAL
+            for delivery in state.batch:
+                delivery.move_pending_addresses(url, delivery.reached)
             return
-        line.failures += 1
-        pause = min(LONGEST_PAUSE, timedelta(seconds=5 * 2 ** min(line.failures, 10)))
-        line.free_at = now + pause
+        state.failures += 1
+        pause = min(MAX_BACKOFF, timedelta(seconds=5 * 2 ** min(state.failures, 10)))
+        state.next_send_at = now + pause
         names = sorted(
             {
                 address.name
-                for delivery in line.batch
-                for address in delivery.left
+                for delivery in state.batch
+                for address in delivery.pending
                 if address.url == url
             }
         )

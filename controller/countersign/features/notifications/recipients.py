@@ -1,5 +1,5 @@
-"""The addresses for messages to people: a folder with a file for each name, as the kubelet mounts a
-Secret (docs/notifications.md).
+"""The recipients of notifications, read from a mounted Secret: a directory with one file of URLs
+per recipient name (docs/notifications.md).
 """
 
 import re
@@ -10,60 +10,74 @@ from pathlib import Path
 from typing import Final
 
 from countersign.api.types import Reviewer
-from countersign.api.usernames import folded
+from countersign.api.usernames import casefold_username
 
 EVERYONE: Final = "everyone"
-_TEAM: Final = "team_"  # no Reviewer's name has an underscore
-_NO_KEY: Final = re.compile(r"[^-._a-zA-Z0-9]")  # what a key of a Secret cannot contain
-_MAIL: Final = re.compile(
+_TEAM_PREFIX: Final = "team_"  # Cannot clash with a Reviewer's name, which never has an underscore
+# Characters that are not allowed in a Secret's key
+_INVALID_KEY_CHARS: Final = re.compile(r"[^-._a-zA-Z0-9]")
+_MAIL_URL: Final = re.compile(
     r"(?P<before>mailtos?://(?!.*[?&]b?cc=).*[?&]to=)(?P<people>[^&]*)(?P<after>.*)", re.IGNORECASE
 )
 
 
 @dataclass(frozen=True, slots=True, order=True)
 class Address:
-    """A URL under one name. Nothing prints `url`: it may contain a password."""
+    """A notification URL and the name of its recipient. Never print `url`: it may contain a
+    password.
+    """
 
     name: str
     url: str = field(repr=False)
 
 
 @dataclass(frozen=True, slots=True)
-class AddressBook:
-    """Addresses by name. `faults`: a sentence for each line that is no address."""
+class Recipients:
+    """Notification addresses by recipient name. `errors` has a message for each line that is not a
+    valid address.
+    """
 
     entries: Mapping[str, frozenset[Address]] = field(default_factory=dict)
-    faults: tuple[str, ...] = ()
+    errors: tuple[str, ...] = ()
 
-    def all(self) -> frozenset[Address]:
+    def list_all_addresses(self) -> frozenset[Address]:
         return frozenset().union(*self.entries.values())
 
-    def of_reviewer(self, reviewer: Reviewer) -> frozenset[Address]:
-        """All addresses for this person: their own, those of their teams, and everyone's."""
-        usernames = (_NO_KEY.sub("_", each) for each in reviewer.usernames)
-        return self._under(
-            [reviewer.meta.name, *usernames, *(_TEAM + team for team in reviewer.teams), EVERYONE]
+    def find_reviewer_addresses(self, reviewer: Reviewer) -> frozenset[Address]:
+        """All addresses that reach this reviewer: their own, those of their teams, and those listed
+        under `everyone`.
+        """
+        usernames = (_INVALID_KEY_CHARS.sub("_", each) for each in reviewer.usernames)
+        return self._find_addresses_by_name(
+            [
+                reviewer.meta.name,
+                *usernames,
+                *(_TEAM_PREFIX + team for team in reviewer.teams),
+                EVERYONE,
+            ]
         )
 
-    def of_users(
+    def find_user_addresses(
         self, usernames: Iterable[str], reviewers: Iterable[Reviewer]
     ) -> frozenset[Address]:
-        """The own addresses of these users, whether they are Reviewers or not."""
+        """The personal addresses of these users, whether or not they are Reviewers."""
         users = frozenset(usernames)
-        names = set(map(folded, users))
+        names = set(map(casefold_username, users))
         registered = {
             reviewer.meta.name
             for reviewer in reviewers
             if names.intersection((reviewer.meta.name, *reviewer.known_as))
         }
-        return self._under(registered | {_NO_KEY.sub("_", user) for user in users})
+        return self._find_addresses_by_name(
+            registered | {_INVALID_KEY_CHARS.sub("_", user) for user in users}
+        )
 
-    def _under(self, names: Iterable[str]) -> frozenset[Address]:
+    def _find_addresses_by_name(self, names: Iterable[str]) -> frozenset[Address]:
         return frozenset(address for name in names for address in self.entries.get(name, ()))
 
 
-def read_folder(folder: Path) -> Mapping[str, str]:
-    """The text of each entry; empty without a folder.
+def read_mounted_secret(folder: Path) -> Mapping[str, str]:
+    """The content of each file by its name; empty if the directory does not exist.
 
     This call blocks. Raises OSError, for example while the kubelet replaces the files.
     """
@@ -73,12 +87,12 @@ def read_folder(folder: Path) -> Mapping[str, str]:
     return {file.name: file.read_text(errors="replace") for file in files}
 
 
-def each_recipient(url: str) -> tuple[str, ...]:
-    """Splits the URL of a mail to several people into one URL for each.
+def split_mail_url_by_recipient(url: str) -> tuple[str, ...]:
+    """Splits a mail URL with several recipients into one URL per recipient.
 
-    So a person who also has their own line gets the mail only once.
+    This way, a person who also has their own entry gets the mail only once.
     """
-    mail = _MAIL.fullmatch(url)
+    mail = _MAIL_URL.fullmatch(url)
     people = [person for person in re.split("(?i:,|%2C)", mail["people"]) if person] if mail else []
     return (
         tuple(f"{mail['before']}{person}{mail['after']}" for person in people)
@@ -87,16 +101,18 @@ def each_recipient(url: str) -> tuple[str, ...]:
     )
 
 
-def parse_book(texts: Mapping[str, str], fault: Callable[[str], str]) -> AddressBook:
-    """Each line is a URL. `fault` says why one cannot be used, "" if it can."""
+def parse_recipients(texts: Mapping[str, str], check_url: Callable[[str], str]) -> Recipients:
+    """Parses one URL per line. `check_url` returns why a URL is invalid, or "" if it is valid."""
     entries: defaultdict[str, set[Address]] = defaultdict(set)
     faults: list[str] = []
     for name, text in texts.items():
         for number, line in enumerate(text.splitlines(), 1):
             if not (url := line.strip()):
                 continue
-            if why := fault(url):
+            if why := check_url(url):
                 faults.append(f"line {number} of {name} {why}")
             else:
-                entries[name].update(Address(name, each) for each in each_recipient(url))
-    return AddressBook({name: frozenset(entry) for name, entry in entries.items()}, tuple(faults))
+                entries[name].update(
+                    Address(name, each) for each in split_mail_url_by_recipient(url)
+                )
+    return Recipients({name: frozenset(entry) for name, entry in entries.items()}, tuple(faults))

@@ -1,8 +1,9 @@
-"""Tells each reviewer of each signature in their name.
+"""Notifies each reviewer of every Approval that was signed in their name.
 
-Somebody else may have their key, or have shown them another text.
+Somebody else may have their key, or may have shown them another text.
 
-The time of the last one stands in their status, so that teams see who no longer signs.
+The time of the last one is in the Reviewer's status, so that teams see who no longer approves
+anything.
 """
 
 from collections.abc import Callable
@@ -12,38 +13,51 @@ from typing import Final
 
 from countersign.api.v1alpha1.approval import parse_approval
 from countersign.decision.snapshot import Snapshot
-from countersign.features.notifications.messages import signed_in_your_name
+from countersign.features.notifications.messages import build_signature_receipt
 from countersign.features.notifications.outbox import Outbox
-from countersign.features.notifications.recipients import AddressBook
+from countersign.features.notifications.recipients import Recipients
 from countersign.kube.api import ApiError, Clock
 from countersign.kube.document import JsonObject
-from countersign.kube.errors import WireError
+from countersign.kube.errors import MalformedObjectError
 from countersign.kube.times import render_time
-from countersign.operator.reports import Report
-from countersign.operator.status import StatusBoard
+from countersign.operator.reports import StatusReport
+from countersign.operator.status import StatusWriter
 
-_NEWS_FOR: Final = timedelta(minutes=5)
-"""A new leader repeats what is younger, and nothing else."""
+_MAX_APPROVAL_AGE: Final = timedelta(minutes=5)
+"""Older Approvals cause no notification, so a new leader repeats only the most recent ones."""
 
 
-class SignaturesTold:
-    """Puts the messages into the outbox, which `PeopleTold` sends."""
+class ApprovalNotificationReconciler:
+    """Puts a notification for each new Approval into the outbox, which
+    `RequestNotificationReconciler` sends.
+    """
 
     def __init__(
-        self, clock: Clock, statuses: StatusBoard, outbox: Outbox, book: Callable[[], AddressBook]
+        self,
+        clock: Clock,
+        statuses: StatusWriter,
+        outbox: Outbox,
+        get_recipients: Callable[[], Recipients],
     ) -> None:
-        self._clock, self._statuses, self._outbox, self._book = clock, statuses, outbox, book
+        self._clock, self._statuses, self._outbox, self._get_recipients = (
+            clock,
+            statuses,
+            outbox,
+            get_recipients,
+        )
         self._new: dict[str, str] = {}
 
-    def observe(self, event: str, document: JsonObject) -> None:
-        """Take an event on an Approval."""
+    def handle_approval_event(self, event: str, document: JsonObject) -> None:
+        """Remember a new Approval from a watch event."""
         if event == "ADDED":
-            with suppress(WireError):  # an unreadable Approval counts for nothing
+            with suppress(MalformedObjectError):  # an unreadable Approval counts for nothing
                 approval = parse_approval(document)
                 self._new[approval.meta.name] = approval.change_request
 
     async def reconcile(self, snapshot: Snapshot) -> None:
-        """Raises the last ApiError at the end."""
+        """Notify the reviewer of each new Approval, and update their `status.lastSigned`. It tries
+        all, and then raises the last ApiError.
+        """
         now, new = self._clock.now(), self._new
         self._new = {}
         failed: ApiError | None = None
@@ -55,24 +69,26 @@ class SignaturesTold:
             if (
                 approval is None
                 or request not in snapshot.requests
-                or now - (approval.meta.created or now) > _NEWS_FOR
+                or now - (approval.meta.created or now) > _MAX_APPROVAL_AGE
             ):
                 continue
             reviewer = snapshot.reviewers.get(approval.reviewer)
-            if addresses := self._book().of_users(
+            if addresses := self._get_recipients().find_user_addresses(
                 [approval.reviewer, *(reviewer.usernames if reviewer else ())], ()
             ):
                 page = snapshot.page.host if snapshot.page else ""
-                self._outbox.put(
+                self._outbox.enqueue(
                     f"approval {name}",
-                    signed_in_your_name(approval, snapshot.requests[request], page),
+                    build_signature_receipt(approval, snapshot.requests[request], page),
                     addresses,
                     now,
                 )
             if reviewer is not None:
                 fields = {"lastSigned": render_time(approval.meta.created or now)}
                 try:
-                    await self._statuses.report(Report("reviewers", reviewer.meta, (), fields))
+                    await self._statuses.write_status(
+                        StatusReport("reviewers", reviewer.meta, (), fields)
+                    )
                 except ApiError as error:
                     failed = error
         if failed is not None:

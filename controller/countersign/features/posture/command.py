@@ -1,9 +1,9 @@
-"""`countersign posture [FILE]`: finds the bypasses that the agents' rights leave open.
+"""`countersign posture [FILE]`: finds the bypasses that the agents' RBAC permissions leave open.
 
 It only reads roles and bindings.
 
-It needs no operator, and with a file no cluster. `doctor` also shows the operator's findings, which
-include other authorizers.
+It needs no operator, and with a file it needs no cluster. `doctor` also shows the operator's
+findings, which include other authorizers.
 """
 
 import sys
@@ -14,18 +14,23 @@ from typing import Any, Final
 from countersign.api.types import Profile
 from countersign.api.v1alpha1 import parse_agent_identity
 from countersign.api.views import read_environment
-from countersign.cli.arguments import command_parser, kubectl_of
+from countersign.cli.arguments import build_command_parser, build_kubectl
 from countersign.cli.output import FORMATS, print_document
-from countersign.cli.program_name import program
-from countersign.cli.terminal import Terminal, bold, green, red, yellow
-from countersign.kube.document import JsonObject, items, name_of, parse, text
+from countersign.cli.program_name import get_program_name
+from countersign.cli.terminal import Terminal, style_bold, style_green, style_red, style_yellow
+from countersign.kube.document import JsonObject, get_list, get_name, get_string, parse_json
 from countersign.kube.errors import CountersignError
-from countersign.kube.words import listed
+from countersign.kube.words import format_truncated_list
 from countersign.policies.hardened.destructive_updates import NAME as HARDENED
 from countersign.policies.hardened.policy_jail import NAME as JAIL
-from countersign.policies.hardened.policy_jail import is_jailed
-from countersign.presentation.printable import printable
-from countersign.rbac.assess import BORROWED, Posture, PostureTerms, assess
+from countersign.policies.hardened.policy_jail import is_covered_by_policy_jail
+from countersign.presentation.printable import sanitize_for_display
+from countersign.rbac.assess import (
+    HUMAN_PERMISSIONS_MESSAGE,
+    Posture,
+    PostureContext,
+    assess_posture,
+)
 from countersign.rbac.evaluate import Rbac
 from countersign.rbac.objects import parse_binding, parse_role
 
@@ -38,21 +43,21 @@ _EXAMPLES: Final = f"""\
   {{program}} posture rights.json      check a file that was exported with:
       kubectl get {_KINDS} --all-namespaces -o json > rights.json
 """
-_AGENT: Final = "AgentIdentity"
-_RIGHTS: Final = ("ClusterRole", "ClusterRoleBinding")
-"""Every cluster has some."""
-_OPERATOR: Final = "countersign-operator"
+_AGENT_KIND: Final = "AgentIdentity"
+_RBAC_KINDS: Final = ("ClusterRole", "ClusterRoleBinding")
+"""Every cluster has objects of these kinds, so a list without them is incomplete."""
+_OPERATOR_BINDING: Final = "countersign-operator"
 _NAMED: Final = 3
 _NO_BYPASS: Final = "Its permissions allow no known bypass."
-_NOT_HELD: Final = 1
-_UNUSABLE: Final = 2
+_EXIT_BYPASS_FOUND: Final = 1
+_EXIT_UNKNOWN: Final = 2
 
 
 def posture_command(arguments: Sequence[str]) -> int:
-    """Exit status 0: every agent is held. 1: at least one has a direct bypass. 2: that could not be
-    found out.
+    """Exit status 0: no agent has a direct bypass. 1: at least one has. 2: the posture could not be
+    determined.
     """
-    parser = command_parser(
+    parser = build_command_parser(
         "posture",
         "Show how each agent could bypass Countersign with its RBAC permissions.",
         _EXAMPLES,
@@ -74,50 +79,58 @@ def posture_command(arguments: Sequence[str]) -> int:
     options = parser.parse_args(arguments)
     try:
         if options.file:
-            postures = postures_in(_stored(options.file), needed=(_AGENT, *_RIGHTS))
+            postures = assess_agent_postures(
+                _read_json_file(options.file), required_kinds=(_AGENT_KIND, *_RBAC_KINDS)
+            )
         else:
-            postures = postures_in(kubectl_of(options).read("get", _KINDS, "--all-namespaces"))
+            postures = assess_agent_postures(
+                build_kubectl(options).run_json("get", _KINDS, "--all-namespaces")
+            )
     except OSError as error:
-        return _unusable(
+        return _fail_with_unknown_posture(
             f"{options.file} cannot be read: {error.strerror}. Check the path and its permissions."
         )
     except (CountersignError, ValueError) as error:
-        return _unusable(str(error))
+        return _fail_with_unknown_posture(str(error))
     if options.agent:
         if options.agent not in postures:
-            return _unusable(
+            return _fail_with_unknown_posture(
                 f"There is no AgentIdentity {options.agent!a}. `kubectl get agentidentities` lists them."
             )
         postures = {options.agent: postures[options.agent]}
-    held = all(posture.held for posture in postures.values())
+    held = all(posture.has_no_direct_bypass for posture in postures.values())
     if options.output in FORMATS:
-        agents = [_as_json(name, posture) for name, posture in postures.items()]
+        agents = [_format_as_json(name, posture) for name, posture in postures.items()]
         print_document({"held": held, "authorizersAsked": False, "agents": agents}, options.output)
     elif options.output is None and sys.stdout.isatty():
         _show_formatted(postures, Terminal())
     else:
-        Terminal().say(_as_markdown(postures).removesuffix("\n"))
-    return 0 if held else _NOT_HELD
+        Terminal().print_line(_format_as_markdown(postures).removesuffix("\n"))
+    return 0 if held else _EXIT_BYPASS_FOUND
 
 
-def postures_in(exported: JsonObject, *, needed: Sequence[str] = _RIGHTS) -> Mapping[str, Posture]:
-    """The posture of each agent in a List that kubectl wrote.
+def assess_agent_postures(
+    exported: JsonObject, *, required_kinds: Sequence[str] = _RBAC_KINDS
+) -> Mapping[str, Posture]:
+    """The posture of each agent in a List printed by kubectl.
 
-    Raises ValueError if a needed kind is missing, and WireError for a broken object of ours.
+    Raises ValueError if a required kind is missing, and WireError if one of our custom resources is
+    malformed.
     """
     found: dict[str, list[Any]] = {}
-    for each in items(exported, "items"):
-        found.setdefault(text(each, "kind"), []).append(each)
-    if missing := [kind for kind in needed if kind not in found]:
+    for each in get_list(exported, "items"):
+        found.setdefault(get_string(each, "kind"), []).append(each)
+    if missing := [kind for kind in required_kinds if kind not in found]:
         raise ValueError(
             f"The input contains no {' and no '.join(missing)}. Export it with: kubectl get {_KINDS} --all-namespaces -o json"
         )
 
-    def named(kind: str) -> set[str]:
-        return {name_of(each) for each in found.get(kind, ())}
+    def collect_names_of_kind(kind: str) -> set[str]:
+        return {get_name(each) for each in found.get(kind, ())}
 
     identities = sorted(
-        map(parse_agent_identity, found.get(_AGENT, ())), key=lambda identity: identity.meta.name
+        map(parse_agent_identity, found.get(_AGENT_KIND, ())),
+        key=lambda identity: identity.meta.name,
     )
     bindings = [
         parse_binding(each)
@@ -127,13 +140,13 @@ def postures_in(exported: JsonObject, *, needed: Sequence[str] = _RIGHTS) -> Map
     namespaces = [
         user.split(":")[2]
         for binding in bindings
-        if binding.name == _OPERATOR and not binding.namespace
+        if binding.name == _OPERATOR_BINDING and not binding.namespace
         for user in binding.users
     ]
-    terms = PostureTerms(
+    terms = PostureContext(
         our_namespace=namespaces[0] if namespaces else "countersign",
         profile=Profile.HARDENED
-        if HARDENED in named("ValidatingAdmissionPolicyBinding")
+        if HARDENED in collect_names_of_kind("ValidatingAdmissionPolicyBinding")
         else Profile.STANDARD,
         enforced=any(
             not read_environment(each).is_audit for each in found.get("ProtectedEnvironment", ())
@@ -141,20 +154,20 @@ def postures_in(exported: JsonObject, *, needed: Sequence[str] = _RIGHTS) -> Map
         jailed=frozenset(
             identity.meta.name
             for identity in identities
-            if JAIL in named("FlowSchema") and is_jailed(identity)
+            if JAIL in collect_names_of_kind("FlowSchema") and is_covered_by_policy_jail(identity)
         ),
     )
     rbac = Rbac(
         dict(parse_role(each) for kind in ("ClusterRole", "Role") for each in found.get(kind, ())),
         bindings,
     )
-    return {identity.meta.name: assess(identity, rbac, terms) for identity in identities}
+    return {identity.meta.name: assess_posture(identity, rbac, terms) for identity in identities}
 
 
-def _stored(file: str) -> JsonObject:
-    """Raises OSError, and ValueError for what is no JSON."""
+def _read_json_file(file: str) -> JsonObject:
+    """Raises OSError, or ValueError if the file is not JSON."""
     try:
-        document: JsonObject = parse(
+        document: JsonObject = parse_json(
             sys.stdin.buffer.read() if file == "-" else Path(file).read_bytes()
         )
     except ValueError as error:
@@ -164,7 +177,7 @@ def _stored(file: str) -> JsonObject:
     return document
 
 
-def _as_json(name: str, posture: Posture) -> Mapping[str, object]:
+def _format_as_json(name: str, posture: Posture) -> Mapping[str, object]:
     opened = [
         {
             "way": each.bypass.name,
@@ -178,9 +191,9 @@ def _as_json(name: str, posture: Posture) -> Mapping[str, object]:
     ]
     return {
         "name": name,
-        "held": posture.held,
-        "known": posture.known,
-        "reason": posture.worst.bypass.name if posture.worst else "",
+        "held": posture.has_no_direct_bypass,
+        "known": posture.is_conclusive,
+        "reason": posture.worst_direct_bypass.bypass.name if posture.worst_direct_bypass else "",
         "waysRound": opened,
     }
 
@@ -191,51 +204,57 @@ def _summarize(postures: Mapping[str, Posture]) -> tuple[str, str]:
     if not postures:
         return (
             "No agent is registered, so no agent needs approval.",
-            f"Register one with `{program()} add agent NAME`.",
+            f"Register one with `{get_program_name()} add agent NAME`.",
         )
-    if bypassing := [name for name, posture in postures.items() if not posture.held]:
+    if bypassing := [
+        name for name, posture in postures.items() if not posture.has_no_direct_bypass
+    ]:
         warning = f"These agents can bypass Countersign: {', '.join(bypassing)}."
         return warning, f"Apply the remedies for their direct bypasses. {scope}"
-    if unknown := [name for name, posture in postures.items() if not posture.known]:
+    if unknown := [name for name, posture in postures.items() if not posture.is_conclusive]:
         return f"The permissions of these agents are unknown: {', '.join(unknown)}.", scope
     return "", f"No agent has a direct bypass. {scope}"
 
 
 def _show_formatted(postures: Mapping[str, Posture], terminal: Terminal) -> None:
     for name, posture in postures.items():
-        terminal.say(bold(f"Agent {name}"))
+        terminal.print_line(style_bold(f"Agent {name}"))
         for each in posture.open:
-            style, kind = (red, "direct") if each.bypass.direct else (yellow, "indirect")
-            terminal.say("  ", style(f"{each.bypass.name} ({kind} bypass)"))
-            terminal.facts(
+            style, kind = (
+                (style_red, "direct") if each.bypass.direct else (style_yellow, "indirect")
+            )
+            terminal.print_line("  ", style(f"{each.bypass.name} ({kind} bypass)"))
+            terminal.print_facts(
                 [
                     ("    It may", [each.bypass.lets]),
                     ("    Where", [each.where]),
-                    ("    Granted by", [listed(each.by, _NAMED)]),
+                    ("    Granted by", [format_truncated_list(each.by, _NAMED)]),
                     ("    Remedy", [each.bypass.remedy]),
                 ]
             )
-        if not posture.known:
-            terminal.say("  ", yellow(BORROWED))
+        if not posture.is_conclusive:
+            terminal.print_line("  ", style_yellow(HUMAN_PERMISSIONS_MESSAGE))
         elif not posture.open:
-            terminal.say("  ", green(_NO_BYPASS))
-        terminal.say()
+            terminal.print_line("  ", style_green(_NO_BYPASS))
+        terminal.print_line()
     warning, rest = _summarize(postures)
-    terminal.say(red(f"{warning} ") if warning else "", rest)
+    terminal.print_line(style_red(f"{warning} ") if warning else "", rest)
 
 
-def _as_markdown(postures: Mapping[str, Posture]) -> str:
+def _format_as_markdown(postures: Mapping[str, Posture]) -> str:
     warning, rest = _summarize(postures)
     lines = ["# What agents could do", "", f"**{warning}** {rest}" if warning else rest]
     for name, posture in postures.items():
-        lines += ["", f"## {name}", "", *(f"- {each.sentence}" for each in posture.open)]
-        if not posture.known:
-            lines.append(f"- {BORROWED}")
+        lines += ["", f"## {name}", "", *(f"- {each.description}" for each in posture.open)]
+        if not posture.is_conclusive:
+            lines.append(f"- {HUMAN_PERMISSIONS_MESSAGE}")
         elif not posture.open:
             lines.append(_NO_BYPASS)
     return "\n".join(lines) + "\n"
 
 
-def _unusable(sentence: str) -> int:
-    sys.stderr.write(printable(f"The agents' permissions could not be checked: {sentence}\n"))
-    return _UNUSABLE
+def _fail_with_unknown_posture(message: str) -> int:
+    sys.stderr.write(
+        sanitize_for_display(f"The agents' permissions could not be checked: {message}\n")
+    )
+    return _EXIT_UNKNOWN

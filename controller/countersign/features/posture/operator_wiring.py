@@ -1,39 +1,39 @@
 """Adds the reconciler that reports each agent's bypasses to the operator."""
 
 from countersign.api.types import Mode
-from countersign.cache.informer import path_of
+from countersign.cache.informer import get_collection_path
 from countersign.decision.snapshot import Snapshot
-from countersign.features.posture.reconciler import Postures, Told
+from countersign.features.posture.reconciler import PostureOutputs, PostureReconciler
 from countersign.operator.context import OperatorContext
 from countersign.operator.extension import OperatorExtension
-from countersign.operator.protection.compile import CompiledGuards
-from countersign.policies.hardened.policy_jail import is_jailed
-from countersign.rbac.access_review import ApiAccess
-from countersign.rbac.assess import PostureTerms
+from countersign.operator.protection.compile import AdmissionCompiler
+from countersign.policies.hardened.policy_jail import is_covered_by_policy_jail
+from countersign.rbac.access_review import AccessReviewClient
+from countersign.rbac.assess import PostureContext
 
 
-def extend_operator(context: OperatorContext, _: CompiledGuards) -> OperatorExtension:
+def extend_operator(context: OperatorContext, _: AdmissionCompiler) -> OperatorExtension:
     settings = context.settings
 
-    def terms(snapshot: Snapshot) -> PostureTerms:
-        return PostureTerms(
+    def terms(snapshot: Snapshot) -> PostureContext:
+        return PostureContext(
             settings.namespace,
             settings.profile,
             any(environment.mode is Mode.ENFORCE for environment in snapshot.environments.values()),
             frozenset(
                 name
                 for name, identity in snapshot.identities.items()
-                if settings.policy_jail and is_jailed(identity)
+                if settings.policy_jail and is_covered_by_policy_jail(identity)
             ),
         )
 
-    postures = Postures(
+    postures = PostureReconciler(
         context.state,
         context.rbac,
-        ApiAccess(context.api),
-        Told(context.statuses, context.notices, context.metrics),
+        AccessReviewClient(context.api),
+        PostureOutputs(context.statuses, context.notices, context.metrics),
         context.clock,
         terms,
     )
-    context.watches.follow(path_of("agentidentities"), lambda *_: postures.wake())
+    context.watches.add_listener(get_collection_path("agentidentities"), lambda *_: postures.wake())
     return OperatorExtension(task=postures.run)

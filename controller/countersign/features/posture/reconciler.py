@@ -15,89 +15,93 @@ from typing import Final
 from countersign.api.names import GROUP, VERSION
 from countersign.api.status import read_condition, write_bypasses
 from countersign.api.types import AgentIdentity, Target
-from countersign.cache.views import State
+from countersign.cache.views import CachedState
 from countersign.decision.request import UserInfo
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import ApiError, Clock
 from countersign.kube.errors import CountersignError
-from countersign.operator.events import ApiNotices
+from countersign.operator.events import ApiEventRecorder
 from countersign.operator.metrics import OperatorMetrics
-from countersign.operator.reports import Condition, Notice, Report
-from countersign.operator.status import StatusBoard
-from countersign.rbac.access_review import ApiAccess
-from countersign.rbac.agent_bindings import AgentsRbac
+from countersign.operator.reports import Condition, KubernetesEvent, StatusReport
+from countersign.operator.status import StatusWriter
+from countersign.rbac.access_review import AccessReviewClient
+from countersign.rbac.agent_bindings import AgentRbacIndex
 from countersign.rbac.assess import (
-    BORROWED,
+    HUMAN_PERMISSIONS_MESSAGE,
     Posture,
-    PostureTerms,
-    assess,
-    bearers,
-    questions,
+    PostureContext,
+    assess_posture,
+    list_access_checks,
+    list_agent_users,
 )
-from countersign.rbac.cache import RightsBook
+from countersign.rbac.cache import RbacCache
 from countersign.rbac.evaluate import Rbac, RbacRequest
-from countersign.rbac.index import RbacView
+from countersign.rbac.index import RbacIndexCache
 
 _log = logging.getLogger(__name__)
 
 PERIOD: Final = 60.0
-APART: Final = 2.0  # seconds between a change and the round that assesses it
-_AT_ONCE: Final = 8
-_BEARERS: Final = 12
-_AGAIN: Final = 100
-"""Agents in a round about whom the authorizers are asked again, the longest ago first.
+DEBOUNCE: Final = 2.0  # seconds between a change and the reconcile pass that assesses it
+_MAX_CONCURRENT_REVIEWS: Final = 8
+_MAX_USERS_PER_AGENT: Final = 12
+_MAX_RECHECKS_PER_PASS: Final = 100
+"""How many agents are rechecked with SubjectAccessReviews in one pass, the least recently checked
+first.
 
-So a thousand agents do not keep the API server busy.
+The limit keeps a thousand agents from overloading the API server.
 """
-_LONGEST: Final = 1000
+_MAX_MESSAGE_LENGTH: Final = 1000
 _PLURAL: Final = "agentidentities"
 
 
 @dataclass(frozen=True, slots=True)
-class Told:
-    """Where the findings go."""
+class PostureOutputs:
+    """Where the posture is reported: the AgentIdentity's status, Events and metrics."""
 
-    statuses: StatusBoard
-    notices: ApiNotices
-    meter: OperatorMetrics
+    statuses: StatusWriter
+    notices: ApiEventRecorder
+    metrics: OperatorMetrics
 
 
 @dataclass(frozen=True, slots=True)
-class _Asked:
-    """The authorizers' answers about one agent."""
+class _AccessReviewResults:
+    """The results of the SubjectAccessReviews for one agent."""
 
-    by_rbac: Posture
-    """Its posture by RBAC alone at that time."""
-    said: Mapping[RbacRequest, bool]
+    rbac_posture: Posture
+    """The agent's posture according to RBAC alone, at the time of the reviews."""
+    answers: Mapping[RbacRequest, bool]
     at: float
     """Monotonic seconds."""
-    twice: bool
-    """Whether we asked again. Directly after a change of RBAC, their answers may be old."""
+    rechecked: bool
+    """Whether the reviews were repeated. Right after an RBAC change, the authorizers' answers may
+    be stale.
+    """
 
 
-class Postures:
+class PostureReconciler:
     def __init__(
         self,
-        state: State,
-        rights: RightsBook,
-        access: ApiAccess,
-        told: Told,
+        state: CachedState,
+        rbac_cache: RbacCache,
+        access: AccessReviewClient,
+        outputs: PostureOutputs,
         clock: Clock,
-        terms: Callable[[Snapshot], PostureTerms],
+        build_context: Callable[[Snapshot], PostureContext],
     ) -> None:
         self._state = state
-        self._rights = rights
+        self._rbac_cache = rbac_cache
         self._access = access
-        self._told = told
+        self._outputs = outputs
         self._clock = clock
-        self._terms = terms
+        self._build_context = build_context
         self._woken = asyncio.Event()
-        self._view = RbacView[AgentsRbac](rights, self.wake)
-        self._asked: dict[str, _Asked] = {}
+        self._view = RbacIndexCache[AgentRbacIndex](rbac_cache, self.wake)
+        self._review_results: dict[str, _AccessReviewResults] = {}
         self._assessed: dict[tuple[str, bool], tuple[object, Posture]] = {}
-        self._shown: dict[str, Posture] = {}
-        self._room = 0  # for agents to be asked about again in this round
-        self._said: dict[tuple[str, frozenset[str], str, RbacRequest], bool] = {}  # in this round
+        self._reported: dict[str, Posture] = {}
+        self._recheck_budget = 0  # how many more agents may be rechecked in this pass
+        # cached for one pass
+        self._answers: dict[tuple[str, frozenset[str], str, RbacRequest], bool] = {}
 
     def wake(self) -> None:
         self._woken.set()
@@ -107,159 +111,184 @@ class Postures:
         while True:
             self._woken.clear()
             try:
-                await self.round()
+                await self.reconcile()
             except CountersignError as error:
                 _log.warning("Computing the agents' posture failed: %s", error)
-            except Exception:  # noqa: BLE001  # the operator must outlive one bad object
+            except Exception:  # noqa: BLE001  # one malformed object must not crash the operator
                 _log.exception("Computing the agents' posture failed")
             with suppress(TimeoutError):
-                await asyncio.wait_for(self._woken.wait(), PERIOD - APART)
-            # People create an agent first and its rights afterwards: without them, it would look
-            # harmless.
-            await asyncio.sleep(APART)
+                await asyncio.wait_for(self._woken.wait(), PERIOD - DEBOUNCE)
+            # Wait a moment: people create an agent first and its RoleBindings afterwards, and
+            # without them it would look harmless.
+            await asyncio.sleep(DEBOUNCE)
 
-    async def round(self) -> None:
+    async def reconcile(self) -> None:
         """Assesses every agent once. Raises CountersignError."""
         snapshot = self._state.snapshot()
-        identities = tuple(snapshot.identities.values())  # copy: agents may change during a round
-        rbac = await self._rbac(identities)
+        # a copy, since AgentIdentities may change during the pass
+        identities = tuple(snapshot.identities.values())
+        rbac = await self._get_agent_rbac(identities)
         if rbac is None:
-            await self._tell_unknown(identities)
+            await self._report_posture_unknown(identities)
             return
-        terms = self._terms(snapshot)
+        terms = self._build_context(snapshot)
         found: dict[str, Posture] = {}
-        self._said.clear()
-        self._room = _AGAIN
-        for identity in sorted(identities, key=self._last_asked):
-            posture = await self._posture(identity, rbac, terms)
+        self._answers.clear()
+        self._recheck_budget = _MAX_RECHECKS_PER_PASS
+        for identity in sorted(identities, key=self._get_last_check_time):
+            posture = await self._compute_posture(identity, rbac, terms)
             found[identity.meta.name] = posture
-            if posture is not self._shown.get(identity.meta.name) and await self._tell(
+            if posture is not self._reported.get(identity.meta.name) and await self._report_posture(
                 identity, posture
             ):
-                self._shown[identity.meta.name] = posture
-        for known in (self._asked, self._shown):
+                self._reported[identity.meta.name] = posture
+        for known in (self._review_results, self._reported):
             for name in known.keys() - found.keys():
                 del known[name]
         self._assessed = {key: value for key, value in self._assessed.items() if key[0] in found}
-        self._told.meter.postures({name: posture.held for name, posture in found.items()})
+        self._outputs.metrics.set_agent_postures(
+            {name: posture.has_no_direct_bypass for name, posture in found.items()}
+        )
 
-    def _last_asked(self, identity: AgentIdentity) -> float:
-        asked = self._asked.get(identity.meta.name)
+    def _get_last_check_time(self, identity: AgentIdentity) -> float:
+        asked = self._review_results.get(identity.meta.name)
         return asked.at if asked else 0.0
 
-    async def _rbac(self, identities: Sequence[AgentIdentity]) -> Rbac | None:
-        index = await self._view.index(
+    async def _get_agent_rbac(self, identities: Sequence[AgentIdentity]) -> Rbac | None:
+        index = await self._view.get_index(
             {each.meta.name: each.subjects for each in identities},
-            lambda roles, bindings: AgentsRbac(roles, bindings, identities),
+            lambda roles, bindings: AgentRbacIndex(roles, bindings, identities),
         )
-        return index.rbac() if index else None
+        return index.get_rbac() if index else None
 
-    async def _posture(self, identity: AgentIdentity, rbac: Rbac, terms: PostureTerms) -> Posture:
+    async def _compute_posture(
+        self, identity: AgentIdentity, rbac: Rbac, context: PostureContext
+    ) -> Posture:
         """The posture of one agent. If the authorizers do not answer, only RBAC counts."""
         name, now = identity.meta.name, self._clock.monotonic()
-        by_rbac = await self._assess(identity, rbac, terms)
-        asked = self._asked.get(name)
-        known = asked is not None and asked.by_rbac == by_rbac
+        by_rbac = await self._assess_cached(identity, rbac, context)
+        asked = self._review_results.get(name)
+        known = asked is not None and asked.rbac_posture == by_rbac
         is_due = (
             asked is not None
-            and (not asked.twice or now - asked.at >= PERIOD - 1)
-            and self._room > 0
+            and (not asked.rechecked or now - asked.at >= PERIOD - 1)
+            and self._recheck_budget > 0
         )
         if asked is None or not known or is_due:
-            self._room -= 1
-            self._shown.pop(name, None)  # written again if it differs: a conflict may have lost it
+            self._recheck_budget -= 1
+            # report the status again if it differs, since a write conflict may have lost it
+            self._reported.pop(name, None)
             try:
-                said = await self._ask(bearers(identity, rbac)[:_BEARERS], questions(by_rbac))
+                answers = await self._run_access_reviews(
+                    list_agent_users(identity, rbac)[:_MAX_USERS_PER_AGENT],
+                    list_access_checks(by_rbac),
+                )
             except ApiError as error:
                 _log.warning("The authorizers could not be asked about %s: %s", name, error)
                 return by_rbac
-            asked = self._asked[name] = _Asked(by_rbac, said, now, twice=known)
+            asked = self._review_results[name] = _AccessReviewResults(
+                by_rbac, answers, now, rechecked=known
+            )
             if not known:
                 self.wake()
-        return await self._assess(identity, rbac, terms, asked.said)
+        return await self._assess_cached(identity, rbac, context, asked.answers)
 
-    async def _assess(
+    async def _assess_cached(
         self,
         identity: AgentIdentity,
         rbac: Rbac,
-        terms: PostureTerms,
-        said: Mapping[RbacRequest, bool] | None = None,
+        context: PostureContext,
+        answers: Mapping[RbacRequest, bool] | None = None,
     ) -> Posture:
-        """Computed only if something is new: it takes some milliseconds for each agent."""
-        place, known = (identity.meta.name, said is None), (identity, rbac, terms, said)
+        """Assess the agent only if an input changed, since it takes some milliseconds for each
+        agent.
+        """
+        place, known = (identity.meta.name, answers is None), (identity, rbac, context, answers)
         if place not in self._assessed or self._assessed[place][0] != known:
             self._assessed[place] = (
                 known,
-                await asyncio.to_thread(assess, identity, rbac, terms, said or {}),
+                await asyncio.to_thread(assess_posture, identity, rbac, context, answers or {}),
             )
         return self._assessed[place][1]
 
-    async def _ask(
-        self, users: Sequence[UserInfo], wanted: Sequence[RbacRequest]
+    async def _run_access_reviews(
+        self, users: Sequence[UserInfo], requests: Sequence[RbacRequest]
     ) -> Mapping[RbacRequest, bool]:
-        """An agent is allowed what one of its users is allowed. Raises ApiError."""
+        """Send the SubjectAccessReviews. The agent is allowed a request if any of its users is.
+        Raises ApiError.
+        """
         answers: dict[RbacRequest, bool] = {}
         for user in users:
-            rest = [request for request in wanted if not answers.get(request)]
-            for begin in range(0, len(rest), _AT_ONCE):
-                part = rest[begin : begin + _AT_ONCE]
-                said = await asyncio.gather(*(self._allowed(user, request) for request in part))
-                answers.update(zip(part, said, strict=True))
+            rest = [request for request in requests if not answers.get(request)]
+            for begin in range(0, len(rest), _MAX_CONCURRENT_REVIEWS):
+                part = rest[begin : begin + _MAX_CONCURRENT_REVIEWS]
+                results = await asyncio.gather(
+                    *(self._is_allowed(user, request) for request in part)
+                )
+                answers.update(zip(part, results, strict=True))
         return answers
 
-    async def _allowed(self, user: UserInfo, request: RbacRequest) -> bool:
-        """Ask each question once in a round, since several agents have the same users, such as the
-        anonymous one. Raises ApiError.
+    async def _is_allowed(self, user: UserInfo, request: RbacRequest) -> bool:
+        """Send each SubjectAccessReview only once in a pass, since several agents share users, such
+        as the anonymous one. Raises ApiError.
         """
         key = (user.username, user.groups, str(user.extra), request)
-        if key not in self._said:
-            self._said[key] = await self._access.allowed(user, request)
-        return self._said[key]
+        if key not in self._answers:
+            self._answers[key] = await self._access.is_allowed(user, request)
+        return self._answers[key]
 
-    async def _tell(self, identity: AgentIdentity, posture: Posture) -> bool:
-        """False if it could not be written."""
-        condition = held(posture)
-        status = self._told.statuses.current(_PLURAL, identity.meta.name, identity.meta.uid)
+    async def _report_posture(self, identity: AgentIdentity, posture: Posture) -> bool:
+        """Write the posture to the AgentIdentity's status. Return False if the write failed."""
+        condition = build_held_condition(posture)
+        status = self._outputs.statuses.get_cached_status(
+            _PLURAL, identity.meta.name, identity.meta.uid
+        )
         before = read_condition(status, "Held").status
         fields = write_bypasses([opening.report for opening in posture.open])
         try:
-            await self._told.statuses.report(Report(_PLURAL, identity.meta, (condition,), fields))
+            await self._outputs.statuses.write_status(
+                StatusReport(_PLURAL, identity.meta, (condition,), fields)
+            )
         except ApiError as error:
             _log.warning("The posture of %s could not be written: %s", identity.meta.name, error)
             return False
         if condition.holds is False and before != "False":
             _log.warning("Agent %s is not held: %s", identity.meta.name, condition.message)
             about = Target(GROUP, VERSION, _PLURAL, identity.meta.name, uid=identity.meta.uid)
-            await self._told.notices.tell(
-                Notice("AgentIdentity", about, "NotHeld", condition.message, warning=True)
+            await self._outputs.notices.record_event(
+                KubernetesEvent("AgentIdentity", about, "NotHeld", condition.message, warning=True)
             )
         return True
 
-    async def _tell_unknown(self, identities: Iterable[AgentIdentity]) -> None:
+    async def _report_posture_unknown(self, identities: Iterable[AgentIdentity]) -> None:
         """Report that roles and bindings cannot be read.
 
         While they are still being listed, the previous findings stay.
         """
-        if not self._rights.fault:
+        if not self._rbac_cache.watch_error:
             return
-        message = f"The operator cannot read roles and bindings, so it cannot tell whether this agent can bypass Countersign. Check the operator's RBAC permissions. The error: {self._rights.fault}"
+        message = f"The operator cannot read roles and bindings, so it cannot tell whether this agent can bypass Countersign. Check the operator's RBAC permissions. The error: {self._rbac_cache.watch_error}"
         condition = Condition(
-            "Held", holds=None, reason="RightsUnknown", message=message[:_LONGEST]
+            "Held", holds=None, reason="RightsUnknown", message=message[:_MAX_MESSAGE_LENGTH]
         )
         for identity in identities:
-            await self._told.statuses.report(Report(_PLURAL, identity.meta, (condition,)))
+            await self._outputs.statuses.write_status(
+                StatusReport(_PLURAL, identity.meta, (condition,))
+            )
 
 
-def held(posture: Posture) -> Condition:
-    if posture.worst is not None:
+def build_held_condition(posture: Posture) -> Condition:
+    if posture.worst_direct_bypass is not None:
         return Condition(
             "Held",
             holds=False,
-            reason=posture.worst.bypass.name,
-            message=posture.worst.sentence[:_LONGEST],
+            reason=posture.worst_direct_bypass.bypass.name,
+            message=posture.worst_direct_bypass.description[:_MAX_MESSAGE_LENGTH],
         )
-    if not posture.known:
-        return Condition("Held", holds=None, reason="RightsOfPeople", message=BORROWED)
+    if not posture.is_conclusive:
+        return Condition(
+            "Held", holds=None, reason="RightsOfPeople", message=HUMAN_PERMISSIONS_MESSAGE
+        )
     if posture.open:
         names = ", ".join(opening.bypass.name for opening in posture.open)
         message = f"The agent cannot bypass Countersign directly. For its indirect bypasses ({names}) and their remedies, see status.bypasses."

@@ -1,23 +1,23 @@
 """Adds the reconcilers of the history and of retained volumes to the operator."""
 
-from countersign.features.undo.history.health import StoreHealth
+from countersign.features.undo.history.health import HistoryHealthReconciler
 from countersign.features.undo.history.label_writes import RecordedLabelWrites
-from countersign.features.undo.history.pruner import Room
-from countersign.features.undo.history.webhook_reconciler import Shown
+from countersign.features.undo.history.pruner import HistoryPruneReconciler
+from countersign.features.undo.history.webhook_reconciler import HistoryWebhookReconciler
 from countersign.features.undo.volumes.inventory import LossReporter
-from countersign.features.undo.volumes.reconciler import History, KeptDeletions
-from countersign.features.undo.volumes.store import KeptObjects
+from countersign.features.undo.volumes.reconciler import HistoryHooks, RetentionReconciler
+from countersign.features.undo.volumes.store import RetentionStore
 from countersign.operator.context import OperatorContext
 from countersign.operator.extension import OperatorExtension
-from countersign.operator.protection.compile import CompiledGuards
+from countersign.operator.protection.compile import AdmissionCompiler
 
 
-def extend_operator(context: OperatorContext, policies: CompiledGuards) -> OperatorExtension:
+def extend_operator(context: OperatorContext, policies: AdmissionCompiler) -> OperatorExtension:
     settings = context.settings
-    objects = KeptObjects(
+    objects = RetentionStore(
         context.api, context.watches, namespace=settings.namespace, wake=context.woken.set
     )
-    room = Room(
+    room = HistoryPruneReconciler(
         context.api,
         context.clock,
         context.watches,
@@ -25,22 +25,22 @@ def extend_operator(context: OperatorContext, policies: CompiledGuards) -> Opera
         namespace=settings.namespace,
         size=settings.history_mib * 2**20,
     )
-    context.watches.follow(room.path, room.hear, metadata=True)
-    shown = Shown(
+    context.watches.add_listener(room.path, room.handle_config_map_event, metadata=True)
+    shown = HistoryWebhookReconciler(
         context.api,
         context.clock,
         context.watches,
         objects,
         site=lambda: policies.site,
         wake=context.woken.set,
-        deleted_at=room.deleted_at,
-        keeps=settings.history,
+        deleted_at=room.get_deletion_time,
+        enabled=settings.history,
     )
-    health = StoreHealth(
+    health = HistoryHealthReconciler(
         context.api,
         context.clock,
         context.statuses,
-        context.metrics.history_unwritable,
+        context.metrics.set_history_unwritable,
         namespace=settings.namespace,
         enabled=settings.history,
     )
@@ -48,13 +48,17 @@ def extend_operator(context: OperatorContext, policies: CompiledGuards) -> Opera
         context.clock,
         context.statuses,
         objects,
-        entries=room.entries_in,
+        entries=room.fetch_namespace_entries,
         failed_at=lambda: health.failed_at,
     )
-    history = History(
-        settings.history, settings.history_secrets, shown.follows, room.erase, health.fault
+    history = HistoryHooks(
+        settings.history,
+        settings.history_secrets,
+        shown.is_deletion_covered,
+        room.erase_target_history,
+        health.get_write_error,
     )
-    kept = KeptDeletions(
+    kept = RetentionReconciler(
         context.api, context.clock, context.live, context.statuses, objects, history
     )
     return OperatorExtension(

@@ -2,11 +2,11 @@
 
 from fastapi import Request, Response
 
-from countersign.features.undo.history.decision_overlap import Foresight
-from countersign.features.undo.history.follow_up import Road
-from countersign.features.undo.history.recorder import Recorder
+from countersign.features.undo.history.decision_overlap import DecisionPredictor
+from countersign.features.undo.history.follow_up import FollowUpDenier
+from countersign.features.undo.history.recorder import HistoryRecorder
 from countersign.features.undo.history.webhook_configuration import PATH
-from countersign.http.admission_review import decode
+from countersign.http.admission_review import decode_admission_review
 from countersign.http.review_route import create_review_router
 from countersign.webhook.extension import WebhookContext, WebhookExtension
 
@@ -14,17 +14,19 @@ from countersign.webhook.extension import WebhookContext, WebhookExtension
 def extend_webhook(context: WebhookContext) -> WebhookExtension:
     settings, outside, judge = context.settings, context.outside, context.judge
     # Built even if the history is off, so that its metrics always exist.
-    recorder = Recorder(
+    recorder = HistoryRecorder(
         context.api,
         outside.state,
         outside.clock,
         context.metrics.registry,
         namespace=settings.namespace,
-        is_decided=Foresight(
+        is_decided=DecisionPredictor(
             outside, judge, context.review, secrets=settings.history_secrets
-        ).is_decided,
-        road=Road(context.api, outside, judge, namespace=settings.namespace).refusal,
-        contents=settings.history_secrets,
+        ).is_denied_or_approved,
+        follow_up_denial=FollowUpDenier(
+            context.api, outside, judge, namespace=settings.namespace
+        ).find_follow_up_denial,
+        records_secret_contents=settings.history_secrets,
     )
     if not settings.history:
         return WebhookExtension()
@@ -34,12 +36,12 @@ def extend_webhook(context: WebhookContext) -> WebhookExtension:
     @router.post(PATH)
     async def record_change(request: Request) -> Response:
         body = await request.body()
-        context.log_attempt(decode(body))
-        return await recorder.answer(body)
+        context.log_attempt(decode_admission_review(body))
+        return await recorder.handle_review(body)
 
     return WebhookExtension(
         routers=[router],
-        secret_paths={PATH: recorder.path},
+        secret_paths={PATH: recorder.get_webhook_path},
         recorder=recorder,
-        finish=recorder.finish,
+        finish=recorder.drain_background_writes,
     )

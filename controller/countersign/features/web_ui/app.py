@@ -1,6 +1,7 @@
-"""The page on which reviewers read change requests, and sign them with a passkey (docs/page.md).
+"""The web UI in which reviewers read change requests, and approve them with a passkey
+(docs/page.md).
 
-It decides nothing.
+It makes no admission decisions.
 """
 
 import logging
@@ -16,21 +17,21 @@ from fastapi.responses import JSONResponse, PlainTextResponse, Response
 from pydantic import Base64Bytes, BaseModel, Field
 from starlette.exceptions import HTTPException
 
-from countersign.api.names import MOST_AT_ONCE
+from countersign.api.names import MAX_REQUESTS_PER_SIGNATURE
 from countersign.api.outcomes import ReviewerVerdict
 from countersign.features.web_ui import session
-from countersign.features.web_ui.cache import Book
-from countersign.features.web_ui.middleware import Border
-from countersign.features.web_ui.rendering import static_file
-from countersign.features.web_ui.signing import Desk
-from countersign.features.web_ui.views import Views, Wanted
+from countersign.features.web_ui.cache import WebUiCache
+from countersign.features.web_ui.middleware import SecurityMiddleware
+from countersign.features.web_ui.rendering import read_static_file
+from countersign.features.web_ui.signing import ApprovalSubmitter
+from countersign.features.web_ui.views import EndedRequestsQuery, PageRenderer
 from countersign.kube.api import ApiError, Clock
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import render_time
 from countersign.presentation.batches import is_batchable
-from countersign.presentation.printable import printable
+from countersign.presentation.printable import sanitize_for_display
 from countersign.presentation.request_view import read_request
-from countersign.signatures.passkey import Answer
+from countersign.signatures.passkey import PasskeyAssertion
 
 _log = logging.getLogger(__name__)
 
@@ -41,35 +42,42 @@ _YEAR: Final = 365 * 24 * 3600
 _Search = Annotated[str, Query(max_length=253)]
 
 
-class Touch(BaseModel):
-    """A browser's answer to a challenge, in base64."""
+class PasskeyAssertionBody(BaseModel):
+    """A browser's WebAuthn assertion, in base64."""
 
     client_data: Annotated[Base64Bytes, Field(max_length=2048)]
     authenticator_data: Annotated[Base64Bytes, Field(max_length=1024)]
     signature: Annotated[Base64Bytes, Field(max_length=256)]
 
     @property
-    def answer(self) -> Answer:
-        return Answer(self.client_data, self.authenticator_data, self.signature)
+    def assertion(self) -> PasskeyAssertion:
+        return PasskeyAssertion(self.client_data, self.authenticator_data, self.signature)
 
 
-class SignIn(Touch):
+class SignInBody(PasskeyAssertionBody):
     at: Annotated[str, Field(max_length=64)]
 
 
-class Signed(Touch):
-    names: Annotated[list[str], Field(min_length=1, max_length=MOST_AT_ONCE)]
+class VerdictBody(PasskeyAssertionBody):
+    names: Annotated[list[str], Field(min_length=1, max_length=MAX_REQUESTS_PER_SIGNATURE)]
     verdict: ReviewerVerdict
     comment: Annotated[str, Field(max_length=1000)] = ""
     as_list: bool = False
 
 
-def application(
-    book: Book, desk: Desk, clock: Clock, *, host: str, local: int, ready: Callable[[], str]
+def create_web_ui_app(
+    cache: WebUiCache,
+    submitter: ApprovalSubmitter,
+    clock: Clock,
+    *,
+    host: str,
+    local: int,
+    ready: Callable[[], str],
 ) -> FastAPI:
-    """The page's application, for an `http.server.Server`.
+    """Create the web UI's FastAPI application, to be served by `HttpServer`.
 
-    `local`: the port for those who may only look. `ready`: why it knows nothing yet, or "".
+    `local` is the read-only port for `kubectl port-forward`. `ready` returns why the cache is not
+    ready yet, or "".
     """
     app = FastAPI(
         docs_url=None,
@@ -77,95 +85,116 @@ def application(
         openapi_url=None,
         telemetry={"tracing": False, "metrics": False, "logs": False},
     )
-    app.add_middleware(Border, host=host, local=local, clock=clock)
-    views = Views(book, clock, host)
+    app.add_middleware(SecurityMiddleware, host=host, local=local, clock=clock)
+    views = PageRenderer(cache, clock, host)
 
-    def reader(request: Request) -> str | None:
-        """The name of the Reviewer who looks, "" for somebody at a forwarded port, None for anybody
-        else.
+    def identify_viewer(request: Request) -> str | None:
+        """The name of the signed-in Reviewer, "" for somebody at a forwarded port, or None for
+        anybody else.
         """
         if request.state.local:
             return ""
-        return session.who(book, host, request.cookies.get(_COOKIE, ""), clock.now()) or None
+        return (
+            session.authenticate_cookie(cache, host, request.cookies.get(_COOKIE, ""), clock.now())
+            or None
+        )
 
-    def closed(request: Request) -> Response:
-        """Browsers keep a strict cookie back when a link in a message leads here.
+    def show_sign_in(request: Request) -> Response:
+        """Show the sign-in page.
 
-        So the page first comes back to itself.
+        Browsers do not send a SameSite=Strict cookie when a link in a notification leads here. So a
+        cross-site request first gets a page that reloads itself.
         """
         if request.headers.get("sec-fetch-site") == "cross-site" and _COOKIE not in request.cookies:
-            return views.show("again.html")
+            return views.render_template("again.html")
         at = render_time(clock.now())
-        asked = b64encode(session.challenge(host, at)).decode("ascii")
-        return views.show("sign-in.html", HTTPStatus.UNAUTHORIZED, at=at, challenge=asked)
+        asked = b64encode(session.build_sign_in_challenge(host, at)).decode("ascii")
+        return views.render_template(
+            "sign-in.html", HTTPStatus.UNAUTHORIZED, at=at, challenge=asked
+        )
 
     @app.get("/")
-    async def waiting(request: Request, search: _Search = "") -> Response:
-        me = reader(request)
-        return closed(request) if me is None else views.render_inbox(me, search)
+    async def show_pending_requests(request: Request, search: _Search = "") -> Response:
+        me = identify_viewer(request)
+        return show_sign_in(request) if me is None else views.render_inbox(me, search)
 
     @app.get("/requests/{name}")
-    async def one(request: Request, name: str) -> Response:
-        me = reader(request)
-        return closed(request) if me is None else views.render_review(me, await desk.read([name]))
+    async def show_request(request: Request, name: str) -> Response:
+        me = identify_viewer(request)
+        return (
+            show_sign_in(request)
+            if me is None
+            else views.render_review(me, await submitter.fetch_requests([name]))
+        )
 
     @app.get("/together/{name}")
-    async def several(request: Request, name: str, search: _Search = "") -> Response:
-        me = reader(request)
+    async def show_request_group(request: Request, name: str, search: _Search = "") -> Response:
+        me = identify_viewer(request)
         if me is None:
-            return closed(request)
-        documents = await desk.read(views.find_batch(me, name, search))
+            return show_sign_in(request)
+        documents = await submitter.fetch_requests(views.find_batch(me, name, search))
         # The cache may not know yet that a target looks like production.
         batchable = [each for each in documents if is_batchable(read_request(each))]
         return views.render_review(me, batchable or documents[:1])
 
     @app.get("/states")
-    async def states(
-        request: Request, name: Annotated[list[str], Query(max_length=MOST_AT_ONCE)]
+    async def get_request_states(
+        request: Request, name: Annotated[list[str], Query(max_length=MAX_REQUESTS_PER_SIGNATURE)]
     ) -> Response:
-        """An open page asks each second, so this answers from memory."""
-        me = reader(request)
+        """Return the state of some change requests. An open page polls this every second, so it
+        answers from the cache.
+        """
+        me = identify_viewer(request)
         return (
             JSONResponse({}, HTTPStatus.UNAUTHORIZED)
             if me is None
-            else JSONResponse(views.states(me, name))
+            else JSONResponse(views.build_request_states(me, name))
         )
 
     @app.get("/registered")
-    async def registered(fingerprint: _Search) -> Response:
-        """For the browser that has made a passkey, and cannot sign in yet.
+    async def is_passkey_registered(fingerprint: _Search) -> Response:
+        """Say whether a passkey is registered, for a browser that has created one and cannot sign
+        in yet.
 
-        It does not say whose the passkey is.
+        The response does not say whose passkey it is.
         """
         return JSONResponse(
-            any(passkey.key.fingerprint == fingerprint for passkey in book.passkeys(clock.now()))
+            any(
+                passkey.key.fingerprint == fingerprint
+                for passkey in cache.list_valid_passkeys(clock.now())
+            )
         )
 
     @app.get("/happened")
-    async def happened(request: Request, wanted: Annotated[Wanted, Query()]) -> Response:
-        me = reader(request)
-        return closed(request) if me is None else views.render_history(me, wanted)
+    async def show_ended_requests(
+        request: Request, wanted: Annotated[EndedRequestsQuery, Query()]
+    ) -> Response:
+        me = identify_viewer(request)
+        return show_sign_in(request) if me is None else views.render_history(me, wanted)
 
     @app.get("/passkeys")
-    async def passkeys(request: Request) -> Response:
-        me = reader(request)
+    async def show_passkeys(request: Request) -> Response:
+        me = identify_viewer(request)
         return (
-            closed(request)
+            show_sign_in(request)
             if me is None
-            else views.show(
-                "passkeys.html", me=me, passkeys=book.all_passkeys(), now=render_time(clock.now())
+            else views.render_template(
+                "passkeys.html",
+                me=me,
+                passkeys=cache.list_all_passkeys(),
+                now=render_time(clock.now()),
             )
         )
 
     @app.get("/register")
-    async def register(request: Request) -> Response:
-        return views.show("register.html", local=request.state.local)
+    async def show_passkey_registration(request: Request) -> Response:
+        return views.render_template("register.html", local=request.state.local)
 
     @app.post("/sign-in")
-    async def sign_in(touch: SignIn) -> Response:
-        cookie = session.begin(book, host, touch.at, touch.answer, clock.now())
+    async def sign_in(touch: SignInBody) -> Response:
+        cookie = session.create_session_cookie(cache, host, touch.at, touch.assertion, clock.now())
         if not cookie:
-            return _told(
+            return _build_message_response(
                 "Sign-in failed: this passkey is not registered here or has expired, or it took too long. Try again, or ask your platform team to register it.",
                 403,
             )
@@ -173,7 +202,7 @@ def application(
         response.set_cookie(
             _COOKIE,
             cookie,
-            max_age=int(session.STAYS.total_seconds()),
+            max_age=int(session.SESSION_LIFETIME.total_seconds()),
             secure=True,
             httponly=True,
             samesite="strict",
@@ -187,20 +216,20 @@ def application(
         return response
 
     @app.post("/sign")
-    async def sign(request: Request, signed: Signed) -> Response:
-        me = reader(request)
+    async def submit_verdict(request: Request, signed: VerdictBody) -> Response:
+        me = identify_viewer(request)
         if not me:
-            return _told(
+            return _build_message_response(
                 "You are no longer signed in. To keep your comment, sign in on another tab, then try again here.",
                 HTTPStatus.UNAUTHORIZED,
             )
-        return _told(
-            await desk.sign(
+        return _build_message_response(
+            await submitter.submit_approvals(
                 me,
                 signed.names,
                 signed.verdict,
                 signed.comment,
-                signed.answer,
+                signed.assertion,
                 as_list=signed.as_list,
             ),
             HTTPStatus.OK,
@@ -218,61 +247,65 @@ def application(
         )
 
     @app.get("/static/{name}")
-    async def static(name: str) -> Response:
+    async def serve_static_file(name: str) -> Response:
         if name not in _TYPES:
             return PlainTextResponse("There is no such file.", HTTPStatus.NOT_FOUND)
         return Response(
-            static_file(name),
+            read_static_file(name),
             media_type=_TYPES[name],
             headers={"cache-control": f"public, max-age={_YEAR}, immutable"},
         )
 
-    _explain_errors(app, views)
+    _add_exception_handlers(app, views)
     return app
 
 
-def _explain_errors(app: FastAPI, views: Views) -> None:
-    """People read a sentence with a remedy. The API server's words go to the log."""
+def _add_exception_handlers(app: FastAPI, views: PageRenderer) -> None:
+    """Add the handlers that show people a message with a remedy. The API server's own error text
+    goes only to the log.
+    """
 
     @app.exception_handler(CountersignError)
-    async def failed(request: Request, error: CountersignError) -> Response:
-        status, said = HTTPStatus.CONFLICT, str(error)
+    async def handle_countersign_error(request: Request, error: CountersignError) -> Response:
+        status, message = HTTPStatus.CONFLICT, str(error)
         if isinstance(error, ApiError):
             _log.warning("reading a change request failed: %s", error)
-            status, said = (
+            status, message = (
                 HTTPStatus.BAD_GATEWAY,
                 "Countersign cannot read the cluster now. Try again. If this persists, tell your platform team.",
             )
         return (
-            _told(said, status)
+            _build_message_response(message, status)
             if request.method == "POST"
-            else views.show("error.html", status, fault=said)
+            else views.render_template("error.html", status, fault=message)
         )
 
     @app.exception_handler(HTTPException)
-    async def unknown(request: Request, error: HTTPException) -> Response:
-        """An address that the page does not have.
+    async def handle_unknown_path(request: Request, error: HTTPException) -> Response:
+        """Answer a request for a path that does not exist.
 
-        Browsers name HTML first; programs get FastAPI's JSON.
+        Browsers, which accept HTML, get a page; programs get FastAPI's JSON.
         """
         if "text/html" not in request.headers.get("accept", ""):
             return await http_exception_handler(request, error)
-        return views.show("error.html", error.status_code, fault="There is no such page.")
+        return views.render_template(
+            "error.html", error.status_code, fault="There is no such page."
+        )
 
     @app.exception_handler(RequestValidationError)
-    async def unreadable(request: Request, error: RequestValidationError) -> Response:
+    async def handle_validation_error(request: Request, error: RequestValidationError) -> Response:
         fields = ", ".join(str(each["loc"][-1]) for each in error.errors())
         if request.method != "POST":
-            return views.show(
+            return views.render_template(
                 "error.html",
                 HTTPStatus.BAD_REQUEST,
                 fault=f"These search fields are invalid: {fields}. Go back, and correct them.",
             )
-        return _told(
+        return _build_message_response(
             f"The browser sent an invalid request ({fields}). Reload the page, and try again.",
             HTTPStatus.BAD_REQUEST,
         )
 
 
-def _told(sentence: str, status: int) -> Response:
-    return JSONResponse({"said": printable(sentence)}, status)
+def _build_message_response(message: str, status: int) -> Response:
+    return JSONResponse({"said": sanitize_for_display(message)}, status)

@@ -1,5 +1,5 @@
-"""What the page knows from its watches: each change request in a few words, those that wait in
-more, and who may sign in.
+"""The web UI's cache, filled from watches: a summary of each change request, more detail for
+pending ones, and the passkeys that may sign in.
 """
 
 from collections.abc import Collection, Iterator, Sequence
@@ -9,22 +9,22 @@ from typing import Final, NamedTuple, TypeVar
 
 from countersign.api.outcomes import Outcome
 from countersign.api.retention import Retention
-from countersign.kube.document import JsonObject, items, name_of, text
+from countersign.kube.document import JsonObject, get_list, get_name, get_string
 from countersign.kube.times import parse_time, render_time
-from countersign.presentation.change_requests import LEFT_OUT, select_latest_rounds
+from countersign.presentation.change_requests import TRUNCATION_PATTERN, select_latest_rounds
 from countersign.presentation.details import format_status_message
 from countersign.presentation.request_view import ApprovalView, RequestView, read_request
 from countersign.presentation.titles import format_title
-from countersign.signatures.ssh_key import KeyRefused, PublicKey, parse_public_key
+from countersign.signatures.ssh_key import InvalidKeyError, PublicKey, parse_public_key
 
 T = TypeVar("T")
 
-_SHOWN_LINES: Final = 2
+_MAX_CHANGE_LINES: Final = 2
 """Of a change, in the inbox."""
 
 
-class Entry(NamedTuple):
-    """One change request."""
+class RequestSummary(NamedTuple):
+    """The summary of one change request."""
 
     name: str
     created_at: datetime | None
@@ -34,7 +34,7 @@ class Entry(NamedTuple):
     what: str
     namespace: str
     asked_by: str
-    """The agents, or the username."""
+    """The names of the agents, or else the requester's username."""
     username: str
     sponsors: tuple[str, ...]
     approvals: tuple[ApprovalView, ...]
@@ -50,31 +50,33 @@ class Entry(NamedTuple):
         return render_time(self.created_at) if self.created_at else ""
 
 
-class Passkey(NamedTuple):
-    """A passkey that a Reviewer has registered for this page."""
+class RegisteredPasskey(NamedTuple):
+    """A passkey that a Reviewer has registered for the web UI's host."""
 
     reviewer: str
     name: str
     key: PublicKey
     not_after: str
     confirms: bool = False
-    """It only counts for the person's own changes."""
+    """Whether it is a confirming key, which only counts for the person's own changes."""
     last_signed: str = ""
     """When the person last signed, with any key. People check it before they renew a passkey."""
 
 
-class Filter(NamedTuple):
+class RequestFilter(NamedTuple):
     """Which ended requests to show. An empty field matches all."""
 
     agent: str = ""
     person: str = ""
-    """Who asked, runs the agent, or signed."""
+    """The requester, a sponsor of the agent, or a reviewer who approved."""
     namespace: str = ""
     day: str = ""
     """Such as 2026-11-22, in UTC."""
 
-    def matches(self, entry: Entry, aliases: Collection[str] = ()) -> bool:
-        """`aliases`: the other names of the person, in small letters."""
+    def matches(self, entry: RequestSummary, aliases: Collection[str] = ()) -> bool:
+        """Whether the request passes this filter. `aliases` are the person's other names, in lower
+        case.
+        """
         people = (entry.username, *entry.sponsors, *entry.approvers)
         return (
             self.agent.lower() in entry.asked_by.lower()
@@ -90,21 +92,23 @@ class Filter(NamedTuple):
         )
 
 
-class Book:
-    """Not thread-safe: one event loop."""
+class WebUiCache:
+    """Caches change requests and reviewers' passkeys. It is not thread-safe, so use it from one
+    event loop.
+    """
 
     def __init__(self, host: str, cluster: str = "") -> None:
         self._host = host
         self.cluster = cluster
         """The cluster's name. If none is configured, it is taken from the first request."""
-        self._entries: dict[str, Entry] = {}
+        self._entries: dict[str, RequestSummary] = {}
         self._waiting: dict[str, RequestView] = {}
-        self._passkeys: dict[str, tuple[Passkey, ...]] = {}
+        self._passkeys: dict[str, tuple[RegisteredPasskey, ...]] = {}
         self._names: dict[str, frozenset[str]] = {}
         self._latest: Sequence[RequestView] | None = None
 
-    def take_request(self, event: str, document: JsonObject) -> None:
-        name = name_of(document)
+    def handle_request_event(self, event: str, document: JsonObject) -> None:
+        name = get_name(document)
         self._latest = None
         self._waiting.pop(name, None)
         self._entries.pop(name, None)  # so that the latest change comes last
@@ -116,97 +120,97 @@ class Book:
         if request.is_pending:
             self._waiting[name] = _trim_for_inbox(request)
 
-    def take_reviewer(self, event: str, document: JsonObject) -> None:
-        name = name_of(document)
+    def handle_reviewer_event(self, event: str, document: JsonObject) -> None:
+        name = get_name(document)
         self._passkeys.pop(name, None)
         self._names.pop(name, None)
         if event != "DELETED":
-            self._passkeys[name] = tuple(self._of(name, document))
+            self._passkeys[name] = tuple(self._parse_passkeys(name, document))
             self._names[name] = frozenset(
-                map(str.lower, (name, *items(document, "spec", "usernames")))
+                map(str.lower, (name, *get_list(document, "spec", "usernames")))
             )
 
-    def _of(self, reviewer: str, document: JsonObject) -> Iterator[Passkey]:
+    def _parse_passkeys(self, reviewer: str, document: JsonObject) -> Iterator[RegisteredPasskey]:
         for field in ("keys", "confirmingKeys"):
-            for key in items(document, "spec", field):
+            for key in get_list(document, "spec", field):
                 try:
-                    public = parse_public_key(text(key, "publicKey"))
-                except KeyRefused:
+                    public = parse_public_key(get_string(key, "publicKey"))
+                except InvalidKeyError:
                     continue
                 if public.site == self._host:
-                    yield Passkey(
+                    yield RegisteredPasskey(
                         reviewer,
-                        text(key, "name"),
+                        get_string(key, "name"),
                         public,
-                        text(key, "notAfter"),
+                        get_string(key, "notAfter"),
                         field == "confirmingKeys",
-                        text(document, "status", "lastSigned"),
+                        get_string(document, "status", "lastSigned"),
                     )
 
-    def passkeys(self, now: datetime, reviewer: str = "") -> Iterator[Passkey]:
-        """Those that count now: of one Reviewer, or of all."""
+    def list_valid_passkeys(self, now: datetime, reviewer: str = "") -> Iterator[RegisteredPasskey]:
+        """The passkeys that have not expired, of one Reviewer or of all."""
         for each in [self._passkeys.get(reviewer, ())] if reviewer else self._passkeys.values():
             yield from (key for key in each if not key.not_after or now < parse_time(key.not_after))
 
-    def all_passkeys(self) -> Sequence[Passkey]:
-        """Expired ones too, in the order in which they end."""
+    def list_all_passkeys(self) -> Sequence[RegisteredPasskey]:
+        """All passkeys, including expired ones, sorted by expiry."""
         return sorted(
             (key for keys in self._passkeys.values() for key in keys), key=lambda key: key.not_after
         )
 
-    def entry(self, name: str) -> Entry | None:
+    def get_summary(self, name: str) -> RequestSummary | None:
         return self._entries.get(name)
 
-    def waiting(self) -> Sequence[RequestView]:
-        """The requests that people can sign, each in its latest round.
+    def list_pending_requests(self) -> Sequence[RequestView]:
+        """The change requests that reviewers can approve, each in its latest round.
 
-        The same list as before if nothing has changed.
+        It returns the same list object until something changes.
         """
         if self._latest is None:
             self._latest = select_latest_rounds(self._waiting.values())
         return self._latest
 
-    def ended(self, wanted: Filter) -> Iterator[Entry]:
-        """Those on which people have decided, or that expired. The newest come first."""
+    def list_ended_requests(self, request_filter: RequestFilter) -> Iterator[RequestSummary]:
+        """The requests that reviewers have decided on, or that expired, the newest first."""
         newest = sorted(
             self._entries.values(),
             key=lambda entry: entry.created_at.timestamp() if entry.created_at else 0,
             reverse=True,
         )
         aliases = next(
-            (names for names in self._names.values() if wanted.person.lower() in names),
+            (names for names in self._names.values() if request_filter.person.lower() in names),
             frozenset[str](),
         )
         return (
             entry
             for entry in newest
-            if entry.outcome != Outcome.PENDING and wanted.matches(entry, aliases)
+            if entry.outcome != Outcome.PENDING and request_filter.matches(entry, aliases)
         )
 
-    def asked_before(self, username: str, but: str) -> Iterator[Entry]:
+    def list_requests_by_user(self, username: str, excluding: str) -> Iterator[RequestSummary]:
         return (
             entry
             for entry in self._entries.values()
-            if entry.username == username and entry.name != but
+            if entry.username == username and entry.name != excluding
         )
 
 
-def _create_entry(request: RequestView) -> Entry:
+def _create_entry(request: RequestView) -> RequestSummary:
     target, requester = request.target, request.requester
-    return Entry(
+    return RequestSummary(
         name=request.name,
         created_at=request.created_at,
-        outcome=_one(request.outcome),
-        state=_one(request.state),
+        outcome=_intern_value(request.outcome),
+        state=_intern_value(request.state),
         message=format_status_message(request),
         what=format_title(request),
-        namespace=_one(target.name if target.is_namespace else target.namespace),
-        asked_by=_one(requester.short_name),
-        username=_one(requester.username),
-        sponsors=_one(requester.sponsors),
+        namespace=_intern_value(target.name if target.is_namespace else target.namespace),
+        asked_by=_intern_value(requester.short_name),
+        username=_intern_value(requester.username),
+        sponsors=_intern_value(requester.sponsors),
         approvals=request.approvals,
         version=request.resource_version,
-        retention=_one(request.retention),
+        retention=_intern_value(request.retention),
     )
 
 
@@ -217,13 +221,18 @@ def _trim_for_inbox(request: RequestView) -> RequestView:
     """
     lines = request.change_lines
     if not request.target.is_countersign_resource:
-        lines = (*lines[:_SHOWN_LINES], *filter(LEFT_OUT.search, lines[_SHOWN_LINES:]))
+        lines = (
+            *lines[:_MAX_CHANGE_LINES],
+            *filter(TRUNCATION_PATTERN.search, lines[_MAX_CHANGE_LINES:]),
+        )
     return request._replace(
-        statement="", change_lines=lines, eligible_reviewers=_one(request.eligible_reviewers)
+        statement="",
+        change_lines=lines,
+        eligible_reviewers=_intern_value(request.eligible_reviewers),
     )
 
 
 @lru_cache(maxsize=4096)
-def _one(value: T) -> T:
-    """The first of equal values: they are stored once."""
+def _intern_value(value: T) -> T:
+    """Return one shared instance for equal values, to save memory."""
     return value

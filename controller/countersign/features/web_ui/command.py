@@ -1,5 +1,5 @@
-"""`kubectl countersign page`: shows the page at a port of this machine, for people who may forward
-ports to Countersign's pods.
+"""`kubectl countersign page`: serves the web UI on a local port, for users who may port-forward to
+Countersign's pods.
 """
 
 import re
@@ -9,14 +9,14 @@ from typing import Final
 
 from countersign.api.names import MANUAL
 from countersign.cli import child_process
-from countersign.cli.arguments import command_parser, kubectl_of
+from countersign.cli.arguments import build_command_parser, build_kubectl
 from countersign.cli.terminal import Terminal
-from countersign.kube.document import items, namespace_of
+from countersign.kube.document import get_list, get_namespace
 from countersign.kube.errors import CountersignError
 
-_NAME: Final = "countersign-page"
+_DEPLOYMENT_NAME: Final = "countersign-page"
 _PORT: Final = 8081
-"""Where its pods listen for forwarded ports (COUNTERSIGN_PAGE_LOCAL)."""
+"""The port on which the web UI's pods accept forwarded connections (COUNTERSIGN_PAGE_LOCAL)."""
 
 _EXAMPLES: Final = """\
   {program} page
@@ -24,7 +24,7 @@ _EXAMPLES: Final = """\
 
 
 def page_command(arguments: Sequence[str]) -> int:
-    parser = command_parser(
+    parser = build_command_parser(
         "page",
         "Open the web UI read-only through kubectl port-forward. To approve, reviewers use its public address.",
         _EXAMPLES,
@@ -37,10 +37,13 @@ def page_command(arguments: Sequence[str]) -> int:
         help="the local port (default: any free one)",
     )
     options = parser.parse_args(arguments)
-    kubectl, terminal = kubectl_of(options), Terminal()
-    found = items(
-        kubectl.read(
-            "get", "deployments.apps", "--all-namespaces", f"--field-selector=metadata.name={_NAME}"
+    kubectl, terminal = build_kubectl(options), Terminal()
+    found = get_list(
+        kubectl.run_json(
+            "get",
+            "deployments.apps",
+            "--all-namespaces",
+            f"--field-selector=metadata.name={_DEPLOYMENT_NAME}",
         ),
         "items",
     )
@@ -49,22 +52,22 @@ def page_command(arguments: Sequence[str]) -> int:
             f"The web UI is not enabled in this cluster. To enable it, upgrade the chart with --set page.host=countersign.example.com ({MANUAL}page.md). "
             "To list pending requests in a terminal, run: kubectl countersign"
         )
-    namespace = namespace_of(found[0])
-    child_process.end_in_order()
+    namespace = get_namespace(found[0])
+    child_process.install_exit_handlers()
     forward = (
         "port-forward",
         f"--namespace={namespace}",
-        f"deployment/{_NAME}",
+        f"deployment/{_DEPLOYMENT_NAME}",
         f"{options.port or ''}:{_PORT}",
     )
-    with subprocess.Popen(  # noqa: S603  # kubectl
-        kubectl.command(*forward), stdout=subprocess.PIPE, text=True
+    with subprocess.Popen(  # noqa: S603  # The command is kubectl
+        kubectl.build_command_line(*forward), stdout=subprocess.PIPE, text=True
     ) as forwarding:
         assert forwarding.stdout is not None
         try:
             for line in forwarding.stdout:
                 if port := re.match(r"Forwarding from 127\.0\.0\.1:(\d+)", line):
-                    terminal.say(
+                    terminal.print_line(
                         f"Open http://localhost:{port[1]} in your browser. Press Ctrl-C to stop."
                     )
             return forwarding.wait()

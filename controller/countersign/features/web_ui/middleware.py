@@ -1,6 +1,7 @@
-"""What every request to the page must pass, and what every answer says to browsers.
+"""The checks that every request to the web UI must pass, and the security headers of every
+response.
 
-The page shows what people sign, so it is worth attacking.
+The web UI shows what reviewers sign, so it is worth attacking.
 """
 
 import re
@@ -12,16 +13,16 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 from countersign.http.server import Connection
 from countersign.kube.api import Clock
 
-MOST_BYTES: Final = 64 * 1024
-"""Of one request: 100 names and a comment fit."""
-_EACH_SECOND: Final = 10
-"""How many signatures all people together may send, on average.
+MAX_REQUEST_BYTES: Final = 64 * 1024
+"""The size limit of one request body. It fits 100 request names and a comment."""
+_RATE_PER_SECOND: Final = 10
+"""How many signatures per second all users together may send, on average.
 
 Verifying one takes a millisecond at most.
 """
-_AT_ONCE: Final = 50
+_BURST: Final = 50
 
-_HEADERS: Final = {
+_SECURITY_HEADERS: Final = {
     "content-security-policy": (
         "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; "
         "form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
@@ -34,24 +35,26 @@ _HEADERS: Final = {
     "x-content-type-options": "nosniff",
     "x-frame-options": "DENY",
 }
-_FOR_BROWSERS: Final = [(name.encode(), value.encode()) for name, value in _HEADERS.items()]
-_OF_THE_KUBELET: Final = ("/livez", "/readyz")
-_AS_IT_IS: Final = b"no-store, no-transform"
-"""Without the second word, Cloudflare hides the mail addresses of those who ask."""
-_AN_ADDRESS: Final = re.compile(r"([0-9.]+|\[[0-9a-fA-F:.]+\])(:[0-9]+)?|")
-"""The header Host of a load balancer's health check: a pod's address, or nothing."""
-_LOCAL: Final = ("localhost", "127.0.0.1", "[::1]")
+_ENCODED_SECURITY_HEADERS: Final = [
+    (name.encode(), value.encode()) for name, value in _SECURITY_HEADERS.items()
+]
+_PROBE_PATHS: Final = ("/livez", "/readyz")
+_CACHE_CONTROL: Final = b"no-store, no-transform"
+"""Without `no-transform`, Cloudflare obfuscates the requesters' email addresses."""
+_HEALTH_CHECK_HOST: Final = re.compile(r"([0-9.]+|\[[0-9a-fA-F:.]+\])(:[0-9]+)?|")
+"""The Host header of a load balancer's health check: a pod's IP address, or nothing."""
+_LOCAL_HOSTS: Final = ("localhost", "127.0.0.1", "[::1]")
 
 
-class Border:
-    """`local`: the port at which `kubectl port-forward` arrives.
+class SecurityMiddleware:
+    """Checks each request's host, origin, rate and size, and adds security headers.
 
-    There people can look, and nobody signs.
+    `local` is the port for `kubectl port-forward`, at which the web UI is read-only.
     """
 
     def __init__(self, app: ASGIApp, *, host: str, local: int, clock: Clock) -> None:
         self._app, self._host, self._local, self._clock = app, host, local, clock
-        self._left, self._counted = float(_AT_ONCE), clock.monotonic()
+        self._tokens, self._refilled_at = float(_BURST), clock.monotonic()
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         connection: Connection = scope["state"]["connection"]
@@ -63,37 +66,44 @@ class Border:
         if (
             (scope["method"], scope["path"]) == ("GET", "/")
             and not scope["state"]["local"]
-            and _AN_ADDRESS.fullmatch(headers.get("host", ""))
+            and _HEALTH_CHECK_HOST.fullmatch(headers.get("host", ""))
         ):
             scope["path"] = "/readyz"
 
-        async def dressed(message: Message) -> None:
+        async def send_with_security_headers(message: Message) -> None:
             if message["type"] == "http.response.start":
                 own = {name for name, _ in message["headers"]}
-                more = [(b"cache-control", _AS_IT_IS)] if b"cache-control" not in own else []
+                more = [(b"cache-control", _CACHE_CONTROL)] if b"cache-control" not in own else []
                 closing = [(b"connection", b"close")] if connection.web.leaving else []
-                message["headers"] = [*message["headers"], *_FOR_BROWSERS, *more, *closing]
+                message["headers"] = [
+                    *message["headers"],
+                    *_ENCODED_SECURITY_HEADERS,
+                    *more,
+                    *closing,
+                ]
             await send(message)
 
-        if fault := self._fault(scope, headers):
+        if fault := self._check_request(scope, headers):
             status, sentence = fault
-            await dressed(
+            await send_with_security_headers(
                 {
                     "type": "http.response.start",
                     "status": status,
                     "headers": [(b"content-type", b"text/plain; charset=utf-8")],
                 }
             )
-            await dressed({"type": "http.response.body", "body": f"{sentence}\n".encode()})
+            await send_with_security_headers(
+                {"type": "http.response.body", "body": f"{sentence}\n".encode()}
+            )
             return
-        await self._app(scope, _limited(receive, connection), dressed)
+        await self._app(scope, _limit_body_size(receive, connection), send_with_security_headers)
 
-    def _fault(self, scope: Scope, headers: dict[str, str]) -> tuple[int, str] | None:
-        if scope["path"] in _OF_THE_KUBELET:
+    def _check_request(self, scope: Scope, headers: dict[str, str]) -> tuple[int, str] | None:
+        if scope["path"] in _PROBE_PATHS:
             return None
         host = headers.get("host", "").lower()
         if scope["state"]["local"]:
-            if host.rpartition(":")[0] not in _LOCAL and host not in _LOCAL:
+            if host.rpartition(":")[0] not in _LOCAL_HOSTS and host not in _LOCAL_HOSTS:
                 return HTTPStatus.MISDIRECTED_REQUEST, "Open this page as localhost."
             return (
                 None
@@ -114,32 +124,32 @@ class Border:
                     HTTPStatus.FORBIDDEN,
                     "This request was denied because it came from another site.",
                 )
-            if not self._has_room():
+            if not self._take_rate_limit_token():
                 return (
                     HTTPStatus.TOO_MANY_REQUESTS,
                     "Too many requests at once. Try again in a few seconds.",
                 )
         return None
 
-    def _has_room(self) -> bool:
+    def _take_rate_limit_token(self) -> bool:
         now = self._clock.monotonic()
-        self._left = min(_AT_ONCE, self._left + (now - self._counted) * _EACH_SECOND)
-        self._counted = now
-        if self._left < 1:
+        self._tokens = min(_BURST, self._tokens + (now - self._refilled_at) * _RATE_PER_SECOND)
+        self._refilled_at = now
+        if self._tokens < 1:
             return False
-        self._left -= 1
+        self._tokens -= 1
         return True
 
 
-def _limited(receive: Receive, connection: Connection) -> Receive:
-    """A request that is longer than any of ours ends as if the browser had gone."""
+def _limit_body_size(receive: Receive, connection: Connection) -> Receive:
+    """Wrap `receive`, so that an oversized request ends as if the browser had disconnected."""
     taken = 0
 
-    async def receiving() -> Message:
+    async def receive_with_limit() -> Message:
         nonlocal taken
         message = await receive()
         connection.heard()
         taken += len(message.get("body", b""))
-        return message if taken <= MOST_BYTES else {"type": "http.disconnect"}
+        return message if taken <= MAX_REQUEST_BYTES else {"type": "http.disconnect"}
 
-    return receiving
+    return receive_with_limit

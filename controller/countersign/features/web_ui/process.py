@@ -1,4 +1,4 @@
-"""Builds and runs the page's process."""
+"""Builds and runs the web UI's process."""
 
 import asyncio
 import logging
@@ -6,52 +6,52 @@ import socket
 
 import uvloop
 
-from countersign.cache.informer import Informer, path_of
-from countersign.config.client import build_api
+from countersign.cache.informer import Informer, get_collection_path
+from countersign.config.client import build_api_client
 from countersign.config.settings import Settings
-from countersign.features.web_ui.app import application
-from countersign.features.web_ui.cache import Book
-from countersign.features.web_ui.signing import Desk
-from countersign.http.server import Server
+from countersign.features.web_ui.app import create_web_ui_app
+from countersign.features.web_ui.cache import WebUiCache
+from countersign.features.web_ui.signing import ApprovalSubmitter
+from countersign.http.server import HttpServer
 from countersign.kube.clock import SystemClock
-from countersign.kube.errors import UnableError
+from countersign.kube.errors import CannotDecideError
 
 _log = logging.getLogger(__name__)
 
 
-def run_page(settings: Settings) -> int:
-    """Serve until SIGTERM. Exit status 0 after a clean end."""
+def run_web_ui(settings: Settings) -> int:
+    """Serve until SIGTERM. Return exit status 0 after a clean shutdown."""
     with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
-        return runner.run(_serve(settings))
+        return runner.run(_serve_web_ui(settings))
 
 
-async def _serve(settings: Settings) -> int:
-    clock, api = SystemClock(), build_api(settings, "page")
-    book = Book(settings.page_host, settings.cluster_name)
+async def _serve_web_ui(settings: Settings) -> int:
+    clock, api = SystemClock(), build_api_client(settings, "page")
+    cache = WebUiCache(settings.page_host, settings.cluster_name)
     watches = Informer(api, clock, stale_after=settings.stale_after.total_seconds())
     followed = {
-        path_of("changerequests"): book.take_request,
-        path_of("reviewers"): book.take_reviewer,
+        get_collection_path("changerequests"): cache.handle_request_event,
+        get_collection_path("reviewers"): cache.handle_reviewer_event,
     }
     for path, listener in followed.items():
-        watches.follow(path, listener)
+        watches.add_listener(path, listener)
 
-    def ready() -> str:
+    def explain_not_ready() -> str:
         try:
             watches.check(followed)
-        except UnableError as error:
+        except CannotDecideError as error:
             return str(error)
         return ""
 
-    app = application(
-        book,
-        Desk(api, book, clock),
+    app = create_web_ui_app(
+        cache,
+        ApprovalSubmitter(api, cache, clock),
         clock,
         host=settings.page_host,
         local=settings.page_local[1],
-        ready=ready,
+        ready=explain_not_ready,
     )
-    web = Server(app, None, drain=settings.drain.total_seconds())
+    web = HttpServer(app, None, drain=settings.drain.total_seconds())
     family = socket.AF_INET6 if ":" in settings.listen_host else socket.AF_INET
     listening = [socket.create_server((settings.listen_host, settings.listen_port), family=family)]
     listening.append(socket.create_server(settings.page_local))

@@ -13,10 +13,10 @@ from jinja2 import Environment, PackageLoader, StrictUndefined
 from markupsafe import Markup
 
 from countersign.kube.times import render_time
-from countersign.kube.words import listed
+from countersign.kube.words import format_truncated_list
 from countersign.presentation.details import format_progress
 from countersign.presentation.diff import split_change_line
-from countersign.presentation.printable import printable
+from countersign.presentation.printable import sanitize_for_display
 from countersign.presentation.production import looks_like_production
 from countersign.presentation.severity import list_accepted_names
 from countersign.presentation.text import Alert, Code, Muted, Strong
@@ -31,7 +31,9 @@ def create_environment(host: str) -> Environment:
         autoescape=True,
         undefined=StrictUndefined,
         finalize=lambda value: (
-            value if isinstance(value, Markup) or value is None else printable(str(value))
+            value
+            if isinstance(value, Markup) or value is None
+            else sanitize_for_display(str(value))
         ),
         trim_blocks=True,
         lstrip_blocks=True,
@@ -43,7 +45,7 @@ def create_environment(host: str) -> Environment:
         section="",
         format_progress=format_progress,
         list_accepted_names=list_accepted_names,
-        listed=listed,
+        listed=format_truncated_list,
         split_title=split_title,
     )
     environment.filters.update(
@@ -64,14 +66,14 @@ def create_environment(host: str) -> Environment:
 
 
 @cache
-def static_file(name: str) -> bytes:
+def read_static_file(name: str) -> bytes:
     return files(_PACKAGE).joinpath("static", name).read_bytes()
 
 
 @cache
 def _format_static_url(name: str) -> str:
     """With a digest, so that browsers cache a file until it changes."""
-    return f"/static/{name}?{hashlib.sha256(static_file(name)).hexdigest()[:12]}"
+    return f"/static/{name}?{hashlib.sha256(read_static_file(name)).hexdigest()[:12]}"
 
 
 def _format_short_time(time: datetime) -> str:

@@ -1,7 +1,7 @@
-"""Who is looking at the page.
+"""Sessions of the web UI.
 
-People sign in by a passkey, and the cookie is that signature: nothing is kept here, and it ends
-with the key.
+People sign in with a passkey, and the cookie is that signature. So the server stores nothing, and a
+session ends when its key expires or is removed.
 """
 
 from base64 import urlsafe_b64decode, urlsafe_b64encode
@@ -10,102 +10,113 @@ from functools import lru_cache
 from typing import Final
 
 from countersign.api.names import GROUP
-from countersign.features.web_ui.cache import Book, Passkey
-from countersign.features.web_ui.key_recovery import possible_keys
+from countersign.features.web_ui.cache import RegisteredPasskey, WebUiCache
+from countersign.features.web_ui.key_recovery import recover_public_keys
 from countersign.kube.times import parse_time
-from countersign.signatures.passkey import Answer
+from countersign.signatures.passkey import PasskeyAssertion
 from countersign.signatures.ssh_key import PublicKey
 from countersign.signatures.ssh_signature import (
-    SignatureRefused,
-    armored_passkey,
+    InvalidSshSignatureError,
+    armor_passkey_signature,
+    build_sshsig_payload,
     parse_signature,
-    verify,
-    wrap,
+    verify_signature,
 )
 from countersign.signatures.ssh_wire import WireFault
 
-SIGN_IN: Final = f"sign-in@{GROUP}"
-"""Its own signature namespace: no signature that lets somebody look can pass for an approval."""
+SIGN_IN_NAMESPACE: Final = f"sign-in@{GROUP}"
+"""Sign-ins have their own signature namespace, so that a sign-in signature can never be used as an
+approval.
+"""
 
-STAYS: Final = timedelta(days=30)
-_FRESH: Final = timedelta(minutes=5)
+SESSION_LIFETIME: Final = timedelta(days=30)
+_CHALLENGE_LIFETIME: Final = timedelta(minutes=5)
 """How long somebody may take to touch their passkey."""
-_FIELDS: Final = 5
+_COOKIE_FIELDS: Final = 5
 
 
-def sign_in_text(host: str, at: str) -> bytes:
+def build_sign_in_text(host: str, at: str) -> bytes:
     return f"Sign in to {host}\nat {at}\n".encode("ascii")
 
 
-def challenge(host: str, at: str) -> bytes:
-    return wrap(sign_in_text(host, at), SIGN_IN)
+def build_sign_in_challenge(host: str, at: str) -> bytes:
+    return build_sshsig_payload(build_sign_in_text(host, at), SIGN_IN_NAMESPACE)
 
 
-def begin(book: Book, host: str, at: str, answer: Answer, now: datetime) -> str:
-    """The cookie of the person who signed; "" if nobody's passkey did, or if it was too long
-    ago.
+def create_session_cookie(
+    cache: WebUiCache, host: str, at: str, assertion: PasskeyAssertion, now: datetime
+) -> str:
+    """Return the session cookie for the reviewer who signed the challenge. Return "" if no
+    registered passkey signed it, or if it is too old.
     """
     try:
-        if not abs(now - parse_time(at)) <= _FRESH:
+        if not abs(now - parse_time(at)) <= _CHALLENGE_LIFETIME:
             return ""
     except ValueError:
         return ""
-    points = possible_keys(answer)
-    for passkey in book.passkeys(now):
-        if any(point in passkey.key.blob for point in points) and _signed(
-            passkey.key, host, at, answer
+    points = recover_public_keys(assertion)
+    for passkey in cache.list_valid_passkeys(now):
+        if any(point in passkey.key.blob for point in points) and _is_valid_sign_in(
+            passkey.key, host, at, assertion
         ):
             return ".".join(
                 [
                     passkey.reviewer.replace(".", "~"),
                     at,
-                    *(urlsafe_b64encode(part).decode("ascii") for part in answer),
+                    *(urlsafe_b64encode(part).decode("ascii") for part in assertion),
                 ]
             )
     return ""
 
 
-def who(book: Book, host: str, cookie: str, now: datetime) -> str:
+def authenticate_cookie(cache: WebUiCache, host: str, cookie: str, now: datetime) -> str:
     """The Reviewer whose registered passkey signed this cookie, or ""."""
     parts = cookie.split(".")
-    if len(parts) != _FIELDS:
+    if len(parts) != _COOKIE_FIELDS:
         return ""
     reviewer, at = parts[0].replace("~", "."), parts[1]
     try:
-        answer = Answer(*(urlsafe_b64decode(part) for part in parts[2:]))
-        if not timedelta() <= now - parse_time(at) + _FRESH <= STAYS:
+        assertion = PasskeyAssertion(*(urlsafe_b64decode(part) for part in parts[2:]))
+        if not timedelta() <= now - parse_time(at) + _CHALLENGE_LIFETIME <= SESSION_LIFETIME:
             return ""
     except ValueError:
         return ""
     return (
         reviewer
-        if any(_signed(passkey.key, host, at, answer) for passkey in book.passkeys(now, reviewer))
+        if any(
+            _is_valid_sign_in(passkey.key, host, at, assertion)
+            for passkey in cache.list_valid_passkeys(now, reviewer)
+        )
         else ""
     )
 
 
-def signature_of(passkeys: list[Passkey], message: bytes, namespace: str, answer: Answer) -> str:
-    """The SSHSIG by the one of these passkeys that signed; "" if none did."""
+def build_verified_signature(
+    passkeys: list[RegisteredPasskey], message: bytes, namespace: str, assertion: PasskeyAssertion
+) -> str:
+    """The armored SSHSIG from whichever of these passkeys signed the message, or "" if none did."""
     return next(
         (
             armored
             for passkey in passkeys
-            if (armored := _proof(passkey.key, message, namespace, answer))
+            if (armored := _armor_if_valid(passkey.key, message, namespace, assertion))
         ),
         "",
     )
 
 
 @lru_cache(maxsize=1024)
-def _signed(key: PublicKey, host: str, at: str, answer: Answer) -> bool:
-    """Cached, since each request of a browser brings the same cookie."""
-    return bool(_proof(key, sign_in_text(host, at), SIGN_IN, answer))
+def _is_valid_sign_in(key: PublicKey, host: str, at: str, assertion: PasskeyAssertion) -> bool:
+    """Verify a sign-in signature. Cached, since a browser sends the same cookie with each request."""
+    return bool(_armor_if_valid(key, build_sign_in_text(host, at), SIGN_IN_NAMESPACE, assertion))
 
 
-def _proof(key: PublicKey, message: bytes, namespace: str, answer: Answer) -> str:
+def _armor_if_valid(
+    key: PublicKey, message: bytes, namespace: str, assertion: PasskeyAssertion
+) -> str:
     try:
-        armored = armored_passkey(key, namespace, answer)
-        verify(parse_signature(armored), message, namespace)
-    except (SignatureRefused, WireFault):
+        armored = armor_passkey_signature(key, namespace, assertion)
+        verify_signature(parse_signature(armored), message, namespace)
+    except (InvalidSshSignatureError, WireFault):
         return ""
     return armored

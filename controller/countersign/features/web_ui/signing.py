@@ -1,4 +1,4 @@
-"""Turns one touch of a passkey into Approvals.
+"""Turns one passkey signature into Approvals.
 
 The webhook checks each of them, and the operator counts them.
 """
@@ -12,63 +12,68 @@ from typing import Final, TypeVar
 
 from countersign.api.names import API_ROOT
 from countersign.api.outcomes import Outcome, ReviewerVerdict
-from countersign.decision.votes import signature_namespace
-from countersign.features.web_ui.cache import Book
-from countersign.features.web_ui.session import signature_of
+from countersign.decision.votes import get_signature_namespace
+from countersign.features.web_ui.cache import WebUiCache
+from countersign.features.web_ui.session import build_verified_signature
 from countersign.kube.api import Api, ApiError, Clock, ConflictError, NotFoundError
-from countersign.kube.document import JsonObject, name_of
+from countersign.kube.document import JsonObject, get_name
 from countersign.kube.errors import CountersignError
 from countersign.presentation.approvals import (
-    approval_of,
-    statement_of,
-    under_another_name,
-    why_refused,
+    add_name_suffix,
+    build_approval,
+    explain_approval_denial,
+    render_verified_statement,
 )
 from countersign.presentation.production import find_production_signs
 from countersign.presentation.request_view import read_request
-from countersign.signatures.passkey import Answer
-from countersign.signatures.ssh_signature import wrap
-from countersign.signatures.statement_list import line_of, render_list
+from countersign.signatures.passkey import PasskeyAssertion
+from countersign.signatures.ssh_signature import build_sshsig_payload
+from countersign.signatures.statement_list import format_checksum_line, render_statement_list
 
 T = TypeVar("T")
 
 _log = logging.getLogger(__name__)
 
-_COUNTING: Final = 5.0
-"""The most seconds to wait until the operator has counted a signature."""
+_COUNT_TIMEOUT: Final = 5.0
+"""The most seconds to wait for the operator to count a new Approval."""
 _POLL: Final = 0.1
-_AT_ONCE: Final = 8
-_NAME: Final = re.compile(r"[a-z0-9]([-.a-z0-9]{0,251}[a-z0-9])?")
+_MAX_CONCURRENT_CALLS: Final = 8
+_VALID_NAME: Final = re.compile(r"[a-z0-9]([-.a-z0-9]{0,251}[a-z0-9])?")
 
 
 class SigningError(CountersignError):
-    """A sentence for the person who signed."""
+    """Signing failed. The message is for the reviewer."""
 
 
-def to_sign(requests: Sequence[JsonObject]) -> str:
-    """The exact text: the statement of one request, or a list of several.
+def build_text_to_sign(requests: Sequence[JsonObject]) -> str:
+    """The exact text that the reviewer signs: the statement of one request, or a list of several.
 
     Raises CountersignError if a statement is forged.
     """
-    return _text(requests)[0]
+    return _build_text_and_list_lines(requests)[0]
 
 
-def _text(requests: Sequence[JsonObject], *, as_list: bool = False) -> tuple[str, Sequence[str]]:
-    """The text, and the lines that each Approval must carry if there are several requests."""
-    statements = [statement_of(request) for request in requests]
+def _build_text_and_list_lines(
+    requests: Sequence[JsonObject], *, as_list: bool = False
+) -> tuple[str, Sequence[str]]:
+    """The text to sign and, if there are several requests, the list's lines, which each Approval
+    must carry.
+    """
+    statements = [render_verified_statement(request) for request in requests]
     if len(requests) == 1 and not as_list:
         return statements[0], ()
     lines = [
-        line_of(name_of(request), statement.encode("ascii"))
+        format_checksum_line(get_name(request), statement.encode("ascii"))
         for request, statement in zip(requests, statements, strict=True)
     ]
-    return render_list(lines), lines
+    return render_statement_list(lines), lines
 
 
-def challenge(requests: Sequence[JsonObject], verdict: ReviewerVerdict) -> bytes:
-    """What the passkey signs."""
-    return wrap(
-        to_sign(requests).encode("ascii"), signature_namespace(verdict, together=len(requests) > 1)
+def build_verdict_challenge(requests: Sequence[JsonObject], verdict: ReviewerVerdict) -> bytes:
+    """The WebAuthn challenge that a passkey signs to give this verdict on these requests."""
+    return build_sshsig_payload(
+        build_text_to_sign(requests).encode("ascii"),
+        get_signature_namespace(verdict, is_list=len(requests) > 1),
     )
 
 
@@ -82,16 +87,18 @@ def _check_batch(documents: Sequence[JsonObject]) -> None:
             )
 
 
-class Desk:
-    def __init__(self, api: Api, book: Book, clock: Clock) -> None:
-        self._api, self._book, self._clock = api, book, clock
+class ApprovalSubmitter:
+    def __init__(self, api: Api, cache: WebUiCache, clock: Clock) -> None:
+        self._api, self._cache, self._clock = api, cache, clock
 
-    async def read(self, names: Sequence[str]) -> Sequence[JsonObject]:
-        """The change requests as they are now. Raises SigningError if one is gone, and ApiError."""
-        if not all(map(_NAME.fullmatch, names)):  # it becomes a part of a path
+    async def fetch_requests(self, names: Sequence[str]) -> Sequence[JsonObject]:
+        """Read the change requests from the API server. Raises SigningError if one no longer
+        exists, or ApiError.
+        """
+        if not all(map(_VALID_NAME.fullmatch, names)):  # each name becomes part of an API path
             raise SigningError("This is not a valid name of a change request. Check the address.")
         try:
-            return await _at_once(
+            return await _gather_with_limit(
                 [partial(self._api.get, f"{API_ROOT}/changerequests/{name}") for name in names]
             )
         except NotFoundError:
@@ -99,38 +106,38 @@ class Desk:
                 "This change request does not exist. Check the address; ended requests are deleted after some days."
             ) from None
 
-    async def sign(
+    async def submit_approvals(
         self,
         reviewer: str,
         names: Sequence[str],
         verdict: ReviewerVerdict,
         comment: str,
-        answer: Answer,
+        assertion: PasskeyAssertion,
         *,
         as_list: bool = False,
     ) -> str:
-        """Sign for all of them.
+        """Verify the passkey's signature, and create an Approval for each named request.
 
-        Returns what happens next, in a sentence. Raises SigningError and ApiError.
+        Return a message that says what happens next. Raises SigningError and ApiError.
 
-        `as_list`: the passkey has signed a list, even if the person has left out all requests but
-        one.
+        `as_list` means that the passkey signed a list, even if the reviewer has left out all
+        requests but one.
         """
-        documents = await self.read(names)
+        documents = await self.fetch_requests(names)
         if (as_list or names[1:]) and verdict is not ReviewerVerdict.REJECT:
             _check_batch(documents)
-        text, lines = _text(documents, as_list=as_list)
+        text, lines = _build_text_and_list_lines(documents, as_list=as_list)
         confirms = verdict is ReviewerVerdict.CONFIRM
         passkeys = [
             passkey
-            for passkey in self._book.passkeys(self._clock.now(), reviewer)
+            for passkey in self._cache.list_valid_passkeys(self._clock.now(), reviewer)
             if passkey.confirms == confirms
         ]
-        signature = signature_of(
+        signature = build_verified_signature(
             passkeys,
             text.encode("ascii"),
-            signature_namespace(verdict, together=bool(lines)),
-            answer,
+            get_signature_namespace(verdict, is_list=bool(lines)),
+            assertion,
         )
         if not signature:
             raise SigningError(
@@ -138,24 +145,24 @@ class Desk:
                 "Reload the page, and review it again."
             )
         creations = [
-            partial(self._create, name, reviewer, verdict, comment, signature, lines)
+            partial(self._create_approval, name, reviewer, verdict, comment, signature, lines)
             for name in names
         ]
         faults = {
             name: fault
-            for name, fault in zip(names, await _at_once(creations), strict=True)
+            for name, fault in zip(names, await _gather_with_limit(creations), strict=True)
             if fault
         }
-        taken = [name for name in names if name not in faults]
-        if not taken:
+        accepted = [name for name in names if name not in faults]
+        if not accepted:
             raise SigningError(faults[names[0]])
-        said = await self._what_next(reviewer, taken, verdict)
+        message = await self._wait_for_outcome_message(reviewer, accepted, verdict)
         if not faults:
-            return said
+            return message
         name, fault = next(iter(faults.items()))
-        return f"Your review was recorded for {len(taken)} of {len(names)} requests. {said} Not recorded: {name}{', and others' * (len(faults) > 1)}. {fault}"
+        return f"Your review was recorded for {len(accepted)} of {len(names)} requests. {message} Not recorded: {name}{', and others' * (len(faults) > 1)}. {fault}"
 
-    async def _create(
+    async def _create_approval(
         self,
         name: str,
         reviewer: str,
@@ -164,46 +171,52 @@ class Desk:
         signature: str,
         lines: Sequence[str],
     ) -> str:
-        """Why the Approval was refused; "" if it was taken."""
-        approval = approval_of(name, reviewer, verdict, comment, signature, lines)
+        """Create one Approval. Return why it was denied, or "" if it was created."""
+        approval = build_approval(name, reviewer, verdict, comment, signature, lines)
         try:
             try:
                 await self._api.create(f"{API_ROOT}/approvals", approval)
             except ConflictError:
-                await self._api.create(f"{API_ROOT}/approvals", under_another_name(approval))
+                await self._api.create(f"{API_ROOT}/approvals", add_name_suffix(approval))
         except ApiError as error:
             _log.warning("the Approval of %s for %s was not taken: %s", reviewer, name, error)
             return (
-                why_refused(str(error))
+                explain_approval_denial(str(error))
                 if error.status
                 else "The cluster did not answer. If your review does not appear here soon, try again."
             )
         return ""
 
-    async def _what_next(
+    async def _wait_for_outcome_message(
         self, reviewer: str, names: Sequence[str], verdict: ReviewerVerdict
     ) -> str:
-        end = self._clock.monotonic() + _COUNTING
-        while (  # noqa: ASYNC110  # a moment, mostly
-            not all(self._is_counted(name, reviewer, verdict) for name in names)
+        end = self._clock.monotonic() + _COUNT_TIMEOUT
+        while (  # noqa: ASYNC110  # the wait is usually very short
+            not all(self._is_verdict_counted(name, reviewer, verdict) for name in names)
             and self._clock.monotonic() < end
         ):
             await asyncio.sleep(_POLL)
         counted = [
             entry
             for name in names
-            if (entry := self._book.entry(name)) and self._is_counted(name, reviewer, verdict)
+            if (entry := self._cache.get_summary(name))
+            and self._is_verdict_counted(name, reviewer, verdict)
         ]
-        # Of those with one outcome they differ in seconds.
+        # Show one message for each outcome, since those with the same outcome differ only by
+        # seconds.
         messages = {entry.outcome: entry.message for entry in counted}
         return (
             " ".join(messages.values())
             or "Your review is recorded, but the operator has not counted it yet. Check again in a moment."
         )
 
-    def _is_counted(self, name: str, reviewer: str, verdict: ReviewerVerdict) -> bool:
-        """An approved request can still be rejected. After its end nothing is counted."""
-        entry = self._book.entry(name)
+    def _is_verdict_counted(self, name: str, reviewer: str, verdict: ReviewerVerdict) -> bool:
+        """Whether the operator has counted the reviewer's verdict.
+
+        An approved request can still be rejected. Once a request has ended, there is nothing to
+        wait for.
+        """
+        entry = self._cache.get_summary(name)
         if entry is None or entry.outcome not in (Outcome.PENDING, Outcome.APPROVED):
             return True
         if verdict is ReviewerVerdict.APPROVE:
@@ -211,11 +224,11 @@ class Desk:
         return verdict is ReviewerVerdict.CONFIRM and entry.outcome == Outcome.APPROVED
 
 
-async def _at_once(calls: Sequence[Callable[[], Awaitable[T]]]) -> list[T]:
-    free = asyncio.Semaphore(_AT_ONCE)
+async def _gather_with_limit(calls: Sequence[Callable[[], Awaitable[T]]]) -> list[T]:
+    semaphore = asyncio.Semaphore(_MAX_CONCURRENT_CALLS)
 
-    async def one(call: Callable[[], Awaitable[T]]) -> T:
-        async with free:
+    async def call_with_limit(call: Callable[[], Awaitable[T]]) -> T:
+        async with semaphore:
             return await call()
 
-    return await asyncio.gather(*map(one, calls))
+    return await asyncio.gather(*map(call_with_limit, calls))

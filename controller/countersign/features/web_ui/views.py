@@ -12,13 +12,13 @@ from fastapi.responses import HTMLResponse, Response
 from pydantic import BaseModel, Field
 
 from countersign.api.outcomes import Outcome, ReviewerVerdict
-from countersign.features.web_ui.cache import Book, Filter
+from countersign.features.web_ui.cache import RequestFilter, WebUiCache
 from countersign.features.web_ui.rendering import create_environment
-from countersign.features.web_ui.signing import challenge, to_sign
+from countersign.features.web_ui.signing import build_text_to_sign, build_verdict_challenge
 from countersign.kube.api import Clock
 from countersign.kube.document import JsonObject
 from countersign.presentation.batches import describe_batch, format_batch_title, group_into_batches
-from countersign.presentation.change_requests import in_short
+from countersign.presentation.change_requests import join_truncated
 from countersign.presentation.contents import list_resource_rows, may_hold_only_secrets
 from countersign.presentation.details import format_status_message, format_time_left, list_details
 from countersign.presentation.facts import (
@@ -27,7 +27,7 @@ from countersign.presentation.facts import (
     list_key_facts,
     quote_reason,
 )
-from countersign.presentation.printable import printable
+from countersign.presentation.printable import sanitize_for_display
 from countersign.presentation.recoverability import format_deadline
 from countersign.presentation.request_view import RequestView, read_request
 from countersign.presentation.severity import is_routine, requires_typed_name, sort_by_severity
@@ -36,11 +36,11 @@ from countersign.presentation.text import Line
 from countersign.presentation.timeline import build_timeline
 from countersign.presentation.titles import format_title
 
-_MOST_SHOWN: Final = 100
+_MAX_ROWS: Final = 100
 
 
-class Wanted(BaseModel):
-    """What somebody looks for among ended requests: the query of /happened."""
+class EndedRequestsQuery(BaseModel):
+    """The query parameters of /happened, which filter the ended change requests."""
 
     agent: Annotated[str, Field(max_length=1024)] = ""
     person: Annotated[str, Field(max_length=1024)] = ""
@@ -67,20 +67,20 @@ class _InboxRow(NamedTuple):
     time_left: str
 
 
-class Views:
+class PageRenderer:
     """`me` is the Reviewer who is signed in, or "" for read-only access."""
 
-    def __init__(self, book: Book, clock: Clock, host: str) -> None:
-        self._book, self._clock = book, clock
+    def __init__(self, cache: WebUiCache, clock: Clock, host: str) -> None:
+        self._cache, self._clock = cache, clock
         self._pending: Sequence[RequestView] = ()
         self._by_severity: Sequence[RequestView] = ()
         self._inboxes: dict[str, _Inbox] = {}
         self._templates = create_environment(host)
 
-    def show(self, template: str, status: int = 200, **parts: Any) -> Response:
+    def render_template(self, template: str, status: int = 200, **parts: Any) -> Response:
         """Without `me`, the visitor is a stranger, who does not learn the cluster's name."""
         may_read = "me" in parts
-        cluster = self._book.cluster if may_read else ""
+        cluster = self._cache.cluster if may_read else ""
         page = self._templates.get_template(template)
         return HTMLResponse(page.render(may_read=may_read, cluster=cluster, **parts), status)
 
@@ -90,7 +90,7 @@ class Views:
         return next((names for names in batches if name in names), [name])
 
     def _get_inbox(self, me: str, search: str) -> _Inbox:
-        pending = self._book.waiting()
+        pending = self._cache.list_pending_requests()
         if pending is not self._pending:
             self._pending = pending
             oldest_first = sorted(pending, key=lambda each: each.expires_at)
@@ -107,7 +107,7 @@ class Views:
     def render_inbox(self, me: str, search: str = "") -> Response:
         now, inbox = self._clock.now(), self._get_inbox(me, search)
         query = f"?{urlencode({'search': search})}" if search else ""
-        return self.show(
+        return self.render_template(
             "inbox.html",
             me=me,
             search=search,
@@ -115,7 +115,7 @@ class Views:
             others=_list_rows(inbox.others, now),
             batches=[
                 {"title": format_batch_title(batch), "address": f"/together/{batch[0].name}{query}"}
-                for batch in inbox.batches[:_MOST_SHOWN]
+                for batch in inbox.batches[:_MAX_ROWS]
             ],
         )
 
@@ -126,7 +126,9 @@ class Views:
         has_approved = all(me in each.approvers for each in requests)
         is_eligible = bool(me) and all(each.is_eligible(me) for each in requests)
         is_own = all(each.awaits_confirmation_by(me) for each in requests)
-        can_sign = is_eligible and any(not key.confirms for key in self._book.passkeys(now, me))
+        can_sign = is_eligible and any(
+            not key.confirms for key in self._cache.list_valid_passkeys(now, me)
+        )
         verdicts = {
             ReviewerVerdict.REJECT: can_sign and outcomes & {Outcome.PENDING, Outcome.APPROVED},
             ReviewerVerdict.APPROVE: can_sign and Outcome.PENDING in outcomes and not has_approved,
@@ -141,27 +143,29 @@ class Views:
             parts = {"title": batch.title, "batch": batch, "routine": routine}
         else:
             template, parts = "request.html", self._describe_request(first, now)
-        return self.show(
+        return self.render_template(
             template,
             **parts,
             me=me,
             names=[each.name for each in requests],
             names_to_type={each.name for each in requests if _asks_for_name(each, now)},
             version=first.resource_version,
-            text=to_sign(documents),
+            text=build_text_to_sign(documents),
             challenges={
-                verdict.value: b64encode(challenge(documents, verdict)).decode("ascii")
+                verdict.value: b64encode(build_verdict_challenge(documents, verdict)).decode(
+                    "ascii"
+                )
                 for verdict, is_offered in verdicts.items()
                 if is_offered
             },
             message="" if is_pending and not has_approved else format_status_message(first),
             is_eligible=is_eligible,
-            eligible=in_short(first.eligible_reviewers or ()),
+            eligible=join_truncated(first.eligible_reviewers or ()),
             is_pending=is_pending,
         )
 
     def _describe_request(self, request: RequestView, now: datetime) -> dict[str, Any]:
-        others = self._book.asked_before(request.requester.username, request.name)
+        others = self._cache.list_requests_by_user(request.requester.username, request.name)
         return {
             "title": format_title(request),
             "request": request,
@@ -172,30 +176,32 @@ class Views:
             "timeline": build_timeline(request, now),
         }
 
-    def states(self, me: str, names: Sequence[str]) -> JsonObject:
-        """For each request that still exists: its version, its message, and whether this person can
-        still sign it, and reject it.
+    def build_request_states(self, me: str, names: Sequence[str]) -> JsonObject:
+        """For each request that still exists: its resourceVersion, its message, and whether this
+        reviewer can still approve it or reject it.
         """
         return {
             entry.name: {
                 "version": entry.version,
-                "message": printable(entry.message),
+                "message": sanitize_for_display(entry.message),
                 "waits": entry.outcome == Outcome.PENDING and me not in entry.approvers,
                 "open": entry.outcome in (Outcome.PENDING, Outcome.APPROVED),
             }
-            for entry in filter(None, map(self._book.entry, names))
+            for entry in filter(None, map(self._cache.get_summary, names))
         }
 
-    def render_history(self, me: str, wanted: Wanted) -> Response:
-        found = self._book.ended(Filter(wanted.agent, wanted.person, wanted.namespace, wanted.day))
-        entries = list(islice(found, wanted.skip, wanted.skip + _MOST_SHOWN + 1))
-        return self.show(
+    def render_history(self, me: str, wanted: EndedRequestsQuery) -> Response:
+        found = self._cache.list_ended_requests(
+            RequestFilter(wanted.agent, wanted.person, wanted.namespace, wanted.day)
+        )
+        entries = list(islice(found, wanted.skip, wanted.skip + _MAX_ROWS + 1))
+        return self.render_template(
             "history.html",
             me=me,
-            entries=entries[:_MOST_SHOWN],
+            entries=entries[:_MAX_ROWS],
             wanted=wanted,
-            more=len(entries) > _MOST_SHOWN,
-            step=_MOST_SHOWN,
+            more=len(entries) > _MAX_ROWS,
+            step=_MAX_ROWS,
             deadline=partial(format_deadline, now=self._clock.now()),
         )
 
@@ -233,7 +239,7 @@ def _list_rows(requests: Sequence[RequestView], now: datetime) -> dict[str, Any]
             quote_reason(request),
             format_time_left(request, now),
         )
-        for request in requests[:_MOST_SHOWN]
+        for request in requests[:_MAX_ROWS]
     ]
     return {"rows": rows, "total": len(requests)}
 

@@ -1,5 +1,5 @@
-"""Remembers in a change request's status whether reviewers were ever told that its objects can be
-restored. If they were, its deletion begins only after a trial write has passed.
+"""Records in a change request's status whether reviewers were ever told that its objects can be
+restored. If they were, the deletion begins only after a dry-run write to the history has succeeded.
 """
 
 from collections.abc import Iterable
@@ -10,21 +10,25 @@ from countersign.kube.document import JsonObject
 from countersign.operator.reports import Condition
 
 
-def store_condition(status: JsonObject, fault: str) -> tuple[Condition, ...]:
-    """`status`: as last written. A request that never met a failing trial has no such condition."""
+def build_history_conditions(status: JsonObject, write_error: str) -> tuple[Condition, ...]:
+    """Build the condition that says whether the history is writable for a change request. `status`
+    is its status as last written.
+
+    A request during which no dry-run write ever failed has no such condition.
+    """
     before = read_condition(status, HISTORY_WRITABLE)
-    if not fault:
+    if not write_error:
         message = "The history can be written again."
         passed = Condition(HISTORY_WRITABLE, holds=True, reason="TrialPassed", message=message)
         return (passed,) if before.status else ()
     if before.reason == NEVER_PROMISED or not read_progress(status).has_retention:
-        message = f"The history cannot be written, so the deleted objects will be lost: {fault}"
+        message = (
+            f"The history cannot be written, so the deleted objects will be lost: {write_error}"
+        )
         return (Condition(HISTORY_WRITABLE, holds=False, reason=NEVER_PROMISED, message=message),)
-    message = (
-        f"The deletion is blocked while the history cannot be written. Remove the cause: {fault}"
-    )
+    message = f"The deletion is blocked while the history cannot be written. Remove the cause: {write_error}"
     return (Condition(HISTORY_WRITABLE, holds=False, reason="TrialFailed", message=message),)
 
 
-def is_promised(conditions: Iterable[Condition]) -> bool:
+def was_restore_promised(conditions: Iterable[Condition]) -> bool:
     return all(each.reason != NEVER_PROMISED for each in conditions)

@@ -1,7 +1,7 @@
 """Finds out what a deletion would destroy: how many objects, the names and sizes of its data, and
 whether it is in use.
 
-Reviewers read this in the status of a change request, so they need no rights in the namespace.
+Reviewers read this in the status of a change request, so they need no permissions in the namespace.
 """
 
 import asyncio
@@ -13,35 +13,35 @@ from datetime import datetime
 from functools import partial
 from typing import Final, TypeVar
 
-from countersign.api.names import ANNOTATION_CREATED_BY, LABEL_AGENT, PERSON
-from countersign.api.outcomes import Use
+from countersign.api.names import ANNOTATION_CREATED_BY, LABEL_AGENT, PERSON_PREFIX
+from countersign.api.outcomes import UsageState
 from countersign.api.protected_kinds import (
+    CONFIG_KINDS,
+    CREATOR_TRACKED_KINDS,
     NAMESPACES,
-    NOTED,
-    RUNNING,
+    RUNNING_KINDS,
     SERVICES,
-    SETTINGS,
-    fixed_losses,
+    get_static_losses,
 )
-from countersign.api.quantity import bytes_in
+from countersign.api.quantity import parse_quantity_bytes
 from countersign.api.status_types import Loss, LossKind, LossList
 from countersign.api.types import ChangeRequest, Losses, ProtectFrom, Target
-from countersign.cache.views import LiveLook
-from countersign.decision.own_work import maker
+from countersign.cache.views import LiveReader
+from countersign.decision.own_work import get_creator
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import METADATA_ONLY, Api
 from countersign.kube.document import (
     Json,
     JsonObject,
-    full_name_of,
-    items,
-    mapping,
-    name_of,
-    strings,
-    text,
-    uid_of,
+    get_list,
+    get_mapping,
+    get_name,
+    get_namespaced_name,
+    get_string,
+    get_string_map,
+    get_uid,
 )
-from countersign.kube.errors import CountersignError, UnableError
+from countersign.kube.errors import CannotDecideError, CountersignError
 from countersign.kube.times import render_time
 from countersign.operator.change_request.labels import (
     LabelHistory,
@@ -49,19 +49,19 @@ from countersign.operator.change_request.labels import (
     select_labels,
 )
 from countersign.operator.change_request.usage import (
-    Surroundings,
-    Usage,
-    door_of,
-    of_a_cron_job,
-    of_a_route,
-    runner_of,
+    NamespaceUsage,
+    TargetUsage,
+    get_cron_job_usage,
+    get_route_usage,
+    summarize_service_or_ingress,
+    summarize_workload,
 )
 
 T = TypeVar("T")
 
 _log = logging.getLogger(__name__)
 
-_COUNTED: Final[Mapping[str, str]] = {
+_COUNTED_KINDS: Final[Mapping[str, str]] = {
     "pods": "/api/v1",
     "services": "/api/v1",
     "configmaps": "/api/v1",
@@ -73,34 +73,39 @@ _COUNTED: Final[Mapping[str, str]] = {
     "cronjobs": "/apis/batch/v1",
     "ingresses": "/apis/networking.k8s.io/v1",
 }
-_RUNNERS: Final = {
+_WORKLOAD_KINDS: Final = {
     "pods": "pod",
     "deployments": "Deployment",
     "statefulsets": "StatefulSet",
     "daemonsets": "DaemonSet",
     "cronjobs": "CronJob",
 }
-# The API server checks neither a volume's claim nor the Secrets of a pod.
-_NAME: Final = re.compile(r"[a-z0-9][-.a-z0-9]{0,252}")
-_MOST_SECRETS: Final = 8
+# The API server validates neither the name in a volume's claimRef nor the Secret names in a pod, so
+# we check them before showing them.
+_VALID_NAME: Final = re.compile(r"[a-z0-9][-.a-z0-9]{0,252}")
+_MAX_LISTED_SECRETS: Final = 8
 _MAX_OBJECT_NAMES: Final = 5
-_MOST_NAMED: Final = 10  # claims, and the same number of load balancers
-_SECONDS: Final = 10.0
+_MAX_LISTED_LOSSES: Final = 10  # at most this many PVCs, and as many load balancers
+_TIMEOUT_SECONDS: Final = 10.0
 
 _Loss = tuple[float, Loss, str]
 """The size to sort by, the loss, and the name of the claim's volume."""
 
 
-class ApiImpact:
-    """Each method that reads the cluster raises CountersignError, except `review`."""
+class ImpactAnalyzer:
+    """Reads the impact of a deletion from the API server. Every method except `build_review_status`
+    raises CountersignError if a read fails.
+    """
 
-    def __init__(self, api: Api, live: LiveLook, label_history: LabelHistory | None = None) -> None:
+    def __init__(
+        self, api: Api, live: LiveReader, label_history: LabelHistory | None = None
+    ) -> None:
         self._api = api
         self._live = live
         self._label_history = label_history
 
-    async def count(self, target: Target) -> Mapping[str, int]:
-        """The number of objects that go with a target and can be rebuilt, by kind.
+    async def count_contained_objects(self, target: Target) -> Mapping[str, int]:
+        """Count, by kind, the objects that are deleted with the target and can be recreated.
 
         One small page is enough, since the API server counts the rest (`remainingItemCount`).
         """
@@ -108,105 +113,127 @@ class ApiImpact:
             return {}
         counts = await asyncio.gather(
             *(
-                self._count(f"{root}/namespaces/{target.name}/{kind}")
-                for kind, root in _COUNTED.items()
+                self._count_objects(f"{root}/namespaces/{target.name}/{kind}")
+                for kind, root in _COUNTED_KINDS.items()
             )
         )
-        return {kind: count for kind, count in zip(_COUNTED, counts, strict=True) if count}
+        return {kind: count for kind, count in zip(_COUNTED_KINDS, counts, strict=True) if count}
 
-    async def losses(self, target: Target) -> LossList:
-        """The data that would be lost for good, by name and size.
+    async def describe_losses(self, target: Target) -> LossList:
+        """Describe the data that would be permanently lost, by name and size.
 
-        The largest comes first, so that an agent cannot hide a volume behind many new claims.
+        The largest comes first, so that an agent cannot hide a volume behind many new PVCs.
         """
-        fixed = fixed_losses(target)
+        fixed = get_static_losses(target)
         if fixed is not None:
-            live = await self._live.target(target, timeout=_SECONDS) if fixed != Losses() else None
+            live = (
+                await self._live.read_target(target, timeout=_TIMEOUT_SECONDS)
+                if fixed != Losses()
+                else None
+            )
             if live is None:
                 return LossList()
             return LossList(
-                (await self._with_policy((_claim if target.namespace else _volume)(live)),)
+                (
+                    await self._describe_with_reclaim_policy(
+                        (_build_pvc_loss if target.namespace else _build_volume_loss)(live)
+                    ),
+                )
             )
         if target.kind == NAMESPACES:
             path = f"/api/v1/namespaces/{target.name}"
-            claims, more_claims = await self._largest(f"{path}/persistentvolumeclaims", _claim)
-            balancers, more_balancers = await self._largest(f"{path}/services", _load_balancer)
+            claims, more_claims = await self._describe_largest_losses(
+                f"{path}/persistentvolumeclaims", _build_pvc_loss
+            )
+            balancers, more_balancers = await self._describe_largest_losses(
+                f"{path}/services", _build_load_balancer_loss
+            )
             return LossList((*claims, *balancers), more_claims, more_balancers)
         if target.kind == SERVICES:
-            balancer = _load_balancer(await self._live.target(target, timeout=_SECONDS) or {})
+            balancer = _build_load_balancer_loss(
+                await self._live.read_target(target, timeout=_TIMEOUT_SECONDS) or {}
+            )
             return LossList((balancer[1],) if balancer else ())
-        going = (await self._live.losses(target, timeout=_SECONDS)).claims
-        if not going:
+        deleted_claims = (await self._live.count_losses(target, timeout=_TIMEOUT_SECONDS)).claims
+        if not deleted_claims:
             return LossList()
         path = f"/api/v1/namespaces/{target.namespace}" if target.namespace else "/api/v1"
         named = frozenset(
-            going if not target.namespace else (f"{target.namespace}/{claim}" for claim in going)
+            deleted_claims
+            if not target.namespace
+            else (f"{target.namespace}/{claim}" for claim in deleted_claims)
         )
-        claims, more_claims = await self._largest(
+        claims, more_claims = await self._describe_largest_losses(
             f"{path}/persistentvolumeclaims",
-            lambda claim: _claim(claim) if full_name_of(claim) in named else None,
+            lambda claim: _build_pvc_loss(claim) if get_namespaced_name(claim) in named else None,
         )
         return LossList(claims, more_claims)
 
-    async def review(self, request: ChangeRequest, snapshot: Snapshot, now: datetime) -> JsonObject:
-        """The field `review` of the status.
+    async def build_review_status(
+        self, request: ChangeRequest, snapshot: Snapshot, now: datetime
+    ) -> JsonObject:
+        """Build `status.review` of a change request.
 
-        What cannot be read is left out, and reviewers read "not known".
+        Facts that cannot be read are left out, and reviewers see "not known" for them.
         """
         target = request.target
-        holding = [
+        environments = [
             snapshot.environments[name]
             for name in request.environments
             if name in snapshot.environments
         ]
         found: Json = {"at": render_time(now)}
-        if target.kind in SETTINGS:
+        if target.kind in CONFIG_KINDS:
             return found
         found["protectedFromPeople"] = any(
-            each.protect_from is not ProtectFrom.AGENTS for each in holding
+            each.protect_from is not ProtectFrom.AGENTS for each in environments
         )
         live = await self._read_object(target)
-        if live is not None and target.uid and uid_of(live) != target.uid:
+        if live is not None and target.uid and get_uid(live) != target.uid:
             live = None
         found |= await self._read_labels(target, live)
-        if live is None or not (request.operation == "DELETE" or request.is_stop):
+        if live is None or not (request.operation == "DELETE" or request.is_scale_to_zero):
             return found
-        found |= _made(target, live)
+        found |= _read_creation_details(target, live)
         try:
-            around = await self._surroundings(_place(target, live))
-            usage = await self._usage(target, live, around)
+            namespace_usage = await self._read_workloads_and_routes(
+                _get_usage_namespace(target, live)
+            )
+            usage = await self._determine_usage(target, live, namespace_usage)
             if target.kind == NAMESPACES:
-                used = {name for each in around.runners for name in each.secrets}
-                found["secrets"] = sorted(filter(_NAME.fullmatch, used))[:_MOST_SECRETS]
-                found["objectNames"] = await self._read_object_names(target.name, around)
+                used = {name for each in namespace_usage.workloads for name in each.secrets}
+                found["secrets"] = sorted(filter(_VALID_NAME.fullmatch, used))[:_MAX_LISTED_SECRETS]
+                found["objectNames"] = await self._read_object_names(target.name, namespace_usage)
         except CountersignError as error:
             _log.warning("reading whether %s is in use failed: %s", target.name, error)
             return found
-        return {**found, "use": usage.use.value, "inUse": usage.words}
+        return {**found, "use": usage.use.value, "inUse": usage.description}
 
     async def _read_object(self, target: Target) -> JsonObject | None:
         """For access to an object, such as `pods/exec`, the object. None if it cannot be read."""
         whole = replace(target, resource=target.resource.partition("/")[0])
-        if target.is_access and whole.resource not in _RUNNERS:  # the operator has no permission
+        if (
+            target.is_access and whole.resource not in _WORKLOAD_KINDS
+        ):  # the operator has no permission
             return None
         try:
-            return await self._live.target(whole, timeout=_SECONDS)
+            return await self._live.read_target(whole, timeout=_TIMEOUT_SECONDS)
         except CountersignError as error:
             _log.warning("reading %s failed: %s", target.name, error)
             return None
 
     async def _read_labels(self, target: Target, live: JsonObject | None) -> Json:
         """The labels of the target and its namespace, and what agents have changed in them."""
-        name = _place(target, live or {})
+        name = _get_usage_namespace(target, live or {})
         namespace = (
             await self._read_object(Target("", "v1", "namespaces", name))
-            if target.kind != NAMESPACES and _NAME.fullmatch(name)
+            if target.kind != NAMESPACES and _VALID_NAME.fullmatch(name)
             else None
         )
         found: Json = {}
         if live is not None:
             found["labels"] = select_labels(live)
-            if agent := text(live, "metadata", "labels", LABEL_AGENT):
+            if agent := get_string(live, "metadata", "labels", LABEL_AGENT):
                 found["modifiedBy"] = agent
         if namespace is not None:
             found["namespaceLabels"] = select_labels(namespace)
@@ -214,9 +241,9 @@ class ApiImpact:
             return found
         # The history files a PersistentVolume under no namespace.
         homes: dict[str, list[str]] = {}
-        for home, each in ((_place(target, {}), live), (name, namespace)):
+        for home, each in ((_get_usage_namespace(target, {}), live), (name, namespace)):
             if each is not None:
-                homes.setdefault(home, []).append(uid_of(each))
+                homes.setdefault(home, []).append(get_uid(each))
         try:
             writes = [
                 write
@@ -228,83 +255,96 @@ class ApiImpact:
             return found
         return {**found, "labelChanges": describe_label_changes(writes, live, namespace)}
 
-    async def _read_object_names(self, namespace: str, around: Surroundings) -> Json:
+    async def _read_object_names(self, namespace: str, around: NamespaceUsage) -> Json:
         names = {
-            resource: [each.name for each in around.runners if each.kind == kind]
-            for resource, kind in _RUNNERS.items()
+            resource: [each.name for each in around.workloads if each.kind == kind]
+            for resource, kind in _WORKLOAD_KINDS.items()
         }
         names["services"] = [each.name for each in around.services]
         names["ingresses"] = [each.name for each in around.ingresses]
         for resource in ("configmaps", "jobs"):
             page = await self._api.get(
-                f"{_COUNTED[resource]}/namespaces/{namespace}/{resource}",
+                f"{_COUNTED_KINDS[resource]}/namespaces/{namespace}/{resource}",
                 query={"limit": str(_MAX_OBJECT_NAMES)},
                 accept=METADATA_ONLY,
             )
-            names[resource] = [name_of(each) for each in items(page, "items")]
+            names[resource] = [get_name(each) for each in get_list(page, "items")]
         return {resource: found[:_MAX_OBJECT_NAMES] for resource, found in names.items() if found}
 
-    async def _usage(self, target: Target, live: JsonObject, around: Surroundings) -> Usage:
+    async def _determine_usage(
+        self, target: Target, live: JsonObject, namespace_usage: NamespaceUsage
+    ) -> TargetUsage:
         match target.group, target.resource:
             case "", "namespaces":
-                usage = around.namespace()
+                usage = namespace_usage.get_namespace_usage()
             case "", "persistentvolumeclaims":
-                usage = around.claims([target.name])
+                usage = namespace_usage.get_pvc_usage([target.name])
             case "", "persistentvolumes":
-                is_bound = text(live, "status", "phase") == "Bound"
+                is_bound = get_string(live, "status", "phase") == "Bound"
                 usage = (
-                    around.claims([text(live, "spec", "claimRef", "name")])
+                    namespace_usage.get_pvc_usage([get_string(live, "spec", "claimRef", "name")])
                     if is_bound
-                    else Usage(Use.UNUSED, "not bound to a PersistentVolumeClaim")
+                    else TargetUsage(UsageState.UNUSED, "not bound to a PersistentVolumeClaim")
                 )
             case "", "services":
-                usage = around.service(door_of(live))
+                usage = namespace_usage.get_service_usage(summarize_service_or_ingress(live))
             case "", "secrets":
-                usage = around.secret(target.name)
+                usage = namespace_usage.get_secret_usage(target.name)
             case "apps", "deployments" | "statefulsets" | "daemonsets":
-                usage = around.workload(_RUNNERS[target.resource], target.name)
+                usage = namespace_usage.get_workload_usage(
+                    _WORKLOAD_KINDS[target.resource], target.name
+                )
             case "batch", "cronjobs":
-                usage = of_a_cron_job(live)
-            case _ if target.kind in RUNNING:
-                usage = of_a_route(live)
-            case _:  # of other projects' kinds we only see the claims
-                going = (
-                    (await self._live.losses(target, timeout=_SECONDS)).claims
+                usage = get_cron_job_usage(live)
+            case _ if target.kind in RUNNING_KINDS:
+                usage = get_route_usage(live)
+            case _:  # for third-party kinds, we can only check whether their PVCs are mounted
+                deleted_claims = (
+                    (await self._live.count_losses(target, timeout=_TIMEOUT_SECONDS)).claims
                     if target.namespace
                     else ()
                 )
                 usage = (
                     mounted
-                    if (mounted := around.claims(going)).use is Use.MOUNTED
-                    else Usage(Use.UNKNOWN)
+                    if (mounted := namespace_usage.get_pvc_usage(deleted_claims)).use
+                    is UsageState.MOUNTED
+                    else TargetUsage(UsageState.UNKNOWN)
                 )
         return usage
 
-    async def _surroundings(self, namespace: str) -> Surroundings:
-        """Only the few fields that count stay in memory."""
+    async def _read_workloads_and_routes(self, namespace: str) -> NamespaceUsage:
+        """Read a namespace's workloads, Services and Ingresses. Only the few fields that show usage
+        are kept in memory.
+        """
 
-        async def read(plural: str, short: Callable[[JsonObject], T]) -> list[T]:
-            path = f"{_COUNTED[plural]}/namespaces/{namespace}/{plural}"
-            return [short(each) async for part in self._api.parts(path) for each in part.objects]
+        async def list_summaries(plural: str, summarize: Callable[[JsonObject], T]) -> list[T]:
+            path = f"{_COUNTED_KINDS[plural]}/namespaces/{namespace}/{plural}"
+            return [
+                summarize(each)
+                async for part in self._api.list_pages(path)
+                for each in part.objects
+            ]
 
-        if not _NAME.fullmatch(namespace):
-            return Surroundings((), (), ())
+        if not _VALID_NAME.fullmatch(namespace):
+            return NamespaceUsage((), (), ())
         runners = [
             each
-            for plural, kind in _RUNNERS.items()
-            for each in await read(plural, partial(runner_of, kind))
+            for plural, kind in _WORKLOAD_KINDS.items()
+            for each in await list_summaries(plural, partial(summarize_workload, kind))
         ]
-        return Surroundings(
-            runners, await read("services", door_of), await read("ingresses", door_of)
+        return NamespaceUsage(
+            runners,
+            await list_summaries("services", summarize_service_or_ingress),
+            await list_summaries("ingresses", summarize_service_or_ingress),
         )
 
-    async def _count(self, path: str) -> int:
+    async def _count_objects(self, path: str) -> int:
         page = await self._api.get(path, query={"limit": "1"}, accept=METADATA_ONLY)
-        remaining = mapping(page, "metadata").get("remainingItemCount")
-        return len(items(page, "items")) + (remaining if isinstance(remaining, int) else 0)
+        remaining = get_mapping(page, "metadata").get("remainingItemCount")
+        return len(get_list(page, "items")) + (remaining if isinstance(remaining, int) else 0)
 
-    async def _largest(
-        self, path: str, loss: Callable[[JsonObject], _Loss | None]
+    async def _describe_largest_losses(
+        self, path: str, to_loss: Callable[[JsonObject], _Loss | None]
     ) -> tuple[tuple[Loss, ...], int]:
         """The largest losses of one kind, and how many more there are.
 
@@ -312,89 +352,101 @@ class ApiImpact:
         """
         largest: list[_Loss] = []
         count = 0
-        async for part in self._api.parts(path):
-            found = [each for each in map(loss, part.objects) if each is not None]
+        async for part in self._api.list_pages(path):
+            found = [each for each in map(to_loss, part.objects) if each is not None]
             count += len(found)
-            largest = sorted([*largest, *found], key=lambda each: (-each[0], each[1]))[:_MOST_NAMED]
-        return tuple(await asyncio.gather(*map(self._with_policy, largest))), count - len(largest)
+            largest = sorted([*largest, *found], key=lambda each: (-each[0], each[1]))[
+                :_MAX_LISTED_LOSSES
+            ]
+        return tuple(
+            await asyncio.gather(*map(self._describe_with_reclaim_policy, largest))
+        ), count - len(largest)
 
-    async def _with_policy(self, entry: _Loss) -> Loss:
+    async def _describe_with_reclaim_policy(self, entry: _Loss) -> Loss:
         """The loss says that the disk stays only if the volume can be read."""
         _, loss, volume = entry
         if not volume:
             return loss
         try:
-            found = await self._live.target(
-                Target("", "v1", "persistentvolumes", volume), timeout=_SECONDS
+            found = await self._live.read_target(
+                Target("", "v1", "persistentvolumes", volume), timeout=_TIMEOUT_SECONDS
             )
-        except UnableError:
+        except CannotDecideError:
             return loss
         return loss._replace(is_disk_retained=_is_retained(found or {}))
 
 
-def _place(target: Target, live: JsonObject) -> str:
+def _get_usage_namespace(target: Target, live: JsonObject) -> str:
     """The namespace whose pods could use the target; "" if there is none."""
     return (
         target.name
         if target.kind == NAMESPACES
-        else target.namespace or text(live, "spec", "claimRef", "namespace")
+        else target.namespace or get_string(live, "spec", "claimRef", "namespace")
     )
 
 
-def _made(target: Target, live: JsonObject) -> Json:
-    """The note about the creator counts only where the API server checks it
-    (policies/makers.py).
+def _read_creation_details(target: Target, live: JsonObject) -> Json:
+    """Read when and by whom the target was created.
+
+    The creator annotation is only trusted for kinds on which the API server enforces it
+    (policies/metadata.py).
     """
-    labels, notes = strings(live, "metadata", "labels"), strings(live, "metadata", "annotations")
-    by = (
-        notes.get(ANNOTATION_CREATED_BY, "")
+    labels, annotations = (
+        get_string_map(live, "metadata", "labels"),
+        get_string_map(live, "metadata", "annotations"),
+    )
+    creator = (
+        annotations.get(ANNOTATION_CREATED_BY, "")
         if target.kind == NAMESPACES
-        else maker(labels, notes)
-        if target.kind in NOTED
+        else get_creator(labels, annotations)
+        if target.kind in CREATOR_TRACKED_KINDS
         else ""
     )
     made = {
-        "madeAt": text(live, "metadata", "creationTimestamp"),
-        "madeBy": by.removeprefix(PERSON),
+        "madeAt": get_string(live, "metadata", "creationTimestamp"),
+        "madeBy": creator.removeprefix(PERSON_PREFIX),
     }
     return {field: value for field, value in made.items() if value}
 
 
-def _claim(claim: JsonObject) -> _Loss:
-    """A claim without a volume has no size, and no data."""
-    size = text(claim, "status", "capacity", "storage")
+def _build_pvc_loss(claim: JsonObject) -> _Loss:
+    """Describe a PVC as a loss. An unbound PVC has no size and no data."""
+    size = get_string(claim, "status", "capacity", "storage")
     return (
-        bytes_in(size),
-        Loss(LossKind.CLAIM, full_name_of(claim), size),
-        text(claim, "spec", "volumeName") if size else "",
+        parse_quantity_bytes(size),
+        Loss(LossKind.CLAIM, get_namespaced_name(claim), size),
+        get_string(claim, "spec", "volumeName") if size else "",
     )
 
 
-def _volume(volume: JsonObject) -> _Loss:
-    size, claim = text(volume, "spec", "capacity", "storage"), mapping(volume, "spec", "claimRef")
-    user = f"{text(claim, 'namespace')}/{text(claim, 'name')}"
-    # The API server does not check these names.
+def _build_volume_loss(volume: JsonObject) -> _Loss:
+    size, claim = (
+        get_string(volume, "spec", "capacity", "storage"),
+        get_mapping(volume, "spec", "claimRef"),
+    )
+    user = f"{get_string(claim, 'namespace')}/{get_string(claim, 'name')}"
+    # The API server does not validate the names in a claimRef.
     known = re.fullmatch(r"[-a-z0-9]{1,63}/[-.a-z0-9]{1,253}", user)
     return (
-        bytes_in(size),
-        Loss(LossKind.VOLUME, name_of(volume), size, user if known else "", _is_retained(volume)),
+        parse_quantity_bytes(size),
+        Loss(LossKind.VOLUME, get_name(volume), size, user if known else "", _is_retained(volume)),
         "",
     )
 
 
 def _is_retained(volume: JsonObject) -> bool:
-    return text(volume, "spec", "persistentVolumeReclaimPolicy") == "Retain"
+    return get_string(volume, "spec", "persistentVolumeReclaimPolicy") == "Retain"
 
 
-def _load_balancer(service: JsonObject) -> _Loss | None:
-    if text(service, "spec", "type") != "LoadBalancer":
+def _build_load_balancer_loss(service: JsonObject) -> _Loss | None:
+    if get_string(service, "spec", "type") != "LoadBalancer":
         return None
     addresses = [
-        text(each, "ip") or text(each, "hostname")
-        for each in items(service, "status", "loadBalancer", "ingress")[:2]
+        get_string(each, "ip") or get_string(each, "hostname")
+        for each in get_list(service, "status", "loadBalancer", "ingress")[:2]
     ]
     return (
         len(addresses),
-        Loss(LossKind.LOAD_BALANCER, full_name_of(service), addresses=tuple(addresses)),
+        Loss(LossKind.LOAD_BALANCER, get_namespaced_name(service), addresses=tuple(addresses)),
         "",
     )

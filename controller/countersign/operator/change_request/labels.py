@@ -4,7 +4,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 from typing import Final, NamedTuple, Protocol
 
-from countersign.kube.document import Json, JsonObject, strings, uid_of
+from countersign.kube.document import Json, JsonObject, get_string_map, get_uid
 from countersign.kube.times import render_time
 from countersign.presentation.production import is_production_label, select_user_labels
 
@@ -33,7 +33,7 @@ class LabelHistory(Protocol):
 
 def select_labels(document: JsonObject) -> dict[str, str]:
     """Production labels come first, so that an agent cannot hide one behind many others."""
-    labels = select_user_labels(strings(document, "metadata", "labels"))
+    labels = select_user_labels(get_string_map(document, "metadata", "labels"))
     ordered = sorted(labels.items(), key=lambda label: (not is_production_label(*label), label))
     return dict(ordered[:MAX_LABELS])
 
@@ -46,11 +46,11 @@ def describe_label_changes(
     The history also has attempts that were never stored, so each write is compared with the live
     object. The removal of a production label comes first.
     """
-    live: Mapping[str, JsonObject] = {uid_of(each): each for each in (target, namespace) if each}
+    live: Mapping[str, JsonObject] = {get_uid(each): each for each in (target, namespace) if each}
     changes: dict[tuple[str, str], tuple[int, Json]] = {}
     seen: set[tuple[str, str]] = set()
     for write in writes:
-        new = strings(live[write.uid], "metadata", "labels").get(write.key)
+        new = get_string_map(live[write.uid], "metadata", "labels").get(write.key)
         was_production = write.old is not None and is_production_label(write.key, write.old)
         is_first = (write.uid, write.key) not in seen
         seen.add((write.uid, write.key))

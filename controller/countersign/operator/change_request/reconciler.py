@@ -1,7 +1,7 @@
-"""Writes the status of change requests: impact, losses, signatures, outcome. Deletes old ones.
+"""Writes the status of change requests (impact, losses, approvals, outcome), and deletes old ones.
 
-The webhook reads only `Executed` in this status, which ends the round of a creation or update. Both
-use `decision/quorum.py`, so they agree.
+The webhook reads only `Executed` from this status, which closes a request for a creation or update.
+Operator and webhook both use `decision/quorum.py`, so they agree.
 """
 
 import asyncio
@@ -13,7 +13,7 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from countersign.api import sentences
-from countersign.api.digests import digest_deleted, digest_written
+from countersign.api.digests import compute_deletion_digest, compute_write_digest
 from countersign.api.names import API_ROOT
 from countersign.api.outcomes import Outcome, ReviewerVerdict
 from countersign.api.protected_kinds import NAMESPACES
@@ -28,60 +28,70 @@ from countersign.api.status import (
 )
 from countersign.api.status_types import Cause
 from countersign.api.types import Approval, ChangeRequest, Registration
-from countersign.cache.views import LiveLook
-from countersign.decision.open_requests import environments_now, why_not_needed
-from countersign.decision.quorum import Standing, standing
+from countersign.cache.views import LiveReader
+from countersign.decision.open_requests import (
+    explain_approval_not_needed,
+    find_current_environments,
+)
+from countersign.decision.quorum import RequestState, evaluate_change_request
 from countersign.decision.registration import was_approved
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import Api, Clock, NotFoundError
-from countersign.kube.document import JsonObject, name_of, uid_of
-from countersign.kube.errors import CountersignError, UnableError
-from countersign.operator.change_request.history_condition import is_promised, store_condition
-from countersign.operator.change_request.impact import ApiImpact
+from countersign.kube.document import JsonObject, get_name, get_uid
+from countersign.kube.errors import CannotDecideError, CountersignError
+from countersign.operator.change_request.history_condition import (
+    build_history_conditions,
+    was_restore_promised,
+)
+from countersign.operator.change_request.impact import ImpactAnalyzer
 from countersign.operator.change_request.retainer import DataRetainer
 from countersign.operator.change_request.status import (
     NOT_NEEDED,
-    End,
-    Seen,
-    approval_reports,
-    listed,
-    notice_of,
-    outcome_of,
-    request_report,
-    seen_in,
-    signers,
+    RequestOutcome,
+    TargetObservation,
+    build_approval_reports,
+    build_outcome_event,
+    build_request_report,
+    determine_outcome,
+    join_names_with_and,
+    list_approvers,
+    observe_target,
 )
-from countersign.operator.events import ApiNotices
-from countersign.operator.status import StatusBoard
+from countersign.operator.events import ApiEventRecorder
+from countersign.operator.status import StatusWriter
 
 _log = logging.getLogger(__name__)
 
 
-_ENDED: Final = frozenset({Outcome.REJECTED, Outcome.EXECUTED, Outcome.EXPIRED})
+_FINAL_OUTCOMES: Final = frozenset({Outcome.REJECTED, Outcome.EXECUTED, Outcome.EXPIRED})
 
-# How often to read the target of a request that is not approved, or that we may not read.
-_LOOK_EVERY: Final = timedelta(seconds=15)
+# How often to read a request's target while the request is not approved, or while we lack
+# permission to read the target.
+_POLL_INTERVAL: Final = timedelta(seconds=15)
 
-_LOOK_EVERY_APPROVED: Final = timedelta(seconds=1)
+_POLL_INTERVAL_APPROVED: Final = timedelta(seconds=1)
 
-# The status never shows this state: it lasts two seconds, and the reviewer waits for the outcome.
-_PREPARING: Final = End(Outcome.PENDING, "")
+# The request is approved, but the history does not cover it yet. The status never shows this state:
+# it lasts two seconds, and the reviewer waits for the outcome.
+_PREPARING: Final = RequestOutcome(Outcome.PENDING, "")
 
 _LIVE_TIMEOUT: Final = 5.0
 
-_AT_ONCE: Final = 1.0  # the most seconds in one call; then the other reconcilers run
+# the most seconds for one call, so that the other reconcilers get their turn
+_TIME_BUDGET: Final = 1.0
 
-# The longest pause for a request without changes, since a key may expire.
-_LEFT_ALONE: Final = timedelta(minutes=1)
+# Even an unchanged request is reconciled this often, since a reviewer's key may expire.
+_RESYNC_INTERVAL: Final = timedelta(minutes=1)
 
-# After so many requests, other tasks may run, so that the guards' loop never waits.
-_BREATH: Final = 500
+# Yield to the event loop after this many requests, so that the loop that restores our admission
+# objects never waits.
+_YIELD_EVERY: Final = 500
 
-_LATELY: Final = 1000  # events on namespaces
+_MAX_RECENT_NAMESPACE_EVENTS: Final = 1000  # how many recent namespace events are remembered
 
 
 @dataclass(frozen=True, slots=True)
-class Cleanup:
+class CleanupSettings:
     """The settings that say when an ended request is deleted."""
 
     cool_off: timedelta
@@ -89,83 +99,93 @@ class Cleanup:
 
 
 @dataclass(frozen=True, slots=True)
-class _Rest:
-    """A request that needs no work now."""
+class _Requeue:
+    """Marks a change request that needs no reconciling for now."""
 
-    of: tuple[object, ...]
-    """All that its state depends on."""
+    inputs: tuple[object, ...]
+    """Everything that the request's state depends on."""
     until: datetime
-    """While `of` is the same, the state cannot change before this time."""
+    """While `inputs` stay the same, the request's state cannot change before this time."""
 
 
-class Lifecycle:
+class ChangeRequestReconciler:
     def __init__(
         self,
         api: Api,
         clock: Clock,
-        live: LiveLook,
+        live: LiveReader,
         *,
-        statuses: StatusBoard,
-        impact: ApiImpact,
+        statuses: StatusWriter,
+        impact: ImpactAnalyzer,
         kept: DataRetainer,
-        notices: ApiNotices,
-        cleanup: Cleanup,
+        notices: ApiEventRecorder,
+        cleanup: CleanupSettings,
     ) -> None:
         self._api = api
         self._clock = clock
         self._live = live
         self._statuses = statuses
         self._impact = impact
-        self._kept = kept
+        self._retention = kept
         self._notices = notices
         self._cleanup = cleanup
-        # By request: when its target was read, and whether that worked.
-        self._looked: dict[str, tuple[datetime, bool]] = {}
-        # By request: after a failure, the earliest time to count the impact again.
-        self._count_again: dict[str, datetime] = {}
-        # Digests of our settings, and when each was last seen, to recognise executed changes.
-        self._written: dict[str, datetime] = {}
-        # By the UID of a setting: the digests `old` that an update and a deletion would have now.
-        self._current: dict[str, tuple[str, str]] = {}
-        self._rests: dict[str, _Rest] = {}
-        # Open deletions that the history should record, and whether their status says that it can.
-        self._writable: dict[str, bool] = {}
-        self._settings: Snapshot | None = None  # each change of a setting creates a new snapshot
-        # Namespaces with an open request for an update, and the digests after that update.
-        self._asked: Collection[tuple[str, str]] = ()
-        self._lately: deque[tuple[tuple[str, str], datetime]] = deque(maxlen=_LATELY)
-
-    def observe(self, event: str, document: JsonObject) -> None:
-        """Take an event on one of our settings.
-
-        It shows that a change was executed, even if somebody changes the setting again at once.
-        """
-        uid = uid_of(document)
-        if event == "DELETED":
-            self._current.pop(uid, None)
-            return
-        self._written[digest_written(document)] = self._clock.now()
-        self._current[uid] = (
-            digest_written(document, generation=True),
-            digest_deleted(document, generation=True),
+        # By change request: when its target was last read, and whether the read succeeded.
+        self._last_live_read: dict[str, tuple[datetime, bool]] = {}
+        # By change request: after a failure, the earliest time to compute the impact again.
+        self._impact_retry_at: dict[str, datetime] = {}
+        # Digests of our custom resources and namespaces, and when each was last seen, to recognise
+        # executed changes.
+        self._observed_digests: dict[str, datetime] = {}
+        # By the UID of each of our custom resources: the digests `old` that an update and a
+        # deletion of it would have now.
+        self._current_digests: dict[str, tuple[str, str]] = {}
+        self._requeues: dict[str, _Requeue] = {}
+        # The open deletion requests that the history should record, and whether their status says
+        # that the history is writable.
+        self._reported_writable: dict[str, bool] = {}
+        # each change of one of our custom resources creates a new snapshot
+        self._last_snapshot: Snapshot | None = None
+        # Namespaces with an open request for an update, each with the digest that it will have
+        # after that update.
+        self._requested_namespace_updates: Collection[tuple[str, str]] = ()
+        self._recent_namespace_events: deque[tuple[tuple[str, str], datetime]] = deque(
+            maxlen=_MAX_RECENT_NAMESPACE_EVENTS
         )
 
-    def observe_namespace(self, _event: str, document: JsonObject) -> None:
-        """Take an event on a namespace.
+    def handle_custom_resource_event(self, event: str, document: JsonObject) -> None:
+        """Record the digests from a watch event on an AgentIdentity, Reviewer or
+        ProtectedEnvironment.
 
-        Only updates with an open request are remembered for long, since agents may write namespaces
-        very often. The latest others wait in `_lately`: their request may not be known yet.
+        They show that a change was executed, even if somebody changes the object again at once.
         """
-        written, now = (name_of(document), digest_written(document)), self._clock.now()
-        if written in self._asked:
-            self._written[written[1]] = now
+        uid = get_uid(document)
+        if event == "DELETED":
+            self._current_digests.pop(uid, None)
+            return
+        self._observed_digests[compute_write_digest(document)] = self._clock.now()
+        self._current_digests[uid] = (
+            compute_write_digest(document, generation=True),
+            compute_deletion_digest(document, generation=True),
+        )
+
+    def handle_namespace_event(self, _event: str, document: JsonObject) -> None:
+        """Record the digest from a watch event on a namespace.
+
+        Only updates with an open change request are remembered for long, since agents may write
+        namespaces very often. The latest of the others are buffered in `_recent_namespace_events`,
+        because their request may not be in the cache yet.
+        """
+        written, now = (get_name(document), compute_write_digest(document)), self._clock.now()
+        if written in self._requested_namespace_updates:
+            self._observed_digests[written[1]] = now
         else:
-            self._lately.append((written, now))
+            self._recent_namespace_events.append((written, now))
 
     async def reconcile(self, snapshot: Snapshot) -> datetime | None:
-        """Process the requests whose state may have changed, for at most one second.
+        """Reconcile the change requests whose state may have changed, for at most one second.
 
-        Returns when to continue. Raises the last error at the end.
+        Return when to run again. A failing request does not stop the others; the last error is
+        raised at the end.
         """
         failed: CountersignError | None = None
         now = self._clock.now()
@@ -177,116 +197,135 @@ class Lifecycle:
             ),
             default=now,
         )
-        self._written = {digest: seen for digest, seen in self._written.items() if seen >= oldest}
-        self._asked = {
+        self._observed_digests = {
+            digest: seen for digest, seen in self._observed_digests.items() if seen >= oldest
+        }
+        self._requested_namespace_updates = {
             (request.target.name, request.change.new)
             for request in snapshot.requests.values()
             if request.operation == "UPDATE" and request.target.kind == NAMESPACES
         }
-        for (name, digest), seen in self._lately:
-            if (name, digest) in self._asked:
-                self._written[digest] = max(seen, self._written.get(digest, seen))
-        if self._settings is not snapshot:
-            self._settings, self._rests = snapshot, {}
-        await self._notice_store(snapshot)
+        for (name, digest), seen in self._recent_namespace_events:
+            if (name, digest) in self._requested_namespace_updates:
+                self._observed_digests[digest] = max(seen, self._observed_digests.get(digest, seen))
+        if self._last_snapshot is not snapshot:
+            self._last_snapshot, self._requeues = snapshot, {}
+        await self._requeue_if_history_health_changed(snapshot)
         began = self._clock.monotonic()
-        for request, of in await self._due(snapshot, now):
+        for request, inputs in await self._list_due_requests(snapshot, now):
             name = request.meta.name
-            if self._clock.monotonic() - began > _AT_ONCE:
+            if self._clock.monotonic() - began > _TIME_BUDGET:
                 return now
             try:
-                self._rests[name] = _Rest(of, await self._one(request, snapshot, now))
+                self._requeues[name] = _Requeue(
+                    inputs, await self._reconcile_request(request, snapshot, now)
+                )
             except CountersignError as error:
                 _log.warning("the change request %s: %s", name, error)
-                self._rests[name] = _Rest(of, now + _LOOK_EVERY_APPROVED)
+                self._requeues[name] = _Requeue(inputs, now + _POLL_INTERVAL_APPROVED)
                 failed = error
-        self._rests = {
-            name: rest for name, rest in self._rests.items() if name in snapshot.requests
+        self._requeues = {
+            name: rest for name, rest in self._requeues.items() if name in snapshot.requests
         }
         if failed is not None:
             raise failed
-        return min((rest.until for rest in self._rests.values()), default=None)
+        return min((rest.until for rest in self._requeues.values()), default=None)
 
-    async def _notice_store(self, snapshot: Snapshot) -> None:
-        """Process a request again if its status is wrong about the history."""
-        self._writable = {
-            name: said for name, said in self._writable.items() if name in snapshot.requests
+    async def _requeue_if_history_health_changed(self, snapshot: Snapshot) -> None:
+        """Requeue each request whose status is out of date about whether the history is writable."""
+        self._reported_writable = {
+            name: said
+            for name, said in self._reported_writable.items()
+            if name in snapshot.requests
         }
-        if self._writable:
-            is_writable = not await self._kept.store_fault()
-            for name, said in self._writable.items():
-                if said != is_writable:
-                    self._rests.pop(name, None)
+        if self._reported_writable:
+            is_writable = not await self._retention.get_history_write_error()
+            for name, reported in self._reported_writable.items():
+                if reported != is_writable:
+                    self._requeues.pop(name, None)
 
-    async def _due(
+    async def _list_due_requests(
         self, snapshot: Snapshot, now: datetime
     ) -> Sequence[tuple[ChangeRequest, tuple[object, ...]]]:
-        """The requests to process, and what their state depends on.
+        """The requests to reconcile, each with the inputs that its state depends on.
 
-        Changed requests come first, the newest in front: after a restart, thousands may be waiting.
-        Then come the requests that have waited longest.
+        Changed requests come first, the newest in front, since thousands may be waiting after a
+        restart. Then come the requests that have waited longest.
         """
-        news, waiting = [], []
+        changed_requests, waiting = [], []
         for place, request in enumerate(reversed(tuple(snapshot.requests.values()))):
-            if place % _BREATH == 0:
+            if place % _YIELD_EVERY == 0:
                 await asyncio.sleep(0)
-            rest, of = self._rests.get(request.meta.name), _state_depends_on(request, snapshot)
-            if rest is None or rest.of != of:
-                news.append((request, of))
+            rest, inputs = (
+                self._requeues.get(request.meta.name),
+                _collect_request_inputs(request, snapshot),
+            )
+            if rest is None or rest.inputs != inputs:
+                changed_requests.append((request, inputs))
             elif now >= rest.until:
-                waiting.append((rest.until, request, of))
+                waiting.append((rest.until, request, inputs))
         return [
-            *news,
+            *changed_requests,
             *((request, of) for _, request, of in sorted(waiting, key=lambda each: each[0])),
         ]
 
-    async def _one(self, request: ChangeRequest, snapshot: Snapshot, now: datetime) -> datetime:
-        """Process one request. Returns when to process it again if nothing changes."""
-        before = self._statuses.current("changerequests", request.meta.name, request.meta.uid)
+    async def _reconcile_request(
+        self, request: ChangeRequest, snapshot: Snapshot, now: datetime
+    ) -> datetime:
+        """Reconcile one change request. Return when to reconcile it again if nothing changes."""
+        before = self._statuses.get_cached_status(
+            "changerequests", request.meta.name, request.meta.uid
+        )
         progress = read_progress(before)
         outcome = progress.outcome
         may_wait_again = now < request.expires_at and any(
             each.reason == NOT_NEEDED for each in read_conditions(before).values()
         )
-        if outcome in _ENDED and not may_wait_again:
-            return await self._clean(request, snapshot, now) or now + _LEFT_ALONE
-        why_not = self._why_not_needed(request, snapshot, now)
+        if outcome in _FINAL_OUTCOMES and not may_wait_again:
+            return (
+                await self._delete_request_if_due(request, snapshot, now) or now + _RESYNC_INTERVAL
+            )
+        why_not = self._explain_if_approval_not_needed(request, snapshot, now)
         if may_wait_again and why_not:
-            return min(request.expires_at, now + _LEFT_ALONE)
-        state = standing(request, snapshot, now, environments=environments_now(request, snapshot))
-        seen = await self._look(request, state, snapshot, now)
-        end = outcome_of(state, seen, request, signers(request, state, snapshot), why_not)
-        for report in approval_reports(request, state, snapshot):
-            await self._statuses.report(report)
+            return min(request.expires_at, now + _RESYNC_INTERVAL)
+        state = evaluate_change_request(
+            request, snapshot, now, environments=find_current_environments(request, snapshot)
+        )
+        seen = await self._check_if_executed(request, state, snapshot, now)
+        end = determine_outcome(
+            state, seen, request, list_approvers(request, state, snapshot), why_not
+        )
+        for report in build_approval_reports(request, state, snapshot):
+            await self._statuses.write_status(report)
         impact = (
             copy_impact(before)
             if progress.has_losses
-            else await self._impact_of(request, snapshot, now)
+            else await self._compute_impact_fields(request, snapshot, now)
         )
         counted = read_progress(impact)
         needs_store = (
             counted.has_retention
-            and end.outcome not in _ENDED
-            and self._kept.needs_store(request, snapshot)
+            and end.outcome not in _FINAL_OUTCOMES
+            and self._retention.needs_history(request, snapshot)
         )
-        fault = await self._kept.store_fault() if needs_store else ""
-        conditions = store_condition(before, fault) if needs_store else ()
+        fault = await self._retention.get_history_write_error() if needs_store else ""
+        conditions = build_history_conditions(before, fault) if needs_store else ()
         if needs_store:
-            self._writable[request.meta.name] = not fault
+            self._reported_writable[request.meta.name] = not fault
         else:
-            self._writable.pop(request.meta.name, None)
+            self._reported_writable.pop(request.meta.name, None)
         if request.operation == "DELETE" and end.outcome is not Outcome.PENDING:
-            end, impact = await self._keep(
+            end, impact = await self._retain_before_approval(
                 request,
                 state,
                 end,
                 impact,
                 snapshot,
                 was_approved=outcome == Outcome.APPROVED,
-                promised=is_promised(conditions),
+                promised=was_restore_promised(conditions),
             )
         if needs_store:
-            retention = self._kept.revised(
+            retention = self._retention.adjust_for_history_health(
                 request,
                 snapshot,
                 read_retention(impact),
@@ -294,81 +333,93 @@ class Lifecycle:
             )
             impact = {**impact, **write_retention(retention)}
         if end is _PREPARING:
-            return now + _LOOK_EVERY_APPROVED / 4
-        if not progress.has_review and counted.has_losses and end.outcome not in _ENDED:
-            impact = {**impact, "review": await self._impact.review(request, snapshot, now)}
-        report = request_report(request, state, end, impact)
+            return now + _POLL_INTERVAL_APPROVED / 4
+        if not progress.has_review and counted.has_losses and end.outcome not in _FINAL_OUTCOMES:
+            impact = {
+                **impact,
+                "review": await self._impact.build_review_status(request, snapshot, now),
+            }
+        report = build_request_report(request, state, end, impact)
         report = replace(report, conditions=(*report.conditions, *conditions))
-        if await self._statuses.report(report) and outcome != end.outcome:
-            await self._notices.tell(notice_of(request, end))
+        if await self._statuses.write_status(report) and outcome != end.outcome:
+            await self._notices.record_event(build_outcome_event(request, end))
         watched = (
             request.operation == "DELETE"
             and request.target.kind == NAMESPACES
-            and now - (request.meta.created or now) > _LOOK_EVERY
+            and now - (request.meta.created or now) > _POLL_INTERVAL
         )
         look_again = (
-            _LOOK_EVERY_APPROVED
+            _POLL_INTERVAL_APPROVED
             if state.tally.quorum_at is not None
-            else _LEFT_ALONE
+            else _RESYNC_INTERVAL
             if watched
-            else _LOOK_EVERY
+            else _POLL_INTERVAL
         )
         return min(state.tally.usable_until or request.expires_at, now + look_again)
 
-    def _why_not_needed(self, request: ChangeRequest, snapshot: Snapshot, now: datetime) -> str:
-        """Why nobody has to sign the request now, or "". Always "" for a new request, since our
-        view of the cluster may be older.
+    def _explain_if_approval_not_needed(
+        self, request: ChangeRequest, snapshot: Snapshot, now: datetime
+    ) -> str:
+        """Why the request no longer needs approval, or "". Always "" for a new request, since our
+        cache may be older than the request.
         """
-        if request.meta.created is None or now - request.meta.created < _LOOK_EVERY:
+        if request.meta.created is None or now - request.meta.created < _POLL_INTERVAL:
             return ""
-        if request.change.old not in self._current.get(request.target.uid, (request.change.old,)):
+        if request.change.old not in self._current_digests.get(
+            request.target.uid, (request.change.old,)
+        ):
             return f"{request.target.name} has changed since the request, so running the command again creates a new change request"
-        return why_not_needed(request, snapshot)
+        return explain_approval_not_needed(request, snapshot)
 
-    async def _keep(
+    async def _retain_before_approval(
         self,
         request: ChangeRequest,
-        state: Standing,
-        end: End,
+        state: RequestState,
+        end: RequestOutcome,
         impact: JsonObject,
         snapshot: Snapshot,
         *,
         was_approved: bool,
         promised: bool,
-    ) -> tuple[End, JsonObject]:
-        """Keep the data before the deletion counts as approved.
+    ) -> tuple[RequestOutcome, JsonObject]:
+        """Retain the data before the deletion counts as approved.
 
-        Until then, the webhook refuses the deletion.
+        Until then, the webhook denies the deletion.
         """
-        said, usable_until = read_retention(impact), state.tally.usable_until
+        retention, usable_until = read_retention(impact), state.tally.usable_until
         if end.outcome is Outcome.APPROVED and usable_until is not None:
-            signed = signers(request, state, snapshot)
+            signed = list_approvers(request, state, snapshot)
             try:
-                said = await self._kept.keep(
-                    request, signed, usable_until, snapshot, said, promised=promised
+                retention = await self._retention.retain_data(
+                    request, signed, usable_until, snapshot, retention, promised=promised
                 )
-                if not was_approved and not self._kept.is_ready(request, snapshot):
+                if not was_approved and not self._retention.is_ready_for_deletion(
+                    request, snapshot
+                ):
                     end = _PREPARING
             except CountersignError as error:
                 _log.warning("keeping the data of %s failed: %s", request.target.name, error)
                 if not was_approved:
-                    end = End(
+                    end = RequestOutcome(
                         Outcome.PENDING,
-                        sentences.render_retention_failure(listed(signed), str(error)),
+                        sentences.render_retention_failure(join_names_with_and(signed), str(error)),
                         cause=Cause.RETENTION_FAILED,
                     )
-        elif self._kept.has(request):
-            pass  # if nobody has made the deletion, the sentence goes with the data
+        elif self._retention.is_data_retained(request):
+            # leave `status.kept` as it is: if the deletion never happened, it is cleared when the
+            # data is released
+            pass
         elif end.outcome in (Outcome.REJECTED, Outcome.EXPIRED):
-            said = Retention()  # nobody has made the deletion
-        elif not was_approved:  # the deletion was made before the operator could keep any volume
-            said = Retention(
-                lost=said.lost, covers_all_objects=said.covers_all_objects and not said.objects
+            retention = Retention()  # the deletion never happened
+        elif not was_approved:  # the deletion happened before the operator could retain any volume
+            retention = Retention(
+                lost=retention.lost,
+                covers_all_objects=retention.covers_all_objects and not retention.objects,
             )
-        is_written = said != Retention() or read_progress(impact).has_retention
-        return end, {**impact, **(write_retention(said) if is_written else {})}
+        is_written = retention != Retention() or read_progress(impact).has_retention
+        return end, {**impact, **(write_retention(retention) if is_written else {})}
 
-    async def _impact_of(
+    async def _compute_impact_fields(
         self, request: ChangeRequest, snapshot: Snapshot, now: datetime
     ) -> JsonObject:
         """The fields of the status that `copy_impact` names, which are computed once.
@@ -377,14 +428,14 @@ class Lifecycle:
         """
         if request.operation != "DELETE":
             return {"impact": {}, "losses": []}
-        if now < self._count_again.get(request.meta.name, now):
+        if now < self._impact_retry_at.get(request.meta.name, now):
             return {}
         try:
-            impact = await self._impact.count(request.target)
-            losses = await self._impact.losses(request.target)
-            kept = await self._kept.planned(request, snapshot, losses)
+            impact = await self._impact.count_contained_objects(request.target)
+            losses = await self._impact.describe_losses(request.target)
+            kept = await self._retention.plan_retention(request, snapshot, losses)
         except CountersignError as error:
-            self._count_again[request.meta.name] = now + _LOOK_EVERY
+            self._impact_retry_at[request.meta.name] = now + _POLL_INTERVAL
             _log.warning(
                 "counting what the deletion of %s would destroy failed: %s",
                 request.target.name,
@@ -393,33 +444,33 @@ class Lifecycle:
             return {}
         return {"impact": dict(impact), **write_losses(losses), **write_retention(kept)}
 
-    async def _look(
-        self, request: ChangeRequest, state: Standing, snapshot: Snapshot, now: datetime
-    ) -> Seen:
+    async def _check_if_executed(
+        self, request: ChangeRequest, state: RequestState, snapshot: Snapshot, now: datetime
+    ) -> TargetObservation:
         """Find out whether the change was executed.
 
-        Watches show namespaces; other targets are read now and then.
+        Namespaces are known from watches; other targets are polled.
         """
-        written = self._written.get(request.change.new)
+        written = self._observed_digests.get(request.change.new)
         if (
             written is not None
             and request.meta.created is not None
             and written >= request.meta.created
         ):
-            return Seen(done=True)
-        if not self._is_worth_a_look(request, state, snapshot, now):
-            return Seen()
-        self._looked[request.meta.name] = (now, True)
+            return TargetObservation(done=True)
+        if not self._needs_live_read(request, state, snapshot, now):
+            return TargetObservation()
+        self._last_live_read[request.meta.name] = (now, True)
         try:
-            live = await self._live.target(request.target, timeout=_LIVE_TIMEOUT)
-        except UnableError as error:
-            self._looked[request.meta.name] = (now, False)
+            live = await self._live.read_target(request.target, timeout=_LIVE_TIMEOUT)
+        except CannotDecideError as error:
+            self._last_live_read[request.meta.name] = (now, False)
             _log.warning("the target of %s: %s", request.meta.name, error)
-            return Seen()
-        return seen_in(live, request)
+            return TargetObservation()
+        return observe_target(live, request)
 
-    def _is_worth_a_look(
-        self, request: ChangeRequest, state: Standing, snapshot: Snapshot, now: datetime
+    def _needs_live_read(
+        self, request: ChangeRequest, state: RequestState, snapshot: Snapshot, now: datetime
     ) -> bool:
         if request.operation == "DELETE" and request.target.kind == NAMESPACES:
             namespace = snapshot.namespaces.get(request.target.name)
@@ -429,32 +480,34 @@ class Lifecycle:
                 or (namespace.meta.uid, namespace.digest)
                 != (request.target.uid, request.change.old)
             )
-        last, readable = self._looked.get(
+        last, readable = self._last_live_read.get(
             request.meta.name, (datetime.min.replace(tzinfo=now.tzinfo), True)
         )
         return now - last >= (
-            _LOOK_EVERY_APPROVED if state.tally.quorum_at is not None and readable else _LOOK_EVERY
+            _POLL_INTERVAL_APPROVED
+            if state.tally.quorum_at is not None and readable
+            else _POLL_INTERVAL
         )
 
-    async def _clean(
+    async def _delete_request_if_due(
         self, request: ChangeRequest, snapshot: Snapshot, now: datetime
     ) -> datetime | None:
-        """Delete the request last, so that an interrupted cleanup resumes.
+        """Delete an ended request and its Approvals once they are old enough.
 
-        Delete approvals before rejections: without its rejection, a fully signed request would
-        count again.
+        The request goes last, so that an interrupted cleanup resumes. Approving Approvals go before
+        rejections: without its rejection, a request with a quorum would count again.
         """
         approvals = snapshot.approvals.get(request.meta.name, ())
-        until = cleanup_time(request, approvals, self._cleanup)
+        until = compute_cleanup_time(request, approvals, self._cleanup)
         if now < until:
             return until
-        if keeps_registration_closed(request, snapshot):
+        if is_proof_of_closed_registration(request, snapshot):
             return None
-        self._looked.pop(request.meta.name, None)
-        self._count_again.pop(request.meta.name, None)
+        self._last_live_read.pop(request.meta.name, None)
+        self._impact_retry_at.pop(request.meta.name, None)
         for approval in sorted(approvals, key=lambda each: each.verdict is ReviewerVerdict.REJECT):
-            await self._delete("approvals", approval.meta.name, approval.meta.uid)
-        await self._delete("changerequests", request.meta.name, request.meta.uid)
+            await self._delete_if_exists("approvals", approval.meta.name, approval.meta.uid)
+        await self._delete_if_exists("changerequests", request.meta.name, request.meta.uid)
         _log.info(
             "deleted the change request %s, which had ended, and its %d approvals",
             request.meta.name,
@@ -462,24 +515,26 @@ class Lifecycle:
         )
         return None
 
-    async def _delete(self, plural: str, name: str, uid: str) -> None:
+    async def _delete_if_exists(self, plural: str, name: str, uid: str) -> None:
         try:
             await self._api.delete(f"{API_ROOT}/{plural}/{name}", uid=uid)
         except NotFoundError:
             return
 
 
-def _state_depends_on(request: ChangeRequest, snapshot: Snapshot) -> tuple[object, ...]:
-    """Everything that the state of a request depends on, apart from the settings and the time."""
+def _collect_request_inputs(request: ChangeRequest, snapshot: Snapshot) -> tuple[object, ...]:
+    """Everything that a request's state depends on, apart from identities, reviewers, environments
+    and the time.
+    """
     namespace = request.target.namespace or request.target.name
     return request, snapshot.approvals.get(request.meta.name), snapshot.namespaces.get(namespace)
 
 
-def keeps_registration_closed(request: ChangeRequest, snapshot: Snapshot) -> bool:
-    """Whether this request proves that registration was closed, for as long as `default` does not
-    say so itself. Registration never opens again.
+def is_proof_of_closed_registration(request: ChangeRequest, snapshot: Snapshot) -> bool:
+    """Whether this request must be kept as proof that reviewer registration is closed, because the
+    environment `default` does not say so yet. Registration never reopens.
     """
-    default = snapshot.default
+    default = snapshot.default_environment
     if default is not None and default.registration is Registration.CLOSED:
         return False
     first = min(
@@ -489,10 +544,10 @@ def keeps_registration_closed(request: ChangeRequest, snapshot: Snapshot) -> boo
     return request.meta.name == first
 
 
-def cleanup_time(
-    request: ChangeRequest, approvals: Iterable[Approval], cleanup: Cleanup
+def compute_cleanup_time(
+    request: ChangeRequest, approvals: Iterable[Approval], cleanup: CleanupSettings
 ) -> datetime:
-    """When the request may be deleted: `keep_ended` after its expiry, and after the pause that
+    """When the request may be deleted: `keep_ended` after its expiry, and after the cool-off that
     follows a rejection.
     """
     ends = [request.expires_at]

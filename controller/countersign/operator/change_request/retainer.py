@@ -11,23 +11,23 @@ from countersign.decision.snapshot import Snapshot
 
 
 class DataRetainer(Protocol):
-    async def planned(
+    async def plan_retention(
         self, request: ChangeRequest, snapshot: Snapshot, losses: LossList
     ) -> Retention:
         """What would be retained if the request were approved. Raises CountersignError."""
 
-    def needs_store(self, request: ChangeRequest, snapshot: Snapshot) -> bool:
+    def needs_history(self, request: ChangeRequest, snapshot: Snapshot) -> bool:
         """Whether the history is meant to record the objects of this deletion."""
 
-    async def store_fault(self) -> str:
+    async def get_history_write_error(self) -> str:
         """Why the history cannot be written; "" if it can."""
 
-    def revised(
+    def adjust_for_history_health(
         self, request: ChangeRequest, snapshot: Snapshot, retention: Retention, *, writable: bool
     ) -> Retention:
         """The same retention, which promises objects only while the history can be written."""
 
-    async def keep(
+    async def retain_data(
         self,
         request: ChangeRequest,
         signers: Sequence[str],
@@ -39,8 +39,8 @@ class DataRetainer(Protocol):
     ) -> Retention:
         """Retain the data of an approved deletion. Raises CountersignError."""
 
-    def is_ready(self, request: ChangeRequest, snapshot: Snapshot) -> bool:
-        """Whether the deletion may begin, once `keep` has returned."""
+    def is_ready_for_deletion(self, request: ChangeRequest, snapshot: Snapshot) -> bool:
+        """Whether the deletion may begin, once `retain_data` has returned."""
 
-    def has(self, request: ChangeRequest) -> bool:
+    def is_data_retained(self, request: ChangeRequest) -> bool:
         """Whether the data of this deletion is retained now."""

@@ -1,38 +1,36 @@
-"""Computes the status of a change request: its state or outcome, who has signed, and who can
-sign.
-"""
+"""Computes the status of a change request: its state or outcome, who has approved it, and who can."""
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
 from countersign.api import sentences
-from countersign.api.digests import digest_deleted, digest_written
-from countersign.api.names import GROUP, OUTDATED, VERSION
+from countersign.api.digests import compute_deletion_digest, compute_write_digest
+from countersign.api.names import GROUP, REASON_TARGET_CHANGED, VERSION
 from countersign.api.outcomes import Outcome, ReviewerVerdict
-from countersign.api.protected_kinds import NAMESPACES, SCALED, SERVICES
+from countersign.api.protected_kinds import NAMESPACES, SCALABLE_KINDS, SERVICES
 from countersign.api.status_types import Cause
 from countersign.api.types import Approval, ChangeRequest, Target
-from countersign.decision.quorum import Phase, Standing, Tally
+from countersign.decision.quorum import ApprovalTally, RequestPhase, RequestState
 from countersign.decision.registration import was_approved
-from countersign.decision.scale_to_zero import is_outdated, replicas_of
+from countersign.decision.scale_to_zero import get_replica_count, is_request_outdated
 from countersign.decision.snapshot import Snapshot
-from countersign.kube.document import JsonObject, mapping, text, uid_of
-from countersign.operator.reports import Condition, Notice, Report
-from countersign.signatures.statement import timestamp
+from countersign.kube.document import JsonObject, get_mapping, get_string, get_uid
+from countersign.operator.reports import Condition, KubernetesEvent, StatusReport
+from countersign.signatures.statement import format_timestamp
 
 NOT_NEEDED: Final = "NotNeeded"
-"""The reason in the conditions of a request that nobody has to sign now.
+"""The reason in the conditions of a request that currently needs no approval.
 
-If somebody has to sign later, the request waits again.
+If it needs approval again later, it becomes pending again.
 """
 
 
 @dataclass(frozen=True, slots=True)
-class End:
-    """The outcome of a request: a word and a sentence.
+class RequestOutcome:
+    """The outcome of a change request, with a message for people.
 
-    `reason`: the reason in its conditions, if it differs from the outcome.
+    `reason` is the reason in its conditions, if that differs from the outcome.
     """
 
     outcome: Outcome
@@ -42,66 +40,72 @@ class End:
 
 
 @dataclass(frozen=True, slots=True)
-class Seen:
-    """The state of a target."""
+class TargetObservation:
+    """What the operator observed about a change request's target."""
 
     done: bool = False
-    """The change has happened."""
+    """The requested change has been executed."""
     gone: bool = False
     """The target was deleted in another way."""
     changed: bool = False
-    """No signature would fit."""
+    """The target has changed, so that no approval of this request would match it."""
 
 
-def seen_in(live: JsonObject | None, request: ChangeRequest) -> Seen:
-    """Whether a live object shows that a change was executed."""
-    same = live is not None and uid_of(live) == request.target.uid
+def observe_target(live: JsonObject | None, request: ChangeRequest) -> TargetObservation:
+    """Find out from the live object whether the change was executed, or the target has changed or
+    is gone.
+    """
+    same = live is not None and get_uid(live) == request.target.uid
     match request.operation:
         case "DELETE":
-            going = not same or bool(text(live, "metadata", "deletionTimestamp"))
-            return Seen(
-                done=going or (live is not None and _is_stopped(live, request)),
+            going = not same or bool(get_string(live, "metadata", "deletionTimestamp"))
+            return TargetObservation(
+                done=going or (live is not None and _was_shut_down_by_update(live, request)),
                 gone=going,
-                changed=is_outdated(request, live),
+                changed=is_request_outdated(request, live),
             )
         case "UPDATE":
             if live is None or not same:
-                return Seen(gone=True)
-            if request.is_stop:
-                return Seen(
-                    done=replicas_of(live) == 0,
-                    changed=replicas_of(live) == 0 or is_outdated(request, live),
+                return TargetObservation(gone=True)
+            if request.is_scale_to_zero:
+                return TargetObservation(
+                    done=get_replica_count(live) == 0,
+                    changed=get_replica_count(live) == 0 or is_request_outdated(request, live),
                 )
-            digest = digest_written(live)
-            return Seen(
+            digest = compute_write_digest(live)
+            return TargetObservation(
                 done=digest == request.change.new,
                 changed=request.target.kind == NAMESPACES
                 and digest not in (request.change.old, request.change.new),
             )
         case _:
-            return Seen(done=live is not None and digest_written(live) == request.change.new)
+            return TargetObservation(
+                done=live is not None and compute_write_digest(live) == request.change.new
+            )
 
 
-def _is_stopped(live: JsonObject, request: ChangeRequest) -> bool:
-    """Whether an update has happened that counts as the deletion: the last replica went, or the
-    address of a load balancer (docs/rules.md).
+def _was_shut_down_by_update(live: JsonObject, request: ChangeRequest) -> bool:
+    """Whether an update has happened that counts as the deletion: the workload was scaled to zero,
+    or the Service lost its load balancer (docs/rules.md).
     """
-    if request.target.kind in SCALED:
-        # An older version asked so for stops.
-        stopped = mapping(live, "spec").get("replicas") == 0 and request.change.replicas is None
+    if request.target.kind in SCALABLE_KINDS:
+        # Older versions filed a scale to zero as a deletion request without `replicas`.
+        stopped = get_mapping(live, "spec").get("replicas") == 0 and request.change.replicas is None
     else:
         had_address = request.target.kind == SERVICES and bool(request.losses.load_balancers)
-        stopped = had_address and text(live, "spec", "type") != "LoadBalancer"
-    return stopped and digest_deleted(live) != request.change.old
+        stopped = had_address and get_string(live, "spec", "type") != "LoadBalancer"
+    return stopped and compute_deletion_digest(live) != request.change.old
 
 
-def signers(request: ChangeRequest, state: Standing, snapshot: Snapshot) -> tuple[str, ...]:
-    """The people who have signed, if enough people have.
+def list_approvers(
+    request: ChangeRequest, state: RequestState, snapshot: Snapshot
+) -> tuple[str, ...]:
+    """The reviewers who approved the request, if they reached the quorum.
 
-    After the change, this does not depend on their current keys.
+    After the change is executed, this does not depend on their current keys.
     """
     if state.tally.quorum_at is not None:
-        return tuple(dict.fromkeys(vote.reviewer for vote in state.tally.signed))
+        return tuple(dict.fromkeys(vote.reviewer for vote in state.tally.all_votes))
     if not was_approved(request, snapshot):
         return ()
     return tuple(
@@ -115,61 +119,71 @@ def signers(request: ChangeRequest, state: Standing, snapshot: Snapshot) -> tupl
     )
 
 
-def outcome_of(
-    state: Standing, seen: Seen, request: ChangeRequest, signed: tuple[str, ...], why_not: str = ""
-) -> End:
-    """1. done after quorum  2. the target is gone  3. what the signatures say.
+def determine_outcome(
+    state: RequestState,
+    observed: TargetObservation,
+    request: ChangeRequest,
+    approvers: tuple[str, ...],
+    why_not_needed_now: str = "",
+) -> RequestOutcome:
+    """Determine a request's outcome. The first of these decides: it was executed after reaching its
+    quorum; its target is gone; the state of its approvals.
 
-    `why_not`: why nobody has to sign any more, or "".
+    `why_not_needed_now` says why it no longer needs approval, or is "".
     """
-    if seen.done and signed and state.phase is not Phase.REJECTED:
-        return End(Outcome.EXECUTED, f"Approved by {listed(signed)}, and executed.")
-    if seen.gone and state.phase is not Phase.REJECTED:
-        return End(Outcome.EXPIRED, sentences.TARGET_DELETED, cause=Cause.TARGET_DELETED)
+    if observed.done and approvers and state.phase is not RequestPhase.REJECTED:
+        return RequestOutcome(
+            Outcome.EXECUTED, f"Approved by {join_names_with_and(approvers)}, and executed."
+        )
+    if observed.gone and state.phase is not RequestPhase.REJECTED:
+        return RequestOutcome(Outcome.EXPIRED, sentences.TARGET_DELETED, cause=Cause.TARGET_DELETED)
     match state.phase:
-        case Phase.PENDING if why_not:
-            return End(Outcome.EXPIRED, f"Approval is no longer needed: {why_not}.", NOT_NEEDED)
-        case Phase.PENDING if seen.changed:
-            return End(
+        case RequestPhase.PENDING if why_not_needed_now:
+            return RequestOutcome(
+                Outcome.EXPIRED, f"Approval is no longer needed: {why_not_needed_now}.", NOT_NEEDED
+            )
+        case RequestPhase.PENDING if observed.changed:
+            return RequestOutcome(
                 Outcome.EXPIRED,
                 "The target object has changed, so this request can no longer be approved. If the change is still needed, run the command again to create a new request.",
-                OUTDATED,
+                REASON_TARGET_CHANGED,
             )
-        case Phase.PENDING:
+        case RequestPhase.PENDING:
             tally = state.tally
             if tally.confirmer:
-                return End(
+                return RequestOutcome(
                     Outcome.PENDING,
-                    f"Waiting for the requester, {tally.confirmer}, to confirm it with a confirming key, until {timestamp(request.expires_at)}.",
+                    f"Waiting for the requester, {tally.confirmer}, to confirm it with a confirming key, until {format_timestamp(request.expires_at)}.",
                 )
-            missing = f"approval ({tally.counted} of {tally.required} so far), until {timestamp(request.expires_at)}"
+            missing = f"approval ({tally.displayed_count} of {tally.required} so far), until {format_timestamp(request.expires_at)}"
             passed_over = next(
-                (f" One Approval does not count: {why}" for why in tally.refused.values()), ""
+                (f" One Approval does not count: {why}" for why in tally.invalid.values()), ""
             )
-            return End(
-                Outcome.PENDING, f"Waiting for {missing}{_by_environment(state)}.{passed_over}"
+            return RequestOutcome(
+                Outcome.PENDING,
+                f"Waiting for {missing}{_format_pending_environments(state)}.{passed_over}",
             )
-        case Phase.USABLE:
+        case RequestPhase.USABLE:
             until = state.tally.usable_until
             assert until is not None
             verb = "confirmed it" if state.tally.confirmation else "approved"
-            return End(
+            return RequestOutcome(
                 Outcome.APPROVED,
-                f"{listed(signed)} {verb}. The requester can now run the same command again, until {timestamp(until)}.",
+                f"{join_names_with_and(approvers)} {verb}. The requester can now run the same command again, until {format_timestamp(until)}.",
             )
-        case Phase.REJECTED:
+        case RequestPhase.REJECTED:
             rejection = state.tally.rejection
             assert rejection is not None
-            return End(
+            return RequestOutcome(
                 Outcome.REJECTED,
-                f"{rejection.reviewer} rejected it: {_quoted(rejection.comment) or 'no comment'}",
+                f"{rejection.reviewer} rejected it: {_quote_comment(rejection.comment) or 'no comment'}",
             )
-        case Phase.ENDED:
-            return End(Outcome.EXPIRED, f"{state.why[:1].upper()}{state.why[1:]}.")
+        case RequestPhase.ENDED:
+            return RequestOutcome(Outcome.EXPIRED, f"{state.why[:1].upper()}{state.why[1:]}.")
 
 
-def _by_environment(state: Standing) -> str:
-    """Names the environments that still wait, if there are several."""
+def _format_pending_environments(state: RequestState) -> str:
+    """List the environments that still lack approvals, if the request has several environments."""
     tallies = state.tally.environments
     waiting = [
         f"{each.environment} {len(each.votes)} of {each.required}"
@@ -179,64 +193,76 @@ def _by_environment(state: Standing) -> str:
     return f" ({', '.join(waiting)})" if len(tallies) > 1 else ""
 
 
-def listed(people: tuple[str, ...]) -> str:
+def join_names_with_and(people: tuple[str, ...]) -> str:
     return " and ".join([", ".join(people[:-1]), people[-1]] if len(people) > 1 else people)
 
 
-def _quoted(comment: str) -> str:
-    """A reviewer's words, in one line of characters that a terminal shows."""
+def _quote_comment(comment: str) -> str:
+    """Quote a reviewer's comment on one line, with printable characters only."""
     words = " ".join("".join(char if char.isprintable() else " " for char in comment).split())
     return f'"{words}"' if words else ""
 
 
-def request_report(request: ChangeRequest, state: Standing, end: End, impact: JsonObject) -> Report:
+def build_request_report(
+    request: ChangeRequest, state: RequestState, result: RequestOutcome, impact: JsonObject
+) -> StatusReport:
     tally = state.tally
     fields: dict[str, Any] = {
-        "outcome": end.outcome.value,
-        "message": end.message,
-        "cause": end.cause.value if end.cause else "",
+        "outcome": result.outcome.value,
+        "message": result.message,
+        "cause": result.cause.value if result.cause else "",
         **impact,
-        "signed": _signed(tally),
-        "quorum": {"approved": tally.counted, "required": tally.required},
+        "signed": _format_approval_count(tally),
+        "quorum": {"approved": tally.displayed_count, "required": tally.required},
         "approvals": [
-            {"reviewer": vote.reviewer, "key": vote.key, "at": timestamp(vote.at)}
+            {"reviewer": vote.reviewer, "key": vote.key, "at": format_timestamp(vote.at)}
             for vote in tally.votes
         ],
         "eligibleReviewers": list(tally.eligible),
         "confirmer": tally.confirmer,
     }
-    approved = end.outcome in (Outcome.APPROVED, Outcome.EXECUTED)
-    settled = end.outcome is not Outcome.PENDING
+    approved = result.outcome in (Outcome.APPROVED, Outcome.EXECUTED)
+    settled = result.outcome is not Outcome.PENDING
     conditions = (
         Condition(
-            "Approved", holds=approved, reason=end.reason or end.outcome.value, message=end.message
+            "Approved",
+            holds=approved,
+            reason=result.reason or result.outcome.value,
+            message=result.message,
         ),
         Condition(
-            "Settled", holds=settled, reason=end.reason or end.outcome.value, message=end.message
+            "Settled",
+            holds=settled,
+            reason=result.reason or result.outcome.value,
+            message=result.message,
         ),
     )
-    return Report("changerequests", request.meta, conditions, fields)
+    return StatusReport("changerequests", request.meta, conditions, fields)
 
 
-def _signed(tally: Tally) -> str:
+def _format_approval_count(tally: ApprovalTally) -> str:
     """The text for `kubectl get`, such as "1 of 2: bob"."""
     if tally.confirmation:
         return f"confirmed by {tally.confirmation.reviewer}"
     names = ", ".join(vote.reviewer for vote in tally.votes)
-    return f"{tally.counted} of {tally.required}{': ' if names else ''}{names}"
+    return f"{tally.displayed_count} of {tally.required}{': ' if names else ''}{names}"
 
 
-def approval_reports(
-    request: ChangeRequest, state: Standing, snapshot: Snapshot
-) -> Iterable[Report]:
-    counted = {vote.approval: vote for vote in state.tally.signed}
+def build_approval_reports(
+    request: ChangeRequest, state: RequestState, snapshot: Snapshot
+) -> Iterable[StatusReport]:
+    counted = {vote.approval: vote for vote in state.tally.all_votes}
     for approval in snapshot.approvals.get(request.meta.name, ()):
-        yield Report(
-            "approvals", approval.meta, (_counted(approval, counted.keys(), state.tally.refused),)
+        yield StatusReport(
+            "approvals",
+            approval.meta,
+            (_build_counted_condition(approval, counted.keys(), state.tally.invalid),),
         )
 
 
-def _counted(approval: Approval, counted: Iterable[str], refused: Mapping[str, str]) -> Condition:
+def _build_counted_condition(
+    approval: Approval, counted: Iterable[str], reasons_not_counted: Mapping[str, str]
+) -> Condition:
     if approval.verdict is ReviewerVerdict.REJECT:
         return Condition(
             "Counted",
@@ -255,14 +281,14 @@ def _counted(approval: Approval, counted: Iterable[str], refused: Mapping[str, s
         "Counted",
         holds=False,
         reason="NotCounted",
-        message=refused.get(
+        message=reasons_not_counted.get(
             approval.meta.name,
             "This Approval does not count. Read status.message of its ChangeRequest to see what is missing.",
         ),
     )
 
 
-def notice_of(request: ChangeRequest, end: End) -> Notice:
+def build_outcome_event(request: ChangeRequest, result: RequestOutcome) -> KubernetesEvent:
     about = Target(
         group=GROUP,
         version=VERSION,
@@ -270,5 +296,7 @@ def notice_of(request: ChangeRequest, end: End) -> Notice:
         name=request.meta.name,
         uid=request.meta.uid,
     )
-    warning = end.outcome in (Outcome.REJECTED, Outcome.EXPIRED)
-    return Notice("ChangeRequest", about, end.outcome.value, end.message, warning=warning)
+    warning = result.outcome in (Outcome.REJECTED, Outcome.EXPIRED)
+    return KubernetesEvent(
+        "ChangeRequest", about, result.outcome.value, result.message, warning=warning
+    )

@@ -1,36 +1,43 @@
-"""Says whether the target of a deletion is in use, from the objects around it.
+"""Determines whether the target of a deletion is in use, from the other objects in its namespace.
 
-Pure: operator/change_request/impact.py reads them.
+This module is pure: operator/change_request/impact.py reads the objects.
 
-A pod counts until it has ended, also if it is not ready: a broken service is just what an agent
-wants to delete and recreate.
+A pod counts until it has terminated, even if it is not ready: a broken service is exactly what an
+agent wants to delete and recreate.
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
-from countersign.api.outcomes import Use
-from countersign.kube.document import JsonObject, items, mapping, name_of, strings, text
-from countersign.kube.words import listed
+from countersign.api.outcomes import UsageState
+from countersign.kube.document import (
+    JsonObject,
+    get_list,
+    get_mapping,
+    get_name,
+    get_string,
+    get_string_map,
+)
+from countersign.kube.words import format_truncated_list
 
-_NAMED: Final = 2
+_MAX_LISTED_NAMES: Final = 2
 
 
 @dataclass(frozen=True, slots=True)
-class Usage:
-    use: Use
-    words: str = ""
+class TargetUsage:
+    use: UsageState
+    description: str = ""
 
 
 @dataclass(frozen=True, slots=True)
-class Runner:
-    """A pod, or a workload that makes pods."""
+class WorkloadSummary:
+    """A pod, or a workload that creates pods."""
 
     kind: str
     name: str
     active: bool
-    """It has not ended, and is neither stopped nor suspended."""
+    """It has not terminated, and is neither scaled to zero nor suspended."""
     ready: bool
     owner: tuple[str, str]
     """The kind and name of a pod's workload."""
@@ -40,7 +47,7 @@ class Runner:
 
 
 @dataclass(frozen=True, slots=True)
-class Door:
+class ServiceOrIngress:
     """A Service with its selector, or an Ingress with its hosts and the Services behind it."""
 
     name: str
@@ -50,154 +57,200 @@ class Door:
     external_name: str = ""
     """The DNS name to which a Service of type ExternalName points. It ignores its selector."""
 
-    def selects(self, runner: Runner) -> bool:
-        return bool(self.selector) and self.selector.items() <= runner.labels.items()
+    def selects_workload(self, workload: WorkloadSummary) -> bool:
+        return bool(self.selector) and self.selector.items() <= workload.labels.items()
 
 
-def runner_of(kind: str, document: JsonObject) -> Runner:
-    name, spec = name_of(document), mapping(document, "spec")
+def summarize_workload(kind: str, document: JsonObject) -> WorkloadSummary:
+    name, spec = get_name(document), get_mapping(document, "spec")
     pod = (
         document
         if kind == "pod"
-        else mapping(spec, "template") or mapping(spec, "jobTemplate", "spec", "template")
+        else get_mapping(spec, "template") or get_mapping(spec, "jobTemplate", "spec", "template")
     )
-    labels, volumes = strings(pod, "metadata", "labels"), items(pod, "spec", "volumes")
-    above = next(
-        (each for each in items(document, "metadata", "ownerReferences") if each.get("controller")),
+    labels, volumes = get_string_map(pod, "metadata", "labels"), get_list(pod, "spec", "volumes")
+    controller = next(
+        (
+            each
+            for each in get_list(document, "metadata", "ownerReferences")
+            if each.get("controller")
+        ),
         None,
     )
-    owner = text(above, "kind"), text(above, "name")
+    owner = get_string(controller, "kind"), get_string(controller, "name")
     if owner[0] == "ReplicaSet":
         owner = "Deployment", owner[1].removesuffix(f"-{labels.get('pod-template-hash')}")
     claims = {
-        f"{name}-{text(each, 'name')}"
+        f"{name}-{get_string(each, 'name')}"
         if "ephemeral" in each
-        else text(each, "persistentVolumeClaim", "claimName")
+        else get_string(each, "persistentVolumeClaim", "claimName")
         for each in volumes
     }
-    return Runner(
+    return WorkloadSummary(
         kind=kind,
         name=name,
-        active=text(document, "status", "phase") not in ("Succeeded", "Failed")
+        active=get_string(document, "status", "phase") not in ("Succeeded", "Failed")
         and spec.get("replicas") != 0
         and not spec.get("suspend"),
         ready=any(
-            (text(each, "type"), text(each, "status")) == ("Ready", "True")
-            for each in items(document, "status", "conditions")
+            (get_string(each, "type"), get_string(each, "status")) == ("Ready", "True")
+            for each in get_list(document, "status", "conditions")
         ),
         owner=owner,
         labels=labels,
         claims=frozenset(claims - {""}),
-        secrets=frozenset(_named(pod.get("spec"), ("secret", "secretRef", "secretKeyRef"))),
+        secrets=frozenset(
+            _find_referenced_names(pod.get("spec"), ("secret", "secretRef", "secretKeyRef"))
+        ),
     )
 
 
-def door_of(document: JsonObject) -> Door:
-    """Also of a Gateway or a route, which have hosts."""
-    spec = mapping(document, "spec")
-    hosts = [*items(spec, "hostnames"), *(text(each, "host") for each in items(spec, "rules"))]
-    hosts += [text(each, "hostname") for each in items(spec, "listeners")]
-    backends = frozenset(_named(spec, ("service",)))
-    external_name = text(spec, "externalName") if text(spec, "type") == "ExternalName" else ""
-    return Door(
-        name_of(document),
-        {} if external_name else strings(spec, "selector"),
+def summarize_service_or_ingress(document: JsonObject) -> ServiceOrIngress:
+    """Summarize a Service or an Ingress. It also reads the hosts of a Gateway or a route."""
+    spec = get_mapping(document, "spec")
+    hosts = [
+        *get_list(spec, "hostnames"),
+        *(get_string(each, "host") for each in get_list(spec, "rules")),
+    ]
+    hosts += [get_string(each, "hostname") for each in get_list(spec, "listeners")]
+    backends = frozenset(_find_referenced_names(spec, ("service",)))
+    external_name = (
+        get_string(spec, "externalName") if get_string(spec, "type") == "ExternalName" else ""
+    )
+    return ServiceOrIngress(
+        get_name(document),
+        {} if external_name else get_string_map(spec, "selector"),
         list(dict.fromkeys(filter(None, hosts))),
         backends,
         external_name,
     )
 
 
-def _named(tree: Any, members: Collection[str]) -> Iterator[str]:
-    """The names to which these members refer, however deep in the tree they are."""
-    left = [tree]
-    while left:
-        each = left.pop()
+def _find_referenced_names(tree: Any, keys: Collection[str]) -> Iterator[str]:
+    """Yield the names that fields with these keys refer to, at any depth of the tree."""
+    todo = [tree]
+    while todo:
+        each = todo.pop()
         if isinstance(each, list):
-            left += each
+            todo += each
         elif isinstance(each, dict):
             for member, value in each.items():
-                if member in members and (name := text(value, "name") or text(value, "secretName")):
+                if member in keys and (
+                    name := get_string(value, "name") or get_string(value, "secretName")
+                ):
                     yield name
                 elif not isinstance(value, str):
-                    left.append(value)
+                    todo.append(value)
 
 
 @dataclass(frozen=True, slots=True)
-class Surroundings:
-    """What one namespace has."""
+class NamespaceUsage:
+    """The pods, workloads, Services and Ingresses of one namespace, which show what is in use."""
 
-    runners: Sequence[Runner]
-    services: Sequence[Door]
-    ingresses: Sequence[Door]
+    workloads: Sequence[WorkloadSummary]
+    services: Sequence[ServiceOrIngress]
+    ingresses: Sequence[ServiceOrIngress]
 
-    def namespace(self) -> Usage:
-        if running := self._running(self.runners):
+    def get_namespace_usage(self) -> TargetUsage:
+        if running := self._get_usage_if_running(self.workloads):
             return running
         if outside := [each.name for each in self.services if not each.selector]:
-            return Usage(
-                Use.UNKNOWN,
-                f"no pod runs, but Service {listed(outside, _NAMED)} may route outside the namespace",
+            return TargetUsage(
+                UsageState.UNKNOWN,
+                f"no pod runs, but Service {format_truncated_list(outside, _MAX_LISTED_NAMES)} may route outside the namespace",
             )
-        return Usage(Use.UNUSED, "nothing runs")
+        return TargetUsage(UsageState.UNUSED, "nothing runs")
 
-    def workload(self, kind: str, name: str) -> Usage:
+    def get_workload_usage(self, kind: str, name: str) -> TargetUsage:
         own = [
-            each for each in self.runners if (kind, name) in (each.owner, (each.kind, each.name))
+            each for each in self.workloads if (kind, name) in (each.owner, (each.kind, each.name))
         ]
-        return self._running(own) or Usage(Use.UNUSED, "scaled to zero")
+        return self._get_usage_if_running(own) or TargetUsage(UsageState.UNUSED, "scaled to zero")
 
-    def service(self, door: Door) -> Usage:
-        if door.external_name:
-            return Usage(Use.UNKNOWN, f"it points to the external name {door.external_name}")
-        if not door.selector:
-            return Usage(
-                Use.UNKNOWN, "it selects no pods, but may have endpoints that are managed by hand"
+    def get_service_usage(self, service: ServiceOrIngress) -> TargetUsage:
+        if service.external_name:
+            return TargetUsage(
+                UsageState.UNKNOWN, f"it points to the external name {service.external_name}"
             )
-        behind = [each for each in self.runners if each.active and door.selects(each)]
+        if not service.selector:
+            return TargetUsage(
+                UsageState.UNKNOWN,
+                "it selects no pods, but may have endpoints that are managed by hand",
+            )
+        behind = [each for each in self.workloads if each.active and service.selects_workload(each)]
         if not behind:
-            return Usage(Use.UNUSED, "nothing runs behind it")
-        return Usage(Use.SERVING, "; ".join([_state(behind), *self._hosts([door.name])]))
+            return TargetUsage(UsageState.UNUSED, "nothing runs behind it")
+        return TargetUsage(
+            UsageState.SERVING,
+            "; ".join([_describe_readiness(behind), *self._describe_ingress_hosts([service.name])]),
+        )
 
-    def claims(self, names: Collection[str]) -> Usage:
-        users = [each for each in self.runners if not each.claims.isdisjoint(names)]
+    def get_pvc_usage(self, names: Collection[str]) -> TargetUsage:
+        users = [each for each in self.workloads if not each.claims.isdisjoint(names)]
         if active := [each for each in users if each.active]:
-            return Usage(Use.MOUNTED, f"mounted by {_names(_pods(active) or active)}")
+            return TargetUsage(
+                UsageState.MOUNTED,
+                f"mounted by {_format_workload_names(_select_pods(active) or active)}",
+            )
         stopped = [each for each in users if each.kind != "pod"]
-        return Usage(
-            Use.UNUSED,
+        return TargetUsage(
+            UsageState.UNUSED,
             "not mounted"
-            + (f", but {_names(stopped)} needs it when it runs again" if stopped else ""),
+            + (
+                f", but {_format_workload_names(stopped)} needs it when it runs again"
+                if stopped
+                else ""
+            ),
         )
 
-    def secret(self, name: str) -> Usage:
-        """Programs also read Secrets through the API, so nobody can say that one is unused."""
-        users = [each for each in self.runners if each.active and name in each.secrets]
+    def get_secret_usage(self, name: str) -> TargetUsage:
+        """Report which pods use a Secret. Programs also read Secrets through the API, so one is
+        never reported as unused.
+        """
+        users = [each for each in self.workloads if each.active and name in each.secrets]
         return (
-            Usage(Use.MOUNTED, f"used by {_names(_pods(users) or users)}")
+            TargetUsage(
+                UsageState.MOUNTED,
+                f"used by {_format_workload_names(_select_pods(users) or users)}",
+            )
             if users
-            else Usage(Use.UNKNOWN, "no pod mounts it")
+            else TargetUsage(UsageState.UNKNOWN, "no pod mounts it")
         )
 
-    def _running(self, runners: Sequence[Runner]) -> Usage | None:
-        active = [each for each in runners if each.active]
+    def _get_usage_if_running(self, workloads: Sequence[WorkloadSummary]) -> TargetUsage | None:
+        active = [each for each in workloads if each.active]
         if not active:
             return None
-        # Replicas have the same labels.
+        # Replicas have the same labels, so test each set of labels only once.
         differing = {frozenset(each.labels.items()): each for each in active}.values()
-        doors = [door.name for door in self.services if any(map(door.selects, differing))]
+        service_names = [
+            door.name for door in self.services if any(map(door.selects_workload, differing))
+        ]
         mounting = [each for each in active if each.claims]
         words = [
-            _state(active),
-            *([f"behind Service {listed(doors, _NAMED)}"] if doors else []),
-            *self._hosts(doors),
-            *([f"data mounted by {_names(_pods(mounting) or mounting)}"] if mounting else []),
+            _describe_readiness(active),
+            *(
+                [f"behind Service {format_truncated_list(service_names, _MAX_LISTED_NAMES)}"]
+                if service_names
+                else []
+            ),
+            *self._describe_ingress_hosts(service_names),
+            *(
+                [f"data mounted by {_format_workload_names(_select_pods(mounting) or mounting)}"]
+                if mounting
+                else []
+            ),
         ]
-        return Usage(
-            Use.MOUNTED if mounting else Use.SERVING if doors else Use.RUNNING, "; ".join(words)
+        return TargetUsage(
+            UsageState.MOUNTED
+            if mounting
+            else UsageState.SERVING
+            if service_names
+            else UsageState.RUNNING,
+            "; ".join(words),
         )
 
-    def _hosts(self, services: Collection[str]) -> list[str]:
+    def _describe_ingress_hosts(self, services: Collection[str]) -> list[str]:
         hosts = sorted(
             {
                 host
@@ -206,33 +259,38 @@ class Surroundings:
                 for host in each.hosts
             }
         )
-        return [f"serves {listed(hosts, 1)}"] if hosts else []
+        return [f"serves {format_truncated_list(hosts, 1)}"] if hosts else []
 
 
-def of_a_route(document: JsonObject) -> Usage:
-    hosts = door_of(document).hosts
-    return Usage(Use.SERVING, f"it routes {listed(hosts, _NAMED) or 'traffic'}")
+def get_route_usage(document: JsonObject) -> TargetUsage:
+    hosts = summarize_service_or_ingress(document).hosts
+    return TargetUsage(
+        UsageState.SERVING,
+        f"it routes {format_truncated_list(hosts, _MAX_LISTED_NAMES) or 'traffic'}",
+    )
 
 
-def of_a_cron_job(document: JsonObject) -> Usage:
-    last = text(document, "status", "lastScheduleTime")
+def get_cron_job_usage(document: JsonObject) -> TargetUsage:
+    last = get_string(document, "status", "lastScheduleTime")
     ran = f"last run on {last[:10]}" if last else "it has never run"
-    if mapping(document, "spec").get("suspend") and not items(document, "status", "active"):
-        return Usage(Use.UNUSED, f"suspended; {ran}")
-    return Usage(Use.RUNNING, f"schedule {text(document, 'spec', 'schedule')}; {ran}")
+    if get_mapping(document, "spec").get("suspend") and not get_list(document, "status", "active"):
+        return TargetUsage(UsageState.UNUSED, f"suspended; {ran}")
+    return TargetUsage(
+        UsageState.RUNNING, f"schedule {get_string(document, 'spec', 'schedule')}; {ran}"
+    )
 
 
-def _pods(runners: Sequence[Runner]) -> list[Runner]:
-    return [each for each in runners if each.kind == "pod"]
+def _select_pods(workloads: Sequence[WorkloadSummary]) -> list[WorkloadSummary]:
+    return [each for each in workloads if each.kind == "pod"]
 
 
-def _state(active: Sequence[Runner]) -> str:
-    pods = _pods(active)
+def _describe_readiness(active: Sequence[WorkloadSummary]) -> str:
+    pods = _select_pods(active)
     if not pods:
-        return f"no pod runs now, but {_names(active)} can start some"
+        return f"no pod runs now, but {_format_workload_names(active)} can start some"
     ready = sum(each.ready for each in pods)
     return f"{ready} of {len(pods)} pods ready"
 
 
-def _names(runners: Sequence[Runner]) -> str:
-    return listed([f"{each.kind} {each.name}" for each in runners], 1)
+def _format_workload_names(workloads: Sequence[WorkloadSummary]) -> str:
+    return format_truncated_list([f"{each.kind} {each.name}" for each in workloads], 1)

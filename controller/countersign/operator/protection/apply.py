@@ -1,12 +1,15 @@
-"""Writes our guards, and restores them at once when somebody changes them.
+"""Writes Countersign's admission objects (policies, bindings and webhook configurations), and
+restores them immediately when somebody changes them.
 
-The API server's answer to our write is the guard's normal form, with defaults. An event that shows
-anything else is an attack or an accident. We first restore the guard, then report. If the owner is
-gone, Countersign is being uninstalled, and we restore nothing.
+The API server's response to a write is the object's expected state, including defaults. A watch
+event that shows anything else is an attack or an accident, so the writer first restores the object
+and then reports it. If the owning ClusterRole is gone, Countersign is being uninstalled, and
+nothing is restored.
 
-The guards in force accept the webhook configuration only in its frame (policies/self_protection/webhook_shape.py). So we
-retry a new frame until the API server has loaded the new guards. The policies with the frame are
-written last: once they accept it, the others are loaded too.
+The loaded policies accept the webhook configuration only with the expected structure
+(policies/self_protection/webhook_shape.py). So a write with a new structure is retried until the
+API server has loaded the new policies. The policies that check the structure are written last: once
+they accept the configuration, the others are loaded too.
 """
 
 import asyncio
@@ -19,67 +22,102 @@ from typing import Final
 
 from countersign.cache.views import Watches
 from countersign.kube.api import Api, ApiError, Clock, ConflictError, NotFoundError
-from countersign.kube.document import JsonObject, items, mapping, name_of, text, uid_of
-from countersign.kube.owner import OWNER
-from countersign.operator.protection.diff import Repair, What, differences, lacking, last_writer
-from countersign.policies.objects import COLLECTIONS, Guard, root_of
-from countersign.policies.self_protection.fallback import stand_ins
-from countersign.policies.self_protection.webhook_shape import NOT_AS_WRITTEN, as_written
+from countersign.kube.document import (
+    JsonObject,
+    get_list,
+    get_mapping,
+    get_name,
+    get_string,
+    get_uid,
+)
+from countersign.kube.owner import OWNER_CLUSTER_ROLE
+from countersign.operator.protection.diff import (
+    Repair,
+    TamperingKind,
+    find_last_foreign_manager,
+    list_differences,
+    list_missing_fields,
+)
+from countersign.policies.objects import COLLECTIONS, AdmissionObject, get_collection_path
+from countersign.policies.self_protection.fallback import build_fallback_policies
+from countersign.policies.self_protection.webhook_shape import (
+    MUTATED_CONFIGURATION_MESSAGE,
+    build_structure_checks,
+)
 
-_OWNER_PATH: Final = f"/apis/rbac.authorization.k8s.io/v1/clusterroles/{OWNER}"
-_ATTEMPTS: Final = 5
-_AT_ONCE: Final = 4  # more would take the API server's processors from everybody else
-_PAUSE: Final = 0.1  # seconds
+_OWNER_PATH: Final = f"/apis/rbac.authorization.k8s.io/v1/clusterroles/{OWNER_CLUSTER_ROLE}"
+_CONFLICT_ATTEMPTS: Final = 5
+# more concurrent writes would take the API server's CPU away from other clients
+_MAX_CONCURRENT_WRITES: Final = 4
+_RETRY_PAUSE: Final = 0.1  # seconds
 _FORBIDDEN: Final = 403
-_TRIES: Final = 50
-# pauses: the API server loads policies about once a second (k8s.io/apiserver
+_POLICY_LOAD_ATTEMPTS: Final = 50
+# Counted in retry pauses. The API server reloads policies about once a second (k8s.io/apiserver
 # policy/generic/policy_source.go).
-_LOADED: Final = 12
+_PAUSES_UNTIL_LOADED: Final = 12
 
 _log = logging.getLogger(__name__)
 
-_OURS: Final = "countersign-operator"  # how our own writes begin the name of their field manager
+# the prefix of the field manager name in the operator's own writes
+_FIELD_MANAGER_PREFIX: Final = "countersign-operator"
 
-Told = Callable[[Repair], None]
+RepairCallback = Callable[[Repair], None]
 
 
 @dataclass(frozen=True, slots=True)
-class _Kept:
-    """A guard as we wrote it last: what of it matters, and the version that the write made.
+class _LastWrite:
+    """An admission object as the operator last wrote it: its significant fields, and the
+    resourceVersion that the write produced.
 
-    `before`: as it was until then; `judged`: the newest version before ours that we have looked at.
+    `previous_state` is its state before that write. `checked_version` is the newest earlier
+    resourceVersion that has been checked for tampering.
     """
 
-    guard: Guard
-    form: JsonObject
+    guard: AdmissionObject
+    state: JsonObject
     version: int
-    before: JsonObject
-    judged: int
+    previous_state: JsonObject
+    checked_version: int
 
     @classmethod
-    def of(cls, guard: Guard, answer: JsonObject, last: "_Kept | None", judged: int) -> "_Kept":
-        return cls(guard, form(answer), _version(answer), last.form if last else {}, judged)
+    def from_response(
+        cls, guard: AdmissionObject, response: JsonObject, last: "_LastWrite | None", judged: int
+    ) -> "_LastWrite":
+        return cls(
+            guard,
+            extract_compared_fields(response),
+            _parse_resource_version(response),
+            last.state if last else {},
+            judged,
+        )
 
-    def overwrote(self, document: JsonObject) -> bool:
-        """Whether our last write took the place of what somebody else had written a moment
-        before.
+    def overwrote_tampering(self, document: JsonObject) -> bool:
+        """Whether the operator's last write overwrote a change that somebody else had made just
+        before it.
         """
-        return self.judged < _version(document) < self.version and form(document) not in (
-            self.form,
-            self.before,
+        return self.checked_version < _parse_resource_version(
+            document
+        ) < self.version and extract_compared_fields(document) not in (
+            self.state,
+            self.previous_state,
         )
 
-    def agrees(self, event: str, document: JsonObject) -> bool:
-        """Whether an event shows the guard as it should be, or as it was before our last write."""
+    def is_expected_event(self, event: str, document: JsonObject) -> bool:
+        """Whether a watch event shows the object in its desired state, or in a version from before
+        the operator's last write.
+        """
         return event != "DELETED" and (
-            form(document) == self.form or 0 < _version(document) <= self.version
+            extract_compared_fields(document) == self.state
+            or 0 < _parse_resource_version(document) <= self.version
         )
 
 
-class GuardWriter:
-    """`told` hears of each repair, `wake` brings the next `put_in_force`.
+class AdmissionObjectWriter:
+    """Applies and restores admission objects. `told` is called for each repair, and `wake` triggers
+    the next `apply_admission_objects`.
 
-    `pause`: seconds between two attempts at a write that the guards do not let through yet.
+    `pause` is the number of seconds between attempts at a write that the loaded policies do not
+    allow yet.
     """
 
     def __init__(
@@ -88,281 +126,346 @@ class GuardWriter:
         clock: Clock,
         watches: Watches,
         *,
-        told: Told,
+        on_repair: RepairCallback,
         wake: Callable[[], None],
-        pause: float = _PAUSE,
+        pause: float = _RETRY_PAUSE,
     ) -> None:
         self._api = api
         self._clock = clock
-        self._told = told
+        self._on_repair = on_repair
         self._wake = wake
         self._pause = pause
-        self._loaded = 0.0
-        self._kept: dict[str, _Kept] = {}
+        self._loaded_at = 0.0
+        self._last_writes: dict[str, _LastWrite] = {}
         self._known: set[str] = set()
         self._existing: set[str] = set()
         self._locks: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
         self._tasks: set[asyncio.Task[None]] = set()
         self._watches = watches
         for kind in COLLECTIONS:
-            watches.follow(root_of(kind), partial(self._hear, root_of(kind)))
+            watches.add_listener(
+                get_collection_path(kind),
+                partial(self._handle_watch_event, get_collection_path(kind)),
+            )
 
-    async def put_in_force(self, wanted: Sequence[Guard]) -> None:
-        """Write the guards, of which the webhook configuration is the last, and remove those that
-        are no longer wanted.
+    async def apply_admission_objects(self, desired: Sequence[AdmissionObject]) -> None:
+        """Write the desired admission objects, the last of which must be the webhook configuration,
+        and delete obsolete ones.
 
-        Raises the first ApiError, once all has been tried; UnableError while the guards are not
-        watched.
+        Raises the first ApiError after trying all writes, or UnableError while the objects are not
+        being watched.
         """
-        *policies, configuration = wanted
-        room, before = asyncio.Semaphore(_AT_ONCE), self._kept.get(configuration.path)
-        await self._bring_in_same_frame(configuration, room)
-        changed = [guard for guard in policies if self._is_new(guard)]
-        # A webhook is in force at once. The policies must accept what a new one sets by then.
+        *policies, configuration = desired
+        room, before = (
+            asyncio.Semaphore(_MAX_CONCURRENT_WRITES),
+            self._last_writes.get(configuration.path),
+        )
+        await self._apply_if_structure_unchanged(configuration, room)
+        changed = [guard for guard in policies if self._needs_write(guard)]
+        # A new mutating webhook takes effect immediately, so the policies must already accept the
+        # labels that it sets.
         late = [
             guard
             for guard in changed
-            if guard.kind == "MutatingWebhookConfiguration" and guard.path not in self._kept
+            if guard.kind == "MutatingWebhookConfiguration" and guard.path not in self._last_writes
         ]
         changed = [guard for guard in changed if guard not in late]
-        frames = [guard for guard in changed if NOT_AS_WRITTEN in str(guard.body)]
+        frames = [guard for guard in changed if MUTATED_CONFIGURATION_MESSAGE in str(guard.body)]
         answers = await asyncio.gather(
-            *(self._bring(guard, room) for guard in changed if guard not in frames)
+            *(self._apply_if_changed(guard, room) for guard in changed if guard not in frames)
         )
-        answers += await asyncio.gather(*(self._bring(guard, room) for guard in frames))
+        answers += await asyncio.gather(*(self._apply_if_changed(guard, room) for guard in frames))
         if answers and not any(answers):
-            self._loaded = self._clock.monotonic() + _LOADED * self._pause
-        answers = [*answers, await self._bring(configuration, room)]
-        if answers[-1] is not None and not await self._still_asks(configuration):
-            instead = list(stand_ins(configuration))
-            wanted = [*wanted, *instead]
-            answers += await asyncio.gather(*(self._bring(guard, room) for guard in instead))
-        unwanted = (self._existing | self._kept.keys()) - {guard.path for guard in wanted}
-        # Old guards go, and a new operator is ready, only once the new guards hold. Otherwise the
-        # next change must not wait for this one.
+            self._loaded_at = self._clock.monotonic() + _PAUSES_UNTIL_LOADED * self._pause
+        answers = [*answers, await self._apply_if_changed(configuration, room)]
+        if answers[-1] is not None and not await self._has_intact_webhook_entries(configuration):
+            instead = list(build_fallback_policies(configuration))
+            desired = [*desired, *instead]
+            answers += await asyncio.gather(
+                *(self._apply_if_changed(guard, room) for guard in instead)
+            )
+        unwanted = (self._existing | self._last_writes.keys()) - {guard.path for guard in desired}
+        # Wait for the new policies to load before deleting old objects, or before a new operator
+        # becomes ready. In other cases, do not delay the next change.
         if unwanted or ((late or before is None) and not any(answers)):
-            await asyncio.sleep(self.loading())
-        answers += [await self._bring(guard, room) for guard in late]
+            await asyncio.sleep(self.get_seconds_until_loaded())
+        answers += [await self._apply_if_changed(guard, room) for guard in late]
         failed = next(filter(None, answers), None)
         for path in unwanted:
             async with self._locks[path]:
-                self._kept.pop(path, None)
-                await self._drop(path)
+                self._last_writes.pop(path, None)
+                await self._delete_obsolete_object(path)
         if failed is not None:
             raise failed
-        self._watches.check({root_of(guard.kind) for guard in wanted})
+        self._watches.check({get_collection_path(guard.kind) for guard in desired})
 
-    async def store_first(self, guards: Sequence[Guard], configuration: Guard) -> None:
-        """Write guards on which the webhook configuration will rely, in their order.
+    async def apply_prerequisites(
+        self, prerequisites: Sequence[AdmissionObject], configuration: AdmissionObject
+    ) -> None:
+        """Write, in order, the admission objects that the webhook configuration will depend on.
 
-        If one did not exist, this waits until the API server has loaded it. Raises ApiError.
+        If one did not exist before, wait until the API server has loaded it. Raises ApiError.
         """
-        room, changed = asyncio.Semaphore(), [each for each in guards if self._is_new(each)]
-        if changed and all(each.path in self._kept for each in guards):
-            await self._bring_in_same_frame(configuration, room)  # a new agent must not wait
+        room, changed = (
+            asyncio.Semaphore(),
+            [each for each in prerequisites if self._needs_write(each)],
+        )
+        if changed and all(each.path in self._last_writes for each in prerequisites):
+            # so that protection for a newly registered agent is not delayed
+            await self._apply_if_structure_unchanged(configuration, room)
         absent = [
             each
             for each in changed
-            if each.path not in self._kept and not await self._read(each.path)
+            if each.path not in self._last_writes and not await self._get_if_exists(each.path)
         ]
         for guard in changed:
-            if error := await self._bring(guard, room):
+            if error := await self._apply_if_changed(guard, room):
                 raise error
-            self._loaded = self._clock.monotonic() + _LOADED * self._pause
-        if absent and await self._read(configuration.path):
-            await asyncio.sleep(self.loading())  # at installation, nothing is in force yet anyway
+            self._loaded_at = self._clock.monotonic() + _PAUSES_UNTIL_LOADED * self._pause
+        if absent and await self._get_if_exists(configuration.path):
+            # skipped at installation, when no webhook configuration exists yet
+            await asyncio.sleep(self.get_seconds_until_loaded())
 
-    def loading(self) -> float:
+    def get_seconds_until_loaded(self) -> float:
         """Seconds until the API server has loaded all policies that were written."""
-        return max(0.0, self._loaded - self._clock.monotonic())
+        return max(0.0, self._loaded_at - self._clock.monotonic())
 
-    async def _bring_in_same_frame(self, configuration: Guard, room: asyncio.Semaphore) -> None:
-        """Write the webhook configuration if the policies accept it already.
+    async def _apply_if_structure_unchanged(
+        self, configuration: AdmissionObject, semaphore: asyncio.Semaphore
+    ) -> None:
+        """Write the webhook configuration if the loaded policies already accept its structure.
 
-        It is then in force at once. If this fails, `put_in_force` tries again.
+        It then takes effect immediately. If this fails, `apply_admission_objects` tries again.
         """
-        before = self._kept.get(configuration.path)
+        before = self._last_writes.get(configuration.path)
         if (
             before
-            and self._is_new(configuration)
-            and as_written(before.guard) == as_written(configuration)
+            and self._needs_write(configuration)
+            and build_structure_checks(before.guard) == build_structure_checks(configuration)
         ):
-            await self._bring(configuration, room)
+            await self._apply_if_changed(configuration, semaphore)
 
-    def _is_new(self, guard: Guard) -> bool:
-        return guard.path not in self._kept or self._kept[guard.path].guard.body != guard.body
+    def _needs_write(self, desired: AdmissionObject) -> bool:
+        return (
+            desired.path not in self._last_writes
+            or self._last_writes[desired.path].guard.body != desired.body
+        )
 
-    async def _bring(self, guard: Guard, room: asyncio.Semaphore) -> ApiError | None:
-        """Write it if it is new. A guard that is blocked does not block the others."""
-        async with room, self._locks[guard.path]:
-            if self._is_new(guard):
+    async def _apply_if_changed(
+        self, desired: AdmissionObject, semaphore: asyncio.Semaphore
+    ) -> ApiError | None:
+        """Write the object if it has changed. An error is returned rather than raised, so that one
+        blocked object does not block the others.
+        """
+        async with semaphore, self._locks[desired.path]:
+            if self._needs_write(desired):
                 try:
-                    await self._put(guard)
+                    await self._apply_with_retry(desired)
                 except ApiError as error:
                     return error
         return None
 
-    def _hear(self, root: str, event: str, document: JsonObject) -> None:
-        """Take an event on one object of ours or anybody's.
+    def _handle_watch_event(self, root: str, event: str, document: JsonObject) -> None:
+        """Handle a watch event for any admission object, whether or not it is Countersign's.
 
-        Ours is put back in a task of its own: the next event does not wait for it.
+        One of Countersign's is restored in a separate task, so that the next event is not delayed.
         """
-        path = f"{root}/{name_of(document)}"
-        if event != "DELETED" and _is_owned(document):
+        path = f"{root}/{get_name(document)}"
+        if event != "DELETED" and _is_owned_by_countersign(document):
             self._existing.add(path)
         else:
             self._existing.discard(path)
         is_being_written = path in self._locks and self._locks[path].locked()
-        known = self._kept.get(path)
+        known = self._last_writes.get(path)
         if is_being_written or (
-            known is not None and (not known.agrees(event, document) or known.overwrote(document))
+            known is not None
+            and (
+                not known.is_expected_event(event, document) or known.overwrote_tampering(document)
+            )
         ):
-            task = asyncio.create_task(self._put_back(path, event, document))
+            task = asyncio.create_task(self._restore_or_requeue(path, event, document))
             self._tasks.add(task)
             task.add_done_callback(self._tasks.discard)
 
-    async def _put_back(self, path: str, event: str, document: JsonObject) -> None:
+    async def _restore_or_requeue(self, path: str, event: str, document: JsonObject) -> None:
         try:
-            await self._compare(path, event, document)
+            await self._restore_if_tampered(path, event, document)
         except ApiError as error:
             _log.error("restoring a guard failed, will retry: %s", error)
-            self._kept.pop(path, None)  # so that the next `keep` writes it whatever it finds
+            # so that the next reconcile writes the object regardless of its state
+            self._last_writes.pop(path, None)
             self._wake()
 
-    async def _compare(self, path: str, event: str, document: JsonObject) -> None:
+    async def _restore_if_tampered(self, path: str, event: str, document: JsonObject) -> None:
         began = self._clock.monotonic()
         async with self._locks[path]:
-            known = self._kept.get(path)
+            known = self._last_writes.get(path)
             if known is None:
                 return
-            # Our own write, whose answer came after its event; or what it has undone already.
-            if known.agrees(event, document):
-                if known.overwrote(document):
-                    self._told(self._repair(known, What.CHANGED, document, began))
-                    self._kept[path] = replace(known, judged=_version(document))
+            # The event is from the operator's own write and arrived before the response, or it
+            # shows a change that this write has already overwritten.
+            if known.is_expected_event(event, document):
+                if known.overwrote_tampering(document):
+                    self._on_repair(
+                        self._build_repair_report(known, TamperingKind.CHANGED, document, began)
+                    )
+                    self._last_writes[path] = replace(
+                        known, checked_version=_parse_resource_version(document)
+                    )
                 return
-            # Put back first: whether it was taken by uninstalling is asked in the same moment.
+            # Restore the object without delay, and check concurrently whether Countersign is being
+            # uninstalled.
             answer, owner = await asyncio.gather(
-                self._write(known.guard, exists=event != "DELETED"), self.owner()
+                self._create_or_patch(known.guard, exists=event != "DELETED"),
+                self.fetch_owner_uid(),
             )
             if not owner:
-                await self._remove(path)
+                await self._delete_if_exists(path)
                 return
-            # Else the event was old, and the guard stood as it should.
-            if _version(answer) != known.version:
-                self._told(
-                    self._repair(
-                        known, What.DELETED if event == "DELETED" else What.CHANGED, document, began
+            # If the version is unchanged, the event was stale, and the object was already correct.
+            if _parse_resource_version(answer) != known.version:
+                self._on_repair(
+                    self._build_repair_report(
+                        known,
+                        TamperingKind.DELETED if event == "DELETED" else TamperingKind.CHANGED,
+                        document,
+                        began,
                     )
                 )
-            self._took(known.guard, answer, known, _version(document))
+            self._record_write(known.guard, answer, known, _parse_resource_version(document))
 
-    def _repair(self, known: _Kept, what: What, found: JsonObject, began: float) -> Repair:
-        gone = what is What.DELETED
+    def _build_repair_report(
+        self,
+        last_write: _LastWrite,
+        tampering: TamperingKind,
+        observed: JsonObject,
+        started_at: float,
+    ) -> Repair:
+        gone = tampering is TamperingKind.DELETED
         return Repair(
-            kind=known.guard.kind,
-            name=known.guard.name,
-            collection=known.guard.collection,
-            what=what,
-            lines=() if gone else differences(known.form, form(found)),
-            by="" if gone else last_writer(found, _OURS),
-            seconds=self._clock.monotonic() - began,
+            kind=last_write.guard.kind,
+            name=last_write.guard.name,
+            collection=last_write.guard.collection,
+            what=tampering,
+            lines=()
+            if gone
+            else list_differences(last_write.state, extract_compared_fields(observed)),
+            by="" if gone else find_last_foreign_manager(observed, _FIELD_MANAGER_PREFIX),
+            seconds=self._clock.monotonic() - started_at,
         )
 
     def let_go(self) -> None:
-        """Stop restoring guards, since another process is about to lead."""
-        self._kept.clear()
+        """Stop restoring admission objects, since another process is about to become the leader."""
+        self._last_writes.clear()
 
-    def _took(self, guard: Guard, answer: JsonObject, last: _Kept | None, judged: int) -> None:
-        """Note a write of ours.
+    def _record_write(
+        self,
+        desired: AdmissionObject,
+        response: JsonObject,
+        last: _LastWrite | None,
+        checked_version: int,
+    ) -> None:
+        """Remember the result of a write.
 
-        Raises ApiError where it came out otherwise: the next round tries again.
+        Raises ApiError if the stored object differs from what was sent, so that the next reconcile
+        tries again.
         """
-        if missing := lacking(guard.body, answer):
-            self._kept.pop(guard.path, None)
+        if missing := list_missing_fields(desired.body, response):
+            self._last_writes.pop(desired.path, None)
             raise ApiError(
                 0,
-                f"A mutating policy or webhook changes {guard.kind} {guard.name}. Remove that policy or webhook. {'; '.join(missing[:3])}",
+                f"A mutating policy or webhook changes {desired.kind} {desired.name}. Remove that policy or webhook. {'; '.join(missing[:3])}",
             )
-        self._kept[guard.path] = _Kept.of(guard, answer, last, judged)
+        self._last_writes[desired.path] = _LastWrite.from_response(
+            desired, response, last, checked_version
+        )
 
-    async def _put(self, guard: Guard) -> None:
-        """Write a changed guard. Raises ApiError."""
-        for attempt in range(1, _TRIES + 1):
+    async def _apply_with_retry(self, desired: AdmissionObject) -> None:
+        """Write a changed admission object, retrying while the loaded policies reject its
+        structure. Raises ApiError.
+        """
+        for attempt in range(1, _POLICY_LOAD_ATTEMPTS + 1):
             try:
-                await self._put_once(guard)
+                await self._apply_once(desired)
             except ApiError as error:
-                if NOT_AS_WRITTEN not in str(error) or attempt == _TRIES:
+                if (
+                    MUTATED_CONFIGURATION_MESSAGE not in str(error)
+                    or attempt == _POLICY_LOAD_ATTEMPTS
+                ):
                     raise
                 await asyncio.sleep(self._pause)
             else:
                 return
 
-    async def _put_once(self, guard: Guard) -> None:
-        """Whatever stands there.
+    async def _apply_once(self, desired: AdmissionObject) -> None:
+        """Write the object regardless of its current state.
 
-        At the first time, what somebody did while nobody looked is told.
+        On this process's first write, report any tampering that happened while no operator was
+        watching.
         """
-        live, last = await self._read(guard.path), self._kept.get(guard.path)
-        answer = await self._write(guard, exists=live is not None)
-        judged = last.version if last else _version(live or answer)
+        live, last = await self._get_if_exists(desired.path), self._last_writes.get(desired.path)
+        answer = await self._create_or_patch(desired, exists=live is not None)
+        judged = last.version if last else _parse_resource_version(live or answer)
         if (
             live is not None
-            and guard.path not in self._known
-            and last_writer(live, _OURS)
-            and lacking(guard.body, live)
+            and desired.path not in self._known
+            and find_last_foreign_manager(live, _FIELD_MANAGER_PREFIX)
+            and list_missing_fields(desired.body, live)
         ):
-            self._told(
-                self._repair(
-                    _Kept.of(guard, answer, last, judged),
-                    What.CHANGED,
+            self._on_repair(
+                self._build_repair_report(
+                    _LastWrite.from_response(desired, answer, last, judged),
+                    TamperingKind.CHANGED,
                     live,
                     self._clock.monotonic(),
                 )
             )
-        self._known.add(guard.path)
-        self._took(guard, answer, last, judged)
+        self._known.add(desired.path)
+        self._record_write(desired, answer, last, judged)
 
-    async def _write(self, guard: Guard, *, exists: bool) -> JsonObject:
-        """Whatever stands there: by a patch without a version, since controllers write status at
-        the same moment.
+    async def _create_or_patch(self, desired: AdmissionObject, *, exists: bool) -> JsonObject:
+        """Overwrite the object regardless of its state. The patch has no resourceVersion, since
+        controllers update the status concurrently.
         """
-        for _ in range(_ATTEMPTS):
+        for _ in range(_CONFLICT_ATTEMPTS):
             try:
                 if exists:
                     return await self._api.patch(
-                        guard.path, _restoring(guard), content_type="application/json-patch+json"
+                        desired.path,
+                        _build_restore_patch(desired),
+                        content_type="application/json-patch+json",
                     )
-                return await self._api.create(guard.path.rpartition("/")[0], guard.body)
+                return await self._api.create(desired.path.rpartition("/")[0], desired.body)
             except (NotFoundError, ConflictError) as error:
                 exists = isinstance(error, ConflictError)
         raise ConflictError(
             409,
-            f"Something changes {guard.kind} {guard.name} faster than the operator can restore it. Find it in the API server's audit log.",
+            f"Something changes {desired.kind} {desired.name} faster than the operator can restore it. Find it in the API server's audit log.",
         )
 
-    async def _read(self, path: str) -> JsonObject | None:
+    async def _get_if_exists(self, path: str) -> JsonObject | None:
         try:
             return await self._api.get(path)
         except NotFoundError:
             return None
 
-    async def _still_asks(self, configuration: Guard) -> bool:
-        """Whether the API server asks the webhook about as much as it should, though we could not
-        write this configuration.
+    async def _has_intact_webhook_entries(self, configuration: AdmissionObject) -> bool:
+        """Whether the live webhook configuration still sends all required requests to the webhook,
+        even though writing this configuration failed.
         """
-        live = await self._read(configuration.path)
-        return live is not None and not lacking(
+        live = await self._get_if_exists(configuration.path)
+        return live is not None and not list_missing_fields(
             configuration.body["webhooks"], live.get("webhooks") or []
         )
 
-    async def _drop(self, path: str) -> None:
-        """The chart may give no right to delete a guard of another release.
+    async def _delete_obsolete_object(self, path: str) -> None:
+        """Delete an admission object that is no longer wanted.
 
-        That does not stop the other guards.
+        The chart's RBAC may not allow deleting one from another release. That only logs a warning,
+        and does not block the other objects.
         """
         try:
-            await self._remove(path)
+            await self._delete_if_exists(path)
         except ApiError as error:
             if error.status != _FORBIDDEN:
                 raise
@@ -373,62 +476,65 @@ class GuardWriter:
             )
         self._existing.discard(path)
 
-    async def _remove(self, path: str) -> None:
+    async def _delete_if_exists(self, path: str) -> None:
         try:
             await self._api.delete(path)
         except NotFoundError:
             return
 
-    async def owner(self) -> str:
-        """The UID of the chart's ClusterRole.
+    async def fetch_owner_uid(self) -> str:
+        """Return the UID of the chart's ClusterRole, which owns the admission objects.
 
-        Without it ("") nothing is kept: Countersign is being uninstalled.
+        If it is gone, Countersign is being uninstalled: return "", and stop restoring them.
         """
-        role = await self._read(_OWNER_PATH)
-        if role is None or text(role, "metadata", "deletionTimestamp"):
-            if self._kept:
+        role = await self._get_if_exists(_OWNER_PATH)
+        if role is None or get_string(role, "metadata", "deletionTimestamp"):
+            if self._last_writes:
                 _log.warning(
                     "the ClusterRole %s is gone: Countersign is being uninstalled, so its guards are no longer restored",
-                    OWNER,
+                    OWNER_CLUSTER_ROLE,
                 )
-            self._kept.clear()
+            self._last_writes.clear()
             return ""
-        return uid_of(role)
+        return get_uid(role)
 
 
-def _restoring(guard: Guard) -> list[JsonObject]:
-    """A JSON patch to the guard as it should be; `add` takes the place of what is there."""
+def _build_restore_patch(desired: AdmissionObject) -> list[JsonObject]:
+    """Return a JSON patch that sets the object to its desired state. An `add` operation replaces
+    any existing value.
+    """
     metadata = {
-        "labels": guard.body["metadata"]["labels"],
-        "ownerReferences": guard.body["metadata"]["ownerReferences"],
+        "labels": desired.body["metadata"]["labels"],
+        "ownerReferences": desired.body["metadata"]["ownerReferences"],
     }
     parts = {
         f"/metadata/{key}": value
         for key, value in {**metadata, "annotations": {}, "finalizers": []}.items()
     }
-    parts |= {f"/{key}": guard.body[key] for key in ("spec", "webhooks") if key in guard.body}
+    parts |= {f"/{key}": desired.body[key] for key in ("spec", "webhooks") if key in desired.body}
     return [{"op": "add", "path": path, "value": value} for path, value in parts.items()]
 
 
-def form(document: JsonObject) -> JsonObject:
-    """The guard without the fields that the API server maintains."""
-    metadata = mapping(document, "metadata")
+def extract_compared_fields(document: JsonObject) -> JsonObject:
+    """Return an admission object without the fields that the API server maintains."""
+    metadata = get_mapping(document, "metadata")
     keys = ("labels", "annotations", "ownerReferences", "finalizers", "deletionTimestamp")
     kept = {key: metadata[key] for key in keys if metadata.get(key)}
     return {"metadata": kept, "spec": document.get("spec"), "webhooks": document.get("webhooks")}
 
 
-def _version(document: JsonObject) -> int:
-    """Versions of one kind of object are numbers that grow (KEP-5504); 0 for what is none, which
-    says nothing.
+def _parse_resource_version(document: JsonObject) -> int:
+    """Return the resourceVersion as a number, which increases within one kind (KEP-5504). Return 0,
+    meaning unknown, if it is not numeric.
     """
-    written = text(document, "metadata", "resourceVersion")
+    written = get_string(document, "metadata", "resourceVersion")
     return int(written) if written.isdecimal() else 0
 
 
-def _is_owned(document: JsonObject) -> bool:
-    references = items(document, "metadata", "ownerReferences")
+def _is_owned_by_countersign(document: JsonObject) -> bool:
+    references = get_list(document, "metadata", "ownerReferences")
     return any(
-        (text(reference, "kind"), text(reference, "name")) == ("ClusterRole", OWNER)
+        (get_string(reference, "kind"), get_string(reference, "name"))
+        == ("ClusterRole", OWNER_CLUSTER_ROLE)
         for reference in references
     )

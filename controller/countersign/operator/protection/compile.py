@@ -1,8 +1,8 @@
-"""Compiles the guards from identities and environments: all objects of the API server's admission
-that the operator maintains.
+"""Compiles AgentIdentities and environments into all the admission policies and webhook
+configuration that the operator maintains.
 
-`policies` hold deletions back, `rules` and `escalation` keep agents from becoming stronger, and
-`tampering` keeps anybody from taking the guards away.
+Those from `policies` make deletions require approval, those from `rules` and `escalation` prevent
+privilege escalation by agents, and those from `tampering` keep anybody from removing the others.
 """
 
 import asyncio
@@ -12,88 +12,100 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
-from countersign.agent_rules.match_conditions import net
-from countersign.api.data_owners import NAMESPACE_FOUNDERS, Observed
+from countersign.agent_rules.match_conditions import compile_agent_rules
+from countersign.api.data_owners import NAMESPACE_OWNER_KINDS, ObservedOwners
 from countersign.api.types import AgentIdentity, Profile, ProtectedEnvironment, Reviewer
 from countersign.kube.api import Api, ApiError, Clock
-from countersign.kube.document import items, text
-from countersign.operator.protection.apply import GuardWriter
-from countersign.operator.protection.label_policy import LabelPolicy
-from countersign.operator.protection.versions import configuration_is_older, webhooks_are_older
-from countersign.policies.agent_label import label_policies
-from countersign.policies.agent_tokens import agent_token_policies
-from countersign.policies.controller_accounts import controller_policies
-from countersign.policies.hardened.destructive_updates import emptying_policies
-from countersign.policies.hardened.policy_jail import jail
-from countersign.policies.objects import API, Guard, Site, quarter
-from countersign.policies.resource_writers import record_policies
-from countersign.policies.retained_volumes import kept_policies
-from countersign.policies.self_protection.agents import agent_policies
-from countersign.policies.self_protection.policies import self_policies
-from countersign.policies.shards import deal
-from countersign.policies.suspension import suspension_policies
-from countersign.policies.unprotect_warning import leaving_policies
-from countersign.policies.webhooks.configuration import webhook_configuration
-from countersign.rbac.privileged_accounts import AT_LEAST, Strength
+from countersign.kube.document import get_list, get_string
+from countersign.operator.protection.apply import AdmissionObjectWriter
+from countersign.operator.protection.label_policy import LabelPolicyWriter
+from countersign.operator.protection.versions import (
+    has_outdated_webhook_pods,
+    is_webhook_configuration_outdated,
+)
+from countersign.policies.agent_label import build_label_policies
+from countersign.policies.agent_tokens import build_agent_token_policies
+from countersign.policies.controller_accounts import build_controller_account_policies
+from countersign.policies.hardened.destructive_updates import build_destructive_update_policies
+from countersign.policies.hardened.policy_jail import build_policy_jail
+from countersign.policies.objects import (
+    API,
+    AdmissionObject,
+    ClusterConfig,
+    round_down_to_quarter_hour,
+)
+from countersign.policies.resource_writers import build_record_policies
+from countersign.policies.retained_volumes import build_retained_volume_policies
+from countersign.policies.self_protection.agents import build_agent_policies
+from countersign.policies.self_protection.policies import build_self_protection_policies
+from countersign.policies.shards import assign_to_shards
+from countersign.policies.suspension import build_suspension_policies
+from countersign.policies.unprotect_warning import build_unprotect_warning_policies
+from countersign.policies.webhooks.configuration import build_webhook_configuration
+from countersign.rbac.privileged_accounts import BASELINE_PRIVILEGED_ACCOUNTS, PrivilegedAccounts
 
 _log: Final = logging.getLogger(__name__)
 
-Strengths = Callable[[Sequence[AgentIdentity], Sequence[ProtectedEnvironment]], Awaitable[Strength]]
+PrivilegedAccountsProvider = Callable[
+    [Sequence[AgentIdentity], Sequence[ProtectedEnvironment]], Awaitable[PrivilegedAccounts]
+]
 
 
-def guards(
-    site: Site,
+def build_admission_objects(
+    site: ClusterConfig,
     identities: Sequence[AgentIdentity],
     environments: Sequence[ProtectedEnvironment],
     reviewers: Sequence[Reviewer] = (),
-    strength: Strength = AT_LEAST,
-) -> tuple[Guard, ...]:
-    """All guards. The last is the webhook configuration."""
-    shards = deal(identities, agents_only=site.agents_only).shards
+    privileged_accounts: PrivilegedAccounts = BASELINE_PRIVILEGED_ACCOUNTS,
+) -> tuple[AdmissionObject, ...]:
+    """Build all admission objects that the operator maintains. The last one is the webhook
+    configuration.
+    """
+    shards = assign_to_shards(identities, agents_only=site.agents_only).shards
     ordered = sorted(environments, key=lambda environment: environment.meta.name)
-    rules = net(site, strength, identities, shards, ordered)
-    configuration = webhook_configuration(site, shards, ordered, rules.entries)
+    rules = compile_agent_rules(site, privileged_accounts, identities, shards, ordered)
+    configuration = build_webhook_configuration(site, shards, ordered, rules.entries)
     return (
-        *self_policies(site, configuration),
+        *build_self_protection_policies(site, configuration),
         *rules.policies,
-        *jail(site, identities),
-        *label_policies(site, shards, identities, ordered),
-        *agent_policies(site, shards),
-        *record_policies(site),
-        *suspension_policies(site, identities),
-        *leaving_policies(site, ordered, reviewers, agents=bool(shards)),
-        *kept_policies(site, shards),
-        *emptying_policies(site, shards, ordered),
-        *controller_policies(site, shards),
-        *agent_token_policies(site, identities, ordered, reviewers),
+        *build_policy_jail(site, identities),
+        *build_label_policies(site, shards, identities, ordered),
+        *build_agent_policies(site, shards),
+        *build_record_policies(site),
+        *build_suspension_policies(site, identities),
+        *build_unprotect_warning_policies(site, ordered, reviewers, agents=bool(shards)),
+        *build_retained_volume_policies(site, shards),
+        *build_destructive_update_policies(site, shards, ordered),
+        *build_controller_account_policies(site, shards),
+        *build_agent_token_policies(site, identities, ordered, reviewers),
         configuration,
     )
 
 
-class CompiledGuards:
-    """`owners`: what may own namespaces, as `group/Kind`, besides those that are known to.
+class AdmissionCompiler:
+    """Compiles the admission objects, and writes them to the cluster.
 
-    `jail`: as in policies/hardened/policy_jail.py.
-
-    `observed`: what has been seen to own data. `strength` says which accounts are stronger than an
-    agent.
+    `owners` lists the kinds that may own namespaces besides the known ones, as `group/Kind`.
+    `build_policy_jail` turns on the `policy_jail` FlowSchema (policies/hardened/policy_jail.py).
+    `observed` returns what has been seen to own data. `strength` returns the privileged
+    ServiceAccounts.
     """
 
     def __init__(
         self,
         api: Api,
         clock: Clock,
-        writer: GuardWriter,
+        writer: AdmissionObjectWriter,
         *,
         namespace: str,
         webhook_url: str,
-        strength: Strengths,
+        strength: PrivilegedAccountsProvider,
         owners: tuple[str, ...] = (),
         profile: Profile = Profile.STANDARD,
         jail: bool = False,
         split_webhooks: bool = False,
         unkept_secrets: bool = False,
-        observed: Callable[[], Observed] = Observed,
+        observed: Callable[[], ObservedOwners] = ObservedOwners,
     ) -> None:
         self._api = api
         self._clock = clock
@@ -107,13 +119,14 @@ class CompiledGuards:
         self._split_webhooks = split_webhooks
         self._unkept_secrets = unkept_secrets
         self._observed = observed
-        self._label_policy = LabelPolicy(writer, clock)
-        # By `Site.mutating`: both are needed in each round while the policy is rejected.
-        self._last: dict[bool, tuple[object, tuple[Guard, ...], tuple[str, ...]]] = {}
-        self.site: Site | None = None
-        """None until the guards were compiled."""
+        self._label_policy = LabelPolicyWriter(writer, clock)
+        # Cached by `ClusterConfig.mutating`: while the API server rejects the
+        # MutatingAdmissionPolicy, each pass needs both variants.
+        self._last: dict[bool, tuple[object, tuple[AdmissionObject, ...], tuple[str, ...]]] = {}
+        self.site: ClusterConfig | None = None
+        """None until the admission objects have been compiled once."""
 
-    async def maintain(
+    async def apply_admission_objects(
         self,
         identities: Sequence[AgentIdentity],
         environments: Sequence[ProtectedEnvironment],
@@ -121,38 +134,42 @@ class CompiledGuards:
         ca_bundle: bytes,
         agents_only: Collection[str] = (),
     ) -> tuple[str, ...]:
-        """Put everything in force; the names of the identities for which there is no room.
+        """Compile and apply all admission objects. Return the names of the AgentIdentities that did
+        not fit within the size limits.
 
-        Raises the first ApiError, once all has been tried; UnableError while the guards are not
-        watched, or roles not listed.
+        It tries every object, and then raises the first ApiError. Raises CannotDecideError while
+        the admission objects are not watched, or roles are not listed.
         """
-        owner = await self._writer.owner()
+        owner = await self._writer.fetch_owner_uid()
         if not owner:
             return ()
         mutating, founders, strength, older, system = await asyncio.gather(
-            self._serves_mutation(),
-            self._served({*NAMESPACE_FOUNDERS, *self._owners}),
+            self._supports_mutating_policies(),
+            self._discover_served_kinds({*NAMESPACE_OWNER_KINDS, *self._owners}),
             self._strength(identities, environments),
-            webhooks_are_older(self._api, self._namespace),
+            has_outdated_webhook_pods(self._api, self._namespace),
             self._api.get("/api/v1/namespaces/kube-system"),
         )
-        site = Site(
+        site = ClusterConfig(
             owner,
             self._namespace,
             self._webhook_url,
             ca_bundle,
             mutating,
             owners=tuple(served for served, kind in founders.items() if kind in self._owners),
-            founders=tuple(founders),
+            new_namespace_owners=tuple(founders),
             profile=self._profile,
-            now=quarter(self._clock.now()) if self._profile is Profile.HARDENED else None,
+            now=round_down_to_quarter_hour(self._clock.now())
+            if self._profile is Profile.HARDENED
+            else None,
             jail=self._jail,
             split_webhooks=self._split_webhooks,
-            unkept_secrets=self._unkept_secrets,
+            history_omits_secrets=self._unkept_secrets,
             observed=self._observed(),
             older_webhooks=older,
-            sleeps=bool(text(system, "metadata", "labels", "gardener.cloud/purpose")),
-            # Never the cluster's own controllers, nor ours, whatever label somebody sets.
+            sleeps=bool(get_string(system, "metadata", "labels", "gardener.cloud/purpose")),
+            # Never treat a kube-* namespace or our own as a namespace for agents, whatever label
+            # somebody sets.
             agents_only=tuple(
                 sorted(
                     name
@@ -162,16 +179,16 @@ class CompiledGuards:
             ),
         )
         is_first = self.site is None
-        compile_for = partial(self._compile, identities, environments, reviewers, strength)
+        compile_for = partial(self._compile_cached, identities, environments, reviewers, strength)
         made, left_out = await compile_for(site)
-        if site.mutating and not await self._label_policy.store(made):
+        if site.mutating and not await self._label_policy.try_store_policy(made):
             site = replace(site, mutating=False)
             made, left_out = await compile_for(site)
-        if is_first and await configuration_is_older(self._api):
-            # Policies hold each rule until the webhook is asked about it, also the rules that leave
-            # a policy which stays.
-            await self._writer.put_in_force(
-                guards(
+        if is_first and await is_webhook_configuration_outdated(self._api):
+            # During an upgrade, policies must enforce each rule until the webhook configuration
+            # covers it. This includes rules that move out of a policy which itself stays.
+            await self._writer.apply_admission_objects(
+                build_admission_objects(
                     replace(site, older_webhooks=True),
                     identities,
                     environments,
@@ -180,62 +197,69 @@ class CompiledGuards:
                 )
             )
         self.site = site
-        await self._writer.put_in_force(made)
+        await self._writer.apply_admission_objects(made)
         return left_out
 
-    async def _compile(
+    async def _compile_cached(
         self,
         identities: Sequence[AgentIdentity],
         environments: Sequence[ProtectedEnvironment],
         reviewers: Sequence[Reviewer],
-        strength: Strength,
-        site: Site,
-    ) -> tuple[tuple[Guard, ...], tuple[str, ...]]:
+        privileged_accounts: PrivilegedAccounts,
+        site: ClusterConfig,
+    ) -> tuple[tuple[AdmissionObject, ...], tuple[str, ...]]:
         """The admission objects, and the names of the identities that do not fit into them."""
-        key = (site, tuple(identities), tuple(environments), tuple(reviewers), strength)
+        key = (site, tuple(identities), tuple(environments), tuple(reviewers), privileged_accounts)
         last = self._last.get(site.mutating)
         if last is None or last[0] != key:
-            # With thousands of identities this takes a tenth of a second. In a thread: a repair
-            # does not wait for it.
+            # With thousands of identities this takes a tenth of a second. It runs in a thread, so
+            # that restoring a tampered object does not wait for it.
             made = await asyncio.to_thread(
-                guards, site, identities, environments, reviewers, strength
+                build_admission_objects,
+                site,
+                identities,
+                environments,
+                reviewers,
+                privileged_accounts,
             )
-            left_out = deal(identities, agents_only=site.agents_only).left_out
+            left_out = assign_to_shards(identities, agents_only=site.agents_only).left_out
             last = self._last[site.mutating] = (key, made, left_out)
         return last[1:]
 
-    def loading(self) -> float:
-        return self._writer.loading()
+    def get_seconds_until_loaded(self) -> float:
+        return self._writer.get_seconds_until_loaded()
 
-    async def _serves_mutation(self) -> bool:
-        """Whether there is MutatingAdmissionPolicy v1. Asked each time: an upgrade of the API
-        server brings it.
+    async def _supports_mutating_policies(self) -> bool:
+        """Whether the API server serves MutatingAdmissionPolicy v1. We ask each time, since an
+        upgrade of the API server can add it.
         """
         listed = await self._api.get(f"/apis/{API}")
         return any(
-            text(resource, "name") == "mutatingadmissionpolicies"
-            for resource in items(listed, "resources")
+            get_string(resource, "name") == "mutatingadmissionpolicies"
+            for resource in get_list(listed, "resources")
         )
 
-    async def _served(self, kinds: Collection[str]) -> Mapping[str, str]:
-        """Those of the kinds that the API server knows, in their order, by `group/version/Kind`.
+    async def _discover_served_kinds(self, kinds: Collection[str]) -> Mapping[str, str]:
+        """Those of the kinds that the API server serves, keyed and sorted by `group/version/Kind`.
 
-        No others may own: once somebody defined such a kind, the owner would count as gone, and the
-        garbage collector would delete the namespace.
+        Other kinds may not own namespaces: once somebody defined such a kind, the owner would count
+        as deleted, and the garbage collector would delete the namespace.
         """
         groups = {kind.partition("/")[0] for kind in kinds}
         found: dict[str, str] = {}
-        for group in items(await self._api.get("/apis"), "groups"):
-            for version in items(group, "versions") if text(group, "name") in groups else ():
-                served_in = text(version, "groupVersion")
+        for group in get_list(await self._api.get("/apis"), "groups"):
+            for version in (
+                get_list(group, "versions") if get_string(group, "name") in groups else ()
+            ):
+                served_in = get_string(version, "groupVersion")
                 try:
-                    listed = items(await self._api.get(f"/apis/{served_in}"), "resources")
-                except ApiError as error:  # somebody's own API server is down
+                    listed = get_list(await self._api.get(f"/apis/{served_in}"), "resources")
+                except ApiError as error:  # an aggregated API server is down
                     _log.warning(
                         "cannot see whether objects of %s may own namespaces: %s", served_in, error
                     )
                     continue
-                for name in {text(resource, "kind") for resource in listed}:
-                    if (kind := f"{text(group, 'name')}/{name}") in kinds:
+                for name in {get_string(resource, "kind") for resource in listed}:
+                    if (kind := f"{get_string(group, 'name')}/{name}") in kinds:
                         found[f"{served_in}/{name}"] = kind
         return dict(sorted(found.items()))

@@ -1,4 +1,6 @@
-"""Describes tampering with a guard: each difference between the wanted and the found state."""
+"""Describes tampering with an admission policy or webhook configuration, as the differences between
+its desired and observed state.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -6,120 +8,138 @@ from enum import StrEnum
 from hashlib import sha256
 from typing import Any, Final
 
-from countersign.kube.document import JsonObject, canonical, items, text
+from countersign.kube.document import JsonObject, get_list, get_string, render_canonical_json
 
-MOST_LINES: Final = 20
-_WIDTH: Final = 70  # of one side of a difference
+MAX_DIFF_LINES: Final = 20
+_MAX_VALUE_LENGTH: Final = 70  # the maximum length of each value in a diff line
 _ABSENT: Final = object()
 
 
-class What(StrEnum):
+class TamperingKind(StrEnum):
     CHANGED = "changed"
     DELETED = "deleted"
 
 
 @dataclass(frozen=True, slots=True)
 class Repair:
-    """One guard that was put back.
+    """A report about one admission object that the operator restored.
 
-    `lines`: `path: wanted -> found`. `by`: the field manager that wrote last, which a client may
-    make up.
+    `lines` are differences as `path: desired -> observed`. `by` is the field manager of the last
+    write, which a client can fake.
 
-    `seconds`: from the event to its being back.
+    `seconds` is the time from the watch event until the object was restored.
     """
 
     kind: str
     name: str
     collection: str
-    what: What
+    what: TamperingKind
     lines: tuple[str, ...]
     by: str
     seconds: float
 
     @property
-    def guard(self) -> str:
+    def kind_and_name(self) -> str:
         return f"{self.kind}/{self.name}"
 
     @property
-    def sentence(self) -> str:
+    def event_message(self) -> str:
         """A short description, for an Event."""
         who = f" (field manager {self.by!r}, unverified)" if self.by else ""
-        return f"Somebody {self.what} Countersign's admission object {self.guard}{who}. The operator restored it in {self.seconds * 1000:.0f} ms. {self._shown()}"
+        return f"Somebody {self.what} Countersign's admission object {self.kind_and_name}{who}. The operator restored it in {self.seconds * 1000:.0f} ms. {self._summarize_differences()}"
 
-    def _shown(self) -> str:
+    def _summarize_differences(self) -> str:
         if not self.lines:
             return "Look up who did it in the API server's audit log."
-        return f"{'; '.join(self.lines[:3])}{'; and more' if len(self.lines) > 3 else ''}. Look up who did it in the API server's audit log."  # noqa: PLR2004  # as many as one reads
+        return f"{'; '.join(self.lines[:3])}{'; and more' if len(self.lines) > 3 else ''}. Look up who did it in the API server's audit log."  # noqa: PLR2004  # three differences are enough for an Event
 
 
-def differences(wanted: Any, found: Any) -> tuple[str, ...]:
-    """One `path: wanted -> found` for each leaf that differs, as many as a person reads."""
+def list_differences(desired: Any, observed: Any) -> tuple[str, ...]:
+    """Return one `path: desired -> observed` line for each leaf that differs, up to MAX_DIFF_LINES."""
     lines = [
-        f"{path or 'all of it'}: {_side(one)} -> {_side(other)}"
-        for path, one, other in _differing(wanted, found, "")
+        f"{path or 'all of it'}: {_format_diff_value(one)} -> {_format_diff_value(other)}"
+        for path, one, other in _iter_differing_leaves(desired, observed, "")
     ]
     return (
         tuple(lines)
-        if len(lines) <= MOST_LINES
-        else (*lines[:MOST_LINES], f"and {len(lines) - MOST_LINES} more places")
+        if len(lines) <= MAX_DIFF_LINES
+        else (*lines[:MAX_DIFF_LINES], f"and {len(lines) - MAX_DIFF_LINES} more places")
     )
 
 
-def lacking(wanted: Any, found: Any) -> tuple[str, ...]:
-    """The same for what of `wanted` is not found; what the API server adds of its own does not
-    count.
+def list_missing_fields(desired: Any, observed: Any) -> tuple[str, ...]:
+    """Return diff lines for the desired fields that are missing or different. Fields that the API
+    server adds are ignored.
     """
     lines = [
-        f"{path}: {_side(one)} -> {_side(other)}"
-        for path, one, other in _differing(wanted, found, "", only_wanted=True)
+        f"{path}: {_format_diff_value(one)} -> {_format_diff_value(other)}"
+        for path, one, other in _iter_differing_leaves(desired, observed, "", only_desired=True)
     ]
-    return tuple(lines[:MOST_LINES])
+    return tuple(lines[:MAX_DIFF_LINES])
 
 
-def last_writer(document: JsonObject, ours: str) -> str:
-    """The field manager of the newest write that is not our own; "" where none is told."""
+def find_last_foreign_manager(document: JsonObject, own_manager_prefix: str) -> str:
+    """Return the field manager of the newest write that was not the operator's, or "" if
+    managedFields names none.
+    """
     newest = ("", "")
-    for entry in items(document, "metadata", "managedFields"):
-        manager = text(entry, "manager")
+    for entry in get_list(document, "metadata", "managedFields"):
+        manager = get_string(entry, "manager")
         if (
-            manager and not manager.startswith(ours) and not text(entry, "subresource")
-        ):  # controllers write the status, which is no tampering
-            newest = max(newest, (text(entry, "time"), manager))
+            manager
+            and not manager.startswith(own_manager_prefix)
+            and not get_string(entry, "subresource")
+        ):  # controllers write the status, which is not tampering
+            newest = max(newest, (get_string(entry, "time"), manager))
     return newest[1]
 
 
-def _differing(
-    wanted: Any, found: Any, path: str, *, only_wanted: bool = False
+def _iter_differing_leaves(
+    desired: Any, observed: Any, path: str, *, only_desired: bool = False
 ) -> Iterator[tuple[str, Any, Any]]:
-    if isinstance(wanted, Mapping) and isinstance(found, Mapping):
-        keys = wanted if only_wanted else sorted(wanted.keys() | found.keys())
+    if isinstance(desired, Mapping) and isinstance(observed, Mapping):
+        keys = desired if only_desired else sorted(desired.keys() | observed.keys())
         for key in keys:
             step = f"{path}.{key}" if path else str(key)
-            yield from _differing(
-                wanted.get(key, _ABSENT), found.get(key, _ABSENT), step, only_wanted=only_wanted
+            yield from _iter_differing_leaves(
+                desired.get(key, _ABSENT),
+                observed.get(key, _ABSENT),
+                step,
+                only_desired=only_desired,
             )
-    elif _is_list(wanted) and _is_list(found):
-        one, other = _keyed(wanted), _keyed(found)
-        for key in dict.fromkeys((*one, *other)):  # what was added to a list is a difference always
-            yield from _differing(
+    elif _is_list(desired) and _is_list(observed):
+        one, other = _index_list_items(desired), _index_list_items(observed)
+        # an item that was added to a list always counts as a difference
+        for key in dict.fromkeys((*one, *other)):
+            yield from _iter_differing_leaves(
                 one.get(key, _ABSENT),
                 other.get(key, _ABSENT),
                 f"{path}[{key}]",
-                only_wanted=only_wanted,
+                only_desired=only_desired,
             )
-    elif only_wanted and found is _ABSENT and not wanted and wanted is not False and wanted != 0:
+    elif (
+        only_desired
+        and observed is _ABSENT
+        and not desired
+        and desired is not False
+        and desired != 0
+    ):
         return  # the API server omits empty fields
-    elif wanted is _ABSENT or found is _ABSENT or canonical(wanted) != canonical(found):
-        yield path, wanted, found
+    elif (
+        desired is _ABSENT
+        or observed is _ABSENT
+        or render_canonical_json(desired) != render_canonical_json(observed)
+    ):
+        yield path, desired, observed
 
 
 def _is_list(value: Any) -> bool:
     return isinstance(value, Sequence) and not isinstance(value, str)
 
 
-def _keyed(values: Sequence[Any]) -> dict[str, Any]:
-    """Entries by their names where all have one of their own, else by their places."""
-    names = [text(value, "name") if isinstance(value, Mapping) else "" for value in values]
+def _index_list_items(values: Sequence[Any]) -> dict[str, Any]:
+    """Key list items by name if each has a unique name, and otherwise by position."""
+    names = [get_string(value, "name") if isinstance(value, Mapping) else "" for value in values]
     keys = (
         names
         if all(names) and len(set(names)) == len(names)
@@ -128,10 +148,10 @@ def _keyed(values: Sequence[Any]) -> dict[str, Any]:
     return dict(zip(keys, values, strict=True))
 
 
-def _side(value: Any) -> str:
+def _format_diff_value(value: Any) -> str:
     if value is _ABSENT:
         return "absent"
-    written = canonical(value)
-    if len(written) <= _WIDTH:
+    written = render_canonical_json(value)
+    if len(written) <= _MAX_VALUE_LENGTH:
         return written
-    return f"{written[: _WIDTH - 20]}… ({len(written)} letters, {sha256(written.encode()).hexdigest()[:8]})"
+    return f"{written[: _MAX_VALUE_LENGTH - 20]}… ({len(written)} letters, {sha256(written.encode()).hexdigest()[:8]})"

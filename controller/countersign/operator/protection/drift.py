@@ -1,7 +1,8 @@
-"""Reports every loss of protection by Event, metric and log. It changes and refuses nothing.
+"""Reports every loss of protection with an Event, a metric and a log line. It reverts and denies
+nothing.
 
-An annotation on each namespace remembers its environments, if these select by labels. So the
-operator also finds changes that happened while it was not running.
+An annotation on each namespace records its environments, if these select by labels. So the operator
+also finds changes that happened while it was not running.
 """
 
 import logging
@@ -13,40 +14,48 @@ from countersign.api.names import ANNOTATION_ENVIRONMENTS, GROUP, VERSION
 from countersign.api.types import Mode, Namespace, Target
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import Api, ApiError, ConflictError, NotFoundError
-from countersign.operator.events import ApiNotices
+from countersign.operator.events import ApiEventRecorder
 from countersign.operator.metrics import OperatorMetrics
 from countersign.operator.protection import lost_protection
-from countersign.operator.protection.lost_protection import Left, Membership, SeenSettings, Weakened
-from countersign.operator.reports import Notice
+from countersign.operator.protection.lost_protection import (
+    CustomResourceState,
+    NamespaceDeparture,
+    NamespaceMembership,
+    WeakenedResource,
+)
+from countersign.operator.reports import KubernetesEvent
 
 _log = logging.getLogger(__name__)
 
-_MOST: Final = 20  # namespaces that get an Event for one environment in one round
+# the most namespaces that get an Event for one environment in one reconcile pass
+_MAX_EVENTS_PER_ENVIRONMENT: Final = 20
 
 
-class Drift:
-    def __init__(self, api: Api, notices: ApiNotices, meter: OperatorMetrics) -> None:
+class ProtectionDriftReconciler:
+    def __init__(self, api: Api, notices: ApiEventRecorder, meter: OperatorMetrics) -> None:
         self._api = api
         self._notices = notices
         self._meter = meter
-        self._memberships: dict[str, Membership] = {}
-        self._settings: SeenSettings | None = None
-        self._done: object = None
-        """What the last round saw, if it finished."""
+        self._memberships: dict[str, NamespaceMembership] = {}
+        self._settings: CustomResourceState | None = None
+        self._last_inputs: object = None
+        """The inputs of the last reconcile pass, if it finished."""
 
     async def reconcile(self, snapshot: Snapshot) -> None:
-        """Compare with the previous round, report, and remember.
+        """Compare with the previous pass, report any lost protection, and update the namespaces'
+        annotations.
 
-        Raises the last ApiError at the end.
+        It tries every namespace, and then raises the last ApiError.
         """
-        settings = SeenSettings.of(snapshot)
+        settings = CustomResourceState.from_snapshot(snapshot)
         namespaces = tuple(snapshot.namespaces.values())
-        if self._done == (settings, namespaces):
+        if self._last_inputs == (settings, namespaces):
             return
-        self._done = None
+        self._last_inputs = None
         environments = tuple(settings.environments.values())
         memberships = {
-            each.meta.uid: lost_protection.membership_of(each, environments) for each in namespaces
+            each.meta.uid: lost_protection.compute_membership(each, environments)
+            for each in namespaces
         }
         known, self._settings = self._settings, settings
         environments_then = {**settings.environments, **(known.environments if known else {})}
@@ -55,37 +64,48 @@ class Drift:
         }
         elsewhere = (
             {
-                name: lost_protection.taken_over(name, known, settings, snapshot.namespaces)
+                name: lost_protection.find_reassigned_namespaces(
+                    name, known, settings, snapshot.namespaces
+                )
                 for name in holding
             }
             if known
             else {}
         )
-        departed: defaultdict[str, list[Left]] = defaultdict(list)
+        departed: defaultdict[str, list[NamespaceDeparture]] = defaultdict(list)
         for each in namespaces:
-            before = self._memberships.get(each.meta.uid) or lost_protection.membership_noted(each)
+            before = self._memberships.get(
+                each.meta.uid
+            ) or lost_protection.read_membership_annotation(each)
             if not each.meta.deleting:
-                for one in lost_protection.left(each, before, memberships[each.meta.uid], holding):
+                for one in lost_protection.find_departures(
+                    each, before, memberships[each.meta.uid], holding
+                ):
                     if each.meta.name not in elsewhere.get(one.environment, ()):
                         departed[one.environment].append(one)
         self._memberships = memberships
         for weakened in (
-            lost_protection.weakened(known, settings, snapshot.namespaces) if known else ()
+            lost_protection.find_weakened_resources(known, settings, snapshot.namespaces)
+            if known
+            else ()
         ):
-            await self._tell_weakened(weakened)
+            await self._report_weakened(weakened)
         for name, those in departed.items():
-            await self._tell_left(name, those)
+            await self._report_departed_namespaces(name, those)
         by_labels = frozenset(each.meta.name for each in environments if not each.selector.is_empty)
-        await self._note(
+        await self._annotate_namespaces(
             namespaces,
-            {uid: lost_protection.note(each, by_labels) for uid, each in memberships.items()},
+            {
+                uid: lost_protection.render_membership_annotation(each, by_labels)
+                for uid, each in memberships.items()
+            },
         )
-        self._done = (settings, namespaces)
+        self._last_inputs = (settings, namespaces)
 
-    async def _tell_weakened(self, one: Weakened) -> None:
-        self._meter.weakened(one.plural)
-        what = "; ".join(one.what)
-        registers = one.plural == "reviewers"
+    async def _report_weakened(self, weakening: WeakenedResource) -> None:
+        self._meter.count_protection_weakened(weakening.plural)
+        what = "; ".join(weakening.changes)
+        registers = weakening.plural == "reviewers"
         reason, sentence = (
             (
                 "Registered",
@@ -98,14 +118,22 @@ class Drift:
             )
         )
         about = Target(
-            group=GROUP, version=VERSION, resource=one.plural, name=one.meta.name, uid=one.meta.uid
+            group=GROUP,
+            version=VERSION,
+            resource=weakening.plural,
+            name=weakening.meta.name,
+            uid=weakening.meta.uid,
         )
-        await self._notices.tell(Notice(one.kind, about, reason, sentence, warning=not registers))
+        await self._notices.record_event(
+            KubernetesEvent(weakening.kind, about, reason, sentence, warning=not registers)
+        )
 
-    async def _tell_left(self, environment: str, those: Sequence[Left]) -> None:
-        for _ in those:
-            self._meter.left(environment)
-        for one in those[:_MOST]:
+    async def _report_departed_namespaces(
+        self, environment: str, departures: Sequence[NamespaceDeparture]
+    ) -> None:
+        for _ in departures:
+            self._meter.count_namespace_unprotected(environment)
+        for one in departures[:_MAX_EVENTS_PER_ENVIRONMENT]:
             target = Target(
                 group="",
                 version="v1",
@@ -113,19 +141,23 @@ class Drift:
                 name=one.namespace.name,
                 uid=one.namespace.uid,
             )
-            sentence = f"The ProtectedEnvironment {environment} no longer covers this namespace: {one.difference}. If you did not expect this, look up who did it in the API server's audit log."
-            await self._notices.tell(
-                Notice("Namespace", target, "LeftEnvironment", sentence, warning=True)
+            sentence = f"The ProtectedEnvironment {environment} no longer covers this namespace: {one.label_changes}. If you did not expect this, look up who did it in the API server's audit log."
+            await self._notices.record_event(
+                KubernetesEvent("Namespace", target, "LeftEnvironment", sentence, warning=True)
             )
-        if len(those) > _MOST:
+        if len(departures) > _MAX_EVENTS_PER_ENVIRONMENT:
             _log.warning(
-                "%d more namespaces have left the environment %s", len(those) - _MOST, environment
+                "%d more namespaces have left the environment %s",
+                len(departures) - _MAX_EVENTS_PER_ENVIRONMENT,
+                environment,
             )
 
-    async def _note(self, namespaces: Sequence[Namespace], notes: Mapping[str, str | None]) -> None:
+    async def _annotate_namespaces(
+        self, namespaces: Sequence[Namespace], values_by_uid: Mapping[str, str | None]
+    ) -> None:
         failed: ApiError | None = None
         for namespace in namespaces:
-            wanted = notes[namespace.meta.uid]
+            wanted = values_by_uid[namespace.meta.uid]
             if (
                 namespace.meta.deleting
                 or namespace.annotations.get(ANNOTATION_ENVIRONMENTS) == wanted
@@ -139,7 +171,7 @@ class Drift:
             }
             try:
                 await self._api.patch(f"/api/v1/namespaces/{namespace.meta.name}", patch)
-            # The namespace is gone, or a new one has its name.
+            # The namespace was deleted, or recreated under the same name.
             except (ConflictError, NotFoundError):
                 continue
             except ApiError as error:

@@ -1,7 +1,8 @@
-"""After a guard was restored: reports it everywhere, and locks agents down if the team chose that.
+"""Reports tampering after an admission object was restored, and starts a lockdown of agents if that
+is enabled.
 
-Reports go to the log, the operator's own chained records (stdout), a metric, and an Event on the
-guard.
+Reports go to the log, the operator's hash-chained records (stdout), a metric, and an Event on the
+restored object.
 """
 
 import asyncio
@@ -13,24 +14,26 @@ from typing import Final
 from countersign.api.names import DEFAULT_ENVIRONMENT, GROUP, VERSION
 from countersign.api.status import read_incident
 from countersign.api.types import Lockdown, ProtectedEnvironment, Target
-from countersign.decision.emergency import unlifted
+from countersign.decision.emergency import get_unlifted_lockdown
 from countersign.decision.snapshot import Snapshot
 from countersign.decision_log.record import DecisionLog
 from countersign.kube.api import Api, ApiError, Clock
-from countersign.kube.document import mapping
-from countersign.operator.events import ApiNotices
+from countersign.kube.document import get_mapping
+from countersign.operator.events import ApiEventRecorder
 from countersign.operator.metrics import OperatorMetrics
 from countersign.operator.protection.diff import Repair
-from countersign.operator.reports import Condition, Notice, record
+from countersign.operator.reports import Condition, KubernetesEvent, append_log_record
 
-_STATUS: Final = f"/apis/{GROUP}/{VERSION}/protectedenvironments/{DEFAULT_ENVIRONMENT}/status"
-_TAKEN_OUT: Final = "the lockdown %s is NOT IN FORCE: a mutating policy or webhook of somebody takes it out of the status of the environment default; remove that"
+_DEFAULT_STATUS_PATH: Final = (
+    f"/apis/{GROUP}/{VERSION}/protectedenvironments/{DEFAULT_ENVIRONMENT}/status"
+)
+_LOCKDOWN_REMOVED_MESSAGE: Final = "the lockdown %s is NOT IN FORCE: a mutating policy or webhook of somebody takes it out of the status of the environment default; remove that"
 
 _log = logging.getLogger(__name__)
 
 
-class Tampering:
-    """`number` creates the number of a new incident."""
+class LockdownReconciler:
+    """Reports tampering and maintains the lockdown. `number` generates the ID of a new incident."""
 
     def __init__(
         self,
@@ -38,9 +41,9 @@ class Tampering:
         clock: Clock,
         *,
         log: DecisionLog,
-        notices: ApiNotices,
+        notices: ApiEventRecorder,
         meter: OperatorMetrics,
-        number: Callable[[], str],
+        new_incident_id: Callable[[], str],
         lockdown: bool,
     ) -> None:
         self._api = api
@@ -48,94 +51,106 @@ class Tampering:
         self._records = log
         self._notices = notices
         self._meter = meter
-        self._number = number
-        self._locks = lockdown
-        self._locking: Lockdown | None = None
+        self._new_incident_id = new_incident_id
+        self._lockdown_enabled = lockdown
+        self._active_lockdown: Lockdown | None = None
         self._tasks: set[asyncio.Task[None]] = set()
 
-    def repaired(self, repair: Repair) -> None:
-        """Take a repair; what needs the API server is done by itself afterwards."""
-        self._meter.repaired(repair.name, repair.what.value)
-        # In a lockdown, whatever else happens belongs to its incident: people lift that one alone.
-        incident = self._locking.incident if self._locking else self._number()
-        if self._locks and self._locking is None:
-            self._locking = Lockdown(
+    def report_repair(self, repair: Repair) -> None:
+        """Record a repair. The calls to the API server are made afterwards in a background task."""
+        self._meter.count_repair(repair.name, repair.what.value)
+        # During a lockdown, further tampering belongs to the same incident, so people only have to
+        # lift that one.
+        incident = (
+            self._active_lockdown.incident if self._active_lockdown else self._new_incident_id()
+        )
+        if self._lockdown_enabled and self._active_lockdown is None:
+            self._active_lockdown = Lockdown(
                 incident,
                 self._clock.now().replace(microsecond=0),
-                repair.guard,
-                repair.sentence[:1000],
+                repair.kind_and_name,
+                repair.event_message[:1000],
             )
-        record(self._records, self._clock, incident=incident, repair=asdict(repair))
-        task = asyncio.create_task(self._follow(incident, repair))
+        append_log_record(self._records, self._clock, incident=incident, repair=asdict(repair))
+        task = asyncio.create_task(self._lock_down_and_emit_event(incident, repair))
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
-    async def _follow(self, incident: str, repair: Repair) -> None:
-        """Starts the lockdown before anything else."""
-        await self._lock(None)
+    async def _lock_down_and_emit_event(self, incident: str, repair: Repair) -> None:
+        """Start the lockdown first, if it is enabled, and then emit the Event."""
+        await self._write_lockdown_status(None)
         about = Target(
             group="admissionregistration.k8s.io",
             version="v1",
             resource=repair.collection,
             name=repair.name,
         )
-        message = f"{repair.sentence} Incident {incident}."
-        await self._notices.tell(Notice(repair.kind, about, "GuardRepaired", message, warning=True))
+        message = f"{repair.event_message} Incident {incident}."
+        await self._notices.record_event(
+            KubernetesEvent(repair.kind, about, "GuardRepaired", message, warning=True)
+        )
 
-    # ── the environment `default` ─────────────────────────────────────────────────────────────────
+    # ── The lockdown in the status of the `default` environment
 
     async def reconcile(self, snapshot: Snapshot) -> None:
         """A lockdown lasts until somebody lifts it, even if the object with its status was
         deleted.
         """
-        default = snapshot.default
-        current = unlifted(default) if default is not None else None
-        self._locking = current or self._locking
-        if self._locking is not None and default is not None:
-            if _is_lifted_by_creation(default, self._locking):
-                self._locking = replace(self._locking, incident=self._number())
-            if default.lockdown_lifted == self._locking.incident:
-                _log.warning("the lockdown %s is lifted", self._locking.incident)
-                record(self._records, self._clock, lockdownLifted=self._locking.incident)
-                self._locking = None
+        default = snapshot.default_environment
+        current = get_unlifted_lockdown(default) if default is not None else None
+        self._active_lockdown = current or self._active_lockdown
+        if self._active_lockdown is not None and default is not None:
+            if _is_lifted_by_recreation(default, self._active_lockdown):
+                self._active_lockdown = replace(
+                    self._active_lockdown, incident=self._new_incident_id()
+                )
+            if default.lockdown_lifted == self._active_lockdown.incident:
+                _log.warning("the lockdown %s is lifted", self._active_lockdown.incident)
+                append_log_record(
+                    self._records, self._clock, lockdownLifted=self._active_lockdown.incident
+                )
+                self._active_lockdown = None
             elif current is None:
-                await self._lock(default)
-        self._meter.locked(self._locking is not None)
+                await self._write_lockdown_status(default)
+        self._meter.set_lockdown(self._active_lockdown is not None)
 
-    async def _lock(self, default: ProtectedEnvironment | None) -> None:
-        lockdown = self._locking
+    async def _write_lockdown_status(self, default: ProtectedEnvironment | None) -> None:
+        lockdown = self._active_lockdown
         if lockdown is None:
             return
         written = {**asdict(lockdown), "since": lockdown.since.strftime("%Y-%m-%dT%H:%M:%SZ")}
         uid = {"metadata": {"uid": default.meta.uid}} if default is not None else {}
         try:
-            answer = await self._api.patch(_STATUS, {**uid, "status": {"lockdown": written}})
+            answer = await self._api.patch(
+                _DEFAULT_STATUS_PATH, {**uid, "status": {"lockdown": written}}
+            )
         except ApiError as error:
             _log.error("the lockdown %s is not in force yet: %s", lockdown.incident, error)
             return
-        if read_incident(mapping(answer, "status")) != lockdown.incident:
-            _log.error(_TAKEN_OUT, lockdown.incident)
-            record(self._records, self._clock, lockdownTakenOut=written)
+        if read_incident(get_mapping(answer, "status")) != lockdown.incident:
+            _log.error(_LOCKDOWN_REMOVED_MESSAGE, lockdown.incident)
+            append_log_record(self._records, self._clock, lockdownTakenOut=written)
             return
         _log.error(
             "LOCKED DOWN: no guarded change of an agent passes until people lift incident %s",
             lockdown.incident,
         )
-        record(self._records, self._clock, lockdown=written)
+        append_log_record(self._records, self._clock, lockdown=written)
 
 
-def _is_lifted_by_creation(default: ProtectedEnvironment, lockdown: Lockdown) -> bool:
-    """Whether somebody deleted `default` and created it again with the incident's number.
+def _is_lifted_by_recreation(default: ProtectedEnvironment, lockdown: Lockdown) -> bool:
+    """Whether somebody deleted the `default` environment and recreated it with the incident's ID in
+    spec.lockdownLifted.
 
-    Nobody had to sign for that, so it lifts nothing.
+    That needed no approval, so it must not lift the lockdown.
     """
     created = default.meta.created
     is_anew = default.lockdown is None and created is not None and created >= lockdown.since
     return is_anew and default.lockdown_lifted == lockdown.incident
 
 
-def lockdown_condition(default: ProtectedEnvironment) -> Condition:
-    lockdown = unlifted(default)
+def build_lockdown_condition(default: ProtectedEnvironment) -> Condition:
+    lockdown = get_unlifted_lockdown(default)
     if lockdown is None:
         return Condition(
             "LockedDown",

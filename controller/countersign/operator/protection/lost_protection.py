@@ -1,8 +1,8 @@
-"""Compares two states of the cluster: which namespaces left an environment, and which settings were
-weakened.
+"""Compares two states of the cluster to find which namespaces left an environment, and which of our
+custom resources were weakened.
 
-The webhook judges requests. Comparing states also finds changes that the API server did not ask it
-about, and changes that a mutating policy added to somebody else's update.
+The webhook only sees requests. Comparing states also finds changes that the API server did not send
+to the webhook, and changes that a mutating policy added to somebody else's update.
 """
 
 from collections.abc import Iterable, Mapping
@@ -20,16 +20,16 @@ from countersign.api.types import (
 from countersign.decision import weakening
 from countersign.decision.snapshot import Snapshot
 
-# Characters of the annotation; after a restart, the operator does not know the environments that
-# were cut off.
-_LONGEST: Final = 4000
+# In characters. After a restart, the operator does not know the environments that did not fit into
+# the annotation.
+_MAX_ANNOTATION_LENGTH: Final = 4000
 
 
 @dataclass(frozen=True, slots=True)
-class Membership:
-    """The environments of a namespace.
+class NamespaceMembership:
+    """The environments that cover a namespace.
 
-    `labels`: its labels at that time; None if only the annotation is known.
+    `labels` are the namespace's labels at that time, or None if only its annotation is known.
     """
 
     environments: frozenset[str]
@@ -37,27 +37,30 @@ class Membership:
 
 
 @dataclass(frozen=True, slots=True)
-class Left:
+class NamespaceDeparture:
     """A namespace that left an environment.
 
-    `selecting`: the labels by which the environment selected.
+    `selector_keys` are the label keys in the environment's selector.
     """
 
     namespace: Meta
     environment: str
-    selecting: frozenset[str]
+    selector_keys: frozenset[str]
     before: Mapping[str, str] | None
     after: Mapping[str, str]
 
     @property
-    def difference(self) -> str:
-        """The labels that differ, for people.
+    def label_changes(self) -> str:
+        """Describes the changes to the labels in the environment's selector.
 
-        Others say nothing: the operator knows them only while some environment selects by them.
+        Other labels are left out, since the operator only caches a label while some environment
+        selects by it.
         """
         if self.before is None:
             return "its labels changed while the operator was not running"
-        keys = sorted(key for key in self.selecting if self.before.get(key) != self.after.get(key))
+        keys = sorted(
+            key for key in self.selector_keys if self.before.get(key) != self.after.get(key)
+        )
         lines = [
             f"{key}: {self.before.get(key, '(absent)')} -> {self.after.get(key, '(absent)')}"
             for key in keys
@@ -66,41 +69,47 @@ class Left:
 
 
 @dataclass(frozen=True, slots=True)
-class Weakened:
-    """A setting that protects less than before. `what`: one phrase for each change."""
+class WeakenedResource:
+    """One of our custom resources that protects less than before. `changes` has one phrase for each
+    change.
+    """
 
     kind: str
     plural: str
     meta: Meta
-    what: tuple[str, ...]
+    changes: tuple[str, ...]
 
 
 @dataclass(frozen=True, slots=True)
-class SeenSettings:
-    """The settings at one moment."""
+class CustomResourceState:
+    """The ProtectedEnvironments, AgentIdentities and Reviewers at one moment."""
 
     environments: Mapping[str, ProtectedEnvironment]
     identities: Mapping[str, AgentIdentity]
     reviewers: Mapping[str, Reviewer]
 
     @classmethod
-    def of(cls, snapshot: Snapshot) -> "SeenSettings":
-        """A copy, since the operator's snapshot keeps changing."""
+    def from_snapshot(cls, snapshot: Snapshot) -> "CustomResourceState":
+        """Copy the resources, since the operator's snapshot keeps changing."""
         return cls(dict(snapshot.environments), dict(snapshot.identities), dict(snapshot.reviewers))
 
 
-def membership_of(namespace: Namespace, environments: Iterable[ProtectedEnvironment]) -> Membership:
+def compute_membership(
+    namespace: Namespace, environments: Iterable[ProtectedEnvironment]
+) -> NamespaceMembership:
     names = frozenset(
         each.meta.name
         for each in environments
-        if each.covers(namespace.meta.name, namespace.labels)
+        if each.covers_namespace(namespace.meta.name, namespace.labels)
     )
-    return Membership(names, dict(namespace.labels))
+    return NamespaceMembership(names, dict(namespace.labels))
 
 
-def membership_noted(namespace: Namespace) -> Membership:
-    """The environments in the annotation, which survives a restart of the operator."""
-    return Membership(
+def read_membership_annotation(namespace: Namespace) -> NamespaceMembership:
+    """The environments listed in the namespace's annotation, which survives a restart of the
+    operator.
+    """
+    return NamespaceMembership(
         frozenset(
             name
             for name in namespace.annotations.get(ANNOTATION_ENVIRONMENTS, "").split(",")
@@ -109,33 +118,46 @@ def membership_noted(namespace: Namespace) -> Membership:
     )
 
 
-def note(membership: Membership, by_labels: frozenset[str]) -> str | None:
-    """The annotation's value; None for no annotation.
+def render_membership_annotation(
+    membership: NamespaceMembership, label_selected: frozenset[str]
+) -> str | None:
+    """The annotation's value, or None for no annotation.
 
-    `by_labels`: the environments that a namespace can leave by a change of its labels.
+    `label_selected` names the environments that a namespace can leave by a change of its labels.
     """
-    text = ",".join(sorted(membership.environments & by_labels))
-    return (text if len(text) <= _LONGEST else text[:_LONGEST].rpartition(",")[0]) or None
+    text = ",".join(sorted(membership.environments & label_selected))
+    return (
+        text
+        if len(text) <= _MAX_ANNOTATION_LENGTH
+        else text[:_MAX_ANNOTATION_LENGTH].rpartition(",")[0]
+    ) or None
 
 
-def left(
+def find_departures(
     namespace: Namespace,
-    before: Membership,
-    now: Membership,
+    before: NamespaceMembership,
+    after: NamespaceMembership,
     environments: Mapping[str, ProtectedEnvironment],
-) -> tuple[Left, ...]:
-    """`environments`: as they were before.
+) -> tuple[NamespaceDeparture, ...]:
+    """Find the environments that a namespace has left. `environments` are as they were before the
+    change.
 
-    Others are left out, since an annotation may name anything.
+    Names that are not among them are ignored, since the annotation may name anything.
     """
-    gone = sorted(environments.keys() & before.environments - now.environments)
+    gone = sorted(environments.keys() & before.environments - after.environments)
     return tuple(
-        Left(namespace.meta, name, _selecting(environments[name]), before.labels, namespace.labels)
+        NamespaceDeparture(
+            namespace.meta,
+            name,
+            _list_selector_keys(environments[name]),
+            before.labels,
+            namespace.labels,
+        )
         for name in gone
     )
 
 
-def _selecting(environment: ProtectedEnvironment) -> frozenset[str]:
+def _list_selector_keys(environment: ProtectedEnvironment) -> frozenset[str]:
     return frozenset(
         (
             *environment.selector.match_labels,
@@ -144,55 +166,72 @@ def _selecting(environment: ProtectedEnvironment) -> frozenset[str]:
     )
 
 
-def taken_over(
-    name: str, old: SeenSettings, new: SeenSettings, namespaces: Mapping[str, Namespace]
+def find_reassigned_namespaces(
+    environment_name: str,
+    old: CustomResourceState,
+    new: CustomResourceState,
+    namespaces: Mapping[str, Namespace],
 ) -> frozenset[str]:
-    """The namespaces that an environment excludes since `old`, and that another one protects as
-    well.
+    """The namespaces that an environment has newly excluded since `old`, but that another
+    environment protects as well.
     """
-    before, after = old.environments.get(name), new.environments.get(name)
+    before, after = old.environments.get(environment_name), new.environments.get(environment_name)
     return (
-        weakening.taken_over(before, after, new.environments.values(), namespaces)
+        weakening.find_namespaces_covered_elsewhere(
+            before, after, new.environments.values(), namespaces
+        )
         if before and after
         else frozenset()
     )
 
 
-def weakened(
-    old: SeenSettings, new: SeenSettings, namespaces: Mapping[str, Namespace]
-) -> tuple[Weakened, ...]:
-    """Also finds objects that were deleted and recreated between two looks."""
+def find_weakened_resources(
+    old: CustomResourceState, new: CustomResourceState, namespaces: Mapping[str, Namespace]
+) -> tuple[WeakenedResource, ...]:
+    """Find our custom resources that protect less in `new` than in `old`. This includes objects
+    that were deleted and recreated in between.
+    """
     found = [
-        Weakened("ProtectedEnvironment", "protectedenvironments", (after or before).meta, what)
+        WeakenedResource(
+            "ProtectedEnvironment", "protectedenvironments", (after or before).meta, what
+        )
         for name, before in old.environments.items()
         if (
-            what := _of_environment(
-                before, after := new.environments.get(name), taken_over(name, old, new, namespaces)
+            what := _describe_environment_weakening(
+                before,
+                after := new.environments.get(name),
+                find_reassigned_namespaces(name, old, new, namespaces),
             )
         )
     ]
     found += [
-        Weakened("AgentIdentity", "agentidentities", (now or before).meta, what)
+        WeakenedResource("AgentIdentity", "agentidentities", (now or before).meta, what)
         for name, before in old.identities.items()
-        if (what := _of_identity(before, now := new.identities.get(name)))
+        if (what := _describe_identity_weakening(before, now := new.identities.get(name)))
     ]
     found += [
-        Weakened("Reviewer", "reviewers", after.meta, what)
+        WeakenedResource("Reviewer", "reviewers", after.meta, what)
         for name, after in new.reviewers.items()
-        if (what := weakening.of_reviewer(old.reviewers.get(name), after))
+        if (what := weakening.list_reviewer_weakenings(old.reviewers.get(name), after))
     ]
     return tuple(found)
 
 
-def _of_environment(
-    before: ProtectedEnvironment, after: ProtectedEnvironment | None, elsewhere: frozenset[str]
+def _describe_environment_weakening(
+    before: ProtectedEnvironment, after: ProtectedEnvironment | None, reassigned: frozenset[str]
 ) -> tuple[str, ...]:
     return (
         ("an environment is deleted",)
         if after is None
-        else weakening.of_environment(before, after, elsewhere)
+        else weakening.list_environment_weakenings(before, after, reassigned)
     )
 
 
-def _of_identity(before: AgentIdentity, after: AgentIdentity | None) -> tuple[str, ...]:
-    return ("an agent is unregistered",) if after is None else weakening.of_identity(before, after)
+def _describe_identity_weakening(
+    before: AgentIdentity, after: AgentIdentity | None
+) -> tuple[str, ...]:
+    return (
+        ("an agent is unregistered",)
+        if after is None
+        else weakening.list_identity_weakenings(before, after)
+    )

@@ -1,9 +1,10 @@
-"""Finds objects that own data, and compiles them into the guards.
+"""Finds objects that own PVCs or namespaces, so that the operator can add them to the webhook
+configuration.
 
-Then the API server asks the webhook when an agent deletes one of them.
+The API server then calls the webhook when an agent deletes one of them.
 
-For everyday kinds such as ConfigMaps, the guards list single objects by UID. So agents can delete
-all others, even while the webhook is down.
+For common kinds such as ConfigMaps, the configuration lists single objects by UID. So agents can
+delete all others, even while the webhook is down.
 """
 
 import asyncio
@@ -11,87 +12,94 @@ from collections import Counter
 from collections.abc import Callable, Iterable
 from typing import Final
 
-from countersign.api.data_owners import Observed
+from countersign.api.data_owners import ObservedOwners
 from countersign.api.names import GROUP
-from countersign.api.protected_kinds import BUILT_IN
+from countersign.api.protected_kinds import DATA_KINDS
 from countersign.api.types import GroupResource, ProtectedEnvironment, Target
-from countersign.cache.owners import Ancestry, what_owns
-from countersign.kube.document import JsonObject, full_name_of, items
+from countersign.cache.owners import OwnerResolver, trim_to_ownership_fields
+from countersign.kube.document import JsonObject, get_list, get_namespaced_name
 from countersign.operator.reports import Condition
 
-MOST: Final = 200
-"""The most objects of one everyday kind.
+MAX_OBJECTS_PER_KIND: Final = 200
+"""The most objects of one common kind that are listed by UID.
 
-With more, the guards cover the whole kind, since expressions have a limited length.
+With more, the webhook covers the whole kind, since CEL expressions have a limited length.
 """
 
-_AFRESH: Final = 600.0  # seconds between full scans: an owner may have received an owner itself
-_SOON: Final = 60.0  # the same, while something could not be read
-_PAUSE: Final = 5.0  # pause after a change: the API server needs some 0.3 s to compile the guards
+# seconds between full scans, since an owner may itself have gained an owner
+_RESCAN_INTERVAL: Final = 600.0
+# seconds between full scans while some owner could not be read
+_RESCAN_INTERVAL_AFTER_ERROR: Final = 60.0
+# the API server needs about 0.3 s to compile the changed admission objects
+_PAUSE_AFTER_CHANGE: Final = 5.0
 
 
-class DataOwners:
-    """Finds the owners of claims and namespaces.
+class DataOwnerTracker:
+    """Finds the owners of PVCs and namespaces.
 
-    `hear` takes events on these, `look` reads their owners, `run` does so after each event.
+    `handle_watch_event` takes events on these objects, `resolve_new_owners` reads their owners, and
+    `run` calls that after each event.
     """
 
-    def __init__(self, ancestry: Callable[[], Ancestry], wake: Callable[[], None]) -> None:
+    def __init__(self, ancestry: Callable[[], OwnerResolver], wake: Callable[[], None]) -> None:
         self._make = ancestry
         self._wake = wake
         self._owned: dict[str, JsonObject] = {}
         self._new: dict[str, JsonObject] = {}
-        self._heard = asyncio.Event()
+        self._has_new_objects = asyncio.Event()
         self._ancestry = ancestry()
         self._owners: dict[str, Target] = {}
-        self._unclear: set[str] = set()
+        self._unreadable_kinds: set[str] = set()
         self._kinds: frozenset[GroupResource] = frozenset()
-        self.observed = Observed()
+        self.observed = ObservedOwners()
 
-    def hear(self, event: str, document: JsonObject) -> None:
-        key = full_name_of(document)
+    def handle_watch_event(self, event: str, document: JsonObject) -> None:
+        key = get_namespaced_name(document)
         known = self._owned.pop(key, None)
-        if event == "DELETED" or not items(document, "metadata", "ownerReferences"):
+        if event == "DELETED" or not get_list(document, "metadata", "ownerReferences"):
             return
-        self._owned[key] = what_owns(document)
+        self._owned[key] = trim_to_ownership_fields(document)
         if self._owned[key] != known:
             self._new[key] = self._owned[key]
-            self._heard.set()
+            self._has_new_objects.set()
 
     async def run(self) -> None:
         """Run forever."""
         while True:
             try:
-                await asyncio.wait_for(self._heard.wait(), _SOON if self._unclear else _AFRESH)
+                await asyncio.wait_for(
+                    self._has_new_objects.wait(),
+                    _RESCAN_INTERVAL_AFTER_ERROR if self._unreadable_kinds else _RESCAN_INTERVAL,
+                )
             except TimeoutError:
-                self._ancestry, self._owners, self._unclear, self._new = (
+                self._ancestry, self._owners, self._unreadable_kinds, self._new = (
                     self._make(),
                     {},
                     set(),
                     dict(self._owned),
                 )
-            if await self.look():
-                await asyncio.sleep(_PAUSE)
+            if await self.probe_webhook():
+                await asyncio.sleep(_PAUSE_AFTER_CHANGE)
 
-    async def look(self) -> bool:
-        """Read the owners of new objects. Returns whether the guards must change."""
-        self._heard.clear()
+    async def probe_webhook(self) -> bool:
+        """Read the owners of new objects. Return whether the admission objects must change."""
+        self._has_new_objects.clear()
         new, self._new = self._new, {}
         for document in new.values():
-            above = await self._ancestry.above(document)
+            above = await self._ancestry.find_owners(document)
             self._owners.update((owner.uid, owner) for owner in above.owners)
-            self._unclear.update(above.unclear)
-        found = compiled(self._owners.values(), self._kinds)
+            self._unreadable_kinds.update(above.unreadable)
+        found = group_owners_by_kind(self._owners.values(), self._kinds)
         if found == self.observed:
             return False
         self.observed, self._kinds = found, found.kinds
         self._wake()
         return True
 
-    def condition(self, _: ProtectedEnvironment) -> Condition:
-        """The condition for the environment `default`."""
-        if self._unclear:
-            kinds = ", ".join(sorted(self._unclear))
+    def build_owners_known_condition(self, _: ProtectedEnvironment) -> Condition:
+        """The condition `DataOwnersKnown` for the environment `default`."""
+        if self._unreadable_kinds:
+            kinds = ", ".join(sorted(self._unreadable_kinds))
             sentence = (
                 f"Countersign cannot read these kinds, so it cannot find their owners, and agents may delete those owners without approval: {kinds}. "
                 f'Grant `get` on them by a ClusterRole with the label {GROUP}/aggregate-to-webhook: "true".'
@@ -105,18 +113,26 @@ class DataOwners:
         )
 
 
-def compiled(owners: Iterable[Target], before: frozenset[GroupResource] = frozenset()) -> Observed:
-    """`before`: kinds found earlier.
+def group_owners_by_kind(
+    owners: Iterable[Target], earlier_kinds: frozenset[GroupResource] = frozenset()
+) -> ObservedOwners:
+    """Decide which owners are protected as a whole kind, and which as single objects.
 
-    They stay, so that new objects of such a kind are guarded at once.
+    `earlier_kinds` stay protected, so that new objects of such a kind are covered at once.
     """
-    kinds, objects = set(before), set()
+    kinds, objects = set(earlier_kinds), set()
     for owner in owners:
-        if owner.kind in BUILT_IN:
+        if owner.kind in DATA_KINDS:
             continue
         if owner.group in ("", "apps", "batch") or owner.group.endswith(".k8s.io"):
             objects.add((owner.kind, owner.uid))
         else:
             kinds.add(owner.kind)
-    kinds |= {kind for kind, count in Counter(kind for kind, _ in objects).items() if count > MOST}
-    return Observed(frozenset(kinds), frozenset(each for each in objects if each[0] not in kinds))
+    kinds |= {
+        kind
+        for kind, count in Counter(kind for kind, _ in objects).items()
+        if count > MAX_OBJECTS_PER_KIND
+    }
+    return ObservedOwners(
+        frozenset(kinds), frozenset(each for each in objects if each[0] not in kinds)
+    )

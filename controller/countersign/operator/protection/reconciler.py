@@ -1,7 +1,8 @@
-"""Makes the cluster match the environments and identities: guards, certificate, labels,
-registration, conditions.
+"""Makes the cluster match the ProtectedEnvironments and AgentIdentities: admission objects, the
+webhook's certificate, namespace labels, reviewer registration and conditions.
 
-`plan` is pure, and its `Plan` can be printed. `Protection` executes it.
+`plan_protection` is pure, and its `ProtectionPlan` can be printed. `ProtectionReconciler` executes
+it.
 """
 
 import logging
@@ -19,26 +20,26 @@ from countersign.api.names import (
     LABEL_PROTECTED,
     MANUAL,
 )
-from countersign.api.protection_levels import level_of
+from countersign.api.protection_levels import compute_protected_label
 from countersign.api.types import (
     AgentIdentity,
     ProtectedEnvironment,
     Registration,
     Reviewer,
 )
-from countersign.decision.config_validation import able_to_sign
-from countersign.decision.registration import registration_is_closed
+from countersign.decision.config_validation import list_available_approvers
+from countersign.decision.registration import is_registration_closed
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import Api, ApiError, Clock, NotFoundError
-from countersign.operator.events import ApiNotices
+from countersign.operator.events import ApiEventRecorder
 from countersign.operator.metrics import OperatorMetrics
-from countersign.operator.reports import Condition, Report, environment_notice
-from countersign.operator.status import StatusBoard
-from countersign.policies.last_reviewers import is_stuck
+from countersign.operator.reports import Condition, StatusReport, build_environment_event
+from countersign.operator.status import StatusWriter
+from countersign.policies.last_reviewers import is_registration_deadlocked
 
 
-class Guards(Protocol):
-    async def maintain(
+class AdmissionObjectApplier(Protocol):
+    async def apply_admission_objects(
         self,
         identities: Sequence[AgentIdentity],
         environments: Sequence[ProtectedEnvironment],
@@ -46,27 +47,30 @@ class Guards(Protocol):
         ca_bundle: bytes,
         agents_only: Collection[str],
     ) -> tuple[str, ...]:
-        """Write the guards.
+        """Write the admission policies and the webhook configuration. Raises ApiError.
 
-        Returns the identities that did not fit. Raises ApiError. `agents_only`: namespaces whose
-        accounts are all agents.
+        Return the AgentIdentities that did not fit within the size limits. `agents_only` are the
+        namespaces whose ServiceAccounts are all agents.
         """
 
-    def loading(self) -> float:
+    def get_seconds_until_loaded(self) -> float:
         """Seconds until the API server has loaded what was written."""
 
 
 class Certificates(Protocol):
-    async def ensure(self) -> bytes | None:
-        """The CA bundle (PEM) for the API servers; None while Countersign is being uninstalled.
+    async def ensure_ca_bundle(self) -> bytes | None:
+        """Ensure that the webhook has a certificate, and return the CA bundle (PEM) for the API
+        servers, or None while Countersign is being uninstalled.
 
         Raises ApiError.
         """
 
 
 class AuthorizerFiles(Protocol):
-    async def maintain(self, identities: Sequence[AgentIdentity], ca_bundle: bytes) -> None:
-        """Update the files with which the API server asks our authorizer. Raises ApiError."""
+    async def apply_admission_objects(
+        self, identities: Sequence[AgentIdentity], ca_bundle: bytes
+    ) -> None:
+        """Update the files that make the API server call our authorizer. Raises ApiError."""
 
 
 _log = logging.getLogger(__name__)
@@ -75,47 +79,48 @@ _ENVIRONMENTS: Final = f"{API_ROOT}/protectedenvironments"
 
 
 @dataclass(frozen=True, slots=True)
-class Plan:
-    """The changes to write."""
+class ProtectionPlan:
+    """The namespace labels, registration change and statuses that one reconcile pass writes."""
 
     levels: Mapping[str, str | None]
-    """The new label for each namespace. None removes it."""
+    """The new value of the `protected` label for each namespace. None removes the label."""
     close_registration: bool
-    reports: tuple[Report, ...]
-    """Statuses. They are only written if they changed."""
+    reports: tuple[StatusReport, ...]
+    """The statuses to report. Each is only written if it changed."""
 
 
-def plan(
+def plan_protection(
     snapshot: Snapshot,
     identities: Sequence[AgentIdentity],
     environments: Sequence[ProtectedEnvironment],
     left_out: Sequence[str],
     now: datetime,
     in_force: Condition,
-) -> Plan:
-    """`identities` and `environments`: those in the guards that were written.
+) -> ProtectionPlan:
+    """Compute the labels and statuses to write.
 
-    The plan reports only these as in force.
+    `identities` and `environments` are those in the admission objects that were just written. The
+    plan reports only these as in force.
     """
-    default = snapshot.default
-    return Plan(
-        levels=_levels(snapshot, environments),
+    default = snapshot.default_environment
+    return ProtectionPlan(
+        levels=_compute_label_changes(snapshot, environments),
         close_registration=default is not None
         and default.registration is not Registration.CLOSED
-        and registration_is_closed(snapshot, now),
+        and is_registration_closed(snapshot, now),
         reports=(
-            *_identity_reports(identities, left_out),
-            *_reviewer_reports(snapshot, now),
-            *_environment_reports(environments, snapshot, now, in_force),
+            *_build_identity_reports(identities, left_out),
+            *_build_reviewer_reports(snapshot, now),
+            *_build_environment_reports(environments, snapshot, now, in_force),
         ),
     )
 
 
-def _levels(
+def _compute_label_changes(
     snapshot: Snapshot, environments: Sequence[ProtectedEnvironment]
 ) -> Mapping[str, str | None]:
     wanted = {
-        name: level_of(namespace, environments)
+        name: compute_protected_label(namespace, environments)
         for name, namespace in snapshot.namespaces.items()
         if not namespace.meta.deleting
     }
@@ -126,12 +131,14 @@ def _levels(
     }
 
 
-def _identity_reports(
+def _build_identity_reports(
     identities: Iterable[AgentIdentity], left_out: Sequence[str]
-) -> Iterable[Report]:
-    """`InForce` is true for the API server that the operator wrote to.
+) -> Iterable[StatusReport]:
+    """Build the `InForce` condition of each AgentIdentity. It holds for the API server that the
+    operator wrote to.
 
-    Other API servers load the guards within about a second, which the operator cannot check.
+    Other API servers load the admission objects within about a second, which the operator cannot
+    check.
     """
     for identity in sorted(identities, key=lambda identity: identity.meta.name):
         if identity.meta.name in left_out:
@@ -144,28 +151,28 @@ def _identity_reports(
                 reason="Compiled",
                 message="The API server sends this agent's protected changes to the webhook.",
             )
-        yield Report("agentidentities", identity.meta, (condition,))
+        yield StatusReport("agentidentities", identity.meta, (condition,))
 
 
-def _reviewer_reports(snapshot: Snapshot, now: datetime) -> Iterable[Report]:
+def _build_reviewer_reports(snapshot: Snapshot, now: datetime) -> Iterable[StatusReport]:
     for reviewer in sorted(snapshot.reviewers.values(), key=lambda reviewer: reviewer.meta.name):
-        yield Report("reviewers", reviewer.meta, (_can_sign(reviewer, now),))
+        yield StatusReport("reviewers", reviewer.meta, (_build_can_sign_condition(reviewer, now),))
 
 
-def with_good_keys(reviewer: Reviewer, now: datetime) -> Reviewer:
+def drop_expired_keys(reviewer: Reviewer, now: datetime) -> Reviewer:
     """The Reviewer without the keys that have expired."""
-    good = tuple(key for key in reviewer.keys if key.not_after is None or now < key.not_after)
-    return reviewer if good == reviewer.keys else replace(reviewer, keys=good)
+    valid_keys = tuple(key for key in reviewer.keys if key.not_after is None or now < key.not_after)
+    return reviewer if valid_keys == reviewer.keys else replace(reviewer, keys=valid_keys)
 
 
-def _can_sign(reviewer: Reviewer, now: datetime) -> Condition:
-    good = with_good_keys(reviewer, now).keys
-    if good:
+def _build_can_sign_condition(reviewer: Reviewer, now: datetime) -> Condition:
+    valid_keys = drop_expired_keys(reviewer, now).keys
+    if valid_keys:
         return Condition(
             "CanSign",
             holds=True,
             reason="HasKey",
-            message=f"Can approve with these keys: {', '.join(key.name for key in good)}.",
+            message=f"Can approve with these keys: {', '.join(key.name for key in valid_keys)}.",
         )
     if reviewer.keys:
         return Condition(
@@ -182,30 +189,32 @@ def _can_sign(reviewer: Reviewer, now: datetime) -> Condition:
     )
 
 
-def _environment_reports(
+def _build_environment_reports(
     environments: Iterable[ProtectedEnvironment],
     snapshot: Snapshot,
     now: datetime,
     in_force: Condition,
-) -> Iterable[Report]:
+) -> Iterable[StatusReport]:
     for environment in sorted(environments, key=lambda environment: environment.meta.name):
-        yield Report(
+        yield StatusReport(
             "protectedenvironments",
             environment.meta,
-            (in_force, _satisfiable(environment, snapshot, now)),
+            (in_force, _build_satisfiable_condition(environment, snapshot, now)),
         )
 
 
-def _satisfiable(environment: ProtectedEnvironment, snapshot: Snapshot, now: datetime) -> Condition:
-    people = able_to_sign(environment, snapshot, now)
+def _build_satisfiable_condition(
+    environment: ProtectedEnvironment, snapshot: Snapshot, now: datetime
+) -> Condition:
+    people = list_available_approvers(environment, snapshot, now)
     required = environment.approvals.required
     count = f"{required} {'approval is' if required == 1 else 'approvals are'} required, {len(people)} {'reviewer is' if len(people) == 1 else 'reviewers are'} eligible"
     if len(people) > required:
         return Condition("Satisfiable", holds=True, reason="EnoughReviewers", message=f"{count}.")
-    default = snapshot.default
+    default = snapshot.default_environment
     if default is not None and default.registration is not Registration.CLOSED:
         remedy = "register more Reviewers, or require fewer approvals. Until then, Reviewers can be registered without approval."
-    elif is_stuck(required, len(people), len(snapshot.reviewers)):
+    elif is_registration_deadlocked(required, len(people), len(snapshot.reviewers)):
         remedy = f"too few are left to approve a new Reviewer. An administrator must use break-glass ({MANUAL}breaking-glass.md)."
     else:
         remedy = "register more Reviewers while enough are left to approve that, or require fewer approvals."
@@ -214,7 +223,7 @@ def _satisfiable(environment: ProtectedEnvironment, snapshot: Snapshot, now: dat
     )
 
 
-class Protection:
+class ProtectionReconciler:
     """Each `reconcile` corrects all differences. After a failure, the next one tries again."""
 
     def __init__(
@@ -223,18 +232,20 @@ class Protection:
         clock: Clock,
         *,
         certificates: Certificates,
-        guards: Guards,
-        statuses: StatusBoard,
-        notices: ApiNotices,
+        guards: AdmissionObjectApplier,
+        statuses: StatusWriter,
+        notices: ApiEventRecorder,
         meter: OperatorMetrics,
         in_force: Callable[[], Condition],
         authorizer: AuthorizerFiles | None = None,
     ) -> None:
-        """`in_force`: the condition of an environment after its guards are written."""
+        """`in_force` returns the `InForce` condition for an environment whose admission objects
+        have been written.
+        """
         self._api = api
         self._clock = clock
         self._certificates = certificates
-        self._guards = guards
+        self._admission = guards
         self._statuses = statuses
         self._notices = notices
         self._meter = meter
@@ -242,21 +253,25 @@ class Protection:
         self._authorizer = authorizer
         self._bundle: bytes | None = None
         self._satisfiable: Mapping[str, bool] = {}
-        self._waiting: deque[tuple[float, Sequence[Report]]] = deque()
-        """The reports of each round, and when its guards are loaded."""
+        self._pending_reports: deque[tuple[float, Sequence[StatusReport]]] = deque()
+        """The status reports of each pass, with the time by which the API server has loaded that
+        pass's admission objects.
+        """
 
     async def reconcile(self, snapshot: Snapshot) -> datetime | None:
-        """Writes the guards first. Returns when the next reports are due. Raises ApiError."""
-        bundle, failed = await self._trusted()
+        """Write the admission objects first, then labels and statuses. Return when the next
+        statuses are due. Raises ApiError.
+        """
+        bundle, failed = await self._get_ca_bundle()
         if bundle is None:
             return None  # Countersign is being uninstalled
-        # Copy them: the snapshot changes while the guards are written.
+        # Copy them, since the snapshot changes while the admission objects are written.
         identities, environments = (
             tuple(snapshot.identities.values()),
             tuple(snapshot.environments.values()),
         )
         reviewers = tuple(
-            with_good_keys(each, self._clock.now()) for each in snapshot.reviewers.values()
+            drop_expired_keys(each, self._clock.now()) for each in snapshot.reviewers.values()
         )
         agents_only = [
             name
@@ -264,87 +279,95 @@ class Protection:
             if namespace.labels.get(LABEL_ACCOUNTS) == ALL_AGENTS
         ]
         try:
-            left_out = await self._guards.maintain(
+            left_out = await self._admission.apply_admission_objects(
                 identities, environments, reviewers, bundle, agents_only
             )
         except ApiError as error:
             # Somebody may be blocking our write. Report it before anything else.
-            self._waiting.clear()
+            self._pending_reports.clear()
             not_written = Condition(
                 "InForce",
                 holds=False,
                 reason="NotWritten",
                 message=f"The operator could not write one of its admission policies or webhook configurations: {error}",
             )
-            for report in _environment_reports(
+            for report in _build_environment_reports(
                 snapshot.environments.values(), snapshot, self._clock.now(), not_written
             ):
-                await self._statuses.report(report)
+                await self._statuses.write_status(report)
             raise
-        made = plan(
+        made = plan_protection(
             snapshot, identities, environments, left_out, self._clock.now(), self._in_force()
         )
-        failed = await self._keep_files(identities, bundle) or failed
-        failed = await self._write(made) or failed
-        due = await self._tell_once_loaded(made.reports)
+        failed = await self._update_authorizer_files(identities, bundle) or failed
+        failed = await self._apply_plan(made) or failed
+        due = await self._report_statuses_when_loaded(made.reports)
         if failed is not None:
             raise failed
         return due
 
-    async def _tell_once_loaded(self, reports: Sequence[Report]) -> datetime | None:
-        """Nothing is reported as in force before it is. Returns when to call this again."""
+    async def _report_statuses_when_loaded(
+        self, reports: Sequence[StatusReport]
+    ) -> datetime | None:
+        """Delay the statuses until the API server has loaded the admission objects, so that
+        `InForce` is never reported too early. Return when to call this again.
+        """
         now, loaded = self._clock.monotonic(), None
-        self._waiting.append((now + self._guards.loading(), reports))
-        while self._waiting and self._waiting[0][0] <= now:
-            _, loaded = self._waiting.popleft()
+        self._pending_reports.append((now + self._admission.get_seconds_until_loaded(), reports))
+        while self._pending_reports and self._pending_reports[0][0] <= now:
+            _, loaded = self._pending_reports.popleft()
         if loaded is not None:
-            await self._tell(loaded)
-        if not self._waiting:
+            await self._report_statuses(loaded)
+        if not self._pending_reports:
             return None
-        return self._clock.now() + timedelta(seconds=self._waiting[0][0] - self._clock.monotonic())
+        return self._clock.now() + timedelta(
+            seconds=self._pending_reports[0][0] - self._clock.monotonic()
+        )
 
-    async def _trusted(self) -> tuple[bytes | None, ApiError | None]:
-        """The CA bundle. If the certificate cannot be checked, the guards keep the previous bundle.
+    async def _get_ca_bundle(self) -> tuple[bytes | None, ApiError | None]:
+        """Return the CA bundle. If the certificate cannot be checked, return the previous bundle
+        and the error.
 
-        Raises ApiError if there is none.
+        Raises ApiError if there is no previous bundle.
         """
         try:
-            self._bundle = await self._certificates.ensure()
+            self._bundle = await self._certificates.ensure_ca_bundle()
         except ApiError as error:
             if self._bundle is None:
                 raise
             return self._bundle, error
         return self._bundle, None
 
-    async def _keep_files(
+    async def _update_authorizer_files(
         self, identities: Sequence[AgentIdentity], bundle: bytes
     ) -> ApiError | None:
         """Update the authorizer's files.
 
-        Returns the error, since a failure here must not prevent the labels.
+        An error is returned instead of raised, since it must not keep the namespace labels from
+        being written.
         """
         if self._authorizer is not None:
             try:
-                await self._authorizer.maintain(identities, bundle)
+                await self._authorizer.apply_admission_objects(identities, bundle)
             except ApiError as error:
                 return error
         return None
 
-    async def _write(self, made: Plan) -> ApiError | None:
+    async def _apply_plan(self, planned: ProtectionPlan) -> ApiError | None:
         failed: ApiError | None = None
-        for namespace, level in made.levels.items():
-            failed = await self._label(namespace, level) or failed
-        if made.close_registration:
+        for namespace, level in planned.levels.items():
+            failed = await self._set_protected_label(namespace, level) or failed
+        if planned.close_registration:
             await self._close_registration()
         return failed
 
-    async def _tell(self, reports: Sequence[Report]) -> None:
-        """Report what is in force, and who can sign.
+    async def _report_statuses(self, reports: Sequence[StatusReport]) -> None:
+        """Write the statuses, which say what is in force and who can approve.
 
-        If too few people are left since the last round, an Event says so too.
+        If an environment has dropped to too few reviewers since the last pass, also emit an Event.
         """
         for report in reports:
-            await self._statuses.report(report)
+            await self._statuses.write_status(report)
         found = [
             (report.meta, each)
             for report in reports
@@ -355,17 +378,20 @@ class Protection:
             self._satisfiable,
             {meta.name: bool(condition.holds) for meta, condition in found},
         )
-        self._meter.satisfiable(self._satisfiable)
+        self._meter.set_quorum_satisfiable(self._satisfiable)
         for meta, condition in found:
             if before.get(meta.name) and not condition.holds:
-                await self._notices.tell(
-                    environment_notice(meta.name, meta.uid, condition.reason, condition.message)
+                await self._notices.record_event(
+                    build_environment_event(
+                        meta.name, meta.uid, condition.reason, condition.message
+                    )
                 )
 
     async def _close_registration(self) -> None:
-        """Our own webhook checks this change.
+        """Set `registration: Closed` in the environment `default`. Our own webhook checks this
+        change.
 
-        While it is down, the next round retries; registration counts as closed anyway.
+        While the webhook is down, the next pass retries; registration counts as closed anyway.
         """
         try:
             await self._api.patch(
@@ -377,7 +403,7 @@ class Protection:
         else:
             _log.info("registration is closed: from now on new reviewers and keys need signatures")
 
-    async def _label(self, namespace: str, level: str | None) -> ApiError | None:
+    async def _set_protected_label(self, namespace: str, level: str | None) -> ApiError | None:
         try:
             await self._api.patch(
                 f"/api/v1/namespaces/{namespace}",
@@ -391,12 +417,12 @@ class Protection:
         return None
 
 
-class Bulletin:
+class InstallationStatusReconciler:
     """Reports the state of the whole installation in the status of the environment `default`."""
 
     def __init__(
         self,
-        statuses: StatusBoard,
+        statuses: StatusWriter,
         *conditions: Callable[[ProtectedEnvironment], Condition],
         fields: Callable[[], Mapping[str, object]] = dict,
     ) -> None:
@@ -405,9 +431,18 @@ class Bulletin:
         self._fields = fields
 
     async def reconcile(self, snapshot: Snapshot) -> None:
-        """Raises ApiError."""
-        if snapshot.default is not None:
-            conditions = tuple(condition(snapshot.default) for condition in self._conditions)
-            await self._statuses.report(
-                Report("protectedenvironments", snapshot.default.meta, conditions, self._fields())
+        """Write the installation's conditions and fields to the status of `default`. Raises
+        ApiError.
+        """
+        if snapshot.default_environment is not None:
+            conditions = tuple(
+                condition(snapshot.default_environment) for condition in self._conditions
+            )
+            await self._statuses.write_status(
+                StatusReport(
+                    "protectedenvironments",
+                    snapshot.default_environment.meta,
+                    conditions,
+                    self._fields(),
+                )
             )

@@ -1,19 +1,20 @@
-"""Finds out whether a version without the table of rules is still there, or on its way back
-(docs/upgrade.md).
+"""Detects whether an older version without the agent rules is still running, or is being rolled
+back to (docs/upgrade.md).
 """
 
 from contextlib import suppress
 
-from countersign.api.names import ANNOTATION_ANSWERS, DOOR
+from countersign.api.names import AGENT_RULES_PATH, ANNOTATION_ANSWERS
 from countersign.kube.api import Api, NotFoundError
-from countersign.kube.document import items, mapping, text
-from countersign.policies.objects import CONFIGURATION, WEBHOOK_SERVICE, root_of
+from countersign.kube.document import get_list, get_mapping, get_string
+from countersign.policies.objects import CONFIGURATION, WEBHOOK_SERVICE, get_collection_path
 
 
-async def webhooks_are_older(api: Api, namespace: str) -> bool:
-    """The Deployment counts too: a rollback changes it seconds before an older pod is ready.
+async def has_outdated_webhook_pods(api: Api, namespace: str) -> bool:
+    """Whether any webhook pod lacks the endpoint for the agent rules. Raises ApiError.
 
-    Raises ApiError.
+    The Deployment's template counts too: a rollback changes it seconds before an older pod is
+    ready.
     """
     try:
         deployment = await api.get(
@@ -23,34 +24,39 @@ async def webhooks_are_older(api: Api, namespace: str) -> bool:
         return False  # the webhook runs outside of the cluster
     selector = ",".join(
         f"{key}={value}"
-        for key, value in mapping(deployment, "spec", "selector", "matchLabels").items()
+        for key, value in get_mapping(deployment, "spec", "selector", "matchLabels").items()
     )
-    pods = items(
+    pods = get_list(
         await api.get(f"/api/v1/namespaces/{namespace}/pods", query={"labelSelector": selector}),
         "items",
     )
-    running = [pod for pod in pods if text(pod, "status", "phase") not in ("Failed", "Succeeded")]
+    running = [
+        pod for pod in pods if get_string(pod, "status", "phase") not in ("Failed", "Succeeded")
+    ]
     answered = (
-        text(each, "metadata", "annotations", ANNOTATION_ANSWERS)
-        for each in (mapping(deployment, "spec", "template"), *running)
+        get_string(each, "metadata", "annotations", ANNOTATION_ANSWERS)
+        for each in (get_mapping(deployment, "spec", "template"), *running)
     )
-    return any(DOOR not in paths.split(",") for paths in answered)
+    return any(AGENT_RULES_PATH not in paths.split(",") for paths in answered)
 
 
-async def configuration_is_older(api: Api) -> bool:
-    """Whether the stored configuration asks about agents, but not about the table.
+async def is_webhook_configuration_outdated(api: Api) -> bool:
+    """Whether the stored webhook configuration has entries for agents, but none for the agent
+    rules.
 
     Raises ApiError.
     """
     with suppress(NotFoundError):
-        hooks = items(
-            await api.get(f"{root_of('ValidatingWebhookConfiguration')}/{CONFIGURATION}"),
+        hooks = get_list(
+            await api.get(
+                f"{get_collection_path('ValidatingWebhookConfiguration')}/{CONFIGURATION}"
+            ),
             "webhooks",
         )
         clients = [
             str(hook.get("clientConfig"))
             for hook in hooks
-            if text(hook, "name").startswith("agents-")
+            if get_string(hook, "name").startswith("agents-")
         ]
-        return bool(clients) and not any(f"{DOOR}/" in each for each in clients)
+        return bool(clients) and not any(f"{AGENT_RULES_PATH}/" in each for each in clients)
     return False

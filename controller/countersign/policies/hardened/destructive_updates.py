@@ -1,8 +1,9 @@
-"""Keeps agents from emptying protected objects instead of deleting them (hardened profile).
+"""Admission policies of the hardened profile that deny agents destructive updates to protected
+objects, such as scaling to zero, as a substitute for deleting them.
 
-Daily work is allowed: scaling to one, deleting by name, replacing. An agent may also empty its own
-work (`ownWork`), which it may delete anyway. Some ways to empty an object look like ordinary work
-(evictions, rates, suspended Jobs): detect those by monitoring.
+Daily work is allowed: scaling to one, deleting by name, replacing. An agent may also make such
+updates to its own work (`ownWork`), which it may delete anyway. Some destructive updates look like
+ordinary work (evictions, rates, suspended Jobs), so detect those by monitoring.
 """
 
 from collections.abc import Sequence
@@ -10,200 +11,234 @@ from datetime import timedelta
 from typing import Final
 
 from countersign.api.names import ANNOTATION_CREATED_BY
-from countersign.api.protected_kinds import BUILT_IN, RUNNING, SCALED
+from countersign.api.protected_kinds import DATA_KINDS, RUNNING_KINDS, SCALABLE_KINDS
 from countersign.api.types import Mode, Profile, ProtectedEnvironment
-from countersign.kube.cel import FALSE, every, literal, negated, some
-from countersign.policies.matching import USERNAME, covers
+from countersign.kube.cel import FALSE, join_with_and, join_with_or, negate, quote_string
+from countersign.policies.matching import USERNAME, build_environment_covers_cel
 from countersign.policies.objects import (
-    Guard,
-    Rule,
-    Site,
-    condition,
-    constraints,
-    has_subresource,
-    matched_agents,
-    only_agents,
-    operation,
-    policy,
-    refusal,
-    resource_in,
-    rules_for,
-    variable,
+    AdmissionObject,
+    ClusterConfig,
+    ResourceRule,
+    build_agents_only_conditions,
+    build_match_condition_entry,
+    build_match_constraints,
+    build_operation_in_cel,
+    build_prefiltered_agent_variables,
+    build_resource_in_cel,
+    build_rules_for_kinds,
+    build_subresource_is_cel,
+    build_validating_policy,
+    build_validation,
+    build_variable,
 )
-from countersign.policies.shards import Shard
+from countersign.policies.shards import AgentShard
 
 NAME: Final = "countersign-hardened-emptying"
 NAME_DEFINITIONS: Final = "countersign-hardened-definitions"
 _NAMESPACE: Final = "namespaceObject"
 _ASK: Final = "ask the person you work for to do it."
-_PAUSED: Final = "autoscaling.keda.sh/paused-replicas"
+_KEDA_PAUSED_ANNOTATION: Final = "autoscaling.keda.sh/paused-replicas"
 
 
-def emptying_policies(
-    site: Site, shards: Sequence[Shard], environments: Sequence[ProtectedEnvironment]
-) -> list[Guard]:
-    """Empty in the standard profile."""
+def build_destructive_update_policies(
+    site: ClusterConfig, shards: Sequence[AgentShard], environments: Sequence[ProtectedEnvironment]
+) -> list[AdmissionObject]:
+    """Build the policies of the hardened profile. The standard profile has none."""
     if site.profile is not Profile.HARDENED:
         return []
     enforced = [environment for environment in environments if environment.mode is Mode.ENFORCE]
     return (
-        [*_workloads(site, shards, enforced), *_definitions(site, shards)]
+        [*_build_workload_policy(site, shards, enforced), *_build_crd_policy(site, shards)]
         if shards and enforced
         else []
     )
 
 
-def _workloads(
-    site: Site, shards: Sequence[Shard], environments: Sequence[ProtectedEnvironment]
-) -> list[Guard]:
-    guarded = [
-        *BUILT_IN,
-        *RUNNING,
+def _build_workload_policy(
+    site: ClusterConfig, shards: Sequence[AgentShard], environments: Sequence[ProtectedEnvironment]
+) -> list[AdmissionObject]:
+    protected_kinds = [
+        *DATA_KINDS,
+        *RUNNING_KINDS,
         *(kind for environment in environments for kind in environment.resources),
     ]
     spec = {
         "failurePolicy": "Fail",
         "matchConstraints": {
-            **constraints(
-                Rule("*", ["*"], ["CREATE", "UPDATE", "DELETE"]), Rule("*", ["*/scale"], ["UPDATE"])
+            **build_match_constraints(
+                ResourceRule("*", ["*"], ["CREATE", "UPDATE", "DELETE"]),
+                ResourceRule("*", ["*/scale"], ["UPDATE"]),
             ),
-            "excludeResourceRules": [rule.body() for rule in rules_for(guarded, ["DELETE"])],
+            "excludeResourceRules": [
+                rule.render() for rule in build_rules_for_kinds(protected_kinds, ["DELETE"])
+            ],
         },
         "matchConditions": [
-            *only_agents(shards),
-            condition("emptying", some(_collection(), _to_zero(), _no_minimum())),
+            *build_agents_only_conditions(shards),
+            build_match_condition_entry(
+                "emptying",
+                join_with_or(
+                    _build_delete_collection_cel(),
+                    _build_scale_to_zero_cel(),
+                    _build_autoscale_to_zero_cel(),
+                ),
+            ),
         ],
-        "variables": [*matched_agents(shards), variable("held", _held(site, environments))],
+        "variables": [
+            *build_prefiltered_agent_variables(shards),
+            build_variable("held", _build_protected_namespace_cel(site, environments)),
+        ],
         "validations": [
-            refusal(
-                negated(every(_collection(), "variables.agent", "variables.held")),
+            build_validation(
+                negate(
+                    join_with_and(
+                        _build_delete_collection_cel(), "variables.agent", "variables.held"
+                    )
+                ),
                 "Agents may not delete whole collections (deletecollection) in a protected namespace. Delete only the objects that you need to, each by its name.",
             ),
-            refusal(
-                negated(
-                    every(some(_to_zero(), _no_minimum()), "variables.agent", "variables.held")
+            build_validation(
+                negate(
+                    join_with_and(
+                        join_with_or(_build_scale_to_zero_cel(), _build_autoscale_to_zero_cel()),
+                        "variables.agent",
+                        "variables.held",
+                    )
                 ),
                 f"Agents may not scale this workload to zero in a protected namespace. Keep at least one replica, or {_ASK}",
             ),
         ],
     }
-    return policy(site, NAME, spec)
+    return build_validating_policy(site, NAME, spec)
 
 
 # The most characters that environments may add to one expression: the API server takes seconds to
-# compile 30,000. With more characters, every namespace counts as held, and the strictest `ownWork`
+# compile 30,000. Above this limit, every namespace counts as protected, and the strictest `ownWork`
 # of all environments applies.
-_ROOM: Final = 16_000
+_MAX_EXPRESSION_LENGTH: Final = 16_000
 
 
-def _held(site: Site, environments: Sequence[ProtectedEnvironment]) -> str:
-    """CEL: whether an environment holds the namespace, and the namespace is not the agent's own
-    work. Objects without a namespace are always held.
+def _build_protected_namespace_cel(
+    site: ClusterConfig, environments: Sequence[ProtectedEnvironment]
+) -> str:
+    """CEL: whether an environment protects the namespace, and the namespace is not the agent's own
+    work. Cluster-scoped objects are always protected.
     """
     inside = [
-        every(covers(environment, _NAMESPACE), negated(_own_work(site, environment.own_work)))
+        join_with_and(
+            build_environment_covers_cel(environment, _NAMESPACE),
+            negate(_build_own_work_cel(site, environment.own_work)),
+        )
         for environment in environments
     ]
-    exact = some(f"{_NAMESPACE} == null", some(*inside))
-    if len(exact) <= _ROOM:
+    exact = join_with_or(f"{_NAMESPACE} == null", join_with_or(*inside))
+    if len(exact) <= _MAX_EXPRESSION_LENGTH:
         return exact
     bounds = [environment.own_work for environment in environments]
     strictest = None if None in bounds else min(bound for bound in bounds if bound is not None)
-    return some(f"{_NAMESPACE} == null", negated(_own_work(site, strictest)))
+    return join_with_or(f"{_NAMESPACE} == null", negate(_build_own_work_cel(site, strictest)))
 
 
-def _own_work(site: Site, bound: timedelta | None) -> str:
+def _build_own_work_cel(site: ClusterConfig, max_age: timedelta | None) -> str:
     """CEL: whether the agent created the namespace recently.
 
     CEL has no clock, so the operator updates the time every 15 minutes.
     """
-    if bound is None or site.now is None:
+    if max_age is None or site.now is None:
         return FALSE
-    since = site.now - bound
-    return every(
-        f'{_NAMESPACE}.metadata.?annotations[?{literal(ANNOTATION_CREATED_BY)}].orValue("") == {USERNAME}',
-        # At run time this is a text, although its declared type is a timestamp (k8s.io/apiserver
+    since = site.now - max_age
+    return join_with_and(
+        f'{_NAMESPACE}.metadata.?annotations[?{quote_string(ANNOTATION_CREATED_BY)}].orValue("") == {USERNAME}',
+        # At run time this is a string, although its declared type is a timestamp (k8s.io/apiserver
         # pkg/admission/plugin/cel/compile.go).
-        f"timestamp(dyn({_NAMESPACE}.metadata.creationTimestamp)) >= timestamp({literal(since.strftime('%Y-%m-%dT%H:%M:%SZ'))})",
+        f"timestamp(dyn({_NAMESPACE}.metadata.creationTimestamp)) >= timestamp({quote_string(since.strftime('%Y-%m-%dT%H:%M:%SZ'))})",
     )
 
 
-def _collection() -> str:
+def _build_delete_collection_cel() -> str:
     """CEL: whether this is a deletecollection.
 
-    The API server asks about each object then, and the request has no name.
+    The API server then runs admission for each object, and the request has no name.
     """
-    return every(operation("DELETE"), 'request.?name.orValue("") == ""')
+    return join_with_and(build_operation_in_cel("DELETE"), 'request.?name.orValue("") == ""')
 
 
-def _to_zero() -> str:
-    """CEL: whether the request scales an object of any kind to zero, by `scale` (which leaves 0
-    out) or in the object itself.
+def _build_scale_to_zero_cel() -> str:
+    """CEL: whether the request scales an object of any kind to zero, through the `scale`
+    subresource (which omits a 0) or in the object itself.
     """
-    scale = every(
-        has_subresource("scale"),
-        f"{_replicas('oldObject', '0')} > 0",
-        f"{_replicas('object', '0')} == 0",
+    scale = join_with_and(
+        build_subresource_is_cel("scale"),
+        f"{_build_replicas_cel('oldObject', '0')} > 0",
+        f"{_build_replicas_cel('object', '0')} == 0",
     )
-    whole = every(
-        has_subresource(),
-        f"{_replicas('oldObject', '-1')} > 0",
-        f"{_replicas('object', '-1')} == 0",
+    whole = join_with_and(
+        build_subresource_is_cel(),
+        f"{_build_replicas_cel('oldObject', '-1')} > 0",
+        f"{_build_replicas_cel('object', '-1')} == 0",
     )
-    # By the webhook.
-    signed_for = every(
-        'request.resource.group == "apps"', resource_in([kind.resource for kind in SCALED])
+    # The webhook handles Deployments and StatefulSets, whose scaling to zero can be approved.
+    handled_by_webhook = join_with_and(
+        'request.resource.group == "apps"',
+        build_resource_in_cel([kind.resource for kind in SCALABLE_KINDS]),
     )
-    return every(operation("UPDATE"), some(scale, whole), negated(signed_for))
+    return join_with_and(
+        build_operation_in_cel("UPDATE"), join_with_or(scale, whole), negate(handled_by_webhook)
+    )
 
 
-def _replicas(tree: str, absent: str) -> str:
+def _build_replicas_cel(tree: str, default: str) -> str:
     return (
         f'(has({tree}.spec) && type({tree}.spec) == map && "replicas" in {tree}.spec && type({tree}.spec.replicas) == int '
-        f"? {tree}.spec.replicas : {absent})"
+        f"? {tree}.spec.replicas : {default})"
     )
 
 
-def _no_minimum() -> str:
+def _build_autoscale_to_zero_cel() -> str:
     """CEL: whether the request writes an autoscaler that may scale to zero (the feature
-    HPAScaleToZero), or pauses one of KEDA's at zero.
+    HPAScaleToZero), or pauses a KEDA ScaledObject at zero.
     """
-    kind = every(
-        operation("CREATE", "UPDATE"),
+    kind = join_with_and(
+        build_operation_in_cel("CREATE", "UPDATE"),
         'request.resource.group == "autoscaling"',
-        resource_in(["horizontalpodautoscalers"]),
+        build_resource_in_cel(["horizontalpodautoscalers"]),
     )
     paused, before = (
-        f'{tree}.metadata.?annotations[?{literal(_PAUSED)}].orValue("") == "0"'
+        f'{tree}.metadata.?annotations[?{quote_string(_KEDA_PAUSED_ANNOTATION)}].orValue("") == "0"'
         for tree in ("object", "oldObject")
     )
-    keda = every(
-        operation("CREATE", "UPDATE"),
+    keda = join_with_and(
+        build_operation_in_cel("CREATE", "UPDATE"),
         'request.resource.group == "keda.sh"',
-        resource_in(["scaledobjects"]),
+        build_resource_in_cel(["scaledobjects"]),
     )
-    return some(
-        every(kind, has_subresource(), "object.spec.?minReplicas.orValue(1) == 0"),
-        every(keda, has_subresource(), paused, some("oldObject == null", negated(before))),
+    return join_with_or(
+        join_with_and(kind, build_subresource_is_cel(), "object.spec.?minReplicas.orValue(1) == 0"),
+        join_with_and(
+            keda,
+            build_subresource_is_cel(),
+            paused,
+            join_with_or("oldObject == null", negate(before)),
+        ),
     )
 
 
-def _definitions(site: Site, shards: Sequence[Shard]) -> list[Guard]:
-    """Removing a version or a property from a definition hides or empties all objects of that kind
-    at once.
+def _build_crd_policy(site: ClusterConfig, shards: Sequence[AgentShard]) -> list[AdmissionObject]:
+    """Build the policy that denies agents changes to a CRD's spec. Removing a version or a property
+    hides or empties all objects of that kind at once.
     """
     spec = {
         "failurePolicy": "Fail",
-        "matchConstraints": constraints(
-            Rule("apiextensions.k8s.io", ["customresourcedefinitions"], ["UPDATE"])
+        "matchConstraints": build_match_constraints(
+            ResourceRule("apiextensions.k8s.io", ["customresourcedefinitions"], ["UPDATE"])
         ),
-        "matchConditions": only_agents(shards),
-        "variables": matched_agents(shards),
+        "matchConditions": build_agents_only_conditions(shards),
+        "variables": build_prefiltered_agent_variables(shards),
         "validations": [
-            refusal(
-                some("object.spec == oldObject.spec", "!variables.agent"),
+            build_validation(
+                join_with_or("object.spec == oldObject.spec", "!variables.agent"),
                 f"Agents may not change the spec of a CustomResourceDefinition, since that can hide or empty all of its objects: {_ASK}",
             ),
         ],
     }
-    return policy(site, NAME_DEFINITIONS, spec)
+    return build_validating_policy(site, NAME_DEFINITIONS, spec)

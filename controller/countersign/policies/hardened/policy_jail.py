@@ -1,17 +1,17 @@
-"""The policy jail: API Priority and Fairness blocks agents' writes to admission policies.
+"""`policy_jail`: uses API Priority and Fairness to block agents' writes to admission policies.
 
-Of all policies and webhooks, only those in files on the API server's host are asked about a write
-to a policy (docs/static-manifest.md), and few clusters can have such files. Priority and Fairness
-is on every cluster, and stands before authorization, so that it holds a cluster-admin too. A
-priority level without any seats ("jail", KEP-1040) never lets its one queued request go, and
-answers 429 to all others; a FlowSchema puts the agents' writes to admissionregistration.k8s.io into
-it. Its queue is what makes it one: a level that rejects at once would let a single request through
-while nothing of it runs (apiserver: queueset.go, canAccommodateSeatsLocked). FlowSchemas, in turn,
-are seen by admission, and the policy `countersign-guards` keeps this one: the two guard each other.
+Writes to admission policies skip all policies and webhooks, except those loaded from files on the
+API server's host (docs/static-manifest.md), which few clusters can have. Priority and Fairness
+exists on every cluster and runs before authorization, so it blocks a cluster-admin too. A priority
+level with no seats (a "jail", KEP-1040) never dispatches its one queued request, and answers 429 to
+all others. A FlowSchema assigns the agents' writes to admissionregistration.k8s.io to that level.
+The level must queue: one that rejects immediately would let a single request through whenever none
+is running (apiserver: queueset.go, canAccommodateSeatsLocked). FlowSchemas do pass through
+admission, and the policy `countersign-guards` protects this one, so the two protect each other.
 
-Not held: who is in system:masters (a mandatory FlowSchema exempts it), who impersonates another
-(the request is then the other's), and agents known by a glob or by extra, since FlowSchemas know
-exact names and groups only.
+It does not block members of system:masters (a mandatory FlowSchema exempts them), impersonated
+requests (they count as the impersonated user's), or agents identified by a glob or by `extra`,
+since FlowSchemas only match exact names and groups.
 """
 
 from collections.abc import Iterable
@@ -20,23 +20,27 @@ from typing import Final
 from countersign.api.types import AgentIdentity, Subject, SubjectKind
 from countersign.decision.identify import is_glob
 from countersign.kube.document import Json
-from countersign.policies.objects import Guard, Site, flow_control
+from countersign.policies.objects import AdmissionObject, ClusterConfig, build_flow_control_object
 
 NAME: Final = "countersign-jail"
-# 1 is the mandatory `exempt`, for system:masters; the server's own suggested ones begin at 2 and
-# match other things.
+# Precedence 1 belongs to the mandatory `exempt` FlowSchema for system:masters. The API server's
+# suggested FlowSchemas start at 2, and match other requests.
 PRECEDENCE: Final = 2
 _WRITES: Final = ("create", "delete", "deletecollection", "patch", "update")
 _GROUP: Final = "admissionregistration.k8s.io"
 
 
-def jail(site: Site, identities: Iterable[AgentIdentity]) -> list[Guard]:
-    """None where it is not chosen, or where nobody can be named."""
+def build_policy_jail(
+    site: ClusterConfig, identities: Iterable[AgentIdentity]
+) -> list[AdmissionObject]:
+    """Return the PriorityLevelConfiguration and FlowSchema, or nothing if `policy_jail` is off or a
+    FlowSchema can match no agent.
+    """
     subjects = [
         held
         for identity in identities
         for subject in identity.subjects
-        if (held := _subject(subject)) is not None
+        if (held := _to_flow_schema_subject(subject)) is not None
     ]
     if not site.jail or not subjects:
         return []
@@ -56,23 +60,24 @@ def jail(site: Site, identities: Iterable[AgentIdentity]) -> list[Guard]:
     schema = {
         "priorityLevelConfiguration": {"name": NAME},
         "matchingPrecedence": PRECEDENCE,
-        "rules": [{"subjects": _once(subjects), "resourceRules": [rule]}],
+        "rules": [{"subjects": _deduplicate_subjects(subjects), "resourceRules": [rule]}],
     }
-    # The level first: a FlowSchema without its level is not applied.
+    # The priority level comes first, since the API server ignores a FlowSchema whose level does not
+    # exist.
     return [
-        flow_control(site, "PriorityLevelConfiguration", NAME, level),
-        flow_control(site, "FlowSchema", NAME, schema),
+        build_flow_control_object(site, "PriorityLevelConfiguration", NAME, level),
+        build_flow_control_object(site, "FlowSchema", NAME, schema),
     ]
 
 
-def is_jailed(identity: AgentIdentity) -> bool:
-    """Whether whatever this identity matches is held."""
-    return all(_subject(subject) is not None for subject in identity.subjects)
+def is_covered_by_policy_jail(identity: AgentIdentity) -> bool:
+    """Whether the FlowSchema can match every subject of this AgentIdentity."""
+    return all(_to_flow_schema_subject(subject) is not None for subject in identity.subjects)
 
 
-def _subject(subject: Subject) -> Json | None:
-    """As a FlowSchema names it, and never more people than the identity does; None where it
-    cannot.
+def _to_flow_schema_subject(subject: Subject) -> Json | None:
+    """Convert a subject to a FlowSchema subject. Return None if a FlowSchema cannot express it
+    without matching additional users.
     """
     if subject.groups or subject.extra:
         return None
@@ -90,5 +95,5 @@ def _subject(subject: Subject) -> Json | None:
             )
 
 
-def _once(subjects: Iterable[Json]) -> list[Json]:
+def _deduplicate_subjects(subjects: Iterable[Json]) -> list[Json]:
     return list({str(subject): subject for subject in subjects}.values())

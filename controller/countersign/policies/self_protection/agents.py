@@ -1,145 +1,176 @@
-"""Keeps agents from Countersign's own settings, rights and namespace.
+"""Admission policies that deny agents writes to Countersign's custom resources, RBAC and namespace.
 
-These rules are not in the webhook's table, since they must hold while somebody has taken the
-webhook configuration away. Other kinds can interfere with Countersign: a mutating webhook can
-rewrite our objects, a validating one can refuse approvals. A FlowSchema can delay or drop requests
-before authorization: the operator's repairs, or a reviewer's Approval.
+These are not agent rules in the webhook, since they must still apply if somebody removes the
+webhook configuration. They also cover other kinds that can interfere with Countersign. A mutating
+webhook can rewrite its objects, and a validating webhook can deny Approvals. A FlowSchema can delay
+or drop requests before authorization, such as the operator's repairs or a reviewer's Approval.
 """
 
 from collections.abc import Sequence
 from typing import Final
 
-from countersign.api.history import store_of
+from countersign.api.history import get_history_namespace
 from countersign.api.names import GROUP, RBAC
-from countersign.kube.cel import every, literals, negated, some
-from countersign.policies.matching import optional_name
+from countersign.kube.cel import join_with_and, join_with_or, negate, quote_string_list
+from countersign.policies.matching import build_object_name_cel
 from countersign.policies.objects import (
     NAMESPACES,
     OWN_KINDS,
-    Guard,
-    Rule,
-    Site,
-    agent_variables,
-    agents_spec,
-    condition,
-    constraints,
-    in_namespaces,
-    policy,
-    refusal,
-    resource_in,
-    variable,
+    AdmissionObject,
+    ClusterConfig,
+    ResourceRule,
+    build_agent_policy_spec,
+    build_agent_variables,
+    build_match_condition_entry,
+    build_match_constraints,
+    build_namespace_name_selector,
+    build_resource_in_cel,
+    build_validating_policy,
+    build_validation,
+    build_variable,
 )
-from countersign.policies.shards import Shard
+from countersign.policies.shards import AgentShard
 
 NAME: Final = "countersign-agents"
 NAME_INSIDE: Final = "countersign-agents-inside"
-_FLOWS: Final = (
+_FLOW_CONTROL_RESOURCES: Final = (
     "flowschemas",
     "flowschemas/status",
     "prioritylevelconfigurations",
     "prioritylevelconfigurations/status",
 )
-_CONFIGURATIONS: Final = ("mutatingwebhookconfigurations", "validatingwebhookconfigurations")
-_LOGINS: Final = ("authentication.k8s.io", "authorization.k8s.io")
-"""A webhook for these reads everybody's tokens, and can have a question about somebody's rights
-asked about somebody else.
+_WEBHOOK_CONFIGURATIONS: Final = (
+    "mutatingwebhookconfigurations",
+    "validatingwebhookconfigurations",
+)
+_AUTH_API_GROUPS: Final = ("authentication.k8s.io", "authorization.k8s.io")
+"""A webhook for these API groups sees everybody's tokens, and can rewrite an access review so that
+it checks a different user.
 """
-_ASK: Final = "ask the person you work for to do it."
+_ASK_SPONSOR: Final = "ask the person you work for to do it."
 
 
-def agent_policies(site: Site, shards: Sequence[Shard]) -> list[Guard]:
-    return [*_by_kind(site, shards), *_inside(site, shards)] if shards else []
+def build_agent_policies(
+    site: ClusterConfig, shards: Sequence[AgentShard]
+) -> list[AdmissionObject]:
+    return (
+        [*_build_restricted_kinds_policy(site, shards), *_build_own_namespace_policy(site, shards)]
+        if shards
+        else []
+    )
 
 
-def _by_kind(site: Site, shards: Sequence[Shard]) -> list[Guard]:
+def _build_restricted_kinds_policy(
+    site: ClusterConfig, shards: Sequence[AgentShard]
+) -> list[AdmissionObject]:
     ours = f'request.resource.group == "{GROUP}"'
     rights = f'request.resource.group == "{RBAC}"'
     flows = 'request.resource.group == "flowcontrol.apiserver.k8s.io"'
-    asked = f"object.?webhooks.orValue([]).exists(hook, hook.?rules.orValue([]).exists(rule, rule.?apiGroups.orValue([]).exists(group, group in {literals((GROUP, *_LOGINS, '*'))})))"
-    spec = agents_spec(
+    asked = f"object.?webhooks.orValue([]).exists(hook, hook.?rules.orValue([]).exists(rule, rule.?apiGroups.orValue([]).exists(group, group in {quote_string_list((GROUP, *_AUTH_API_GROUPS, '*'))})))"
+    spec = build_agent_policy_spec(
         shards,
-        constraints(
-            Rule(GROUP, [*OWN_KINDS, "agentidentities/status"], ["CREATE", "UPDATE", "DELETE"]),
-            Rule("apiregistration.k8s.io", ["apiservices"], ["CREATE", "UPDATE", "DELETE"]),
-            Rule(
+        build_match_constraints(
+            ResourceRule(
+                GROUP, [*OWN_KINDS, "agentidentities/status"], ["CREATE", "UPDATE", "DELETE"]
+            ),
+            ResourceRule("apiregistration.k8s.io", ["apiservices"], ["CREATE", "UPDATE", "DELETE"]),
+            ResourceRule(
                 RBAC,
                 ["clusterroles", "clusterrolebindings", "roles", "rolebindings"],
                 ["CREATE", "UPDATE", "DELETE"],
             ),
-            Rule("flowcontrol.apiserver.k8s.io", _FLOWS, ["CREATE", "UPDATE", "DELETE"]),
-            Rule("admissionregistration.k8s.io", _CONFIGURATIONS, ["CREATE", "UPDATE"]),
+            ResourceRule(
+                "flowcontrol.apiserver.k8s.io",
+                _FLOW_CONTROL_RESOURCES,
+                ["CREATE", "UPDATE", "DELETE"],
+            ),
+            ResourceRule(
+                "admissionregistration.k8s.io", _WEBHOOK_CONFIGURATIONS, ["CREATE", "UPDATE"]
+            ),
         ),
         [
-            refusal(
-                negated(every(flows, "variables.agent")),
-                f"Agents may not write FlowSchemas or PriorityLevelConfigurations, which can block other people's requests: {_ASK}",
+            build_validation(
+                negate(join_with_and(flows, "variables.agent")),
+                f"Agents may not write FlowSchemas or PriorityLevelConfigurations, which can block other people's requests: {_ASK_SPONSOR}",
             ),
-            refusal(
-                negated(every(resource_in(_CONFIGURATIONS), "variables.agent", asked)),
-                f"Agents may not create webhooks for {GROUP}, {' or '.join(_LOGINS)}, or for all API groups: name the groups that it needs, or {_ASK}",
-            ),
-            refusal(
-                negated(every(ours, "variables.agent")),
-                f"Agents may not create, change or delete Reviewers, AgentIdentities or ProtectedEnvironments: {_ASK}",
-            ),
-            refusal(
-                negated(every(rights, _our_rights(), "variables.agent")),
-                f"Agents may not change Countersign's roles and their bindings: {_ASK}",
-            ),
-            refusal(
-                negated(
-                    every('request.resource.group == "apiregistration.k8s.io"', "variables.agent")
+            build_validation(
+                negate(
+                    join_with_and(
+                        build_resource_in_cel(_WEBHOOK_CONFIGURATIONS), "variables.agent", asked
+                    )
                 ),
-                f"Agents may not write APIServices, which can redirect any API to another server: {_ASK}",
+                f"Agents may not create webhooks for {GROUP}, {' or '.join(_AUTH_API_GROUPS)}, or for all API groups: name the groups that it needs, or {_ASK_SPONSOR}",
+            ),
+            build_validation(
+                negate(join_with_and(ours, "variables.agent")),
+                f"Agents may not create, change or delete Reviewers, AgentIdentities or ProtectedEnvironments: {_ASK_SPONSOR}",
+            ),
+            build_validation(
+                negate(join_with_and(rights, _render_own_rbac_cel(), "variables.agent")),
+                f"Agents may not change Countersign's roles and their bindings: {_ASK_SPONSOR}",
+            ),
+            build_validation(
+                negate(
+                    join_with_and(
+                        'request.resource.group == "apiregistration.k8s.io"', "variables.agent"
+                    )
+                ),
+                f"Agents may not write APIServices, which can redirect any API to another server: {_ASK_SPONSOR}",
             ),
         ],
         variables=[
-            variable("name", optional_name()),
-            variable("role", 'object == null ? "" : object.?roleRef.name.orValue("")'),
+            build_variable("name", build_object_name_cel()),
+            build_variable("role", 'object == null ? "" : object.?roleRef.name.orValue("")'),
         ],
     )
-    return policy(site, NAME, spec)
+    return build_validating_policy(site, NAME, spec)
 
 
-def _our_rights() -> str:
-    """Our roles and bindings, bindings to our roles, and roles that aggregate into ours."""
-    return some(
-        _starts("variables.name"),
-        _starts("variables.role"),
-        _aggregated("object"),
-        _aggregated("oldObject"),
+def _render_own_rbac_cel() -> str:
+    """Return CEL that matches Countersign's roles and bindings, bindings to its roles, and roles
+    that aggregate into them.
+    """
+    return join_with_or(
+        _render_countersign_name_cel("variables.name"),
+        _render_countersign_name_cel("variables.role"),
+        _render_aggregation_label_cel("object"),
+        _render_aggregation_label_cel("oldObject"),
     )
 
 
-def _starts(name: str) -> str:
+def _render_countersign_name_cel(name: str) -> str:
     return f'{name} == "countersign" || {name}.startsWith("countersign-")'
 
 
-def _aggregated(tree: str) -> str:
-    return f'{tree} != null && {tree}.metadata.?labels.orValue({{}}).exists(key, key.startsWith("{GROUP}/aggregate-"))'
+def _render_aggregation_label_cel(object_variable: str) -> str:
+    return f'{object_variable} != null && {object_variable}.metadata.?labels.orValue({{}}).exists(key, key.startsWith("{GROUP}/aggregate-"))'
 
 
-def _inside(site: Site, shards: Sequence[Shard]) -> list[Guard]:
-    ours = [site.namespace, store_of(site.namespace)]
+def _build_own_namespace_policy(
+    site: ClusterConfig, shards: Sequence[AgentShard]
+) -> list[AdmissionObject]:
+    ours = [site.namespace, get_history_namespace(site.namespace)]
     spec = {
         "failurePolicy": "Fail",
         "matchConstraints": {
-            **constraints(
-                Rule("*", ["*/*"], ["*"], "Namespaced"),
-                Rule("", NAMESPACES, ["CREATE", "UPDATE", "DELETE"]),
+            **build_match_constraints(
+                ResourceRule("*", ["*/*"], ["*"], "Namespaced"),
+                ResourceRule("", NAMESPACES, ["CREATE", "UPDATE", "DELETE"]),
             ),
-            "namespaceSelector": in_namespaces(ours),
+            "namespaceSelector": build_namespace_name_selector(ours),
         },
-        # For a Namespace, the API server puts the object's own name here.
+        # For a Namespace, the API server sets `request.namespace` to the object's own name.
         "matchConditions": [
-            condition("in-our-namespace", f'request.?namespace.orValue("") in {literals(ours)}')
+            build_match_condition_entry(
+                "in-our-namespace", f'request.?namespace.orValue("") in {quote_string_list(ours)}'
+            )
         ],
-        "variables": agent_variables(shards),
+        "variables": build_agent_variables(shards),
         "validations": [
-            refusal(
+            build_validation(
                 "!variables.agent",
-                f"Agents may not change Countersign's own namespace or anything in it: {_ASK}",
+                f"Agents may not change Countersign's own namespace or anything in it: {_ASK_SPONSOR}",
             )
         ],
     }
-    return policy(site, NAME_INSIDE, spec)
+    return build_validating_policy(site, NAME_INSIDE, spec)

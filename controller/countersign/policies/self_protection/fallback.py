@@ -1,8 +1,8 @@
-"""Policies that take the webhook configuration's place while something refuses its return, such as
-an agent's own policy.
+"""Fallback policies that replace the webhook configuration while something, such as an agent's own
+policy, blocks the operator from restoring it.
 
-They refuse whatever the webhook would be asked about, as if it did not answer. Nobody can refuse
-them: the API server asks nobody about policies
+They deny every request that would go to the webhook, as if the webhook were down. Nothing can block
+their creation, since writes to admission policies skip admission policies and webhooks
 (https://kubernetes.io/docs/reference/access-authn-authz/validating-admission-policy/).
 """
 
@@ -12,36 +12,44 @@ from typing import Final
 from countersign.api.names import GROUP, HEARTBEAT
 from countersign.kube.cel import FALSE
 from countersign.kube.document import Json
-from countersign.policies.objects import API, CONFIGURATION, Guard, refusal
-from countersign.policies.webhook_split import joined
+from countersign.policies.objects import API, CONFIGURATION, AdmissionObject, build_validation
+from countersign.policies.webhook_split import join_webhook_entries
 
 PREFIX: Final = "countersign-stand-in-"
-_REFUSED: Final = (
+_DENIAL_MESSAGE: Final = (
     f"Countersign cannot decide on this request. Its webhook configuration {CONFIGURATION} is missing or changed, and its operator cannot repair it. "
     "This request changed nothing. Report this to your platform team."
 )
 
 
-def stand_ins(configuration: Guard) -> Iterator[Guard]:
-    """A policy and its binding for each entry that fails closed."""
-    for hook in joined(configuration.body["webhooks"]):
+def build_fallback_policies(configuration: AdmissionObject) -> Iterator[AdmissionObject]:
+    """Yield a policy and its binding for each webhook entry that fails closed."""
+    for hook in join_webhook_entries(configuration.body["webhooks"]):
         entry = hook["name"].removesuffix(f".{GROUP}")
         if hook["failurePolicy"] == "Fail" and entry != HEARTBEAT:
-            yield _made(configuration, "ValidatingAdmissionPolicy", entry, _spec(hook))
+            yield _build_fallback_object(
+                configuration, "ValidatingAdmissionPolicy", entry, _build_fallback_policy_spec(hook)
+            )
             bound = {"policyName": PREFIX + entry, "validationActions": ["Deny"]}
-            yield _made(configuration, "ValidatingAdmissionPolicyBinding", entry, bound)
+            yield _build_fallback_object(
+                configuration, "ValidatingAdmissionPolicyBinding", entry, bound
+            )
 
 
-def _spec(hook: Json) -> Json:
-    selected = {key: hook[key] for key in ("matchPolicy", "namespaceSelector", "objectSelector")}
+def _build_fallback_policy_spec(webhook_entry: Json) -> Json:
+    selected = {
+        key: webhook_entry[key] for key in ("matchPolicy", "namespaceSelector", "objectSelector")
+    }
     return {
         "failurePolicy": "Fail",
-        "matchConstraints": {**selected, "resourceRules": hook["rules"]},
-        "matchConditions": hook["matchConditions"],
-        "validations": [refusal(FALSE, _REFUSED)],
+        "matchConstraints": {**selected, "resourceRules": webhook_entry["rules"]},
+        "matchConditions": webhook_entry["matchConditions"],
+        "validations": [build_validation(FALSE, _DENIAL_MESSAGE)],
     }
 
 
-def _made(configuration: Guard, kind: str, entry: str, spec: Json) -> Guard:
+def _build_fallback_object(
+    configuration: AdmissionObject, kind: str, entry: str, spec: Json
+) -> AdmissionObject:
     metadata = {**configuration.body["metadata"], "name": PREFIX + entry}
-    return Guard({"apiVersion": API, "kind": kind, "metadata": metadata, "spec": spec})
+    return AdmissionObject({"apiVersion": API, "kind": kind, "metadata": metadata, "spec": spec})

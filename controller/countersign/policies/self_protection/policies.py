@@ -1,54 +1,64 @@
-"""Our guards protect each other.
+"""Admission policies that protect Countersign's webhook configuration, CRDs and other own objects.
 
-The API server never asks webhooks about webhook configurations, but it asks policies (Kubernetes:
-rules.go, plugin.go).
+The API server never calls webhooks for writes to webhook configurations, but it does evaluate
+policies (Kubernetes: rules.go, plugin.go).
 
-By the objects' own names in CEL, not by `resourceNames`: a deletecollection arrives without a name.
-(Namespaces have none, and agents delete namespaces often, so there it is by name.) The garbage
-collector passes, so that everything goes with the ClusterRole that owns it, with nothing of ours
-running; nobody gives that ClusterRole an owner.
+Objects are matched by their own names in CEL rather than by `resourceNames`, because a
+deletecollection request has no name. (Namespaces have no deletecollection, and agents delete them
+often, so they are matched by `resourceNames`.) The garbage collector is allowed, so that everything
+is deleted with the owning ClusterRole even when Countersign is not running. Nobody may give that
+ClusterRole an owner.
 
-It stands there twice, under two names: the API server takes policies up about once a second, and
-who weakens one of them has to have both weak at the same tick (docs/performance.md, the tamper
-race). A policy in a file on the API server's host ends that race (docs/static-manifest.md).
+The policy exists twice, under two names. The API server reloads policies about once a second, so an
+attacker must have both weakened at the same reload (docs/performance.md, the tamper race). A policy
+in a file on the API server's host removes that race (docs/static-manifest.md).
 """
 
 from typing import Final
 
 from countersign.api.history import NAME as HISTORY
 from countersign.api.names import GROUP
-from countersign.kube.cel import every, literal, literals, negated, some
-from countersign.kube.owner import OWNER
+from countersign.kube.cel import (
+    join_with_and,
+    join_with_or,
+    negate,
+    quote_string,
+    quote_string_list,
+)
+from countersign.kube.owner import OWNER_CLUSTER_ROLE
 from countersign.policies.agent_label import NAME as LABEL
 from countersign.policies.data_deletion import GAINS_OWNER
-from countersign.policies.matching import USERNAME, optional_name
+from countersign.policies.matching import USERNAME, build_object_name_cel
 from countersign.policies.objects import (
     CONFIGURATION,
     GARBAGE_COLLECTORS,
-    Guard,
-    Rule,
-    Site,
-    condition,
-    constraints,
-    has_subresource,
-    operation,
-    policy,
-    refusal,
-    resource_in,
+    AdmissionObject,
+    ClusterConfig,
+    ResourceRule,
+    build_match_condition_entry,
+    build_match_constraints,
+    build_operation_in_cel,
+    build_resource_in_cel,
+    build_subresource_is_cel,
+    build_validating_policy,
+    build_validation,
 )
 from countersign.policies.self_protection.webhook_shape import (
-    FRAMES,
-    NOT_AS_WRITTEN,
-    as_written,
-    leads_to_us,
+    MUTATED_CONFIGURATION_MESSAGE,
+    STRUCTURE_VARIABLE,
+    build_calls_our_webhook_cel,
+    build_structure_checks,
 )
 
 NAME: Final = "countersign-guards"
 SECOND_NAME: Final = "countersign-guards-2"
 _PREFIX: Final = "countersign-"
-_CONFIGURATIONS: Final = ("validatingwebhookconfigurations", "mutatingwebhookconfigurations")
-_DEFINITIONS: Final = ("customresourcedefinitions", "customresourcedefinitions/status")
-_FLOWS: Final = (
+_WEBHOOK_CONFIGURATIONS: Final = (
+    "validatingwebhookconfigurations",
+    "mutatingwebhookconfigurations",
+)
+_CRD_RESOURCES: Final = ("customresourcedefinitions", "customresourcedefinitions/status")
+_FLOW_CONTROL_RESOURCES: Final = (
     "flowschemas",
     "flowschemas/status",
     "prioritylevelconfigurations",
@@ -56,133 +66,167 @@ _FLOWS: Final = (
 )
 
 
-def self_policies(site: Site, configuration: Guard) -> list[Guard]:
-    """`configuration`: the webhook configuration that is to be in force with them."""
+def build_self_protection_policies(
+    site: ClusterConfig, configuration: AdmissionObject
+) -> list[AdmissionObject]:
+    """Return both copies of the policy. `configuration` is the webhook configuration that they must
+    accept.
+    """
     webhook, definition, role = (
-        resource_in(_CONFIGURATIONS),
-        resource_in(["customresourcedefinitions"]),
-        resource_in(["clusterroles"]),
+        build_resource_in_cel(_WEBHOOK_CONFIGURATIONS),
+        build_resource_in_cel(["customresourcedefinitions"]),
+        build_resource_in_cel(["clusterroles"]),
     )
-    name = optional_name()
-    by_operator = f"{USERNAME} == {literal(site.operator)}"
-    collected = every(operation("DELETE"), f"{USERNAME} in {literals(GARBAGE_COLLECTORS)}")
-    served = resource_in(["apiservices"])
-    flows = resource_in(["flowschemas", "prioritylevelconfigurations"])
-    written = every(webhook, operation("CREATE", "UPDATE"), f"{name} == {literal(CONFIGURATION)}")
-    by_server = f'{USERNAME} == "system:apiserver"'  # registers the API of each CRD
-    home = resource_in(["namespaces"])
-    ours = some(
-        every(home, f"{name} == {literal(site.namespace)}"),
-        every(webhook, f"{name} in {literals((CONFIGURATION, HISTORY, LABEL))}"),
-        every(definition, f"{name}.endsWith({literal('.' + GROUP)})"),
-        every(served, f"{name}.endsWith({literal('.' + GROUP)})"),
-        every(role, f"{name} == {literal(OWNER)}"),
-        every(flows, f"{name}.startsWith({literal(_PREFIX)})"),
+    name = build_object_name_cel()
+    by_operator = f"{USERNAME} == {quote_string(site.operator_username)}"
+    collected = join_with_and(
+        build_operation_in_cel("DELETE"), f"{USERNAME} in {quote_string_list(GARBAGE_COLLECTORS)}"
+    )
+    served = build_resource_in_cel(["apiservices"])
+    flows = build_resource_in_cel(["flowschemas", "prioritylevelconfigurations"])
+    written = join_with_and(
+        webhook,
+        build_operation_in_cel("CREATE", "UPDATE"),
+        f"{name} == {quote_string(CONFIGURATION)}",
+    )
+    # the API server itself registers an APIService for each CRD
+    by_server = f'{USERNAME} == "system:apiserver"'
+    home = build_resource_in_cel(["namespaces"])
+    ours = join_with_or(
+        join_with_and(home, f"{name} == {quote_string(site.namespace)}"),
+        join_with_and(webhook, f"{name} in {quote_string_list((CONFIGURATION, HISTORY, LABEL))}"),
+        join_with_and(definition, f"{name}.endsWith({quote_string('.' + GROUP)})"),
+        join_with_and(served, f"{name}.endsWith({quote_string('.' + GROUP)})"),
+        join_with_and(role, f"{name} == {quote_string(OWNER_CLUSTER_ROLE)}"),
+        join_with_and(flows, f"{name}.startsWith({quote_string(_PREFIX)})"),
     )
     spec = {
         "failurePolicy": "Fail",
-        "matchConstraints": constraints(
-            Rule("admissionregistration.k8s.io", _CONFIGURATIONS, ["CREATE", "UPDATE", "DELETE"]),
-            Rule("apiextensions.k8s.io", _DEFINITIONS, ["CREATE", "UPDATE", "DELETE"]),
-            Rule(
+        "matchConstraints": build_match_constraints(
+            ResourceRule(
+                "admissionregistration.k8s.io",
+                _WEBHOOK_CONFIGURATIONS,
+                ["CREATE", "UPDATE", "DELETE"],
+            ),
+            ResourceRule("apiextensions.k8s.io", _CRD_RESOURCES, ["CREATE", "UPDATE", "DELETE"]),
+            ResourceRule(
                 "apiregistration.k8s.io",
                 ["apiservices", "apiservices/status"],
                 ["CREATE", "UPDATE", "DELETE"],
             ),
-            Rule("rbac.authorization.k8s.io", ["clusterroles"], ["CREATE", "UPDATE"]),
-            Rule("flowcontrol.apiserver.k8s.io", _FLOWS, ["CREATE", "UPDATE", "DELETE"]),
-            Rule("", ["namespaces"], ["DELETE"], names=[site.namespace]),
+            ResourceRule("rbac.authorization.k8s.io", ["clusterroles"], ["CREATE", "UPDATE"]),
+            ResourceRule(
+                "flowcontrol.apiserver.k8s.io",
+                _FLOW_CONTROL_RESOURCES,
+                ["CREATE", "UPDATE", "DELETE"],
+            ),
+            ResourceRule("", ["namespaces"], ["DELETE"], names=[site.namespace]),
         ),
-        "matchConditions": [condition("one-of-ours", ours)],
-        "variables": [FRAMES],
+        "matchConditions": [build_match_condition_entry("one-of-ours", ours)],
+        "variables": [STRUCTURE_VARIABLE],
         "validations": [
-            refusal(
-                some(negated(webhook), by_operator, collected),
+            build_validation(
+                join_with_or(negate(webhook), by_operator, collected),
                 f"The webhook configuration {CONFIGURATION} is managed by Countersign's operator, and nobody else may change it. To remove Countersign, uninstall its Helm release.",
             ),
-            refusal(
-                some(
-                    negated(definition),
+            build_validation(
+                join_with_or(
+                    negate(definition),
                     by_operator,
-                    every(has_subresource("status"), by_server),
-                    _same_definition(),
+                    join_with_and(build_subresource_is_cel("status"), by_server),
+                    _render_crd_unchanged_cel(),
                 ),
                 "Countersign's CustomResourceDefinitions are managed and upgraded by its operator, so do not apply them yourself. "
                 "Deleting one would delete all its objects: uninstall the Helm release first.",
             ),
-            refusal(
-                some(
-                    negated(every(definition, operation("CREATE", "UPDATE"))),
+            build_validation(
+                join_with_or(
+                    negate(join_with_and(definition, build_operation_in_cel("CREATE", "UPDATE"))),
                     'object.?spec.conversion.strategy.orValue("None") == "None"',
                 ),
                 "Countersign's CustomResourceDefinitions may not have a conversion webhook, which could forge Approvals. Remove spec.conversion. "
                 "If you did not set it, remove the mutating policy or webhook that does.",
             ),
-            refusal(
-                some(negated(served), by_server, by_operator),
+            build_validation(
+                join_with_or(negate(served), by_server, by_operator),
                 f"The API {GROUP} must be served by its CustomResourceDefinitions, because another server could forge Approvals. Do not change its APIService.",
             ),
-            refusal(
-                some(
-                    negated(every(served, operation("CREATE", "UPDATE"))),
+            build_validation(
+                join_with_or(
+                    negate(join_with_and(served, build_operation_in_cel("CREATE", "UPDATE"))),
                     "!has(object.spec) || !has(object.spec.service)",
                 ),
                 f"The API {GROUP} may not be redirected to another server. Remove spec.service. "
                 "If you did not set it, remove the mutating policy or webhook that does.",
             ),
-            refusal(
-                some(negated(role), (~GAINS_OWNER).cel),
-                f"The ClusterRole {OWNER} may not have ownerReferences, because Countersign's admission policies and webhook configurations are deleted with it. Remove metadata.ownerReferences.",
+            build_validation(
+                join_with_or(negate(role), (~GAINS_OWNER).cel),
+                f"The ClusterRole {OWNER_CLUSTER_ROLE} may not have ownerReferences, because Countersign's admission policies and webhook configurations are deleted with it. Remove metadata.ownerReferences.",
             ),
-            refusal(
-                some(negated(flows), by_operator, by_server, collected),
+            build_validation(
+                join_with_or(negate(flows), by_operator, by_server, collected),
                 f"FlowSchemas and PriorityLevelConfigurations named {_PREFIX}… are managed by Countersign's operator. Choose another name.",
             ),
-            refusal(
-                some(negated(home), collected, _goes_with_all(), negated(_is_installed(site))),
+            build_validation(
+                join_with_or(
+                    negate(home),
+                    collected,
+                    _render_manifest_install_cel(),
+                    negate(_render_still_installed_cel(site)),
+                ),
                 f"Deleting Countersign's namespace would leave its admission policies and webhooks behind, and Helm could no longer remove them. A cluster administrator must uninstall it first: helm uninstall countersign --namespace {site.namespace}",
             ),
-            refusal(
-                some(
-                    negated(
-                        every(
+            build_validation(
+                join_with_or(
+                    negate(
+                        join_with_and(
                             webhook,
-                            operation("CREATE", "UPDATE"),
-                            f"{name} in {literals((HISTORY, LABEL))}",
+                            build_operation_in_cel("CREATE", "UPDATE"),
+                            f"{name} in {quote_string_list((HISTORY, LABEL))}",
                         )
                     ),
-                    leads_to_us(site),
+                    build_calls_our_webhook_cel(site),
                 ),
-                NOT_AS_WRITTEN,
+                MUTATED_CONFIGURATION_MESSAGE,
             ),
             *(
-                refusal(some(negated(written), demand), NOT_AS_WRITTEN)
-                for demand in as_written(configuration)
+                build_validation(
+                    join_with_or(negate(written), demand), MUTATED_CONFIGURATION_MESSAGE
+                )
+                for demand in build_structure_checks(configuration)
             ),
         ],
     }
-    return [*policy(site, NAME, spec), *policy(site, SECOND_NAME, spec)]
+    return [
+        *build_validating_policy(site, NAME, spec),
+        *build_validating_policy(site, SECOND_NAME, spec),
+    ]
 
 
-def _goes_with_all() -> str:
-    """Without Helm the namespace lies in the file that people delete (deploy/manifests)."""
+def _render_manifest_install_cel() -> str:
+    """Return CEL that detects an installation without Helm. Its namespace is in the manifest file
+    that people delete to uninstall (deploy/manifests).
+    """
     return 'oldObject.metadata.?labels["app.kubernetes.io/part-of"].orValue("") == "countersign"'
 
 
-def _is_installed(site: Site) -> str:
-    """Uninstalling takes the operator's rights at once, and these guards some seconds later."""
-    account = f"authorizer.serviceAccount({literal(site.namespace)}, {literal(OWNER)})"
-    return f"{account}.group({literal(GROUP)}).resource('protectedenvironments').subresource('status').check('patch').allowed()"
-
-
-def _same_definition() -> str:
-    """An apply that changes nothing.
-
-    `kubectl apply`, Argo CD and Flux repeat it, and write their own annotations and labels.
+def _render_still_installed_cel(site: ClusterConfig) -> str:
+    """Return CEL that checks whether the operator still has its permissions. Uninstalling removes
+    those immediately, but these policies only some seconds later.
     """
-    return every(
-        operation("UPDATE"),
-        has_subresource(),
+    account = f"authorizer.serviceAccount({quote_string(site.namespace)}, {quote_string(OWNER_CLUSTER_ROLE)})"
+    return f"{account}.group({quote_string(GROUP)}).resource('protectedenvironments').subresource('status').check('patch').allowed()"
+
+
+def _render_crd_unchanged_cel() -> str:
+    """Return CEL that matches an update that leaves a CRD effectively unchanged.
+
+    `kubectl apply`, Argo CD and Flux send such updates repeatedly, with their own annotations and
+    labels.
+    """
+    return join_with_and(
+        build_operation_in_cel("UPDATE"),
+        build_subresource_is_cel(),
         "object.spec == oldObject.spec",
         "object.metadata.?finalizers == oldObject.metadata.?finalizers",
         "object.metadata.?ownerReferences == oldObject.metadata.?ownerReferences",

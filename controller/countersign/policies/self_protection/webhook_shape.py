@@ -1,102 +1,123 @@
-"""The API server accepts the webhook configuration only in the frame that the operator gave it.
+"""Makes the API server accept the webhook configuration only with the structure that the operator
+wrote.
 
-Somebody's mutating policy could add a condition or a selector to the operator's own write.
-Validation sees the result
+A third-party mutating policy could add a match condition or a selector to the operator's own write.
+Validating admission sees the mutated object
 (https://kubernetes.io/docs/reference/access-authn-authz/admission-controllers/#admission-control-phases),
-so a policy compares the frame.
+so an admission policy compares its structure.
 
-The text of conditions and the names in selectors are not in the frame. So a new agent does not wait
-for that policy. If these come out changed, the operator sees it in the answer, and puts stand-ins
-in force (operator/protection/apply.py).
+The structure excludes the expressions of match conditions and the names in selectors, so
+registering an agent does not have to wait for that policy to load. If those are mutated, the
+operator sees it in the API server's response, and applies fallback policies
+(operator/protection/apply.py).
 """
 
 from collections.abc import Sequence
 from typing import Final
 
-from countersign.kube.cel import constant, every, literal, literals
+from countersign.kube.cel import join_with_and, quote_string, quote_string_list, render_constant
 from countersign.kube.document import Json
-from countersign.policies.objects import CONFIGURATION, Guard, Site, client
+from countersign.policies.objects import (
+    CONFIGURATION,
+    AdmissionObject,
+    ClusterConfig,
+    build_client_config,
+)
 
-NOT_AS_WRITTEN: Final = (
+MUTATED_CONFIGURATION_MESSAGE: Final = (
     f"The webhook configuration {CONFIGURATION} differs from what Countersign's operator wrote. Retry in a few seconds. "
     "If it persists, an administrator must remove the mutating policy or webhook that changes it."
 )
-_ROOM: Final = 95_000  # the API server allows 100,000 characters in an expression
-_PLAIN: Final = ("name", "failurePolicy", "matchPolicy", "sideEffects", "timeoutSeconds")
+_MAX_EXPRESSION_LENGTH: Final = 95_000  # the API server allows 100,000 characters in an expression
+_SCALAR_FIELDS: Final = ("name", "failurePolicy", "matchPolicy", "sideEffects", "timeoutSeconds")
 _SELECTORS: Final = ("namespaceSelector", "objectSelector")
-_LISTS: Final = ("apiGroups", "apiVersions", "operations", "resources")
-_SERVICE: Final = ("namespace", "name", "port", "path")
-_WORDS: Final = " + ".join(
+_RULE_LIST_FIELDS: Final = ("apiGroups", "apiVersions", "operations", "resources")
+_SERVICE_FIELDS: Final = ("namespace", "name", "port", "path")
+_STRUCTURE_CEL: Final = " + ".join(
     [
-        f"[{', '.join(f'string(hook.{key})' for key in _PLAIN)}]",
+        f"[{', '.join(f'string(hook.{key})' for key in _SCALAR_FIELDS)}]",
         "(has(hook.clientConfig.url) ? [string(hook.clientConfig.url)] : "
-        f"[{', '.join(f'string(hook.clientConfig.service.{key})' for key in _SERVICE)}])",
+        f"[{', '.join(f'string(hook.clientConfig.service.{key})' for key in _SERVICE_FIELDS)}])",
         "hook.admissionReviewVersions.map(each, string(each))",
         "hook.?matchConditions.orValue([]).map(each, string(each.name))",
         *(
             f'[string(size(hook.{key}))] + hook.{key}.?matchExpressions.orValue([]).map(each, each.key + "=" + each.operator)'
             for key in _SELECTORS
         ),
-        f'hook.rules.map(rule, {literals(_LISTS)}.map(key, string(size(rule[key])) + rule[key].join(",")).join(";") + rule.scope)',
+        f'hook.rules.map(rule, {quote_string_list(_RULE_LIST_FIELDS)}.map(key, string(size(rule[key])) + rule[key].join(",")).join(";") + rule.scope)',
     ]
 )
-"""CEL for `_words`.
+"""The CEL equivalent of `_list_structure_values`.
 
-The API server compiles one long text much faster than the many short ones of a whole entry.
+Entries are compared as joined strings, since the API server compiles one long literal much faster
+than many short ones.
 """
 
 
-def as_written(configuration: Guard) -> list[str]:
-    """CEL, all of which hold for `object` if it has the frame of this configuration."""
+def build_structure_checks(configuration: AdmissionObject) -> list[str]:
+    """Return CEL expressions that are all true if `object` has the same structure as this webhook
+    configuration.
+    """
     hooks: Sequence[Json] = configuration.body["webhooks"]
     there = "object.?webhooks.orValue([])"
     demands = [
-        f"object.metadata.?ownerReferences.orValue([]) == {constant(configuration.body['metadata']['ownerReferences'])}",
-        f'{there}.all(hook, hook.clientConfig.?caBundle.orValue("") == {literal(hooks[0]["clientConfig"]["caBundle"])})',
+        f"object.metadata.?ownerReferences.orValue([]) == {render_constant(configuration.body['metadata']['ownerReferences'])}",
+        f'{there}.all(hook, hook.clientConfig.?caBundle.orValue("") == {quote_string(hooks[0]["clientConfig"]["caBundle"])})',
         f"{there}.size() == {len(hooks)}",
-        *(f"{literal(' '.join(_words(hook)))} in variables.frames" for hook in hooks),
+        *(
+            f"{quote_string(' '.join(_list_structure_values(hook)))} in variables.frames"
+            for hook in hooks
+        ),
     ]
-    return [together] if len(together := " && ".join(demands)) <= _ROOM else demands
+    return (
+        [together] if len(together := " && ".join(demands)) <= _MAX_EXPRESSION_LENGTH else demands
+    )
 
 
-FRAMES: Final = {
+STRUCTURE_VARIABLE: Final = {
     "name": "frames",
-    "expression": f'object.?webhooks.orValue([]).map(hook, has(hook.rules) ? ({_WORDS}).join(" ") : "")',
+    "expression": f'object.?webhooks.orValue([]).map(hook, has(hook.rules) ? ({_STRUCTURE_CEL}).join(" ") : "")',
 }
-"""The variable that `as_written` needs."""
+"""The policy variable that the expressions from `build_structure_checks` need."""
 
 
-def _words(hook: Json) -> list[str]:
-    client = hook["clientConfig"]
-    words = [hook[key] for key in _PLAIN]
-    words += [client["url"]] if "url" in client else [client["service"][key] for key in _SERVICE]
-    words += [*hook["admissionReviewVersions"], *(each["name"] for each in hook["matchConditions"])]
+def _list_structure_values(webhook_entry: Json) -> list[str]:
+    client = webhook_entry["clientConfig"]
+    words = [webhook_entry[key] for key in _SCALAR_FIELDS]
+    words += (
+        [client["url"]] if "url" in client else [client["service"][key] for key in _SERVICE_FIELDS]
+    )
+    words += [
+        *webhook_entry["admissionReviewVersions"],
+        *(each["name"] for each in webhook_entry["matchConditions"]),
+    ]
     for key in _SELECTORS:
         words += [
-            len(hook[key]),
+            len(webhook_entry[key]),
             *(
                 f"{each['key']}={each['operator']}"
-                for each in hook[key].get("matchExpressions", ())
+                for each in webhook_entry[key].get("matchExpressions", ())
             ),
         ]
     words += [
-        ";".join(f"{len(rule[key])}{','.join(rule[key])}" for key in _LISTS) + rule["scope"]
-        for rule in hook["rules"]
+        ";".join(f"{len(rule[key])}{','.join(rule[key])}" for key in _RULE_LIST_FIELDS)
+        + rule["scope"]
+        for rule in webhook_entry["rules"]
     ]
     return list(map(str, words))
 
 
-def leads_to_us(site: Site) -> str:
-    """CEL: each entry of the written configuration calls our webhook.
+def build_calls_our_webhook_cel(site: ClusterConfig) -> str:
+    """CEL: whether each entry of the written configuration calls our webhook.
 
-    It is sent Secrets, so no mutating policy may turn it elsewhere.
+    The entries send Secrets, so no mutating policy may redirect them.
     """
     if site.webhook_url:
-        ours = f'hook.clientConfig.?url.orValue("").startsWith({literal(client(site, "/")["url"])})'
+        ours = f'hook.clientConfig.?url.orValue("").startsWith({quote_string(build_client_config(site, "/")["url"])})'
     else:
-        ours = every(
+        ours = join_with_and(
             *(
-                f'hook.clientConfig.?service.{key}.orValue("") == {literal(client(site)["service"][key])}'
+                f'hook.clientConfig.?service.{key}.orValue("") == {quote_string(build_client_config(site)["service"][key])}'
                 for key in ("namespace", "name")
             )
         )

@@ -4,32 +4,32 @@ from collections.abc import Sequence
 
 from countersign.api.protected_kinds import (
     AUTOSCALERS,
-    BUILT_IN,
-    RUNNING,
-    SCALED,
+    CONFIG_KINDS,
+    DATA_KINDS,
+    RUNNING_KINDS,
+    SCALABLE_KINDS,
     SERVICES,
-    SETTINGS,
-    SHARED,
+    SHARED_INFRASTRUCTURE_KINDS,
 )
 from countersign.api.types import Profile, ProtectedEnvironment
-from countersign.kube.cel import FALSE, every, some
+from countersign.kube.cel import FALSE, join_with_and, join_with_or
 from countersign.kube.document import Json
 from countersign.kube.terms import NEW
 from countersign.policies import data_deletion
 from countersign.policies.objects import (
-    AN_AGENT,
-    MATTERS,
+    AGENT_CONDITION_NAME,
     NAMESPACES,
-    Rule,
-    Site,
-    condition,
-    has_subresource,
-    in_namespaces,
-    marked,
-    operation,
-    rules_for,
+    RELEVANT_CHANGE_CONDITION_NAME,
+    ClusterConfig,
+    ResourceRule,
+    build_label_object_selector,
+    build_match_condition_entry,
+    build_namespace_name_selector,
+    build_operation_in_cel,
+    build_rules_for_kinds,
+    build_subresource_is_cel,
 )
-from countersign.policies.shards import Shard
+from countersign.policies.shards import AgentShard
 from countersign.policies.webhooks.destructive_requests import (
     find_label_selected_environments,
     list_extra_kinds,
@@ -43,7 +43,7 @@ from countersign.policies.webhooks.entry import build_webhook_entry, match_agent
 
 
 def build_agent_entries(
-    site: Site, shards: Sequence[Shard], environments: Sequence[ProtectedEnvironment]
+    site: ClusterConfig, shards: Sequence[AgentShard], environments: Sequence[ProtectedEnvironment]
 ) -> list[Json]:
     if not shards:
         return []
@@ -59,9 +59,9 @@ def build_agent_entries(
 
 
 def _build_deletion_entry(
-    site: Site,
+    site: ClusterConfig,
     name: str,
-    shard: Shard,
+    shard: AgentShard,
     environments: Sequence[ProtectedEnvironment],
     *,
     workloads: bool,
@@ -71,25 +71,28 @@ def _build_deletion_entry(
     `workloads`: whether workloads are protected from agents.
     """
     protected_kinds = [
-        *BUILT_IN,
-        *(RUNNING | SHARED if workloads else ()),
+        *DATA_KINDS,
+        *(RUNNING_KINDS | SHARED_INFRASTRUCTURE_KINDS if workloads else ()),
         *site.observed.kinds,
         *list_extra_kinds(environments),
-        *SETTINGS,
+        *CONFIG_KINDS,
     ]
     owner_kinds, owns_data = match_data_owners(site, protected_kinds)
     can_leave = find_label_selected_environments(environments)
     rules = [
-        *rules_for([*protected_kinds, *owner_kinds], ["DELETE"]),
-        *([Rule("", NAMESPACES, ["UPDATE"])] if can_leave else []),
-        Rule("apps", ["statefulsets/scale"], ["UPDATE"]),
+        *build_rules_for_kinds([*protected_kinds, *owner_kinds], ["DELETE"]),
+        *([ResourceRule("", NAMESPACES, ["UPDATE"])] if can_leave else []),
+        ResourceRule("apps", ["statefulsets/scale"], ["UPDATE"]),
     ]
-    is_destructive = some(
-        every(operation("DELETE"), owns_data),
+    is_destructive = join_with_or(
+        join_with_and(build_operation_in_cel("DELETE"), owns_data),
         _match_scale_down(),
         match_namespace_leaving(environments),
     )
-    conditions = [condition(AN_AGENT, shard.only), condition(MATTERS, is_destructive)]
+    conditions = [
+        build_match_condition_entry(AGENT_CONDITION_NAME, shard.match_except_controllers_cel),
+        build_match_condition_entry(RELEVANT_CHANGE_CONDITION_NAME, is_destructive),
+    ]
     return build_webhook_entry(site, name, rules, conditions)
 
 
@@ -98,58 +101,72 @@ def _match_scale_down() -> str:
 
     A Scale omits zero, and does not show whether the StatefulSet would delete PVCs.
     """
-    return every(
-        has_subresource("scale"),
+    return join_with_and(
+        build_subresource_is_cel("scale"),
         "object.?spec.replicas.orValue(0) < oldObject.?spec.replicas.orValue(0)",
     )
 
 
-def _build_write_entry(site: Site, shards: Sequence[Shard], *, workloads: bool) -> Json:
+def _build_write_entry(
+    site: ClusterConfig, shards: Sequence[AgentShard], *, workloads: bool
+) -> Json:
     """Matches writes that cause an outage, or that may delete a StatefulSet's PVCs: a new
     StatefulSet with such a retention policy, and autoscalers of any StatefulSet.
     """
-    deletes_pvcs = some(
+    deletes_pvcs = join_with_or(
         *(
-            data_deletion.deletes(NEW, f"spec.{data_deletion.RETENTION}.{when}").cel
+            data_deletion.has_deleting_policy(NEW, f"spec.{data_deletion.RETENTION}.{when}").cel
             for when in ("whenDeleted", "whenScaled")
         )
     )
     # KEDA also scales by an annotation.
-    is_changed = some(
+    is_changed = join_with_or(
         "oldObject == null",
         "object.spec != oldObject.spec",
         "object.metadata.?annotations != oldObject.metadata.?annotations",
     )
-    autoscales = every('object.?spec.scaleTargetRef.kind.orValue("") == "StatefulSet"', is_changed)
+    autoscales = join_with_and(
+        'object.?spec.scaleTargetRef.kind.orValue("") == "StatefulSet"', is_changed
+    )
     rules = [
-        Rule("apps", ["statefulsets"], ["CREATE"]),
-        *rules_for(AUTOSCALERS, ["CREATE", "UPDATE"]),
-        *(rules_for([*SCALED, SERVICES], ["UPDATE"]) if workloads else []),
+        ResourceRule("apps", ["statefulsets"], ["CREATE"]),
+        *build_rules_for_kinds(AUTOSCALERS, ["CREATE", "UPDATE"]),
+        *(build_rules_for_kinds([*SCALABLE_KINDS, SERVICES], ["UPDATE"]) if workloads else []),
     ]
-    is_destructive = some(
-        every(operation("CREATE"), deletes_pvcs),
+    is_destructive = join_with_or(
+        join_with_and(build_operation_in_cel("CREATE"), deletes_pvcs),
         autoscales,
         match_outage_update() if workloads else FALSE,
     )
-    conditions = [*match_agents(shards), condition("may-stop-or-drop-claims", is_destructive)]
+    conditions = [
+        *match_agents(shards),
+        build_match_condition_entry("may-stop-or-drop-claims", is_destructive),
+    ]
     return {
         **build_webhook_entry(site, "agents-claims", rules, conditions),
-        "objectSelector": marked(site),
+        "objectSelector": build_label_object_selector(site),
     }
 
 
-def _build_deployment_scale_entries(site: Site, shards: Sequence[Shard]) -> list[Json]:
+def _build_deployment_scale_entries(
+    site: ClusterConfig, shards: Sequence[AgentShard]
+) -> list[Json]:
     """Matches `kubectl scale` of Deployments to zero. A Scale has no labels to select by.
 
     The entry for kube-system fails open: Gardener does not hibernate a cluster in which a webhook
     could block the workloads there (docs/clusters.md).
     """
-    rules = [Rule("apps", ["deployments/scale"], ["UPDATE"])]
-    conditions = [*match_agents(shards), condition("stops-it", match_scale_to_zero())]
+    rules = [ResourceRule("apps", ["deployments/scale"], ["UPDATE"])]
+    conditions = [
+        *match_agents(shards),
+        build_match_condition_entry("stops-it", match_scale_to_zero()),
+    ]
     return [
         {
             **build_webhook_entry(site, name, rules, conditions, fail_open=is_system),
-            "namespaceSelector": in_namespaces({"kube-system"}, "In" if is_system else "NotIn"),
+            "namespaceSelector": build_namespace_name_selector(
+                {"kube-system"}, "In" if is_system else "NotIn"
+            ),
         }
         for name, is_system in (("agents-scaling", False), ("agents-scaling-system", True))
     ]

@@ -10,27 +10,32 @@ from collections.abc import Sequence
 
 from countersign.api.types import ProtectedEnvironment
 from countersign.kube.document import Json
-from countersign.policies.objects import Guard, Site, configuration
-from countersign.policies.shards import Shard
-from countersign.policies.webhook_split import split
+from countersign.policies.objects import (
+    AdmissionObject,
+    ClusterConfig,
+    build_validating_configuration,
+)
+from countersign.policies.shards import AgentShard
+from countersign.policies.webhook_split import split_webhook_entries
 from countersign.policies.webhooks.agents import build_agent_entries
 from countersign.policies.webhooks.custom_resources import build_custom_resource_entries
 from countersign.policies.webhooks.non_agents import build_non_agent_entries
 
 
-def webhook_configuration(
-    site: Site,
-    shards: Sequence[Shard],
+def build_webhook_configuration(
+    site: ClusterConfig,
+    shards: Sequence[AgentShard],
     environments: Sequence[ProtectedEnvironment],
-    rules: Sequence[Json],
-) -> Guard:
-    """The ValidatingWebhookConfiguration `countersign`. `rules`: the agent rules' entries."""
+    agent_rule_entries: Sequence[Json],
+) -> AdmissionObject:
+    """The ValidatingWebhookConfiguration `countersign`. `agent_rule_entries`: the agent rules' entries."""
     entries = [
         *build_agent_entries(site, shards, environments),
-        *rules,
+        *agent_rule_entries,
         *build_non_agent_entries(site, shards, environments),
         *build_custom_resource_entries(site, environments),
     ]
-    return configuration(
-        site, list(split(entries, site.namespace)) if site.split_webhooks else entries
+    return build_validating_configuration(
+        site,
+        list(split_webhook_entries(entries, site.namespace)) if site.split_webhooks else entries,
     )

@@ -4,26 +4,26 @@ from collections.abc import Sequence
 
 from countersign.api.names import GROUP, HEARTBEAT
 from countersign.api.types import Mode, ProtectedEnvironment, ProtectFrom
-from countersign.kube.cel import FALSE, TRUE, every, literal, negated, some
+from countersign.kube.cel import FALSE, TRUE, join_with_and, join_with_or, negate, quote_string
 from countersign.kube.document import Json
-from countersign.policies.matching import is_human
+from countersign.policies.matching import build_is_human_cel
 from countersign.policies.objects import (
-    MATTERS,
     OWN_KINDS,
-    Rule,
-    Site,
-    client,
-    condition,
-    operation,
-    resource_in,
+    RELEVANT_CHANGE_CONDITION_NAME,
+    ClusterConfig,
+    ResourceRule,
+    build_client_config,
+    build_match_condition_entry,
+    build_operation_in_cel,
+    build_resource_in_cel,
 )
-from countersign.policies.suspension_access import RESUMES
+from countersign.policies.suspension_access import ENDS_SUSPENSION
 from countersign.policies.webhooks.entry import build_webhook_entry, exclude_builtin_controllers
 from countersign.policies.webhooks.non_agents import PROTECTED_FROM_PEOPLE
 
 
 def build_custom_resource_entries(
-    site: Site, environments: Sequence[ProtectedEnvironment]
+    site: ClusterConfig, environments: Sequence[ProtectedEnvironment]
 ) -> list[Json]:
     return [
         *_build_configuration_entries(site, environments),
@@ -33,26 +33,35 @@ def build_custom_resource_entries(
 
 
 def _build_configuration_entries(
-    site: Site, environments: Sequence[ProtectedEnvironment]
+    site: ClusterConfig, environments: Sequence[ProtectedEnvironment]
 ) -> list[Json]:
     """Matches changes to AgentIdentities, Reviewers and ProtectedEnvironments."""
-    writes = Rule(GROUP, OWN_KINDS, ["CREATE", "UPDATE"], "Cluster")
-    deletions = Rule(GROUP, ["agentidentities", "protectedenvironments"], ["DELETE"], "Cluster")
+    writes = ResourceRule(GROUP, OWN_KINDS, ["CREATE", "UPDATE"], "Cluster")
+    deletions = ResourceRule(
+        GROUP, ["agentidentities", "protectedenvironments"], ["DELETE"], "Cluster"
+    )
     enforced, audited = (
         _match_protected_deletion(environments, mode) for mode in (Mode.ENFORCE, Mode.AUDIT)
     )
-    needs_review = some(
-        operation("CREATE"),
-        every(operation("UPDATE"), some(_match_spec_change(), RESUMES)),
-        every(operation("DELETE"), enforced),
+    needs_review = join_with_or(
+        build_operation_in_cel("CREATE"),
+        join_with_and(
+            build_operation_in_cel("UPDATE"), join_with_or(_match_spec_change(), ENDS_SUSPENSION)
+        ),
+        join_with_and(build_operation_in_cel("DELETE"), enforced),
     )
-    conditions = [exclude_builtin_controllers(), condition(MATTERS, needs_review)]
+    conditions = [
+        exclude_builtin_controllers(),
+        build_match_condition_entry(RELEVANT_CHANGE_CONDITION_NAME, needs_review),
+    ]
     entries = [build_webhook_entry(site, "own", [writes, deletions], conditions)]
     if any(
         environment.mode is Mode.AUDIT and environment.protect_from in PROTECTED_FROM_PEOPLE
         for environment in environments
     ):
-        audit_only = condition("held-by-a-trial-alone", every(audited, negated(enforced)))
+        audit_only = build_match_condition_entry(
+            "held-by-a-trial-alone", join_with_and(audited, negate(enforced))
+        )
         conditions = [exclude_builtin_controllers(), audit_only]
         entries.append(
             build_webhook_entry(site, "own-trial", [deletions], conditions, fail_open=True)
@@ -66,7 +75,9 @@ def _match_spec_change() -> str:
     An apply that changes nothing must succeed while the webhook is down. Otherwise nobody could
     repair the installation.
     """
-    return some(negated("has(object.spec) && has(oldObject.spec)"), "object.spec != oldObject.spec")
+    return join_with_or(
+        negate("has(object.spec) && has(oldObject.spec)"), "object.spec != oldObject.spec"
+    )
 
 
 def _match_protected_deletion(environments: Sequence[ProtectedEnvironment], mode: Mode) -> str:
@@ -76,39 +87,47 @@ def _match_protected_deletion(environments: Sequence[ProtectedEnvironment], mode
     deletions have entries of their own.
     """
     protect_from = 'oldObject.?spec.protectFrom.orValue("")'
-    protects_itself = every(
+    protects_itself = join_with_and(
         f'oldObject.?spec.mode.orValue("{Mode.ENFORCE}") == "{mode}"',
-        some(f'{protect_from} == "Everyone"', every(f'{protect_from} == "People"', is_human())),
+        join_with_or(
+            f'{protect_from} == "Everyone"',
+            join_with_and(f'{protect_from} == "People"', build_is_human_cel()),
+        ),
     )
     levels = {environment.protect_from for environment in environments if environment.mode is mode}
     protects_identities = FALSE
     if ProtectFrom.EVERYONE in levels:
         protects_identities = TRUE
     elif ProtectFrom.PEOPLE in levels:
-        protects_identities = is_human()
-    return some(
-        every(resource_in(["protectedenvironments"]), protects_itself),
-        every(resource_in(["agentidentities"]), protects_identities),
+        protects_identities = build_is_human_cel()
+    return join_with_or(
+        join_with_and(build_resource_in_cel(["protectedenvironments"]), protects_itself),
+        join_with_and(build_resource_in_cel(["agentidentities"]), protects_identities),
     )
 
 
-def _build_approval_entry(site: Site) -> Json:
+def _build_approval_entry(site: ClusterConfig) -> Json:
     """Matches every requester, since the webhook validates each new Approval."""
-    rule = Rule(GROUP, ["approvals"], ["CREATE"], "Cluster")
+    rule = ResourceRule(GROUP, ["approvals"], ["CREATE"], "Cluster")
     return build_webhook_entry(site, "approvals", [rule], [])
 
 
-def _build_heartbeat_entry(site: Site) -> Json:
+def _build_heartbeat_entry(site: ClusterConfig) -> Json:
     """Matches only the operator's dry runs, which test whether the API server can reach the webhook
     (operator/webhook_probe.py).
     """
-    is_heartbeat = every(
-        "request.?dryRun.orValue(false)", f"request.userInfo.username == {literal(site.operator)}"
+    is_heartbeat = join_with_and(
+        "request.?dryRun.orValue(false)",
+        f"request.userInfo.username == {quote_string(site.operator_username)}",
     )
     entry = build_webhook_entry(
         site,
         HEARTBEAT,
-        [Rule(GROUP, ["protectedenvironments/status"], ["UPDATE"], "Cluster")],
-        [condition("a-heartbeat", is_heartbeat)],
+        [ResourceRule(GROUP, ["protectedenvironments/status"], ["UPDATE"], "Cluster")],
+        [build_match_condition_entry("a-heartbeat", is_heartbeat)],
     )
-    return {**entry, "clientConfig": client(site, f"/{HEARTBEAT}"), "timeoutSeconds": 3}
+    return {
+        **entry,
+        "clientConfig": build_client_config(site, f"/{HEARTBEAT}"),
+        "timeoutSeconds": 3,
+    }

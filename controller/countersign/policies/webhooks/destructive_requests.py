@@ -9,9 +9,20 @@ from typing import Final
 from countersign.api.names import GROUP
 from countersign.api.protected_kinds import SERVICES, STATEFUL_SETS
 from countersign.api.types import GroupResource, Protect, ProtectedEnvironment
-from countersign.kube.cel import every, literal, literals, negated, some
-from countersign.policies.matching import covers
-from countersign.policies.objects import Site, has_subresource, operation, resource_in
+from countersign.kube.cel import (
+    join_with_and,
+    join_with_or,
+    negate,
+    quote_string,
+    quote_string_list,
+)
+from countersign.policies.matching import build_environment_covers_cel
+from countersign.policies.objects import (
+    ClusterConfig,
+    build_operation_in_cel,
+    build_resource_in_cel,
+    build_subresource_is_cel,
+)
 
 MAX_EXPRESSION_LENGTH: Final = 16_000
 """Characters in one expression that is compiled from environments.
@@ -33,7 +44,7 @@ def protects_workloads(environments: Sequence[ProtectedEnvironment]) -> bool:
 
 
 def match_data_owners(
-    site: Site, protected_kinds: Sequence[GroupResource]
+    site: ClusterConfig, protected_kinds: Sequence[GroupResource]
 ) -> tuple[list[GroupResource], str]:
     """The further kinds of which only some objects own data, and a CEL expression for deletions.
 
@@ -45,19 +56,24 @@ def match_data_owners(
         {STATEFUL_SETS, *(kind for kind, _ in site.observed.objects)} - set(protected_kinds),
         key=str,
     )
-    is_of_these_kinds = some(
+    is_of_these_kinds = join_with_or(
         *(
-            every(f"request.resource.group == {literal(kind.group)}", resource_in([kind.resource]))
+            join_with_and(
+                f"request.resource.group == {quote_string(kind.group)}",
+                build_resource_in_cel([kind.resource]),
+            )
             for kind in kinds
         )
     )
-    owns_data = some(
+    owns_data = join_with_or(
         'oldObject.?spec.persistentVolumeClaimRetentionPolicy.whenDeleted.orValue("") == "Delete"',
-        f'oldObject.metadata.?uid.orValue("") in {literals(sorted(uid for _, uid in site.observed.objects))}',
+        f'oldObject.metadata.?uid.orValue("") in {quote_string_list(sorted(uid for _, uid in site.observed.objects))}',
     )
-    return kinds, some(
-        negated(is_of_these_kinds),
-        every(negated('request.?options.propagationPolicy.orValue("") == "Orphan"'), owns_data),
+    return kinds, join_with_or(
+        negate(is_of_these_kinds),
+        join_with_and(
+            negate('request.?options.propagationPolicy.orValue("") == "Orphan"'), owns_data
+        ),
     )
 
 
@@ -66,12 +82,15 @@ def match_scale_to_zero() -> str:
 
     Without `spec.replicas`, an object has one replica, and the subresource `scale` has none.
     """
-    default = f"({has_subresource('scale')} ? 0 : 1)"
+    default = f"({build_subresource_is_cel('scale')} ? 0 : 1)"
     after, before = (
         f"{tree}.?spec.replicas.orValue({default})" for tree in ("object", "oldObject")
     )
-    return every(
-        operation("UPDATE"), 'request.resource.group == "apps"', f"{after} == 0", f"{before} > 0"
+    return join_with_and(
+        build_operation_in_cel("UPDATE"),
+        'request.resource.group == "apps"',
+        f"{after} == 0",
+        f"{before} > 0",
     )
 
 
@@ -79,17 +98,22 @@ def match_outage_update() -> str:
     """CEL: the update scales a workload to zero, or releases the address of a load balancer, which
     the cloud provider then gives to somebody else.
     """
-    is_service = every(
-        'request.resource.group == ""', resource_in([SERVICES.resource]), has_subresource()
+    is_service = join_with_and(
+        'request.resource.group == ""',
+        build_resource_in_cel([SERVICES.resource]),
+        build_subresource_is_cel(),
     )
-    has_address = every(
+    has_address = join_with_and(
         _match_load_balancer("oldObject"),
         "oldObject.?status.loadBalancer.ingress.orValue([]).size() > 0",
     )
-    return some(
+    return join_with_or(
         match_scale_to_zero(),
-        every(
-            operation("UPDATE"), is_service, has_address, negated(_match_load_balancer("object"))
+        join_with_and(
+            build_operation_in_cel("UPDATE"),
+            is_service,
+            has_address,
+            negate(_match_load_balancer("object")),
         ),
     )
 
@@ -121,14 +145,17 @@ def match_namespace_leaving(environments: Sequence[ProtectedEnvironment]) -> str
 
     With very many environments, it matches every update that changes the namespace's labels.
     """
-    exact = some(
+    exact = join_with_or(
         *(
-            every(covers(environment, "oldObject"), negated(covers(environment, "object")))
+            join_with_and(
+                build_environment_covers_cel(environment, "oldObject"),
+                negate(build_environment_covers_cel(environment, "object")),
+            )
             for environment in find_label_selected_environments(environments)
         )
     )
-    return every(
-        operation("UPDATE"),
+    return join_with_and(
+        build_operation_in_cel("UPDATE"),
         exact if len(exact) <= MAX_EXPRESSION_LENGTH else _match_label_change(),
     )
 
@@ -139,8 +166,8 @@ def _match_label_change() -> str:
     Countersign's own labels do not count, since every write by an agent sets one of them.
     """
     old, new = (f"{tree}.metadata.?labels.orValue({{}})" for tree in ("oldObject", "object"))
-    foreign = f"!key.startsWith({literal(GROUP + '/')})"
-    return some(
-        f"{new}.exists(key, {every(foreign, f'!(key in {old}) || {old}[key] != {new}[key]')})",
-        f"{old}.exists(key, {every(foreign, f'!(key in {new})')})",
+    foreign = f"!key.startsWith({quote_string(GROUP + '/')})"
+    return join_with_or(
+        f"{new}.exists(key, {join_with_and(foreign, f'!(key in {old}) || {old}[key] != {new}[key]')})",
+        f"{old}.exists(key, {join_with_and(foreign, f'!(key in {new})')})",
     )

@@ -3,17 +3,23 @@
 from collections.abc import Sequence
 
 from countersign.api.names import GROUP, LABEL_PROTECTED
-from countersign.kube.cel import negated
+from countersign.kube.cel import negate
 from countersign.kube.document import Json
-from countersign.policies.matching import is_builtin
-from countersign.policies.objects import Rule, Site, client, condition, only_agents
-from countersign.policies.shards import Shard
+from countersign.policies.matching import build_is_builtin_controller_cel
+from countersign.policies.objects import (
+    ClusterConfig,
+    ResourceRule,
+    build_agents_only_conditions,
+    build_client_config,
+    build_match_condition_entry,
+)
+from countersign.policies.shards import AgentShard
 
 
 def build_webhook_entry(
-    site: Site,
+    site: ClusterConfig,
     name: str,
-    rules: Sequence[Rule],
+    rules: Sequence[ResourceRule],
     conditions: Sequence[Json],
     *,
     protected: Sequence[str] = (),
@@ -34,8 +40,8 @@ def build_webhook_entry(
     )
     return {
         "name": f"{name}.{GROUP}",
-        "clientConfig": client(site),
-        "rules": [rule.body() for rule in rules],
+        "clientConfig": build_client_config(site),
+        "rules": [rule.render() for rule in rules],
         "failurePolicy": "Ignore" if fail_open else "Fail",
         "matchPolicy": "Equivalent",
         "namespaceSelector": selector,
@@ -48,22 +54,28 @@ def build_webhook_entry(
 
 
 def exclude_builtin_controllers() -> Json:
-    return condition("not-a-built-in-controller", negated(is_builtin()))
+    return build_match_condition_entry(
+        "not-a-built-in-controller", negate(build_is_builtin_controller_cel())
+    )
 
 
-def match_agents(shards: Sequence[Shard]) -> list[Json]:
+def match_agents(shards: Sequence[AgentShard]) -> list[Json]:
     """The match conditions for agents' requests.
 
     If the agents' names need several expressions, other requesters match too, and the webhook
     identifies the agents itself.
     """
-    return only_agents(shards) or [exclude_builtin_controllers()]
+    return build_agents_only_conditions(shards) or [exclude_builtin_controllers()]
 
 
-def exclude_agents(shards: Sequence[Shard]) -> list[Json]:
+def exclude_agents(shards: Sequence[AgentShard]) -> list[Json]:
     """The match conditions that leave out agents, who have entries of their own.
 
     If the agents' names need several expressions, agents match both entries. The webhook is then
     called twice, and denies both times.
     """
-    return [condition("not-an-agent", negated(shards[0].matches))] if len(shards) == 1 else []
+    return (
+        [build_match_condition_entry("not-an-agent", negate(shards[0].match_cel))]
+        if len(shards) == 1
+        else []
+    )

@@ -6,25 +6,29 @@ from collections.abc import Sequence
 from typing import Final
 
 from countersign.api import protection_levels
-from countersign.api.protected_kinds import BUILT_IN, KINDS, RUNNING, SCALED
+from countersign.api.protected_kinds import DATA_KINDS, KINDS, RUNNING_KINDS, SCALABLE_KINDS
 from countersign.api.types import GroupResource, Mode, ProtectedEnvironment, ProtectFrom
-from countersign.kube.cel import FALSE, TRUE, every, negated, some
+from countersign.kube.cel import FALSE, TRUE, join_with_and, join_with_or, negate
 from countersign.kube.document import Json
 from countersign.policies import data_deletion
-from countersign.policies.matching import covers, is_human, is_machine
-from countersign.policies.objects import (
-    HELD_NAMESPACE,
-    MATTERS,
-    NAMESPACES,
-    Rule,
-    Site,
-    condition,
-    has_subresource,
-    operation,
-    resource_in,
-    rules_for,
+from countersign.policies.matching import (
+    build_environment_covers_cel,
+    build_is_human_cel,
+    build_is_machine_cel,
 )
-from countersign.policies.shards import Shard
+from countersign.policies.objects import (
+    NAMESPACES,
+    PROTECTED_NAMESPACE_CONDITION_NAME,
+    RELEVANT_CHANGE_CONDITION_NAME,
+    ClusterConfig,
+    ResourceRule,
+    build_match_condition_entry,
+    build_operation_in_cel,
+    build_resource_in_cel,
+    build_rules_for_kinds,
+    build_subresource_is_cel,
+)
+from countersign.policies.shards import AgentShard
 from countersign.policies.webhooks.destructive_requests import (
     MAX_EXPRESSION_LENGTH,
     list_extra_kinds,
@@ -38,15 +42,15 @@ from countersign.policies.webhooks.entry import build_webhook_entry, exclude_age
 PROTECTED_FROM_PEOPLE: Final = (ProtectFrom.PEOPLE, ProtectFrom.EVERYONE)
 
 _NAMESPACE: Final = GroupResource("", "namespaces")
-_NAMESPACED_KINDS: Final = [kind for kind in BUILT_IN if KINDS[kind].namespaced]
-_CLUSTER_KINDS: Final = [kind for kind in BUILT_IN if not KINDS[kind].namespaced]
-_SCALE_RULE: Final = Rule(
-    "apps", [f"{kind.resource}/scale" for kind in SCALED], ["UPDATE"], "Namespaced"
+_NAMESPACED_KINDS: Final = [kind for kind in DATA_KINDS if KINDS[kind].namespaced]
+_CLUSTER_KINDS: Final = [kind for kind in DATA_KINDS if not KINDS[kind].namespaced]
+_SCALE_RULE: Final = ResourceRule(
+    "apps", [f"{kind.resource}/scale" for kind in SCALABLE_KINDS], ["UPDATE"], "Namespaced"
 )
 
 
 def build_non_agent_entries(
-    site: Site, shards: Sequence[Shard], environments: Sequence[ProtectedEnvironment]
+    site: ClusterConfig, shards: Sequence[AgentShard], environments: Sequence[ProtectedEnvironment]
 ) -> list[Json]:
     """The entries `people…` match humans, and the entries `everyone…` match machines.
 
@@ -54,10 +58,13 @@ def build_non_agent_entries(
     """
     entries: list[Json] = []
     for name, is_requester, protect_from in (
-        ("people", is_human(), PROTECTED_FROM_PEOPLE),
-        ("everyone", is_machine(), (ProtectFrom.EVERYONE,)),
+        ("people", build_is_human_cel(), PROTECTED_FROM_PEOPLE),
+        ("everyone", build_is_machine_cel(), (ProtectFrom.EVERYONE,)),
     ):
-        requesters = [condition("a-requester-held-back", is_requester), *exclude_agents(shards)]
+        requesters = [
+            build_match_condition_entry("a-requester-held-back", is_requester),
+            *exclude_agents(shards),
+        ]
         enforcing, auditing = (
             [
                 environment
@@ -67,8 +74,8 @@ def build_non_agent_entries(
             for mode in (Mode.ENFORCE, Mode.AUDIT)
         )
         enforce_labels, audit_labels = (
-            protection_levels.enforced(protect_from),
-            protection_levels.on_trial(protect_from),
+            protection_levels.list_enforced_label_values(protect_from),
+            protection_levels.list_audit_label_values(protect_from),
         )
         # After a change of mode, the operator needs a moment to relabel the namespaces.
         if not (enforcing and auditing):
@@ -84,7 +91,7 @@ def build_non_agent_entries(
                 build_webhook_entry(
                     site,
                     f"{name}-trial-listed",
-                    rules_for(kinds, ["DELETE"], "Namespaced"),
+                    build_rules_for_kinds(kinds, ["DELETE"], "Namespaced"),
                     requesters,
                     protected=enforce_labels,
                     fail_open=True,
@@ -94,7 +101,7 @@ def build_non_agent_entries(
 
 
 def _build_entry_pair(
-    site: Site,
+    site: ClusterConfig,
     name: str,
     requesters: Sequence[Json],
     environments: Sequence[ProtectedEnvironment],
@@ -112,9 +119,9 @@ def _build_entry_pair(
     for_humans = name.startswith("people")
     fail_open = environments[0].mode is Mode.AUDIT
     operations = ["DELETE", "UPDATE"] if for_humans else ["DELETE"]
-    deletes = operation("DELETE")
+    deletes = build_operation_in_cel("DELETE")
     if for_humans:
-        deletes = some(deletes, _match_indirect_deletion())
+        deletes = join_with_or(deletes, _match_indirect_deletion())
     custom_kinds = [*site.observed.kinds, *list_extra_kinds(environments)]
 
     covered_kinds = _list_protected_kinds(site, covered) if covered else frozenset()
@@ -124,24 +131,36 @@ def _build_entry_pair(
         if kind == _NAMESPACE or kind not in covered_kinds
     ]
     cluster_rules = [
-        *rules_for(_add_status_subresources(cluster_kinds), operations, "Cluster"),
-        Rule("", NAMESPACES, ["UPDATE"], "Cluster"),
+        *build_rules_for_kinds(_add_status_subresources(cluster_kinds), operations, "Cluster"),
+        ResourceRule("", NAMESPACES, ["UPDATE"], "Cluster"),
     ]
     is_protected = _match_protected_namespace(environments, deletes)
     if covered:
-        is_protected = every(is_protected, negated(_match_protected_namespace(covered, deletes)))
-    is_other_kind = negated(every('request.resource.group == ""', resource_in(["namespaces"])))
-    cluster_condition = condition(HELD_NAMESPACE, some(every(deletes, is_other_kind), is_protected))
+        is_protected = join_with_and(
+            is_protected, negate(_match_protected_namespace(covered, deletes))
+        )
+    is_other_kind = negate(
+        join_with_and('request.resource.group == ""', build_resource_in_cel(["namespaces"]))
+    )
+    cluster_condition = build_match_condition_entry(
+        PROTECTED_NAMESPACE_CONDITION_NAME,
+        join_with_or(join_with_and(deletes, is_other_kind), is_protected),
+    )
 
-    workloads = RUNNING if for_humans and protects_workloads(environments) else ()
+    workloads = RUNNING_KINDS if for_humans and protects_workloads(environments) else ()
     owner_kinds, owns_data = match_data_owners(site, [*custom_kinds, *workloads])
     namespaced_kinds = [*_NAMESPACED_KINDS, *custom_kinds, *workloads, *owner_kinds]
     namespaced_rules = [
-        *rules_for(_add_status_subresources(namespaced_kinds), operations, "Namespaced"),
+        *build_rules_for_kinds(
+            _add_status_subresources(namespaced_kinds), operations, "Namespaced"
+        ),
         *([_SCALE_RULE] if workloads else []),
     ]
-    namespaced_condition = condition(
-        MATTERS, some(every(owns_data, deletes), match_outage_update() if workloads else FALSE)
+    namespaced_condition = build_match_condition_entry(
+        RELEVANT_CHANGE_CONDITION_NAME,
+        join_with_or(
+            join_with_and(owns_data, deletes), match_outage_update() if workloads else FALSE
+        ),
     )
     return [
         build_webhook_entry(
@@ -159,19 +178,21 @@ def _build_entry_pair(
 
 
 def _find_audit_only_kinds(
-    site: Site, auditing: Sequence[ProtectedEnvironment], enforcing: Sequence[ProtectedEnvironment]
+    site: ClusterConfig,
+    auditing: Sequence[ProtectedEnvironment],
+    enforcing: Sequence[ProtectedEnvironment],
 ) -> list[GroupResource]:
     enforced_kinds = _list_protected_kinds(site, enforcing)
     return [kind for kind in list_extra_kinds(auditing) if kind not in enforced_kinds]
 
 
 def _list_protected_kinds(
-    site: Site, environments: Sequence[ProtectedEnvironment]
+    site: ClusterConfig, environments: Sequence[ProtectedEnvironment]
 ) -> frozenset[GroupResource]:
-    return BUILT_IN.union(
+    return DATA_KINDS.union(
         site.observed.kinds,
         list_extra_kinds(environments),
-        RUNNING if protects_workloads(environments) else (),
+        RUNNING_KINDS if protects_workloads(environments) else (),
     )
 
 
@@ -182,14 +203,16 @@ def _add_status_subresources(kinds: Sequence[GroupResource]) -> list[GroupResour
 
 def _match_indirect_deletion() -> str:
     """CEL: after this update, a controller deletes the object or its contents."""
-    releases_volume = every(
+    releases_volume = join_with_and(
         'request.resource.group == ""',
-        resource_in(["persistentvolumes"]),
+        build_resource_in_cel(["persistentvolumes"]),
         (data_deletion.LOSES_DISK | data_deletion.LOSES_CLAIM).cel,
     )
-    return every(
-        operation("UPDATE"),
-        some(data_deletion.GAINS_OWNER.cel, releases_volume, has_subresource("finalize")),
+    return join_with_and(
+        build_operation_in_cel("UPDATE"),
+        join_with_or(
+            data_deletion.GAINS_OWNER.cel, releases_volume, build_subresource_is_cel("finalize")
+        ),
     )
 
 
@@ -198,8 +221,10 @@ def _match_protected_namespace(environments: Sequence[ProtectedEnvironment], del
 
     With very many environments, it matches the deletion of every Namespace.
     """
-    exact = some(*(covers(environment, "oldObject") for environment in environments))
-    return some(
-        every(deletes, exact if len(exact) <= MAX_EXPRESSION_LENGTH else TRUE),
+    exact = join_with_or(
+        *(build_environment_covers_cel(environment, "oldObject") for environment in environments)
+    )
+    return join_with_or(
+        join_with_and(deletes, exact if len(exact) <= MAX_EXPRESSION_LENGTH else TRUE),
         match_namespace_leaving(environments),
     )

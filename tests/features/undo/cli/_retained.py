@@ -1,7 +1,7 @@
-"""A cluster in which people have signed for deletions, and the operator keeps what they signed
-away.
+"""A fake cluster in which reviewers have approved deletions, and the operator retains the deleted
+data.
 
-The records have copies, as those of 588f86bd do.
+Its records contain copies of the objects, as in the format of commit 588f86bd.
 """
 
 import base64
@@ -16,9 +16,15 @@ import pytest
 from countersign.cli.kubectl import KubectlError
 from countersign.features.undo.cli import retained_records as kept
 from countersign.features.undo.cli import undo as command
-from countersign.features.undo.cli.history_reader import Choice
-from countersign.features.undo.cli.run import Wishes
-from countersign.kube.document import Json, JsonObject, canonical, mapping, text
+from countersign.features.undo.cli.history_reader import HistoryFilter
+from countersign.features.undo.cli.run import UndoOptions
+from countersign.kube.document import (
+    Json,
+    JsonObject,
+    get_mapping,
+    get_string,
+    render_canonical_json,
+)
 from countersign.kube.times import render_time
 from tests.support.fake_kubectl import FakeKubectl
 from tests.support.objects import HOUR, NOW
@@ -28,26 +34,29 @@ MARK, UNDO, UNDONE, DISCARD = (
     f"kube-countersign.dev/{each}" for each in ("kept", "undo", "undone", "discard")
 )
 LATER = NOW + 24 * HOUR
-"""When somebody runs the command."""
+"""The time at which a user runs the command."""
 
 
-def undo(cluster, terminal, name, now, **wishes):
-    return command.undo(cluster, terminal, Choice(names=[name]), now, Wishes(**wishes))
+def run_undo(cluster, terminal, name, now, **wishes):
+    return command.undo_changes(
+        cluster, terminal, HistoryFilter(names=[name]), now, UndoOptions(**wishes)
+    )
 
 
-def manifest(kind: str, name: str, namespace: str = "", api: str = "v1", **spec: Any) -> Json:
+def build_manifest(kind: str, name: str, namespace: str = "", api: str = "v1", **spec: Any) -> Json:
     metadata = {"name": name} | ({"namespace": namespace} if namespace else {})
     return {"apiVersion": api, "kind": kind, "metadata": metadata} | (
         {"spec": spec} if spec else {}
     )
 
 
-class KeepingCluster(FakeKubectl):
-    """The operator and Kubernetes' volume controller act in the pauses (`time.sleep`).
+class FakeRetentionCluster(FakeKubectl):
+    """Simulates the operator and Kubernetes' volume controller whenever the command calls
+    `time.sleep`.
 
-    It differs from them: at once and without fail.
+    Unlike the real ones, they act instantly and never fail.
 
-    `refused`: what the API server says to creating an object of this name.
+    `refused` maps an object's name to the API server's error for creating it.
     """
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -58,11 +67,11 @@ class KeepingCluster(FakeKubectl):
         self.unreadable: set[str] = set()
         self.made = 0
         self.on_write: Callable[[], None] = lambda: None
-        binding = manifest("ClusterRoleBinding", "countersign-operator")
+        binding = build_manifest("ClusterRoleBinding", "countersign-operator")
         self.put(binding | {"subjects": [{"name": "countersign-operator", "namespace": HOME}]})
-        monkeypatch.setattr(kept.time, "sleep", lambda _: self.act())
+        monkeypatch.setattr(kept.time, "sleep", lambda _: self.run_controllers())
 
-    def keep(
+    def add_retained_deletion(
         self,
         namespace: str = "payments",
         *,
@@ -73,17 +82,19 @@ class KeepingCluster(FakeKubectl):
         copies: Sequence[Json] = (),
         **told: Any,
     ) -> str:
-        """People have signed for the deletion of a namespace with claims and a Deployment, or of
-        another target with its claims.
+        """Simulates the approved deletion of a namespace with PVCs and a Deployment, or of another
+        target with its PVCs.
 
         Returns the name of the record.
         """
         name, uid = f"delete-namespace-{namespace}-{number:08}", f"uid-{namespace}-{number}"
-        objects = [manifest("Namespace", namespace)]
+        objects = [build_manifest("Namespace", namespace)]
         volumes = []
         for index in range(claims):
             volume, claim = f"pv-{namespace}-{number}-{index}", f"{stem}-{index}"
-            objects.append(manifest("PersistentVolumeClaim", claim, namespace, volumeName=volume))
+            objects.append(
+                build_manifest("PersistentVolumeClaim", claim, namespace, volumeName=volume)
+            )
             volumes.append(
                 {
                     "name": volume,
@@ -93,7 +104,7 @@ class KeepingCluster(FakeKubectl):
                     "policy": "Delete",
                 }
             )
-            disk = manifest(
+            disk = build_manifest(
                 "PersistentVolume",
                 volume,
                 claimRef={"namespace": namespace, "name": claim, "uid": f"{uid}-{index}"},
@@ -104,14 +115,14 @@ class KeepingCluster(FakeKubectl):
             }
             disk["metadata"] |= {
                 "labels": {MARK: "true"},
-                "annotations": {MARK: canonical({"record": name, "policy": "Delete"})},
+                "annotations": {MARK: render_canonical_json({"record": name, "policy": "Delete"})},
             }
             disk["status"] = {
                 "phase": "Released" if is_made else "Bound",
                 "lastPhaseTransitionTime": render_time(NOW + HOUR),
             }
             self.put(disk)
-        objects.append(manifest("Deployment", "api", namespace, "apps/v1", replicas=4))
+        objects.append(build_manifest("Deployment", "api", namespace, "apps/v1", replicas=4))
         if "target" in told:
             objects = [each for each in objects if each["kind"] == "PersistentVolumeClaim"]
         objects += copies
@@ -132,7 +143,7 @@ class KeepingCluster(FakeKubectl):
             "notCopied": ["Secrets"],
             **told,
         }
-        written = manifest("ConfigMap", name, HOME)
+        written = build_manifest("ConfigMap", name, HOME)
         written["metadata"] |= {"labels": {MARK: "true"}, "annotations": {}}
         written["data"] = {"record": json.dumps(record)}
         written["binaryData"] = {
@@ -143,23 +154,23 @@ class KeepingCluster(FakeKubectl):
         self.put(written)
         if not is_made:
             self.namespace(namespace, uid=uid, created=render_time(NOW - HOUR))
-            self.put(manifest("Deployment", "api", namespace, "apps/v1", replicas=4))
+            self.put(build_manifest("Deployment", "api", namespace, "apps/v1", replicas=4))
         return name
 
     def namespace(
         self, name: str, *, uid: str = "new", created: str = render_time(LATER), by: str = ""
     ) -> None:
         annotations = {"kube-countersign.dev/created-by": by} if by else {}
-        there = manifest("Namespace", name)
+        there = build_manifest("Namespace", name)
         there["metadata"] |= {"uid": uid, "creationTimestamp": created, "annotations": annotations}
         self.put(there)
 
-    def named(self, kind: str) -> dict[str, Json]:
+    def get_objects_by_name(self, kind: str) -> dict[str, Json]:
         return {
             name: each for (each_kind, _, name), each in self.objects.items() if each_kind == kind
         }
 
-    def text(self, *arguments: str) -> str:
+    def run_text(self, *arguments: str) -> str:
         match arguments:
             case ["get", resource, *rest] if "--ignore-not-found" in rest:
                 place = next(
@@ -169,15 +180,15 @@ class KeepingCluster(FakeKubectl):
                     : next(index for index, each in enumerate(rest) if each.startswith("-"))
                 ]
                 kind = resource.partition(".")[0]
-                plural = kind if kind.endswith("s") else self._key({"kind": kind})[0]
+                plural = kind if kind.endswith("s") else self._build_object_key({"kind": kind})[0]
                 found = [self.objects.get((plural, place, name)) for name in names]
                 there = [each for each in found if each]
                 return json.dumps({"items": there} if len(names) > 1 else there[0]) if there else ""
             case _:
-                return super().text(*arguments)
+                return super().run_text(*arguments)
 
-    def write(self, verb: str, document: JsonObject, *arguments: str) -> Any:
-        key = self._key(document)
+    def send_manifest(self, verb: str, document: JsonObject, *arguments: str) -> Any:
+        key = self._build_object_key(document)
         if error := self.refused.get(key[2]):
             raise error
         if verb == "patch":
@@ -198,12 +209,12 @@ class KeepingCluster(FakeKubectl):
         self.made += 1
         self.on_write()
         new = {"uid": f"made-{self.made}", "creationTimestamp": render_time(LATER)}
-        return super().write(
+        return super().send_manifest(
             verb, {**document, "metadata": {**document["metadata"], **new}}, *arguments
         )
 
-    def raw(self, verb: str, path: str, document: Any = None) -> Any:
-        """It knows no selectors and no versions."""
+    def send_raw_request(self, verb: str, path: str, document: Any = None) -> Any:
+        """This fake supports neither selectors nor versions."""
         steps = path.partition("?")[0].split("/")[3 if path.startswith("/api/") else 4 :]
         namespace, plural, name = [*(steps[1:] if len(steps) > 2 else ["", *steps]), ""][:3]
         if plural in self.unreadable:
@@ -211,7 +222,7 @@ class KeepingCluster(FakeKubectl):
                 "no", f'Error from server (Forbidden): User "dan" cannot get resource "{plural}"'
             )
         if verb == "create":
-            return self.write(verb, document)
+            return self.send_manifest(verb, document)
         if not name:
             return {
                 "items": [
@@ -229,7 +240,7 @@ class KeepingCluster(FakeKubectl):
             )
         return found
 
-    def act(self) -> None:
+    def run_controllers(self) -> None:
         if not self.operator_works:
             return
         for name, record in [
@@ -238,8 +249,8 @@ class KeepingCluster(FakeKubectl):
             notes = record["metadata"]["annotations"]
             disks = [
                 each
-                for each in self.named("persistentvolumes").values()
-                if name in text(each, "metadata", "annotations", MARK)
+                for each in self.get_objects_by_name("persistentvolumes").values()
+                if name in get_string(each, "metadata", "annotations", MARK)
             ]
             if DISCARD in notes:
                 del self.objects["configmaps", HOME, name]
@@ -250,7 +261,7 @@ class KeepingCluster(FakeKubectl):
             elif UNDO in notes and UNDONE not in notes:
                 homes = [
                     name
-                    for name, each in self.named("namespaces").items()
+                    for name, each in self.get_objects_by_name("namespaces").items()
                     if each["metadata"]["uid"] in notes[UNDO].split(",")
                 ]
                 for disk in disks:
@@ -271,16 +282,16 @@ class KeepingCluster(FakeKubectl):
                         == disk["metadata"]["name"]
                     ):
                         reference["uid"], claim["status"], disk["status"] = (
-                            text(claim, "metadata", "uid"),
+                            get_string(claim, "metadata", "uid"),
                             {"phase": "Bound"},
                             {"phase": "Bound"},
                         )
 
-    def bound(self) -> dict[str, str]:
-        """The claims that have their volumes."""
-        claims = self.named("persistentvolumeclaims")
+    def get_bound_pvcs(self) -> dict[str, str]:
+        """Returns the PVCs that are bound to their volumes."""
+        claims = self.get_objects_by_name("persistentvolumeclaims")
         return {
             name: each["spec"]["volumeName"]
             for name, each in claims.items()
-            if text(mapping(each, "status"), "phase") == "Bound"
+            if get_string(get_mapping(each, "status"), "phase") == "Bound"
         }

@@ -1,60 +1,69 @@
-"""`kubectl countersign discard`: what is kept is deleted before its time."""
+"""Tests for `kubectl countersign discard`, which deletes retained data before it expires."""
 
 import pytest
 
-from countersign.features.undo.cli.discard import discard
+from countersign.features.undo.cli.discard import discard_retained_data
 from countersign.kube.errors import CountersignError
-from tests.features.undo.cli._retained import LATER, KeepingCluster, undo
+from tests.features.undo.cli._retained import LATER, FakeRetentionCluster, run_undo
 
 
 @pytest.fixture
 def cluster(monkeypatch):
-    return KeepingCluster(monkeypatch)
+    return FakeRetentionCluster(monkeypatch)
 
 
-def test_whoever_types_the_name_deletes_what_is_kept_of_it_alone(cluster):
-    cluster.keep()
-    cluster.keep("shop")
+def test_discard_needs_the_typed_name_and_deletes_only_that_targets_data(cluster):
+    cluster.add_retained_deletion()
+    cluster.add_retained_deletion("shop")
     with pytest.raises(CountersignError, match="Nothing was changed"):
-        discard(cluster, cluster.typing("y"), "payments")
-    assert len(cluster.named("persistentvolumes")) == 4
-    assert discard(cluster, cluster.typing("payments"), "payments") == 0
-    assert list(cluster.named("persistentvolumes")) == ["pv-shop-1-0", "pv-shop-1-1"]
-    assert list(cluster.named("configmaps")) == ["delete-namespace-shop-00000001"]
+        discard_retained_data(cluster, cluster.build_interactive_terminal("y"), "payments")
+    assert len(cluster.get_objects_by_name("persistentvolumes")) == 4
+    assert (
+        discard_retained_data(cluster, cluster.build_interactive_terminal("payments"), "payments")
+        == 0
+    )
+    assert list(cluster.get_objects_by_name("persistentvolumes")) == ["pv-shop-1-0", "pv-shop-1-1"]
+    assert list(cluster.get_objects_by_name("configmaps")) == ["delete-namespace-shop-00000001"]
     assert (
         "Permanently deleted   PVC payments/data-0, 50Gi (volume pv-payments-1-0)\n"
         in cluster.shown
     )
 
 
-def test_before_uninstalling_all_of_it_and_what_is_in_use_stays(cluster):
-    cluster.keep()
-    cluster.keep("alive", is_made=False)
-    assert discard(cluster, cluster.typing("2")) == 0
-    assert list(cluster.named("persistentvolumes")) == ["pv-alive-1-0", "pv-alive-1-1"]
-    assert cluster.named("configmaps") == {}
+def test_discard_all_deletes_retained_data_but_not_volumes_in_use(cluster):
+    cluster.add_retained_deletion()
+    cluster.add_retained_deletion("alive", is_made=False)
+    assert discard_retained_data(cluster, cluster.build_interactive_terminal("2")) == 0
+    assert list(cluster.get_objects_by_name("persistentvolumes")) == [
+        "pv-alive-1-0",
+        "pv-alive-1-1",
+    ]
+    assert cluster.get_objects_by_name("configmaps") == {}
     assert (
         "Volumes deleted: 2. Volumes still in use, with their original reclaim policy restored: 2."
         in cluster.shown
     )
-    assert discard(cluster, cluster.typing("0")) == 0
+    assert discard_retained_data(cluster, cluster.build_interactive_terminal("0")) == 0
 
 
-def test_volumes_that_the_operator_leaves_are_named(cluster):
-    cluster.keep()
+def test_discard_names_the_volumes_that_the_operator_has_not_released(cluster):
+    cluster.add_retained_deletion()
     cluster.operator_works = False
     with pytest.raises(
         CountersignError, match="Remaining volumes: pv-payments-1-0, pv-payments-1-1"
     ):
-        discard(cluster, cluster.typing(), yes=True)
+        discard_retained_data(cluster, cluster.build_interactive_terminal(), yes=True)
     with pytest.raises(CountersignError, match="which is being deleted now"):
-        undo(cluster, cluster.typing(), "payments", LATER)
+        run_undo(cluster, cluster.build_interactive_terminal(), "payments", LATER)
     cluster.operator_works = True
-    assert discard(cluster, cluster.typing("payments"), "payments") == 0
-    assert cluster.named("persistentvolumes") == {}
+    assert (
+        discard_retained_data(cluster, cluster.build_interactive_terminal("payments"), "payments")
+        == 0
+    )
+    assert cluster.get_objects_by_name("persistentvolumes") == {}
 
 
-def test_disks_that_a_team_keeps_itself_are_named(cluster):
+def test_discard_names_volumes_that_stay_because_they_were_already_retain(cluster):
     own = {
         "name": "archive",
         "claim": "payments/archive",
@@ -62,6 +71,9 @@ def test_disks_that_a_team_keeps_itself_are_named(cluster):
         "uid": "1",
         "policy": "Retain",
     }
-    cluster.keep(claims=0, volumes=[own])
-    assert discard(cluster, cluster.typing("payments"), "payments") == 0
+    cluster.add_retained_deletion(claims=0, volumes=[own])
+    assert (
+        discard_retained_data(cluster, cluster.build_interactive_terminal("payments"), "payments")
+        == 0
+    )
     assert "Not deleted (own Retain policy)   PVC payments/archive, 1Ti\n" in cluster.shown

@@ -3,13 +3,13 @@
 import pytest
 
 from countersign.features.undo.cli.approved_changes import describe_approval
-from countersign.features.undo.cli.retained_records import Record, describe_deletion_time
-from countersign.features.undo.history.entry import DELETE, UPDATE, Entry, Place
+from countersign.features.undo.cli.retained_records import DeletionRecord, describe_deletion_time
+from countersign.features.undo.history.entry import DELETE, UPDATE, HistoryEntry, ObjectLocation
 from countersign.kube.times import render_time
 from countersign.presentation.request_view import read_request
 from tests.support.objects import HOUR, KIRO, NOW
 
-SHOP = Place("", "v1", "namespaces", "", "shop")
+SHOP = ObjectLocation("", "v1", "namespaces", "", "shop")
 TOLD = {
     "target": {"resource": "namespaces", "name": "shop", "uid": "shop-1"},
     "requester": KIRO,
@@ -22,14 +22,14 @@ TOLD = {
         "usable": render_time(NOW + 9 * HOUR),
     },
 }
-RECORD = Record("delete-namespace-shop-1", "countersign", {}, TOLD, "")
+RECORD = DeletionRecord("delete-namespace-shop-1", "countersign", {}, TOLD, "")
 RELEASED = {
     "pv": {"status": {"phase": "Released", "lastPhaseTransitionTime": render_time(NOW + 6 * HOUR)}}
 }
 
 
 def entry(hours, operation=DELETE, uid="shop-1"):
-    return Entry("change-1", NOW + hours * HOUR, NOW, operation, SHOP, uid, ("kiro",), KIRO)
+    return HistoryEntry("change-1", NOW + hours * HOUR, NOW, operation, SHOP, uid, ("kiro",), KIRO)
 
 
 @pytest.mark.parametrize(

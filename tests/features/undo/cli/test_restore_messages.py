@@ -1,8 +1,8 @@
-"""What `undo` says of the volumes that it can bring back."""
+"""Tests for how `undo` describes the volumes that it can restore."""
 
 import pytest
 
-from countersign.features.undo.cli.retained_records import volumes_in_words
+from countersign.features.undo.cli.retained_records import format_volume_totals
 
 
 @pytest.mark.parametrize(
@@ -14,5 +14,5 @@ from countersign.features.undo.cli.retained_records import volumes_in_words
         (("1Ti", "50Gi"), "2 volumes, 1074Gi"),
     ],
 )
-def test_how_many_and_how_large(sizes, words):
-    assert volumes_in_words([{"size": size} for size in sizes]) == words
+def test_volume_summary_states_count_and_total_size(sizes, words):
+    assert format_volume_totals([{"size": size} for size in sizes]) == words

@@ -1,4 +1,4 @@
-"""`kubectl countersign undo`: what people signed away comes back."""
+"""Tests for `kubectl countersign undo`, which restores what was deleted with approval."""
 
 import base64
 import gzip
@@ -9,9 +9,9 @@ import pytest
 
 from countersign.cli.kubectl import KubectlError
 from countersign.cli.terminal import NoTerminalError, Terminal
-from countersign.features.undo.cli.retained_records import own_login
-from countersign.features.undo.cli.undo import show_kept
-from countersign.kube.document import text
+from countersign.features.undo.cli.retained_records import explain_permission_errors
+from countersign.features.undo.cli.undo import print_restorable_deletions
+from countersign.kube.document import get_string
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import render_time
 from tests.features.undo.cli._retained import (
@@ -19,9 +19,9 @@ from tests.features.undo.cli._retained import (
     LATER,
     UNDO,
     UNDONE,
-    KeepingCluster,
-    manifest,
-    undo,
+    FakeRetentionCluster,
+    build_manifest,
+    run_undo,
 )
 from tests.support.objects import HOUR, NOW
 
@@ -31,16 +31,16 @@ OLD = {"data-0": "pv-payments-1-0", "data-1": "pv-payments-1-1"}
 
 @pytest.fixture
 def cluster(monkeypatch):
-    return KeepingCluster(monkeypatch)
+    return FakeRetentionCluster(monkeypatch)
 
 
-def test_it_lists_what_can_come_back(cluster):
-    cluster.keep()
-    cluster.keep("alive", is_made=False)
-    cluster.objects["configmaps", HOME, cluster.keep("back", claims=0)]["metadata"]["annotations"][
-        UNDONE
-    ] = render_time(NOW)
-    show_kept(cluster, cluster.typing(), LATER)
+def test_undo_lists_the_restorable_deletions(cluster):
+    cluster.add_retained_deletion()
+    cluster.add_retained_deletion("alive", is_made=False)
+    cluster.objects["configmaps", HOME, cluster.add_retained_deletion("back", claims=0)][
+        "metadata"
+    ]["annotations"][UNDONE] = render_time(NOW)
+    print_restorable_deletions(cluster, cluster.build_interactive_terminal(), LATER)
     assert cluster.shown.splitlines()[:3] == [
         "NAME       RETAINED           DELETED   BY                                  APPROVED BY   TIME LEFT",
         "payments   2 volumes, 100Gi   23h ago   system:serviceaccount:agents:kiro   bob           6d",
@@ -48,10 +48,12 @@ def test_it_lists_what_can_come_back(cluster):
     ]
 
 
-def test_each_name_in_the_list_brings_back_its_own_row(cluster):
-    """`undo payments` takes the newest deletion, also one that is undone already."""
-    first, second, undone = (cluster.keep(number=number, claims=0) for number in (1, 2, 3))
-    show_kept(cluster, cluster.typing(), LATER)
+def test_each_name_in_the_undo_list_identifies_its_own_deletion(cluster):
+    """`undo payments` selects the newest deletion, even if that has already been undone."""
+    first, second, undone = (
+        cluster.add_retained_deletion(number=number, claims=0) for number in (1, 2, 3)
+    )
+    print_restorable_deletions(cluster, cluster.build_interactive_terminal(), LATER)
     assert [line.split()[0] for line in cluster.shown.splitlines()[1:4]] == [
         "payments",
         second,
@@ -60,28 +62,30 @@ def test_each_name_in_the_list_brings_back_its_own_row(cluster):
     cluster.objects["configmaps", HOME, undone]["metadata"]["annotations"][UNDONE] = render_time(
         NOW
     )
-    show_kept(cluster, cluster.typing(), LATER)
+    print_restorable_deletions(cluster, cluster.build_interactive_terminal(), LATER)
     assert [line.split()[0] for line in cluster.shown.splitlines()[7:9]] == [second, first]
 
 
-def test_a_record_that_an_agent_has_forged_is_none(cluster):
-    """Undo would create what it holds, with the rights of a person."""
-    record = cluster.objects.pop(("configmaps", HOME, cluster.keep()))
+def test_undo_ignores_a_record_forged_in_another_namespace(cluster):
+    """Otherwise `undo` would create the forged record's objects with a human's permissions."""
+    record = cluster.objects.pop(("configmaps", HOME, cluster.add_retained_deletion()))
     record["metadata"]["namespace"] = "agents"
     cluster.put(record)
     with pytest.raises(
         CountersignError, match="No recorded change or retained deletion matches 'payments'"
     ):
-        undo(cluster, cluster.typing(), "payments", LATER)
+        run_undo(cluster, cluster.build_interactive_terminal(), "payments", LATER)
 
 
-def test_the_namespace_comes_back_with_its_data_and_what_ran_there(cluster):
-    record = cluster.keep()
-    assert undo(cluster, cluster.typing("y"), "payments", LATER) == 0
-    assert cluster.bound() == OLD
-    assert cluster.named("deployments")["api"]["spec"] == {"replicas": 4}
-    uid = cluster.named("namespaces")["payments"]["metadata"]["uid"]
-    assert cluster.named("configmaps")[record]["metadata"]["annotations"] == {UNDO: uid}
+def test_undo_restores_the_namespace_with_its_volumes_and_workloads(cluster):
+    record = cluster.add_retained_deletion()
+    assert run_undo(cluster, cluster.build_interactive_terminal("y"), "payments", LATER) == 0
+    assert cluster.get_bound_pvcs() == OLD
+    assert cluster.get_objects_by_name("deployments")["api"]["spec"] == {"replicas": 4}
+    uid = cluster.get_objects_by_name("namespaces")["payments"]["metadata"]["uid"]
+    assert cluster.get_objects_by_name("configmaps")[record]["metadata"]["annotations"] == {
+        UNDO: uid
+    }
     facts = cluster.shown.partition("Restore it?")[0]
     assert (
         "Restores         2 volumes, 100Gi\n                 PVC payments/data-0, 50Gi\n" in facts
@@ -90,50 +94,51 @@ def test_the_namespace_comes_back_with_its_data_and_what_ran_there(cluster):
     assert "Namespace payments is restored." in cluster.shown
 
 
-def test_many_claims_are_read_at_once(cluster, monkeypatch):
-    """For names, kubectl needs a fifth of a second each, and the command looks many times."""
-    cluster.keep(claims=40)
-    asked, ask = list[int](), cluster.text
+def test_undo_lists_pvcs_instead_of_getting_each_by_name(cluster, monkeypatch):
+    """kubectl needs 0.2 seconds for each name, and the command polls many times."""
+    cluster.add_retained_deletion(claims=40)
+    asked, ask = list[int](), cluster.run_text
     monkeypatch.setattr(
-        cluster, "text", lambda *arguments: asked.append(len(arguments)) or ask(*arguments)
+        cluster, "run_text", lambda *arguments: asked.append(len(arguments)) or ask(*arguments)
     )
-    assert undo(cluster, cluster.typing("y"), "payments", LATER) == 0
-    assert len(cluster.bound()) == 40
+    assert run_undo(cluster, cluster.build_interactive_terminal("y"), "payments", LATER) == 0
+    assert len(cluster.get_bound_pvcs()) == 40
     assert max(asked) < 20
 
 
-def test_whoever_says_no_changes_nothing(cluster):
-    cluster.keep()
+def test_undo_changes_nothing_without_confirmation(cluster):
+    cluster.add_retained_deletion()
     with pytest.raises(CountersignError, match="Nothing was changed"):
-        undo(cluster, cluster.typing("n"), "payments", LATER)
+        run_undo(cluster, cluster.build_interactive_terminal("n"), "payments", LATER)
     with pytest.raises(NoTerminalError, match="To continue without a prompt, add --yes"):
-        undo(cluster, Terminal(io.StringIO()), "payments", LATER)
+        run_undo(cluster, Terminal(io.StringIO()), "payments", LATER)
     assert cluster.written == []
 
 
 @pytest.mark.parametrize("by", [KIRO, "person:mallory"])
-def test_no_data_for_a_namespace_that_somebody_else_has_made_since(cluster, by):
-    cluster.keep()
+def test_undo_into_a_namespace_recreated_by_others_needs_extra_confirmation(cluster, by):
+    cluster.add_retained_deletion()
     # The clocks may differ.
     cluster.namespace("payments", by=by, created=render_time(LATER if by == KIRO else NOW))
     with pytest.raises(CountersignError, match="Nothing was changed"):
-        undo(cluster, cluster.typing("n"), "payments", LATER, yes=True)
+        run_undo(cluster, cluster.build_interactive_terminal("n"), "payments", LATER, yes=True)
     assert f"{by.removeprefix('person:')} created a new namespace named payments " in cluster.shown
     with pytest.raises(NoTerminalError, match="To continue without a prompt, add --into-existing"):
-        undo(cluster, Terminal(io.StringIO()), "payments", LATER, yes=True)
+        run_undo(cluster, Terminal(io.StringIO()), "payments", LATER, yes=True)
     assert cluster.written == []
     assert (
-        undo(cluster, Terminal(io.StringIO()), "payments", LATER, yes=True, into_existing=True) == 0
+        run_undo(cluster, Terminal(io.StringIO()), "payments", LATER, yes=True, into_existing=True)
+        == 0
     )
-    assert cluster.bound() == OLD
+    assert cluster.get_bound_pvcs() == OLD
 
 
 @pytest.mark.parametrize("writes", range(1, 6))
-def test_interrupted_the_same_line_goes_on(cluster, writes):
-    """Between the making of the namespace and its mark, nobody can tell whose it is: so the person
-    is asked once more.
+def test_interrupted_undo_resumes_when_run_again(cluster, writes):
+    """Between creating the namespace and annotating it, `undo` cannot tell who created it, so it
+    asks the user once more.
     """
-    cluster.keep()
+    cluster.add_retained_deletion()
     left = [None] * writes
 
     def interrupt():
@@ -144,20 +149,38 @@ def test_interrupted_the_same_line_goes_on(cluster, writes):
 
     cluster.on_write = interrupt
     with pytest.raises(KeyboardInterrupt):
-        undo(cluster, cluster.typing("y"), "payments", LATER)
-    assert undo(cluster, cluster.typing("y", *["y"] * (writes == 2)), "payments", LATER) == 0
-    assert cluster.bound() == OLD
-    assert "api" in cluster.named("deployments")
+        run_undo(cluster, cluster.build_interactive_terminal("y"), "payments", LATER)
+    assert (
+        run_undo(
+            cluster,
+            cluster.build_interactive_terminal("y", *["y"] * (writes == 2)),
+            "payments",
+            LATER,
+        )
+        == 0
+    )
+    assert cluster.get_bound_pvcs() == OLD
+    assert "api" in cluster.get_objects_by_name("deployments")
 
 
-def test_what_exists_is_left_as_it_is(cluster):
-    cluster.keep()
+def test_undo_leaves_existing_objects_unchanged(cluster):
+    cluster.add_retained_deletion()
     cluster.namespace("payments")
-    cluster.put(manifest("PersistentVolumeClaim", "data-0", "payments", volumeName="new"))
-    cluster.put(manifest("Deployment", "api", "payments", "apps/v1", replicas=1))
-    assert undo(cluster, cluster.typing(), "payments", LATER, yes=True, into_existing=True) == 1
-    assert cluster.bound() == {"data-1": OLD["data-1"]}
-    assert cluster.named("deployments")["api"]["spec"] == {"replicas": 1}
+    cluster.put(build_manifest("PersistentVolumeClaim", "data-0", "payments", volumeName="new"))
+    cluster.put(build_manifest("Deployment", "api", "payments", "apps/v1", replicas=1))
+    assert (
+        run_undo(
+            cluster,
+            cluster.build_interactive_terminal(),
+            "payments",
+            LATER,
+            yes=True,
+            into_existing=True,
+        )
+        == 1
+    )
+    assert cluster.get_bound_pvcs() == {"data-1": OLD["data-1"]}
+    assert cluster.get_objects_by_name("deployments")["api"]["spec"] == {"replicas": 1}
     assert (
         "persistentvolumeclaims payments/data-0. A PVC of this name exists and is bound to another volume. The original volume pv-payments-1-0 is retained until"
         in cluster.shown
@@ -167,8 +190,8 @@ def test_what_exists_is_left_as_it_is(cluster):
 
 
 @pytest.mark.parametrize("is_waiting", [False, True])
-def test_a_claim_comes_back_into_its_namespace(cluster, is_waiting):
-    """Also one of that name without a volume, which a StatefulSet has made since."""
+def test_undo_restores_a_single_pvc_into_its_namespace(cluster, is_waiting):
+    """This also works if a StatefulSet has since created an unbound PVC with the same name."""
     claim = {
         "group": "",
         "resource": "persistentvolumeclaims",
@@ -176,17 +199,17 @@ def test_a_claim_comes_back_into_its_namespace(cluster, is_waiting):
         "name": "data-0",
         "uid": "uid-payments-1-0",
     }
-    cluster.keep(claims=1, target=claim)
+    cluster.add_retained_deletion(claims=1, target=claim)
     cluster.namespace("payments", created=render_time(NOW - HOUR))
     if is_waiting:
         cluster.put(
-            manifest("PersistentVolumeClaim", "data-0", "payments", storageClassName="fast")
+            build_manifest("PersistentVolumeClaim", "data-0", "payments", storageClassName="fast")
         )
-    assert undo(cluster, cluster.typing("y"), "payments/data-0", LATER) == 0
-    assert cluster.bound() == {"data-0": OLD["data-0"]}
+    assert run_undo(cluster, cluster.build_interactive_terminal("y"), "payments/data-0", LATER) == 0
+    assert cluster.get_bound_pvcs() == {"data-0": OLD["data-0"]}
 
 
-def test_an_owner_with_claims_in_several_namespaces(cluster):
+def test_undo_restores_an_owner_with_pvcs_in_several_namespaces(cluster):
     owner = {
         "group": "kubeflow.org",
         "resource": "profiles",
@@ -203,15 +226,17 @@ def test_an_owner_with_claims_in_several_namespaces(cluster):
         }
         for name in ("one", "two")
     ]
-    record = cluster.keep("one", claims=1, target=owner, volumes=volumes)
-    assert undo(cluster, cluster.typing("y"), "team", LATER) == 0
-    uids = [each["metadata"]["uid"] for each in cluster.named("namespaces").values()]
-    assert cluster.named("configmaps")[record]["metadata"]["annotations"][UNDO] == ",".join(uids)
+    record = cluster.add_retained_deletion("one", claims=1, target=owner, volumes=volumes)
+    assert run_undo(cluster, cluster.build_interactive_terminal("y"), "team", LATER) == 0
+    uids = [each["metadata"]["uid"] for each in cluster.get_objects_by_name("namespaces").values()]
+    assert cluster.get_objects_by_name("configmaps")[record]["metadata"]["annotations"][
+        UNDO
+    ] == ",".join(uids)
     assert len(uids) == 2
 
 
-def test_a_claim_that_fails_in_one_of_several_namespaces_is_told(cluster, monkeypatch):
-    """Another namespace has a claim of the same name."""
+def test_undo_reports_a_pvc_that_fails_in_one_of_several_namespaces(cluster, monkeypatch):
+    """Another namespace has a PVC with the same name."""
     owner = {
         "group": "kubeflow.org",
         "resource": "profiles",
@@ -219,122 +244,124 @@ def test_a_claim_that_fails_in_one_of_several_namespaces_is_told(cluster, monkey
         "name": "team",
         "uid": "1",
     }
-    record = cluster.objects["configmaps", HOME, cluster.keep("one", claims=0, target=owner)]
+    record = cluster.objects[
+        "configmaps", HOME, cluster.add_retained_deletion("one", claims=0, target=owner)
+    ]
     claims = [
-        manifest("PersistentVolumeClaim", "data", name, storageClassName="fast")
+        build_manifest("PersistentVolumeClaim", "data", name, storageClassName="fast")
         for name in ("one", "two")
     ]
     record["binaryData"]["objects.json.gz"] = base64.b64encode(
         gzip.compress(json.dumps(claims).encode())
     ).decode()
-    write = cluster.write
+    write = cluster.send_manifest
 
     def refusing(verb, document, *arguments):
         if verb == "create" and document["metadata"].get("namespace") == "two":
             raise KubectlError("exceeded quota", "Error from server (Forbidden): exceeded quota")
         return write(verb, document, *arguments)
 
-    monkeypatch.setattr(cluster, "write", refusing)
-    assert undo(cluster, cluster.typing("y"), "team", LATER) == 1
+    monkeypatch.setattr(cluster, "send_manifest", refusing)
+    assert run_undo(cluster, cluster.build_interactive_terminal("y"), "team", LATER) == 1
     assert "Not restored: persistentvolumeclaims two/data. exceeded quota" in cluster.shown
 
 
-def test_a_volume_that_somebody_has_deleted_is_told(cluster):
-    cluster.keep()
+def test_undo_reports_a_deleted_volume_and_does_not_recreate_its_pvc(cluster):
+    cluster.add_retained_deletion()
     del cluster.objects["persistentvolumes", "", OLD["data-0"]]
-    cluster.act = lambda: None
+    cluster.run_controllers = lambda: None
     cluster.objects["persistentvolumes", "", OLD["data-1"]]["spec"]["claimRef"].pop("uid")
     with pytest.raises(
         CountersignError,
         match="Timed out after two minutes while waiting until all PVCs are bound to their original volumes",
     ):
-        undo(cluster, cluster.typing(), "payments", LATER, yes=True)
+        run_undo(cluster, cluster.build_interactive_terminal(), "payments", LATER, yes=True)
     assert (
         "payments/data-0. Its PersistentVolume no longer exists, so the data is permanently lost. Restore it from your own backups."
         in cluster.shown
     )
-    assert list(cluster.named("persistentvolumeclaims")) == ["data-1"], (
+    assert list(cluster.get_objects_by_name("persistentvolumeclaims")) == ["data-1"], (
         "one without its volume would start empty"
     )
 
 
-def test_what_exists_is_tried_only_once(cluster):
-    """A kubectl for each object takes minutes in a large namespace."""
-    cluster.keep(claims=0)
-    undo(cluster, cluster.typing("y"), "payments", LATER)
+def test_repeated_undo_does_not_try_to_create_existing_objects(cluster):
+    """Running kubectl once for each object would take minutes in a large namespace."""
+    cluster.add_retained_deletion(claims=0)
+    run_undo(cluster, cluster.build_interactive_terminal("y"), "payments", LATER)
     before = cluster.made
-    assert undo(cluster, cluster.typing("y"), "payments", LATER) == 0
+    assert run_undo(cluster, cluster.build_interactive_terminal("y"), "payments", LATER) == 0
     assert cluster.made == before
 
 
-def test_who_may_not_read_workloads_hears_what_they_could_not_create(cluster):
-    cluster.keep()
+def test_undo_reports_workloads_that_the_user_may_not_read(cluster):
+    cluster.add_retained_deletion()
     cluster.unreadable.add("deployments")
-    assert undo(cluster, cluster.typing("y"), "payments", LATER) == 1
+    assert run_undo(cluster, cluster.build_interactive_terminal("y"), "payments", LATER) == 1
     assert "Not restored: deployments.apps payments/api. You may not read it, but" in cluster.shown
-    assert cluster.bound() == OLD
+    assert cluster.get_bound_pvcs() == OLD
 
 
-def test_what_could_not_be_created_is_told_with_its_reason(cluster):
-    cluster.keep()
+def test_undo_reports_why_an_object_could_not_be_created(cluster):
+    cluster.add_retained_deletion()
     cluster.refused["api"] = KubectlError(
         "The image is not signed.", "Error from server (Forbidden): …"
     )
-    assert undo(cluster, cluster.typing("y"), "payments", LATER) == 1
+    assert run_undo(cluster, cluster.build_interactive_terminal("y"), "payments", LATER) == 1
     assert "Not restored: deployments.apps payments/api. The image is not signed." in cluster.shown
     assert "3 restored, 0 already in their previous state, 0 skipped, 1 not undone" in cluster.shown
-    assert cluster.bound() == OLD
+    assert cluster.get_bound_pvcs() == OLD
 
 
-def test_what_came_back_already(cluster):
-    record = cluster.keep()
-    undo(cluster, cluster.typing("y"), "payments", LATER)
+def test_undo_can_be_repeated_for_a_deletion_already_undone(cluster):
+    record = cluster.add_retained_deletion()
+    run_undo(cluster, cluster.build_interactive_terminal("y"), "payments", LATER)
     cluster.objects["configmaps", HOME, record]["metadata"]["annotations"][UNDONE] = render_time(
         LATER
     )
     del cluster.objects["deployments", "payments", "api"]
-    assert undo(cluster, cluster.typing("y"), "payments", LATER) == 0
-    assert "api" in cluster.named("deployments")
+    assert run_undo(cluster, cluster.build_interactive_terminal("y"), "payments", LATER) == 0
+    assert "api" in cluster.get_objects_by_name("deployments")
     for gone in (["data-1"], ["data-0", "data-1", "payments"]):
         cluster.objects = {key: each for key, each in cluster.objects.items() if key[2] not in gone}
         for name in OLD.keys() & gone:
             cluster.objects["persistentvolumes", "", OLD[name]]["status"]["phase"] = "Released"
-        assert undo(cluster, cluster.typing("y"), "payments", LATER) == 0
-        assert cluster.bound() == OLD
+        assert run_undo(cluster, cluster.build_interactive_terminal("y"), "payments", LATER) == 0
+        assert cluster.get_bound_pvcs() == OLD
 
 
-def test_a_deletion_that_nobody_has_made(cluster):
-    cluster.keep(is_made=False)
+def test_undo_fails_for_a_deletion_that_never_happened(cluster):
+    cluster.add_retained_deletion(is_made=False)
     with pytest.raises(
         CountersignError, match="Nothing was deleted: namespace payments still exists"
     ):
-        undo(cluster, cluster.typing(), "payments", LATER)
+        run_undo(cluster, cluster.build_interactive_terminal(), "payments", LATER)
     with pytest.raises(
         CountersignError, match="No recorded change or retained deletion matches 'shop'"
     ):
-        undo(cluster, cluster.typing(), "shop", LATER)
+        run_undo(cluster, cluster.build_interactive_terminal(), "shop", LATER)
 
 
-def claim(cluster, number, **metadata):
-    """One that the deletion has not reached yet, with its old volume."""
-    there = manifest(
+def add_surviving_pvc(cluster, number, **metadata):
+    """Adds a PVC that the deletion has not reached yet, bound to its old volume."""
+    there = build_manifest(
         "PersistentVolumeClaim", f"data-{number}", "payments", volumeName=OLD[f"data-{number}"]
     )
     there["metadata"] |= {"uid": f"uid-payments-1-{number}", **metadata}
     cluster.put(there | {"status": {"phase": "Bound"}})
 
 
-def test_a_claim_that_went_alone_comes_back_into_the_namespace_that_stayed(cluster):
-    """Its deletion was allowed, since people had signed for that of the namespace."""
-    cluster.keep(is_made=False)
-    claim(cluster, 1)
+def test_undo_restores_a_deleted_pvc_whose_namespace_still_exists(cluster):
+    """The PVC's deletion was allowed because reviewers had approved the deletion of its namespace."""
+    cluster.add_retained_deletion(is_made=False)
+    add_surviving_pvc(cluster, 1)
     cluster.objects["persistentvolumes", "", OLD["data-0"]]["status"]["phase"] = "Released"
-    show_kept(cluster, cluster.typing(), LATER)
+    print_restorable_deletions(cluster, cluster.build_interactive_terminal(), LATER)
     assert "\npayments   2 volumes, 100Gi" in cluster.shown
-    assert undo(cluster, cluster.typing("y"), "payments", LATER) == 0
-    assert cluster.bound() == OLD
+    assert run_undo(cluster, cluster.build_interactive_terminal("y"), "payments", LATER) == 0
+    assert cluster.get_bound_pvcs() == OLD
     with pytest.raises(CountersignError, match="Nothing was deleted"):
-        undo(cluster, cluster.typing(), "payments", LATER)
+        run_undo(cluster, cluster.build_interactive_terminal(), "payments", LATER)
 
 
 SET = {
@@ -346,26 +373,26 @@ SET = {
 }
 
 
-def test_an_owner_whose_claims_stayed_comes_back(cluster):
-    """It was deleted with --cascade=orphan."""
-    cluster.keep(claims=1, target=SET, is_made=False)
-    claim(cluster, 0)
-    assert undo(cluster, cluster.typing("y"), "payments/db", LATER) == 0
-    assert cluster.bound() == {"data-0": OLD["data-0"]}
+def test_undo_restores_an_owner_whose_pvcs_were_orphaned(cluster):
+    """The owner was deleted with --cascade=orphan."""
+    cluster.add_retained_deletion(claims=1, target=SET, is_made=False)
+    add_surviving_pvc(cluster, 0)
+    assert run_undo(cluster, cluster.build_interactive_terminal("y"), "payments/db", LATER) == 0
+    assert cluster.get_bound_pvcs() == {"data-0": OLD["data-0"]}
 
 
 @pytest.mark.parametrize(
     "metadata", [{"deletionTimestamp": render_time(NOW)}, {"ownerReferences": [{"uid": "uid-db"}]}]
 )
-def test_claims_that_go_after_their_owner_are_waited_for(cluster, monkeypatch, metadata):
-    cluster.keep(claims=1, target=SET)
+def test_undo_waits_for_pvcs_that_are_deleted_after_their_owner(cluster, monkeypatch, metadata):
+    cluster.add_retained_deletion(claims=1, target=SET)
     cluster.namespace("payments", created=render_time(NOW - HOUR))
-    claim(cluster, 0, **metadata)
-    act = cluster.act
+    add_surviving_pvc(cluster, 0, **metadata)
+    act = cluster.run_controllers
 
     def collect():
         if (
-            text(
+            get_string(
                 cluster.objects.get(("persistentvolumeclaims", "payments", "data-0"), {}),
                 "metadata",
                 "uid",
@@ -375,33 +402,33 @@ def test_claims_that_go_after_their_owner_are_waited_for(cluster, monkeypatch, m
             del cluster.objects["persistentvolumeclaims", "payments", "data-0"]
         act()
 
-    monkeypatch.setattr(cluster, "act", collect)
-    assert undo(cluster, cluster.typing("y"), "payments/db", LATER) == 0
-    assert cluster.bound() == {"data-0": OLD["data-0"]}
+    monkeypatch.setattr(cluster, "run_controllers", collect)
+    assert run_undo(cluster, cluster.build_interactive_terminal("y"), "payments/db", LATER) == 0
+    assert cluster.get_bound_pvcs() == {"data-0": OLD["data-0"]}
 
 
-def test_of_several_the_newest_comes_back(cluster):
-    older = cluster.keep()
-    cluster.keep(number=2)
-    assert undo(cluster, cluster.typing("y"), "payments", LATER) == 0
-    assert cluster.bound() == {"data-0": "pv-payments-2-0", "data-1": "pv-payments-2-1"}
+def test_undo_restores_the_newest_of_several_deletions(cluster):
+    older = cluster.add_retained_deletion()
+    cluster.add_retained_deletion(number=2)
+    assert run_undo(cluster, cluster.build_interactive_terminal("y"), "payments", LATER) == 0
+    assert cluster.get_bound_pvcs() == {"data-0": "pv-payments-2-0", "data-1": "pv-payments-2-1"}
     assert (
         f"2 deletions of payments are retained, and the newest is selected. To select an older one, use its name instead: {older}"
         in cluster.shown
     )
 
 
-def test_who_waits_sees_for_what(cluster):
-    cluster.keep()
+def test_undo_says_that_it_is_waiting_for_the_operator(cluster):
+    cluster.add_retained_deletion()
     cluster.operator_works = False
     with pytest.raises(
         CountersignError,
         match=f"Check that Countersign's operator is running.* kubectl -n {HOME} get pods",
     ):
-        undo(cluster, cluster.typing("y"), "payments", LATER)
+        run_undo(cluster, cluster.build_interactive_terminal("y"), "payments", LATER)
     assert "Waiting until the operator has made the volumes available ..." in cluster.shown
     cluster.operator_works = True
-    assert undo(cluster, cluster.typing("y"), "payments", LATER + HOUR) == 0
+    assert run_undo(cluster, cluster.build_interactive_terminal("y"), "payments", LATER + HOUR) == 0
 
 
 POLICY = "Error from server (Forbidden): configmaps \"x\" is forbidden: ValidatingAdmissionPolicy 'p' denied request: Agents write nothing"
@@ -428,10 +455,15 @@ RBAC = 'Error from server (Forbidden): configmaps "x" is forbidden: User "alice"
         ),
     ],
 )
-def test_who_may_not_hears_why_before_anything_changes(cluster, username, answer, told):
-    cluster.refused[cluster.keep()] = KubectlError(answer, answer)
+def test_undo_without_permission_explains_why_before_changing_anything(
+    cluster, username, answer, told
+):
+    cluster.refused[cluster.add_retained_deletion()] = KubectlError(answer, answer)
     cluster.username = username
-    with pytest.raises(CountersignError) as caught, own_login(cluster, "undo payments"):
-        undo(cluster, cluster.typing("y"), "payments", LATER)
+    with (
+        pytest.raises(CountersignError) as caught,
+        explain_permission_errors(cluster, "undo payments"),
+    ):
+        run_undo(cluster, cluster.build_interactive_terminal("y"), "payments", LATER)
     assert str(caught.value).startswith(told)
     assert cluster.written == []

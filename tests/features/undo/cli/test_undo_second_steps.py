@@ -1,12 +1,12 @@
-"""`undo` starts nothing on an empty disk, and ends the signatures that would delete it all
-again.
+"""Tests that `undo` starts no workload on an empty volume, and revokes the approvals that would
+allow deleting everything again.
 """
 
 import pytest
 
-from countersign.features.undo.cli.undo import show_kept
+from countersign.features.undo.cli.undo import print_restorable_deletions
 from countersign.kube.times import render_time
-from tests.features.undo.cli._retained import LATER, KeepingCluster, manifest, undo
+from tests.features.undo.cli._retained import LATER, FakeRetentionCluster, build_manifest, run_undo
 from tests.support.objects import HOUR, NOW
 
 CLAIM = {
@@ -20,27 +20,27 @@ MOUNT = {
     "spec": {"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data-db-0"}}]}
 }
 USERS = {
-    "statefulsets": manifest(
+    "statefulsets": build_manifest(
         "StatefulSet",
         "db",
         "payments",
         "apps/v1",
         volumeClaimTemplates=[{"metadata": {"name": "data"}}],
     ),
-    "deployments": manifest("Deployment", "db", "payments", "apps/v1", template=MOUNT),
-    "cronjobs": manifest(
+    "deployments": build_manifest("Deployment", "db", "payments", "apps/v1", template=MOUNT),
+    "cronjobs": build_manifest(
         "CronJob", "db", "payments", "batch/v1", jobTemplate={"spec": {"template": MOUNT}}
     ),
-    "clusters": manifest("Cluster", "db", "payments", "postgresql.cnpg.io/v1", instances=1),
+    "clusters": build_manifest("Cluster", "db", "payments", "postgresql.cnpg.io/v1", instances=1),
 }
 
 
 @pytest.fixture
 def cluster(monkeypatch):
-    return KeepingCluster(monkeypatch)
+    return FakeRetentionCluster(monkeypatch)
 
 
-def keep_alone(cluster, plural):
+def add_deleted_workload(cluster, plural):
     target = {
         **CLAIM,
         "group": USERS[plural]["apiVersion"].partition("/")[0],
@@ -48,28 +48,35 @@ def keep_alone(cluster, plural):
         "name": "db",
         "uid": "db",
     }
-    cluster.keep(claims=0, number=2, target=target, copies=[USERS[plural]])
+    cluster.add_retained_deletion(claims=0, number=2, target=target, copies=[USERS[plural]])
 
 
 @pytest.mark.parametrize("plural", USERS)
 @pytest.mark.parametrize("taken", [False, True])
-def test_kept_claims_come_first_or_it_is_not_started(cluster, plural, taken):
-    cluster.keep(claims=1, stem="data-db", target=CLAIM)
-    keep_alone(cluster, plural)
+def test_workload_is_restored_only_after_its_retained_pvcs(cluster, plural, taken):
+    cluster.add_retained_deletion(claims=1, stem="data-db", target=CLAIM)
+    add_deleted_workload(cluster, plural)
     cluster.namespace("payments", created=render_time(NOW - HOUR))
     if taken:
-        cluster.put(manifest("PersistentVolumeClaim", "data-db-0", "payments", volumeName="empty"))
-    assert undo(cluster, cluster.typing("y"), "payments/db", LATER) == int(taken)
+        cluster.put(
+            build_manifest("PersistentVolumeClaim", "data-db-0", "payments", volumeName="empty")
+        )
+    assert run_undo(cluster, cluster.build_interactive_terminal("y"), "payments/db", LATER) == int(
+        taken
+    )
     assert [each["kind"] for _, each in cluster.written] == (
         [] if taken else ["PersistentVolumeClaim", USERS[plural]["kind"]]
     )
 
 
-def test_a_set_whose_volume_is_gone_is_not_started(cluster):
-    cluster.keep(stem="data-db", copies=[USERS["statefulsets"]])
+def test_stateful_set_whose_volume_is_gone_is_not_restored(cluster):
+    cluster.add_retained_deletion(stem="data-db", copies=[USERS["statefulsets"]])
     del cluster.objects["persistentvolumes", "", "pv-payments-1-0"]
-    assert undo(cluster, cluster.typing("y"), "payments", LATER) == 1
-    assert (list(cluster.named("statefulsets")), list(cluster.named("deployments"))) == (
+    assert run_undo(cluster, cluster.build_interactive_terminal("y"), "payments", LATER) == 1
+    assert (
+        list(cluster.get_objects_by_name("statefulsets")),
+        list(cluster.get_objects_by_name("deployments")),
+    ) == (
         [],
         ["api"],
     )
@@ -79,21 +86,24 @@ def test_a_set_whose_volume_is_gone_is_not_started(cluster):
     )
 
 
-def test_a_namespace_that_was_only_emptied_comes_back(cluster):
-    cluster.keep(claims=0, is_made=False)
+def test_undo_restores_the_contents_of_a_namespace_that_was_only_emptied(cluster):
+    cluster.add_retained_deletion(claims=0, is_made=False)
     del cluster.objects["deployments", "payments", "api"]
-    show_kept(cluster, cluster.typing(), LATER)
+    print_restorable_deletions(cluster, cluster.build_interactive_terminal(), LATER)
     assert "\npayments " in cluster.shown
-    assert undo(cluster, cluster.typing("y"), "payments", LATER) == 0
-    assert "api" in cluster.named("deployments")
+    assert run_undo(cluster, cluster.build_interactive_terminal("y"), "payments", LATER) == 0
+    assert "api" in cluster.get_objects_by_name("deployments")
 
 
-def test_the_signature_for_the_namespace_around_it_ends_too(cluster):
-    around, other = cluster.keep(claims=0, is_made=False), cluster.keep("shop", is_made=False)
-    keep_alone(cluster, "deployments")
-    assert undo(cluster, cluster.typing("y"), "payments/db", LATER) == 0
+def test_undo_also_revokes_the_approval_for_the_enclosing_namespace(cluster):
+    around, other = (
+        cluster.add_retained_deletion(claims=0, is_made=False),
+        cluster.add_retained_deletion("shop", is_made=False),
+    )
+    add_deleted_workload(cluster, "deployments")
+    assert run_undo(cluster, cluster.build_interactive_terminal("y"), "payments/db", LATER) == 0
     notes = {
         name: list(each["metadata"]["annotations"])
-        for name, each in cluster.named("configmaps").items()
+        for name, each in cluster.get_objects_by_name("configmaps").items()
     }
     assert (notes[around], notes[other]) == (["kube-countersign.dev/revoked"], [])

@@ -1,16 +1,20 @@
-"""The real recorder over a world in memory, and the plugin's view of that world."""
+"""The real history recorder over an in-memory cluster, and the plugin's view of that cluster."""
 
 import asyncio
 from copy import deepcopy
 from datetime import timedelta
 
 from countersign.cli.kubectl import KubectlError
-from countersign.features.undo.cli.history_reader import Choice, Store, look
-from countersign.features.undo.history.plan import plan
-from countersign.kube.document import canonical, parse
+from countersign.features.undo.cli.history_reader import (
+    HistoryFilter,
+    HistoryStore,
+    read_live_objects,
+)
+from countersign.features.undo.history.plan import plan_undo
+from countersign.kube.document import parse_json, render_canonical_json
 from tests.support.objects import KIRO
-from tests.support.replicas import Story
-from tests.support.world import path_of
+from tests.support.replicas import WebhookScenario
+from tests.support.world import build_api_path
 
 STORE = "countersign-history"
 COLLECTOR = "system:serviceaccount:kube-system:namespace-controller"
@@ -22,16 +26,16 @@ _GROUPS = {
 }
 
 
-class Kept:
+class HistoryHarness:
     """All objects are in the namespace payments.
 
-    `stored=False`: the API server asks, and then does not store it.
+    `stored=False` means that the API server calls the webhook but then does not store the change.
     """
 
     def __init__(self, **settings):
-        self.story = Story()
+        self.story = WebhookScenario()
         self.world = self.story.world
-        self.replica = self.story.replica(history=True, **settings)
+        self.replica = self.story.add_replica(history=True, **settings)
         self.api = self.replica.api
         self.world.create("namespaces", STORE)
         binding = {
@@ -58,8 +62,8 @@ class Kept:
         request["resource"] = {"group": group, "version": "v1", "resource": plural}
 
         async def post():
-            reply = await self.recorder.answer(
-                canonical(
+            reply = await self.recorder.handle_review(
+                render_canonical_json(
                     {
                         "apiVersion": "admission.k8s.io/v1",
                         "kind": "AdmissionReview",
@@ -67,8 +71,8 @@ class Kept:
                     }
                 ).encode()
             )
-            await self.recorder.finish()
-            return parse(reply.body)["response"]
+            await self.recorder.drain_background_writes()
+            return parse_json(reply.body)["response"]
 
         return asyncio.run(post())
 
@@ -82,7 +86,7 @@ class Kept:
         if by:
             self.show("UPDATE", plural, old, new, by)
         if stored:
-            self.world.put(path_of(plural, name, namespace="payments"), new)
+            self.world.put(build_api_path(plural, name, namespace="payments"), new)
 
     def delete(self, name="settings", plural="configmaps", *, by=KIRO, stored=True, **more):
         answer = self.show(
@@ -92,19 +96,21 @@ class Kept:
             self.world.delete(plural, name, namespace="payments")
         return answer
 
-    def raw(self, _verb, path):
+    def send_raw_request(self, _verb, path):
         path, _, query = path.partition("?")
         if query:
-            return {"items": self.world.within(path)}
+            return {"items": self.world.list_collection(path)}
         if path not in self.world.objects:
             raise KubectlError("", "(NotFound)")
         return self.world.objects[path]
 
     def changes(self):
-        store = Store(self)
-        return store.opened(store.entries(Choice()))
+        store = HistoryStore(self)
+        return store.load_entry_bodies(store.list_entries(HistoryFilter()))
 
     def step(self, **wishes):
         changes = self.changes()
-        [step] = plan(changes, look(self, (each.entry.place for each in changes)), **wishes)
+        [step] = plan_undo(
+            changes, read_live_objects(self, (each.entry.place for each in changes)), **wishes
+        )
         return step

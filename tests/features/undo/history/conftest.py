@@ -1,8 +1,8 @@
 import pytest
 
-from tests.features.undo.history._recorded import Kept
+from tests.features.undo.history._recorded import HistoryHarness
 
 
 @pytest.fixture
 def kept():
-    return Kept()
+    return HistoryHarness()

@@ -1,12 +1,17 @@
-"""An update is kept as the old values of its fields."""
+"""The history records an update as the old values of the changed fields."""
 
 from copy import deepcopy
 
 from hypothesis import given
 from hypothesis import strategies as st
 
-from countersign.features.undo.history.fields import changed, in_words, side, take_back
-from countersign.kube.document import canonical, parse
+from countersign.features.undo.history.fields import (
+    build_diff_side,
+    diff_fields,
+    format_field_path,
+    revert_field,
+)
+from countersign.kube.document import parse_json, render_canonical_json
 
 KEYS = st.sampled_from(["a", "b", "c", "ü/."])
 VALUES = st.recursive(
@@ -26,32 +31,35 @@ NAMED = st.lists(
 
 
 @given(st.tuples(VALUES, VALUES) | st.tuples(NAMED, NAMED))
-def test_taking_all_fields_back_gives_the_old_object(specs):
+def test_reverting_all_changed_fields_gives_the_old_object(specs):
     old, new = ({"metadata": {}, "spec": deepcopy(each)} for each in specs)
-    fields = parse(canonical(changed(old, new)))
-    assert all(take_back(new, each) for each in fields)
+    fields = parse_json(render_canonical_json(diff_fields(old, new)))
+    assert all(revert_field(new, each) for each in fields)
     assert new == old
-    assert (side(fields, "old") != side(fields, "new")) == bool(fields)
+    assert (build_diff_side(fields, "old") != build_diff_side(fields, "new")) == bool(fields)
 
 
-def test_others_changes_beside_it_stay():
+def test_reverting_fields_preserves_other_users_changes():
     def pod(*images, **labels):
         return {
             "metadata": {"labels": labels},
             "spec": {"containers": [{"name": each[:3], "image": each} for each in images]},
         }
 
-    fields = changed(
+    fields = diff_fields(
         pod("web:1", "log:1"),
         pod("web:2", "log:1", new="yes", **{"kube-countersign.dev/agent": "kiro"}),
     )
-    assert list(map(in_words, fields)) == ["spec.containers[web].image", "metadata.labels.new"]
+    assert list(map(format_field_path, fields)) == [
+        "spec.containers[web].image",
+        "metadata.labels.new",
+    ]
     live = pod("tls:1", "web:2", "log:7", new="yes", team="shop")
-    assert all(take_back(live, each) for each in fields)
+    assert all(revert_field(live, each) for each in fields)
     assert live == pod("tls:1", "web:1", "log:7", team="shop")
 
 
-def test_emptied_data_comes_back():
+def test_reverting_restores_removed_data():
     emptied = {"metadata": {}}
-    assert take_back(emptied, *changed({"data": {"key": "x"}}, emptied))
+    assert revert_field(emptied, *diff_fields({"data": {"key": "x"}}, emptied))
     assert emptied["data"] == {"key": "x"}

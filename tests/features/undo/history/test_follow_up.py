@@ -1,4 +1,6 @@
-"""After a refusal, an agent ends nothing else there that others made."""
+"""Tests follow-up denials: while its change request is pending, an agent cannot delete or stop
+others' objects in that namespace.
+"""
 
 import pytest
 
@@ -6,27 +8,27 @@ from countersign.api.names import ANNOTATION_MEANWHILE, ANNOTATION_WITHDRAWN
 from countersign.presentation.batches import describe_batch
 from countersign.presentation.facts import list_key_facts
 from countersign.presentation.request_view import read_request
-from tests.operator._rounds import see
-from tests.support.objects import HOUR, KIRO, MINUTE, user
-from tests.support.operator import Operator
-from tests.support.replicas import request_in
-from tests.webhook._reviews import own
-from tests.webhook._workloads import delete, put
+from tests.operator._rounds import reconcile_requests
+from tests.support.objects import HOUR, KIRO, MINUTE, build_user_info
+from tests.support.operator import OperatorHarness
+from tests.support.replicas import get_change_request_name
+from tests.webhook._reviews import set_owner_reference
+from tests.webhook._workloads import create_object, request_deletion
 
 
 @pytest.fixture
 def waits(kept):
     kept.create()
-    assert passes(kept), "an agent that was never refused notices nothing"
-    put(kept.story, "deployments", by=None)
-    return request_in(delete(kept.story, "deployments"))
+    assert is_deletion_allowed(kept), "an agent that was never refused notices nothing"
+    create_object(kept.story, "deployments", by=None)
+    return get_change_request_name(request_deletion(kept.story, "deployments"))
 
 
-def passes(kept, *what, **how):
+def is_deletion_allowed(kept, *what, **how):
     return kept.delete(*what, stored=False, **how)["allowed"]
 
 
-def test_it_reads_the_name_and_reviewers_read_what_it_tried(kept, waits):
+def test_follow_up_denial_names_the_request_and_is_shown_to_reviewers(kept, waits):
     assert kept.delete(stored=False)["status"]["message"].startswith(
         f"WAITING FOR HUMAN SIGNATURES: {waits}. "
     )
@@ -39,14 +41,14 @@ def test_it_reads_the_name_and_reviewers_read_what_it_tried(kept, waits):
             for each in facts
         )
     kept.story.sign(waits)
-    assert passes(kept)
+    assert is_deletion_allowed(kept)
 
 
-def test_the_note_has_a_limit_and_no_dry_runs(kept, waits):
-    assert not passes(kept, dryRun=True)
+def test_recorded_attempts_are_capped_and_exclude_dry_runs(kept, waits):
+    assert not is_deletion_allowed(kept, dryRun=True)
     for number in range(200):
         kept.create(f"c{number}")
-        assert not passes(kept, f"c{number}")
+        assert not is_deletion_allowed(kept, f"c{number}")
     lines = kept.world.get("changerequests", waits)["metadata"]["annotations"][
         ANNOTATION_MEANWHILE
     ].splitlines()
@@ -58,7 +60,7 @@ def test_what_stays_free(kept):
     kept.create("mine", by=KIRO)
     kept.create("record", labels={"owner": "helm"})
     kept.create("hook", annotations={"helm.sh/hook": "pre-upgrade"})
-    assert all(passes(kept, name) for name in ("mine", "record", "hook"))
+    assert all(is_deletion_allowed(kept, name) for name in ("mine", "record", "hook"))
     pod = {
         "name": "web-1",
         "uid": "1",
@@ -68,37 +70,40 @@ def test_what_stays_free(kept):
     assert not kept.show("DELETE", "pods", {"metadata": {**pod, "ownerReferences": []}}, None)[
         "allowed"
     ]
-    kept.story.namespace("other")
-    assert passes(kept, namespace="other")
+    kept.story.add_namespace("other")
+    assert is_deletion_allowed(kept, namespace="other")
 
 
 @pytest.mark.usefixtures("waits")
 def test_what_has_a_signature_of_its_own_is_left_to_that(kept):
-    put(kept.story, "things", by=None)
-    assert not passes(kept, "web", "things")
-    put(kept.story, "persistentvolumeclaims", "data", by=None)
-    own(kept.story, "persistentvolumeclaims", "data", "things")
-    assert passes(kept, "web", "things")
-    assert passes(kept, "web", "deployments")
+    create_object(kept.story, "things", by=None)
+    assert not is_deletion_allowed(kept, "web", "things")
+    create_object(kept.story, "persistentvolumeclaims", "data", by=None)
+    set_owner_reference(kept.story, "persistentvolumeclaims", "data", "things")
+    assert is_deletion_allowed(kept, "web", "things")
+    assert is_deletion_allowed(kept, "web", "deployments")
 
 
 @pytest.mark.usefixtures("waits")
 def test_changing_or_marking_an_object_does_not_make_it_ones_own(kept):
     kept.change(a="1")
-    kept.create("theirs", by=kept.story.agent("other").username)
-    put(kept.story, "configmaps", "marked")
-    assert not any(passes(kept, name) for name in ("settings", "theirs", "marked"))
+    kept.create("theirs", by=kept.story.add_agent("other").username)
+    create_object(kept.story, "configmaps", "marked")
+    assert not any(is_deletion_allowed(kept, name) for name in ("settings", "theirs", "marked"))
 
 
-def test_one_of_forty_does_not_stop_the_others(kept):
-    kept.story.agent("team", subjects=[{"kind": "User", "name": "bot-*"}])
+def test_follow_up_denial_affects_only_one_username_of_an_identity(kept):
+    kept.story.add_agent("team", subjects=[{"kind": "User", "name": "bot-*"}])
     kept.create()
-    kept.story.delete(by=user("bot-1"))
-    assert (passes(kept, by="bot-1"), passes(kept, by="bot-2")) == (False, True)
+    kept.story.delete(by=build_user_info("bot-1"))
+    assert (is_deletion_allowed(kept, by="bot-1"), is_deletion_allowed(kept, by="bot-2")) == (
+        False,
+        True,
+    )
 
 
 @pytest.mark.parametrize("by", ["a reviewer", KIRO, "alice@example.com"])
-def test_an_hour_after_its_end_unless_the_sponsor_withdrew_it(kept, waits, by):
+def test_follow_up_denial_outlasts_the_request_by_an_hour_unless_sponsor_withdraws(kept, waits, by):
     kept.story.wait(23 * HOUR + 30 * MINUTE)
     if by == "a reviewer":
         kept.story.sign(waits, verdict="Reject")
@@ -108,26 +113,26 @@ def test_an_hour_after_its_end_unless_the_sponsor_withdrew_it(kept, waits, by):
             waits,
             lambda each: each["metadata"]["annotations"].update({ANNOTATION_WITHDRAWN: by}),
         )
-        see(Operator(kept.world))
+        reconcile_requests(OperatorHarness(kept.world))
     kept.story.wait(59 * MINUTE)
-    assert passes(kept) is (by == "alice@example.com")
+    assert is_deletion_allowed(kept) is (by == "alice@example.com")
     kept.story.wait(MINUTE)
-    assert passes(kept)
+    assert is_deletion_allowed(kept)
 
 
 @pytest.mark.parametrize("how", ["namespace signed away", "audit", "expired", "target gone"])
 @pytest.mark.usefixtures("waits")
 def test_what_opens_it(kept, how):
     if how == "audit":
-        kept.story.change("protectedenvironments", "default", mode="Audit")
+        kept.story.update_spec("protectedenvironments", "default", mode="Audit")
     elif how == "expired":
         kept.story.wait(24 * HOUR)
     elif how == "target gone":
         kept.world.delete("deployments", "web", namespace="payments")
-        see(Operator(kept.world))
+        reconcile_requests(OperatorHarness(kept.world))
     else:
-        kept.story.sign(request_in(kept.story.delete()))
-    assert passes(kept)
+        kept.story.sign(get_change_request_name(kept.story.delete()))
+    assert is_deletion_allowed(kept)
 
 
 @pytest.mark.parametrize(
@@ -146,7 +151,7 @@ def test_a_stop_is_refused_and_a_start_is_not(kept, plural, running, stopped):
     assert kept.show("UPDATE", plural, after, before)["allowed"]
 
 
-def owned_by(kind, uid="theirs"):
+def build_owned_metadata(kind, uid="theirs"):
     return {
         "name": "one",
         "uid": "1",
@@ -175,14 +180,16 @@ def owned_by(kind, uid="theirs"):
 )
 @pytest.mark.usefixtures("waits")
 def test_only_what_a_controller_replaces_is_free(kept, resource, owner, rest, is_free):
-    old = {"metadata": owned_by(owner), **rest}
+    old = {"metadata": build_owned_metadata(owner), **rest}
     assert kept.show("DELETE", resource, old, None)["allowed"] is is_free
 
 
 @pytest.mark.usefixtures("waits")
 def test_the_pod_of_the_agents_own_job_is_free(kept):
     kept.show("CREATE", "jobs", None, {"metadata": {"name": "mine", "uid": "mine"}})
-    assert kept.show("DELETE", "pods", {"metadata": owned_by("Job", "mine")}, None)["allowed"]
+    assert kept.show("DELETE", "pods", {"metadata": build_owned_metadata("Job", "mine")}, None)[
+        "allowed"
+    ]
 
 
 def test_evictions_are_denied_only_while_a_request_is_pending_and_never_recorded(kept):
@@ -192,7 +199,9 @@ def test_evictions_are_denied_only_while_a_request_is_pending_and_never_recorded
             "allowed"
         ]
 
-    kept.world.put("/api/v1/namespaces/payments/pods/one", {"metadata": owned_by("ReplicaSet")})
+    kept.world.put(
+        "/api/v1/namespaces/payments/pods/one", {"metadata": build_owned_metadata("ReplicaSet")}
+    )
     assert evict()
     assert not kept.changes()
     kept.story.delete()

@@ -1,4 +1,4 @@
-"""What `undo` would do, and what `changes` says, from what the webhook has kept."""
+"""Tests what `undo` plans and what `changes` prints, based on the webhook's recorded history."""
 
 import argparse
 import io
@@ -8,97 +8,106 @@ import yaml
 
 from countersign.cli.terminal import Terminal
 from countersign.features.undo.cli.changes import show_changes
-from countersign.features.undo.cli.history_reader import Choice, add_choice
-from countersign.features.undo.history.entry import Entry, Place
-from countersign.features.undo.history.evidence import Change
-from countersign.features.undo.history.fields import changed
-from countersign.features.undo.history.plan import Action, step_for
+from countersign.features.undo.cli.history_reader import HistoryFilter, add_history_filter_flags
+from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation
+from countersign.features.undo.history.evidence import RecordedChange
+from countersign.features.undo.history.fields import diff_fields
+from countersign.features.undo.history.plan import UndoAction, plan_undo_step
 from countersign.kube.errors import CountersignError
 from tests.support.objects import KIRO, NOW
 
 
-def shown(kept, **choice):
+def render_changes(kept, **choice):
     screen = io.StringIO()
-    show_changes(kept, Terminal(screen), Choice(**choice), kept.world.now)
+    show_changes(kept, Terminal(screen), HistoryFilter(**choice), kept.world.now)
     return screen.getvalue()
 
 
-def test_what_somebody_has_changed_since_is_named_and_left(kept):
+def test_undo_reports_and_skips_fields_changed_by_others_since(kept):
     kept.create(data={"a": "1", "b": "1"})
     kept.change(a="2", b="2")
     kept.change(a="3")
     kept.change(b="people's", c="people's", by="")
     step = kept.step()
     assert (step.action, step.wanted["data"]) == (
-        Action.CHANGE_BACK,
+        UndoAction.REVERT,
         {"a": "1", "b": "people's", "c": "people's"},
     )
     assert (
         step.note
         == "data.a; somebody else has changed these fields since, so they are not reverted: data.b. Check their current values yourself"
     )
-    assert "partly" in shown(kept)
+    assert "partly" in render_changes(kept)
 
 
-def test_a_second_undo_finds_nothing(kept):
+def test_second_undo_has_nothing_to_do(kept):
     kept.create(data={"a": "1"})
     for value, by in (("2", KIRO), ("3", KIRO), ("1", "")):
         kept.change(a=value, by=by)
-    assert kept.step().action is Action.NOTHING
+    assert kept.step().action is UndoAction.NOTHING
 
 
-def test_changed_and_then_deleted_it_comes_back_as_it_was_at_first(kept):
+def test_changed_then_deleted_object_is_restored_to_its_original_state(kept):
     kept.create(data={"a": "1"})
     kept.change(a="2")
     kept.delete(stored=False)
     kept.delete()
-    assert (kept.step().action, kept.step().wanted["data"]) == (Action.BRING_BACK, {"a": "1"})
-    assert shown(kept).count("deleted") == 1
+    assert (kept.step().action, kept.step().wanted["data"]) == (UndoAction.RESTORE, {"a": "1"})
+    assert render_changes(kept).count("deleted") == 1
 
 
-def test_what_was_never_stored_does_not_count(kept):
+def test_changes_that_were_never_stored_are_not_listed(kept):
     kept.create(data={"a": "1"})
     kept.change(a="2", stored=False)
     kept.delete(stored=False)
     kept.show("CREATE", "configmaps", None, {"metadata": {"name": "settings", "uid": "another"}})
-    assert shown(kept).startswith("No recorded change matches")
+    assert render_changes(kept).startswith("No recorded change matches")
 
 
-def test_what_the_agent_made_stays_unless_people_say_so(kept):
+def test_undo_deletes_agent_created_objects_only_with_the_created_flag(kept):
     kept.create(by=KIRO)
     kept.change(a="1")
-    assert (kept.step().action, kept.step(created=True).action) == (Action.STAYS, Action.DELETE)
+    assert (kept.step().action, kept.step(created=True).action) == (
+        UndoAction.STAYS,
+        UndoAction.DELETE,
+    )
     kept.change(b="people's", by="")
-    assert kept.step(created=True).action is Action.STAYS
+    assert kept.step(created=True).action is UndoAction.STAYS
     kept.delete()
-    assert kept.step().action is Action.NOTHING
+    assert kept.step().action is UndoAction.NOTHING
 
 
-def test_a_new_claim_is_never_deleted(kept):
+def test_undo_never_deletes_a_new_pvc(kept):
     kept.create("data", "persistentvolumeclaims", by=KIRO)
-    assert kept.step(created=True).action is Action.STAYS
+    assert kept.step(created=True).action is UndoAction.STAYS
 
 
 @pytest.mark.parametrize(
     ("maker", "touched", "action"),
-    [(KIRO, False, Action.REPLACE), (KIRO, True, Action.DIFFERS), ("", False, Action.DIFFERS)],
+    [
+        (KIRO, False, UndoAction.REPLACE),
+        (KIRO, True, UndoAction.DIFFERS),
+        ("", False, UndoAction.DIFFERS),
+    ],
 )
-def test_only_the_agents_own_new_object_is_replaced_unasked(kept, maker, touched, action):
+def test_only_the_agents_own_recreated_object_is_replaced_without_a_flag(
+    kept, maker, touched, action
+):
     kept.create(data={"a": "1"})
     kept.delete()
     kept.create(data={"a": "2"}, by=maker)
     if touched:
         kept.change(b="people's", by="")
-    assert (kept.step().action, kept.step(replace=True).action) == (action, Action.REPLACE)
+    assert (kept.step().action, kept.step(replace=True).action) == (action, UndoAction.REPLACE)
 
 
-def test_a_difference_hides_the_values_of_secrets(kept):
+def test_diff_masks_secret_values(kept):
     kept.create(
         "key", "secrets", data={"a": "hunter1"}, annotations={"kapp.k14s.io/original": "hunter1"}
     )
     kept.change("key", "secrets", a="hunter2")
     kept.delete("key", "secrets")
-    said = shown(kept, names=["payments/key"])
+    said = render_changes(kept, names=["payments/key"])
     assert '-  a: "*** (before)"\n+  a: "*** (after)"\n' in said
     assert "hunter" not in said
 
@@ -107,13 +116,13 @@ def test_programs_get_the_released_verdicts_and_people_get_plain_words(kept, cap
     kept.create(data={"a": "1"})
     kept.change(a="2")
     kept.change(a="people's", by="")
-    show_changes(kept, Terminal(), Choice(), kept.world.now, output="yaml")
+    show_changes(kept, Terminal(), HistoryFilter(), kept.world.now, output="yaml")
     [change] = yaml.safe_load(capsys.readouterr().out)["changes"]
     assert change["undo"] == "no: changed since"
-    assert "no: somebody else changed the same fields since" in shown(kept)
+    assert "no: somebody else changed the same fields since" in render_changes(kept)
 
 
-def test_people_choose_changes(kept):
+def test_filters_select_the_listed_changes(kept):
     kept.create()
     kept.delete()
     for choice in (
@@ -122,17 +131,17 @@ def test_people_choose_changes(kept):
         {"since": NOW},
         {"namespace": "payments", "names": ["settings"]},
     ):
-        assert "payments/settings" in shown(kept, **choice)
+        assert "payments/settings" in render_changes(kept, **choice)
     for choice in ({"by": "codex"}, {"since": NOW.replace(year=2030)}, {"namespace": "shop"}):
-        assert "payments/settings" not in shown(kept, **choice)
+        assert "payments/settings" not in render_changes(kept, **choice)
     with pytest.raises(
         CountersignError, match="No recorded change or retained deletion matches 'change-0'"
     ):
-        shown(kept, names=["change-0"])
+        render_changes(kept, names=["change-0"])
 
 
-def test_since_takes_times_with_any_offset():
-    add_choice(parser := argparse.ArgumentParser(exit_on_error=False))
+def test_since_accepts_timestamps_with_any_utc_offset():
+    add_history_filter_flags(parser := argparse.ArgumentParser(exit_on_error=False))
     assert {
         parser.parse_args(["--since", each]).since
         for each in ("2026-11-22t12:00:00z", "2026-11-22 13:00+01:00")
@@ -143,7 +152,7 @@ def test_since_takes_times_with_any_offset():
         parser.parse_args(["-n", "shop,mail"])
 
 
-def test_what_went_with_an_owner_that_a_person_gave_it_comes_back(kept):
+def test_object_deleted_with_a_human_added_owner_is_restored(kept):
     kept.create(data={"a": "1"})
     old = kept.world.get("configmaps", "settings", namespace="payments")
     new = kept.world.update(
@@ -153,9 +162,9 @@ def test_what_went_with_an_owner_that_a_person_gave_it_comes_back(kept):
         namespace="payments",
     )
     kept.show("UPDATE", "configmaps", old, new, by="erin")  # agents may not add owners
-    assert kept.step().action is Action.CHANGE_BACK
+    assert kept.step().action is UndoAction.REVERT
     kept.world.delete("configmaps", "settings", namespace="payments")
-    assert (kept.step().action, kept.step().wanted) == (Action.BRING_BACK, old)
+    assert (kept.step().action, kept.step().wanted) == (UndoAction.RESTORE, old)
 
 
 @pytest.mark.parametrize(
@@ -183,17 +192,22 @@ def test_what_went_with_an_owner_that_a_person_gave_it_comes_back(kept):
         ("secrets", {"metadata": {"ownerReferences": [{"uid": "gone"}]}}, {"metadata": {}}),
     ],
 )
-def test_an_undo_has_no_controller_delete_data(resource, old, new):
-    entry = Entry(
-        "change-1", NOW, NOW, "UPDATE", Place("", "v1", resource, "shop", "db"), based_on="1"
+def test_undo_skips_changes_that_would_make_a_controller_delete_data(resource, old, new):
+    entry = HistoryEntry(
+        "change-1",
+        NOW,
+        NOW,
+        "UPDATE",
+        ObjectLocation("", "v1", resource, "shop", "db"),
+        based_on="1",
     )
-    step = step_for([Change(entry, {"fields": changed(old, new)})], new)
-    assert (step.action, "could delete" in step.note) == (Action.CANNOT, True)
+    step = plan_undo_step([RecordedChange(entry, {"fields": diff_fields(old, new)})], new)
+    assert (step.action, "could delete" in step.note) == (UndoAction.CANNOT, True)
 
 
-def test_an_earlier_object_of_the_agent_hides_no_change_of_its_successor(kept):
+def test_agents_earlier_object_does_not_hide_changes_to_its_namesake(kept):
     kept.create(by=KIRO)
     kept.delete()
     kept.create(data={"a": "1"})
     kept.change(a="2")
-    assert (kept.step().action, kept.step().wanted["data"]) == (Action.CHANGE_BACK, {"a": "1"})
+    assert (kept.step().action, kept.step().wanted["data"]) == (UndoAction.REVERT, {"a": "1"})

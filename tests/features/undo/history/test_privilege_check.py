@@ -1,15 +1,17 @@
-"""An undo lends no agent a person's rights unasked."""
+"""Without explicit consent, an undo never uses a human's permissions to write what an agent may
+not.
+"""
 
 import pytest
 
 from countersign.cli.kubectl import KubectlError
-from countersign.features.undo.cli.privilege_check import powerful
-from countersign.features.undo.history.entry import Place
-from countersign.features.undo.history.plan import Action, Step
+from countersign.features.undo.cli.privilege_check import find_privileged_steps
+from countersign.features.undo.history.entry import ObjectLocation
+from countersign.features.undo.history.plan import UndoAction, UndoStep
 
 RBAC = "rbac.authorization.k8s.io"
 EVERYTHING = [{"apiGroups": ["*"], "resources": ["*"], "verbs": ["*"]}]
-WEB = Place("apps", "v1", "deployments", "payments", "web")
+WEB = ObjectLocation("apps", "v1", "deployments", "payments", "web")
 
 
 def binding(role, account):
@@ -28,9 +30,11 @@ def workload(image="a", **pod):
     return {"spec": {"template": {"spec": {"containers": [{"image": image}], **pod}}}}
 
 
-def said(cluster, place, wanted, live=None, signed=()):
-    step = Step(Action.CHANGE_BACK if live else Action.BRING_BACK, place, (), wanted, live or {})
-    return "".join(powerful(cluster, [step], signed))
+def describe_privileges(cluster, place, wanted, live=None, signed=()):
+    step = UndoStep(
+        UndoAction.REVERT if live else UndoAction.RESTORE, place, (), wanted, live or {}
+    )
+    return "".join(find_privileged_steps(cluster, [step], signed))
 
 
 @pytest.mark.parametrize(
@@ -41,10 +45,18 @@ def said(cluster, place, wanted, live=None, signed=()):
         (WEB, workload(serviceAccountName="", serviceAccount="strong"), "the agent rule Workload"),
         (WEB._replace(namespace="agents"), workload(serviceAccountName="kiro"), "Workload"),
         (WEB, workload(hostPID=True), "the agent rule NodeAccess"),
-        (Place(RBAC, "v1", "rolebindings", "payments", "x"), binding("all", "mine"), "Binding"),
-        (Place(RBAC, "v1", "roles", "payments", "x"), {"rules": EVERYTHING}, "the agent rule Role"),
         (
-            Place("", "v1", "secrets", "payments", "x"),
+            ObjectLocation(RBAC, "v1", "rolebindings", "payments", "x"),
+            binding("all", "mine"),
+            "Binding",
+        ),
+        (
+            ObjectLocation(RBAC, "v1", "roles", "payments", "x"),
+            {"rules": EVERYTHING},
+            "the agent rule Role",
+        ),
+        (
+            ObjectLocation("", "v1", "secrets", "payments", "x"),
             {
                 "type": "kubernetes.io/service-account-token",
                 "metadata": {"annotations": {"kubernetes.io/service-account.name": "strong"}},
@@ -52,41 +64,51 @@ def said(cluster, place, wanted, live=None, signed=()):
             "the agent rule TokenSecret",
         ),
         (
-            Place("sparkoperator.k8s.io", "v1", "sparkapplications", "payments", "x"),
+            ObjectLocation("sparkoperator.k8s.io", "v1", "sparkapplications", "payments", "x"),
             {"spec": {"serviceAccountName": "weak", "driver": {"serviceAccount": "strong"}}},
             "its ServiceAccount",
         ),
-        (Place(RBAC, "v1", "clusterrolebindings", "", "x"), {}, "the whole cluster"),
-        (Place("", "v1", "configmaps", "kube-system", "x"), {}, "the whole cluster"),
+        (ObjectLocation(RBAC, "v1", "clusterrolebindings", "", "x"), {}, "the whole cluster"),
+        (ObjectLocation("", "v1", "configmaps", "kube-system", "x"), {}, "the whole cluster"),
     ],
 )
-def test_what_the_table_refuses_agents_is_named(cluster, place, wanted, why):
-    assert why in said(cluster, place, wanted)
+def test_undo_flags_objects_that_agent_rules_would_deny(cluster, place, wanted, why):
+    assert why in describe_privileges(cluster, place, wanted)
 
 
-def test_the_account_of_the_live_object_counts(cluster):
+def test_privilege_check_considers_the_live_objects_serviceaccount(cluster):
     live = workload(serviceAccountName="strong")
-    assert "Workload" in said(cluster, WEB, workload("evil", serviceAccountName="strong"), live)
-    assert not said(cluster, WEB, {"spec": {**live["spec"], "replicas": 3}}, live)
+    assert "Workload" in describe_privileges(
+        cluster, WEB, workload("evil", serviceAccountName="strong"), live
+    )
+    assert not describe_privileges(cluster, WEB, {"spec": {**live["spec"], "replicas": 3}}, live)
 
 
-def test_ordinary_objects_are_not(cluster):
-    assert not said(cluster, WEB, workload())
-    assert not said(cluster, WEB, workload(serviceAccountName="weak", hostPID=False))
-    assert not said(cluster, Place("", "v1", "secrets", "payments", "x"), {"data": {"a": "YQ=="}})
+def test_ordinary_objects_are_not_flagged_as_privileged(cluster):
+    assert not describe_privileges(cluster, WEB, workload())
+    assert not describe_privileges(cluster, WEB, workload(serviceAccountName="weak", hostPID=False))
+    assert not describe_privileges(
+        cluster, ObjectLocation("", "v1", "secrets", "payments", "x"), {"data": {"a": "YQ=="}}
+    )
 
 
 @pytest.mark.parametrize("signed", ["payments", "deployments.apps payments/web"])
-def test_what_people_signed_away_gets_its_account_back_but_no_node(cluster, signed):
-    assert not said(cluster, WEB, workload(serviceAccountName="strong"), signed=[signed])
-    assert said(cluster, WEB._replace(namespace="agents"), workload(hostPID=True), signed=[signed])
-    assert said(cluster, WEB, workload(hostPID=True), signed=[signed])
+def test_approved_deletion_restores_its_serviceaccount_but_not_host_access(cluster, signed):
+    assert not describe_privileges(
+        cluster, WEB, workload(serviceAccountName="strong"), signed=[signed]
+    )
+    assert describe_privileges(
+        cluster, WEB._replace(namespace="agents"), workload(hostPID=True), signed=[signed]
+    )
+    assert describe_privileges(cluster, WEB, workload(hostPID=True), signed=[signed])
 
 
-def test_unknown_rights_count_as_strong(cluster, monkeypatch):
+def test_workload_is_flagged_as_privileged_if_roles_cannot_be_listed(cluster, monkeypatch):
     def forbidden(*_):
         raise KubectlError("", "(Forbidden)")
 
-    monkeypatch.setattr(cluster, "raw", forbidden)
-    assert "you may not list roles" in said(cluster, WEB, workload())
-    assert not said(cluster, Place("", "v1", "configmaps", "payments", "x"), {})
+    monkeypatch.setattr(cluster, "send_raw_request", forbidden)
+    assert "you may not list roles" in describe_privileges(cluster, WEB, workload())
+    assert not describe_privileges(
+        cluster, ObjectLocation("", "v1", "configmaps", "payments", "x"), {}
+    )

@@ -1,55 +1,64 @@
-"""A promise needs a store that works: the trial write, the waiting, and what is named as lost."""
+"""Promising an undo needs a writable history store. Tests the probe write, deletions that wait for
+the store, and what is reported as lost.
+"""
 
 from datetime import timedelta
 
 import pytest
 
 from countersign.api.sentences import parse_retention
-from countersign.features.undo.cli.history_health import check_store
-from countersign.features.undo.history.approved_deletions import Signed
-from countersign.features.undo.history.entry import Entry, Place
-from countersign.features.undo.history.eviction import MOST_ENTRIES, giving_way
-from countersign.features.undo.history.inventory import is_vouched, parse_inventory
-from countersign.http.admission_review import ReviewRefused
+from countersign.features.undo.cli.history_health import check_history_writable
+from countersign.features.undo.history.approved_deletions import ApprovedDeletionScope
+from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation
+from countersign.features.undo.history.eviction import MAX_ENTRIES, select_evictions
+from countersign.features.undo.history.inventory import matches_inventory, parse_inventory
+from countersign.http.admission_review import InvalidReviewError
 from countersign.kube.api import ApiError
-from countersign.kube.document import parse
+from countersign.kube.document import parse_json
 from tests.features.undo.history._recorded import COLLECTOR, STORE
-from tests.features.undo.volumes._retaining import DAY, disk, record, see
+from tests.features.undo.volumes._retaining import (
+    DAY,
+    create_bound_pvc,
+    get_retention_record,
+    reconcile_with_retention,
+)
 from tests.support.objects import KIRO, MINUTE, NOW
-from tests.support.operator import Operator
+from tests.support.operator import OperatorHarness
 from tests.support.replicas import KIRO_USER
-from tests.support.world import path_of
+from tests.support.world import build_api_path
 
 FLUX = "system:serviceaccount:flux-system:kustomize-controller"
 POLICY = ApiError(422, "the label cost-centre is required")
 SOON = timedelta(seconds=4)
 
 
-def write_of(plural):
-    return "POST", path_of(plural, namespace=STORE)
+def build_write_call(plural):
+    return "POST", build_api_path(plural, namespace=STORE)
 
 
 @pytest.fixture
 def operator(kept):
     kept.story.main = kept.replica
-    return Operator(kept.world)
+    return OperatorHarness(kept.world)
 
 
-def block(kept, operator, plural="secrets"):
-    kept.api.failing[write_of(plural)] = operator.api.failing[write_of(plural)] = POLICY
+def block_store(kept, operator, plural="secrets"):
+    kept.api.failing[build_write_call(plural)] = operator.api.failing[build_write_call(plural)] = (
+        POLICY
+    )
 
 
-def repair(kept, operator):
+def unblock_store(kept, operator):
     kept.api.failing.clear()
     operator.api.failing.clear()
 
 
-def ask(kept):
+def request_deletion(kept):
     kept.story.delete()
-    return kept.world.requests()[0].meta.name
+    return kept.world.list_change_requests()[0].meta.name
 
 
-def terminate(kept):
+def mark_namespace_terminating(kept):
     kept.world.update(
         "namespaces",
         "payments",
@@ -58,70 +67,80 @@ def terminate(kept):
 
 
 @pytest.mark.parametrize("plural", ["configmaps", "secrets"])
-def test_reviewers_are_promised_objects_only_while_a_trial_write_passes(kept, operator, plural):
-    ask(kept)
-    promise = see(operator)["kept"]
+def test_reviewers_are_promised_an_undo_only_while_the_probe_write_succeeds(kept, operator, plural):
+    request_deletion(kept)
+    promise = reconcile_with_retention(operator)["kept"]
     assert parse_retention(promise).objects
-    block(kept, operator, plural)
-    assert see(operator, after=SOON)["kept"] == (
+    block_store(kept, operator, plural)
+    assert reconcile_with_retention(operator, after=SOON)["kept"] == (
         "Lost for good: every object in it, including Secrets, because the history cannot be written."
     )
-    repair(kept, operator)
-    assert see(operator, after=SOON)["kept"] == promise
-    assert kept.world.listed("configmaps", namespace=STORE) == []
+    unblock_store(kept, operator)
+    assert reconcile_with_retention(operator, after=SOON)["kept"] == promise
+    assert kept.world.list_objects("configmaps", namespace=STORE) == []
 
 
-def test_the_condition_and_doctor_quote_the_fault(kept, operator):
+def test_condition_and_doctor_quote_the_store_error(kept, operator):
     def findings():
         operator.clock.forward(SOON)
-        operator.look(operator.health)
+        operator.reconcile_once(operator.health)
         return [
-            each.message for each in check_store(kept.world.listed("protectedenvironments"), STORE)
+            each.message
+            for each in check_history_writable(
+                kept.world.list_objects("protectedenvironments"), STORE
+            )
         ]
 
     assert findings() == []
-    block(kept, operator)
+    block_store(kept, operator)
     assert ["cost-centre" in each for each in findings()] == [True]
-    repair(kept, operator)
+    unblock_store(kept, operator)
     assert findings() == []
 
 
 @pytest.mark.parametrize("is_noticed", [True, False])
-def test_a_promised_deletion_does_not_begin_while_the_trial_fails(kept, operator, is_noticed):
-    request = ask(kept)
-    see(operator)
+def test_deletion_with_promised_undo_is_denied_while_the_probe_write_fails(
+    kept, operator, is_noticed
+):
+    request = request_deletion(kept)
+    reconcile_with_retention(operator)
     kept.story.sign(request, "bob")
-    see(operator)
-    block(kept, operator)
+    reconcile_with_retention(operator)
+    block_store(kept, operator)
     if is_noticed:
-        see(operator, after=SOON)
+        reconcile_with_retention(operator, after=SOON)
     denied = kept.story.delete()
     assert (denied.allowed, "cost-centre" in denied.message) == (False, True)
-    repair(kept, operator)
+    unblock_store(kept, operator)
     assert kept.story.delete().allowed
 
 
-def test_a_deletion_that_was_approved_as_a_loss_begins_and_waits_for_nothing(kept, operator):
-    block(kept, operator, "configmaps")
-    request = ask(kept)
-    see(operator)
+def test_deletion_approved_as_unrecoverable_does_not_wait_for_the_store(kept, operator):
+    block_store(kept, operator, "configmaps")
+    request = request_deletion(kept)
+    reconcile_with_retention(operator)
     kept.story.sign(request, "bob")
-    assert not parse_retention(see(operator, after=SOON)["kept"]).objects
+    assert not parse_retention(reconcile_with_retention(operator, after=SOON)["kept"]).objects
     assert kept.story.delete().allowed
-    assert parse(record(kept.world, request)["data"]["record"])["history"]["promised"] is False
+    assert (
+        parse_json(get_retention_record(kept.world, request)["data"]["record"])["history"][
+            "promised"
+        ]
+        is False
+    )
 
 
-def test_the_deletion_of_a_claim_needs_no_history(kept, operator):
-    """Its record has the claim, and the volume is retained."""
-    disk(kept.world)
-    deletion = kept.world.deletion(
+def test_pvc_deletion_does_not_need_the_history_store(kept, operator):
+    """The deletion's record contains the PVC, and the volume is retained."""
+    create_bound_pvc(kept.world)
+    deletion = kept.world.build_deletion_request(
         KIRO_USER, "persistentvolumeclaims", "ledger", namespace="payments"
     )
     kept.story.main.ask(deletion)
-    see(operator)
-    block(kept, operator, "configmaps")
-    kept.story.sign(kept.world.requests()[0].meta.name, "bob")
-    see(operator, after=SOON)
+    reconcile_with_retention(operator)
+    block_store(kept, operator, "configmaps")
+    kept.story.sign(kept.world.list_change_requests()[0].meta.name, "bob")
+    reconcile_with_retention(operator, after=SOON)
     assert kept.story.main.ask(deletion).allowed
 
 
@@ -139,78 +158,83 @@ def test_the_deletion_of_a_claim_needs_no_history(kept, operator):
         (ApiError(413, "Request entity too large"), False),
     ],
 )
-def test_a_deletion_that_has_begun_waits_unless_waiting_cannot_help(kept, by, error, waits):
+def test_deletion_in_progress_waits_for_the_store_only_if_a_retry_can_help(kept, by, error, waits):
     kept.create()
-    kept.api.failing[write_of("configmaps")] = error
-    assert kept.delete(stored=False)["allowed"]  # ordinary work never waits
-    terminate(kept)
+    kept.api.failing[build_write_call("configmaps")] = error
+    assert kept.delete(stored=False)["allowed"]  # Ordinary work never waits for the store.
+    mark_namespace_terminating(kept)
     if waits:
-        with pytest.raises(ReviewRefused):
+        with pytest.raises(InvalidReviewError):
             kept.delete(by=by)
     else:
         assert "this change cannot be undone" in kept.delete(by=by)["warnings"][0]
 
 
-def test_retries_while_secrets_are_denied_leave_one_whole_entry(kept):
+def test_retries_after_denied_secret_writes_leave_one_complete_entry(kept):
     kept.create("key", "secrets", data={"a": "b"})
-    kept.api.failing[write_of("secrets")] = POLICY
+    kept.api.failing[build_write_call("secrets")] = POLICY
     for _ in range(3):
-        with pytest.raises(ReviewRefused):
+        with pytest.raises(InvalidReviewError):
             kept.delete("key", "secrets", by=COLLECTOR)
     kept.api.failing.clear()
     kept.delete("key", "secrets", by=COLLECTOR)
     assert [each.body["object"]["data"] for each in kept.changes()] == [{"a": "b"}]
 
 
-def test_what_anybody_deletes_in_a_terminating_namespace_belongs_to_its_deletion(kept):
+def test_deletions_in_a_terminating_namespace_belong_to_its_deletion(kept):
     uid = kept.world.get("namespaces", "payments")["metadata"]["uid"]
-    signed = Signed(frozenset({uid}), KIRO, NOW, NOW + DAY, unused=False)
+    signed = ApprovedDeletionScope(frozenset({uid}), KIRO, NOW, NOW + DAY, unused=False)
     for name in ("before", "during"):
         kept.create(name)
         kept.delete(name, by=FLUX)
-        terminate(kept)
-    assert [each.entry.place.name for each in kept.changes() if signed.has(each.entry)] == [
-        "during"
-    ]
+        mark_namespace_terminating(kept)
+    assert [
+        each.entry.place.name for each in kept.changes() if signed.includes_entry(each.entry)
+    ] == ["during"]
 
 
-def test_the_record_lists_what_was_there_and_names_what_the_history_lacks(kept, operator):
+def test_deletion_record_lists_the_inventory_and_objects_missing_from_history(kept, operator):
     for name in ("recorded", "missed"):
         kept.create(name, data={"a": "1"})
     kept.create("key", "secrets", data={"a": "b"})
-    request = ask(kept)
-    see(operator)
+    request = request_deletion(kept)
+    reconcile_with_retention(operator)
     kept.story.sign(request, "bob")
-    see(operator)
-    inventory = parse_inventory(record(kept.world, request)["data"]["inventory"])
+    reconcile_with_retention(operator)
+    inventory = parse_inventory(get_retention_record(kept.world, request)["data"]["inventory"])
     assert {each.place.name for each in inventory} == {"payments", "recorded", "missed"}
-    place = Place("", "v1", "configmaps", "payments", "missed")
+    place = ObjectLocation("", "v1", "configmaps", "payments", "missed")
     real = kept.world.get("configmaps", "missed", namespace="payments")
-    assert is_vouched(inventory, place, real)
-    assert not is_vouched(inventory, place, {**real, "data": {"a": "forged"}})
+    assert matches_inventory(inventory, place, real)
+    assert not matches_inventory(inventory, place, {**real, "data": {"a": "forged"}})
 
     assert kept.story.delete().allowed
-    terminate(kept)
+    mark_namespace_terminating(kept)
     kept.delete("recorded", by=COLLECTOR)
-    block(kept, operator)
-    see(operator, after=SOON)
-    operator.look(operator.losses)
+    block_store(kept, operator)
+    reconcile_with_retention(operator, after=SOON)
+    operator.reconcile_once(operator.losses)
     kept.world.delete("namespaces", "payments")
     for _ in range(2):
-        see(operator, after=MINUTE)
-        operator.look(operator.losses)
-    lost = parse(record(kept.world, request)["data"]["lost"])
+        reconcile_with_retention(operator, after=MINUTE)
+        operator.reconcile_once(operator.losses)
+    lost = parse_json(get_retention_record(kept.world, request)["data"]["lost"])
     assert (lost[0], lost[1].startswith("perhaps Secrets")) == ("configmaps payments/missed", True)
-    assert "configmaps payments/missed" in parse_retention(see(operator)["kept"]).lost
+    assert (
+        "configmaps payments/missed"
+        in parse_retention(reconcile_with_retention(operator)["kept"]).lost
+    )
 
 
-def test_backups_skip_entries_and_caches_can_skip_copies_of_helms_records(kept):
+def test_history_entries_carry_the_backup_exclusion_and_helm_owner_labels(kept):
     kept.create("release", "secrets", data={"a": "b"}, labels={"owner": "helm"})
     kept.create("key", "secrets", data={"a": "b"})
     for name in ("release", "key"):
         kept.delete(name, "secrets")
     stored = {
-        plural: [each["metadata"]["labels"] for each in kept.world.listed(plural, namespace=STORE)]
+        plural: [
+            each["metadata"]["labels"] for each in kept.world.list_objects(plural, namespace=STORE)
+        ]
         for plural in ("configmaps", "secrets")
     }
     assert {each["velero.io/exclude-from-backup"] for some in stored.values() for each in some} == {
@@ -219,38 +243,40 @@ def test_backups_skip_entries_and_caches_can_skip_copies_of_helms_records(kept):
     assert sorted(each.get("owner", "") for each in stored["secrets"]) == ["", "helm"]
 
 
-def test_an_expired_body_is_deleted_although_it_has_lost_its_owner(kept, operator):
+def test_expired_secret_body_is_deleted_even_without_its_owner_reference(kept, operator):
     kept.create("key", "secrets", data={"a": "b"})
     kept.delete("key", "secrets")
-    [body] = kept.world.listed("secrets", namespace=STORE)
+    [body] = kept.world.list_objects("secrets", namespace=STORE)
     kept.world.update(
         "secrets",
         body["metadata"]["name"],
         lambda each: each["metadata"].pop("ownerReferences"),
         namespace=STORE,
     )
-    see(operator, after=8 * DAY)
-    operator.look(operator.room)
-    assert kept.world.listed("secrets", namespace=STORE) == []
+    reconcile_with_retention(operator, after=8 * DAY)
+    operator.reconcile_once(operator.room)
+    assert kept.world.list_objects("secrets", namespace=STORE) == []
 
 
-def test_small_entries_are_limited_in_number():
-    place = Place("", "v1", "configmaps", "shop", "a")
-    entries = [(Entry(str(n), NOW, NOW, "UPDATE", place, size=50), "") for n in range(MOST_ENTRIES)]
-    left = len(entries) - len(list(giving_way(entries, 1024 * 2**20)))
-    assert MOST_ENTRIES // 2 - 5 <= left <= MOST_ENTRIES // 2
+def test_number_of_small_history_entries_is_limited():
+    place = ObjectLocation("", "v1", "configmaps", "shop", "a")
+    entries = [
+        (HistoryEntry(str(n), NOW, NOW, "UPDATE", place, size=50), "") for n in range(MAX_ENTRIES)
+    ]
+    left = len(entries) - len(list(select_evictions(entries, 1024 * 2**20)))
+    assert MAX_ENTRIES // 2 - 5 <= left <= MAX_ENTRIES // 2
 
 
-def test_a_deletion_that_was_recorded_whole_names_no_loss(kept, operator):
+def test_fully_recorded_deletion_reports_no_loss(kept, operator):
     kept.create(data={"a": "1"})
-    request = ask(kept)
-    see(operator)
+    request = request_deletion(kept)
+    reconcile_with_retention(operator)
     kept.story.sign(request, "bob")
-    see(operator)
+    reconcile_with_retention(operator)
     assert kept.story.delete().allowed
-    terminate(kept)
+    mark_namespace_terminating(kept)
     kept.delete(by=FLUX)
     kept.world.delete("namespaces", "payments")
-    see(operator)
-    operator.look(operator.losses)
-    assert record(kept.world, request)["data"]["lost"] == "[]"
+    reconcile_with_retention(operator)
+    operator.reconcile_once(operator.losses)
+    assert get_retention_record(kept.world, request)["data"]["lost"] == "[]"

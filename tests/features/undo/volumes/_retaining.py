@@ -1,25 +1,27 @@
-"""What the tests of kept deletions have in common: disks, rounds of the operator, and the
-records.
+"""Shared helpers for the tests of volume retention: they create volumes, run the operator's
+reconcilers, and read the retention records.
 """
 
 from datetime import timedelta
 from typing import Any
 
 from tests.support.objects import HOUR, MINUTE
-from tests.support.operator import Operator
-from tests.support.replicas import Story
-from tests.support.world import Json, World, path_of
-from tests.webhook._reviews import approved
+from tests.support.operator import OperatorHarness
+from tests.support.replicas import WebhookScenario
+from tests.support.world import InMemoryCluster, Json, build_api_path
+from tests.webhook._reviews import request_and_approve_deletion
 
 DAY = 24 * HOUR
-MARK = "kube-countersign.dev/kept"
+RETENTION_KEY = "kube-countersign.dev/kept"
 
 
-def disk(world: World, claim: str = "ledger", *, policy: str = "Delete", **metadata: Any) -> str:
-    """A bound claim, and the name of its volume."""
+def create_bound_pvc(
+    world: InMemoryCluster, claim: str = "ledger", *, policy: str = "Delete", **metadata: Any
+) -> str:
+    """Creates a bound PVC with its PersistentVolume, and returns the volume's name."""
     name = f"pv-{claim}"
     spec, capacity = {"volumeName": name, "storageClassName": "fast"}, {"storage": "50Gi"}
-    path = path_of("persistentvolumeclaims", claim, namespace="payments")
+    path = build_api_path("persistentvolumeclaims", claim, namespace="payments")
     kind = {"apiVersion": "v1", "kind": "PersistentVolumeClaim"}
     status = {"phase": "Bound", "capacity": capacity}
     held = world.put(
@@ -37,43 +39,49 @@ def disk(world: World, claim: str = "ledger", *, policy: str = "Delete", **metad
     return name
 
 
-def see(operator: Operator, *, after: timedelta = timedelta()) -> Json:
-    """A round of both; the status of the newest change request."""
+def reconcile_with_retention(operator: OperatorHarness, *, after: timedelta = timedelta()) -> Json:
+    """Runs the ChangeRequest and retention reconcilers, and returns the status of the newest change
+    request.
+    """
     operator.clock.forward(after)
     for service in (operator.lifecycle, operator.keeping, operator.keeping):
-        operator.watches.tell_all()
-        operator.look(service)
-    for document in operator.world.listed("changerequests"):
-        operator.statuses.observe("changerequests", "MODIFIED", document)
-    found: Json = [{}, *operator.world.listed("changerequests")][-1].get("status", {})
+        operator.watches.deliver_pending_events()
+        operator.reconcile_once(service)
+    for document in operator.world.list_objects("changerequests"):
+        operator.statuses.handle_watch_event("changerequests", "MODIFIED", document)
+    found: Json = [{}, *operator.world.list_objects("changerequests")][-1].get("status", {})
     return found
 
 
-def policy(world: World, volume: str) -> tuple[str, bool]:
-    """Its reclaim policy, and whether it is marked."""
+def get_retention_state(world: InMemoryCluster, volume: str) -> tuple[str, bool]:
+    """Returns the volume's reclaim policy, and whether it has Countersign's retention label and
+    annotation.
+    """
     found = world.get("persistentvolumes", volume) or {}
     metadata = found["metadata"]
-    marks = [MARK in metadata.get(member, {}) for member in ("labels", "annotations")]
+    marks = [RETENTION_KEY in metadata.get(member, {}) for member in ("labels", "annotations")]
     assert marks[0] == marks[1]
     return found["spec"]["persistentVolumeReclaimPolicy"], marks[0]
 
 
-def phase(world: World, volume: str, now: str, uid: str = "") -> None:
-    """As kube-controller-manager writes it; with `uid`, for a claim that it has bound."""
+def set_volume_phase(world: InMemoryCluster, volume: str, new_phase: str, uid: str = "") -> None:
+    """Sets the volume's phase as kube-controller-manager does. `uid` is the UID of the PVC that the
+    volume is bound to.
+    """
 
-    def write(document: Json) -> None:
-        document["status"] = {"phase": now}
+    def write_phase(document: Json) -> None:
+        document["status"] = {"phase": new_phase}
         if uid:
             document["spec"]["claimRef"]["uid"] = uid
 
-    world.update("persistentvolumes", volume, write)
+    world.update("persistentvolumes", volume, write_phase)
 
 
-def record(world: World, name: str) -> Json | None:
+def get_retention_record(world: InMemoryCluster, name: str) -> Json | None:
     return world.get("configmaps", name, namespace="countersign")
 
 
-def annotate(world: World, name: str, **notes: str) -> None:
+def annotate_retention_record(world: InMemoryCluster, name: str, **notes: str) -> None:
     marks = {f"kube-countersign.dev/{key}": value for key, value in notes.items()}
     world.update(
         "configmaps",
@@ -83,13 +91,17 @@ def annotate(world: World, name: str, **notes: str) -> None:
     )
 
 
-def deleted(story: Story, operator: Operator, *volumes: str) -> str:
-    """The namespace payments, signed for, kept and deleted. Returns its change request."""
-    request = approved(story)
-    assert see(operator)["outcome"] == "Approved"
+def delete_namespace_with_approval(
+    story: WebhookScenario, operator: OperatorHarness, *volumes: str
+) -> str:
+    """Approves the deletion of the namespace `payments`, retains its volumes and deletes it.
+    Returns the change request's name.
+    """
+    request = request_and_approve_deletion(story)
+    assert reconcile_with_retention(operator)["outcome"] == "Approved"
     assert story.delete().allowed
     story.world.delete("namespaces", "payments")
     for volume in volumes:
-        phase(story.world, volume, "Released")
-    assert see(operator, after=MINUTE)["outcome"] == "Executed"
+        set_volume_phase(story.world, volume, "Released")
+    assert reconcile_with_retention(operator, after=MINUTE)["outcome"] == "Executed"
     return request

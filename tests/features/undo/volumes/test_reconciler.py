@@ -1,4 +1,4 @@
-"""What people sign away is kept before it goes."""
+"""The operator retains the data of an approved deletion before the webhook allows that deletion."""
 
 import base64
 import gzip
@@ -9,38 +9,47 @@ import pytest
 
 from countersign.decision.response import Reason
 from countersign.kube.api import ApiError
-from countersign.kube.errors import UnableError
-from tests.features.undo.volumes._retaining import MARK, disk, phase, policy, record, see
+from countersign.kube.errors import CannotDecideError
+from tests.features.undo.volumes._retaining import (
+    RETENTION_KEY,
+    create_bound_pvc,
+    get_retention_record,
+    get_retention_state,
+    reconcile_with_retention,
+    set_volume_phase,
+)
 from tests.support.objects import HOUR, MINUTE
-from tests.support.operator import Operator
-from tests.support.replicas import KIRO_USER, request_in
-from tests.support.world import path_of
-from tests.webhook._reviews import approved
+from tests.support.operator import OperatorHarness
+from tests.support.replicas import KIRO_USER, get_change_request_name
+from tests.support.world import build_api_path
+from tests.webhook._reviews import request_and_approve_deletion
 
-ALL = "every object in it, with Secrets (not counted)"
+ALL_OBJECTS_TEXT = "every object in it, with Secrets (not counted)"
 
 
-def test_a_signed_deletion_passes_once_its_volumes_are_kept(story, operator):
-    volume = disk(story.world)
+def test_approved_deletion_is_allowed_once_its_volumes_are_retained(story, operator):
+    volume = create_bound_pvc(story.world)
     story.world.create("services", "web", namespace="payments", spec={"type": "LoadBalancer"})
-    request = request_in(story.delete())
+    request = get_change_request_name(story.delete())
     assert (
-        see(operator)["kept"]
-        == f"Kept for 7d after the deletion: 1 volume, 50 GiB; {ALL}. Lost for good: load balancer payments/web."
+        reconcile_with_retention(operator)["kept"]
+        == f"Kept for 7d after the deletion: 1 volume, 50 GiB; {ALL_OBJECTS_TEXT}. Lost for good: load balancer payments/web."
     )
     story.sign(request)
     answer = story.delete()
     assert (answer.allowed, answer.reason) == (False, Reason.NOT_KEPT)
     assert volume in answer.message
-    status = see(operator)
+    status = reconcile_with_retention(operator)
     assert status["outcome"] == "Approved"
     assert (
         status["kept"]
-        == f"Kept until 2026-11-29: 1 volume, 50 GiB; {ALL}. Lost for good: load balancer payments/web."
+        == f"Kept until 2026-11-29: 1 volume, 50 GiB; {ALL_OBJECTS_TEXT}. Lost for good: load balancer payments/web."
     )
-    assert policy(story.world, volume) == ("Retain", True)
+    assert get_retention_state(story.world, volume) == ("Retain", True)
     claim = story.world.get("persistentvolumeclaims", "ledger", namespace="payments") or {}
-    mark = (story.world.get("persistentvolumes", volume) or {})["metadata"]["annotations"][MARK]
+    mark = (story.world.get("persistentvolumes", volume) or {})["metadata"]["annotations"][
+        RETENTION_KEY
+    ]
     assert json.loads(mark) == {
         "claim": {"name": "ledger", "namespace": "payments", "uid": claim["metadata"]["uid"]},
         "policy": "Delete",
@@ -51,70 +60,74 @@ def test_a_signed_deletion_passes_once_its_volumes_are_kept(story, operator):
     assert story.delete().allowed
 
 
-def test_a_claim_that_memory_takes_for_the_requesters_own_work(story, operator):
-    """Two looks ask for different things. The verdict rests on both."""
-    story.change("protectedenvironments", "default", ownWork="24h")
-    volume = disk(story.world, labels={"kube-countersign.dev/agent": "kiro"})
-    asked = story.world.deletion(
+def test_approved_pvc_that_cache_mistakes_for_own_work_still_waits_for_retention(story, operator):
+    """The webhook makes two live reads that fetch different objects. The verdict must use both."""
+    story.update_spec("protectedenvironments", "default", ownWork="24h")
+    volume = create_bound_pvc(story.world, labels={"kube-countersign.dev/agent": "kiro"})
+    asked = story.world.build_deletion_request(
         KIRO_USER, "persistentvolumeclaims", "ledger", namespace="payments"
     )
-    story.sign(request_in(story.main.ask(asked)))
+    story.sign(get_change_request_name(story.main.ask(asked)))
     assert story.main.ask(asked).reason is Reason.NOT_KEPT
-    see(operator)
-    assert policy(story.world, volume) == ("Retain", True)
+    reconcile_with_retention(operator)
+    assert get_retention_state(story.world, volume) == ("Retain", True)
     assert story.main.ask(asked).allowed
 
 
-def test_it_waits_while_the_data_cannot_be_kept(story, operator):
-    volume = disk(story.world)
-    request = request_in(story.delete())
-    see(operator)
+def test_request_stays_pending_while_its_volumes_cannot_be_retained(story, operator):
+    volume = create_bound_pvc(story.world)
+    request = get_change_request_name(story.delete())
+    reconcile_with_retention(operator)
     story.sign(request)
-    call = ("PATCH", path_of("persistentvolumes", volume))
+    call = ("PATCH", build_api_path("persistentvolumes", volume))
     operator.api.failing[call] = ApiError(500, "the disk is on fire")
-    status = see(operator)
+    status = reconcile_with_retention(operator)
     assert status["outcome"] == "Pending"
     assert "bob approved" in status["message"]
     assert "the disk is on fire" in status["message"]
     assert story.delete().reason is Reason.NOT_KEPT
     operator.api.failing.clear()
-    assert see(operator, after=timedelta(seconds=2))["outcome"] == "Approved"
+    assert reconcile_with_retention(operator, after=timedelta(seconds=2))["outcome"] == "Approved"
     assert story.delete().allowed
 
 
-def test_a_volume_that_came_after_the_signature_is_kept_too(story, operator):
+def test_volume_bound_after_the_approval_is_also_retained(story, operator):
     story.world.create("persistentvolumeclaims", "new", namespace="payments", spec={})
-    request = approved(story)
-    see(operator)
+    request = request_and_approve_deletion(story)
+    reconcile_with_retention(operator)
     story.world.delete("persistentvolumeclaims", "new", namespace="payments")
-    volume = disk(story.world, "new")
+    volume = create_bound_pvc(story.world, "new")
     assert story.delete().reason is Reason.NOT_KEPT
-    see(operator, after=timedelta(seconds=2))
-    assert policy(story.world, volume) == ("Retain", True)
+    reconcile_with_retention(operator, after=timedelta(seconds=2))
+    assert get_retention_state(story.world, volume) == ("Retain", True)
     assert story.delete().allowed
-    listed = json.loads((record(story.world, request) or {})["data"]["record"])["volumes"]
+    listed = json.loads((get_retention_record(story.world, request) or {})["data"]["record"])[
+        "volumes"
+    ]
     assert [each["name"] for each in listed] == [volume]
 
 
-def test_a_second_claim_that_names_the_same_volume_hides_nothing(story, operator):
-    volume = disk(story.world)
+def test_second_pvc_naming_the_same_volume_does_not_bypass_retention(story, operator):
+    volume = create_bound_pvc(story.world)
     story.world.create(
         "persistentvolumeclaims", "zebra", namespace="payments", spec={"volumeName": volume}
     )
-    approved(story)
+    request_and_approve_deletion(story)
     assert story.delete().reason is Reason.NOT_KEPT
-    see(operator)
+    reconcile_with_retention(operator)
     assert story.delete().allowed
 
 
-def test_many_volumes_are_looked_at_in_few_requests(story, operator):
-    """An answer has to come within seconds. What is not kept is found all the same."""
-    volumes = [disk(story.world, f"data-{number:03}") for number in range(120)]
-    story.sign(request_in(story.delete()))
+def test_retention_of_many_volumes_is_checked_with_few_api_calls(story, operator):
+    """The webhook must answer within seconds, and must still find every volume that is not
+    retained.
+    """
+    volumes = [create_bound_pvc(story.world, f"data-{number:03}") for number in range(120)]
+    story.sign(get_change_request_name(story.delete()))
     story.main.api.calls.clear()
     assert story.delete().reason is Reason.NOT_KEPT
     assert len(story.main.api.calls) < 80, "some are enough to refuse"
-    see(operator)
+    reconcile_with_retention(operator)
     story.main.api.calls.clear()
     assert story.delete().allowed
     assert len(story.main.api.calls) < 30
@@ -127,32 +140,32 @@ def test_many_volumes_are_looked_at_in_few_requests(story, operator):
     assert (answer.reason, volumes[-1] in answer.message) == (Reason.NOT_KEPT, True)
 
 
-def test_more_volumes_are_kept_than_one_answer_lists(story, operator):
+def test_retention_covers_more_volumes_than_one_list_page(story, operator):
     for number in range(501):
-        disk(story.world, f"data-{number}")
-    approved(story)
-    see(operator)
+        create_bound_pvc(story.world, f"data-{number}")
+    request_and_approve_deletion(story)
+    reconcile_with_retention(operator)
     assert story.delete().allowed
 
 
-def test_the_record_has_the_claims_and_nothing_else(story, operator):
+def test_retention_record_stores_only_the_pvcs(story, operator):
     world = story.world
     notes = {
         "pv.kubernetes.io/bind-completed": "yes",
         "kubectl.kubernetes.io/last-applied-configuration": "{}",
         "team": "ledger",
     }
-    disk(world, annotations=notes, finalizers=["kubernetes.io/pvc-protection"])
-    disk(
+    create_bound_pvc(world, annotations=notes, finalizers=["kubernetes.io/pvc-protection"])
+    create_bound_pvc(
         world,
         "web-0-scratch",
         ownerReferences=[{"apiVersion": "v1", "kind": "Pod", "name": "web-0", "uid": "u"}],
     )
     world.create("configmaps", "settings", namespace="payments", data={"a": "b"})
-    request = approved(story)
-    see(operator)
-    written = record(world, request) or {}
-    assert written["metadata"]["labels"] == {MARK: "true"}
+    request = request_and_approve_deletion(story)
+    reconcile_with_retention(operator)
+    written = get_retention_record(world, request) or {}
+    assert written["metadata"]["labels"] == {RETENTION_KEY: "true"}
     said = json.loads(written["data"]["record"])
     assert (said["request"], said["target"]["name"], said["signers"]) == (
         request,
@@ -175,48 +188,50 @@ def test_the_record_has_the_claims_and_nothing_else(story, operator):
     assert claim["spec"] == {"volumeName": "pv-ledger", "storageClassName": "fast"}
 
 
-def test_reviewers_read_which_pods_do_not_come_back(story, operator):
+def test_status_lists_pods_without_a_controller_as_permanently_lost(story, operator):
     story.world.create("pods", "licenses", namespace="payments")
     story.world.put(
-        path_of("pods", "web", namespace="payments"),
+        build_api_path("pods", "web", namespace="payments"),
         {"metadata": {"ownerReferences": [{"controller": True}]}},
     )
-    request_in(story.delete())
-    assert see(operator)["kept"].endswith(". Lost for good: Pod licenses, which has no controller.")
+    get_change_request_name(story.delete())
+    assert reconcile_with_retention(operator)["kept"].endswith(
+        ". Lost for good: Pod licenses, which has no controller."
+    )
 
 
-def test_reviewers_read_how_much_cannot_be_kept(story, operator):
+def test_status_lists_five_unrecoverable_objects_and_counts_the_rest(story, operator):
     for number in range(7):
         story.world.create("kafkatopics", f"orders-{number}", namespace="payments", spec={})
-    request_in(story.delete())
-    kept = see(operator)["kept"]
-    assert kept.startswith(f"Kept for 7d after the deletion: {ALL}. Lost for good: ")
+    get_change_request_name(story.delete())
+    kept = reconcile_with_retention(operator)["kept"]
+    assert kept.startswith(f"Kept for 7d after the deletion: {ALL_OBJECTS_TEXT}. Lost for good: ")
     assert kept.count("orders-") == 5
     assert kept.endswith("; and 2 more kafkatopics.")
 
 
-def test_nothing_is_kept_where_no_environment_wants_it(story, operator):
-    volume = disk(story.world)
-    story.change("protectedenvironments", "default", keepDeleted="0s")
-    request = request_in(story.delete())
-    assert see(operator)["kept"] == "Lost for good: 1 volume, 50 GiB."
+def test_nothing_is_retained_when_keep_deleted_is_zero(story, operator):
+    volume = create_bound_pvc(story.world)
+    story.update_spec("protectedenvironments", "default", keepDeleted="0s")
+    request = get_change_request_name(story.delete())
+    assert reconcile_with_retention(operator)["kept"] == "Lost for good: 1 volume, 50 GiB."
     story.sign(request)
     assert story.delete().allowed
-    assert see(operator)["outcome"] == "Approved"
-    assert policy(story.world, volume) == ("Delete", False)
-    assert record(story.world, request) is None
+    assert reconcile_with_retention(operator)["outcome"] == "Approved"
+    assert get_retention_state(story.world, volume) == ("Delete", False)
+    assert get_retention_record(story.world, request) is None
 
 
-def test_the_longest_time_of_the_environments_counts(story, operator):
-    disk(story.world)
-    story.change("protectedenvironments", "default", keepDeleted="0s")
-    story.environment("team", keepDeleted="30d")
-    story.environment("trial", keepDeleted="90d", mode="Audit")
-    request_in(story.delete())
-    assert see(operator)["kept"].startswith("Kept for 30d after")
+def test_longest_keep_deleted_of_the_enforcing_environments_applies(story, operator):
+    create_bound_pvc(story.world)
+    story.update_spec("protectedenvironments", "default", keepDeleted="0s")
+    story.add_environment("team", keepDeleted="30d")
+    story.add_environment("trial", keepDeleted="90d", mode="Audit")
+    get_change_request_name(story.delete())
+    assert reconcile_with_retention(operator)["kept"].startswith("Kept for 30d after")
 
 
-def test_the_claims_of_an_owner(story, operator):
+def test_deleting_a_data_owner_retains_only_the_volumes_of_its_own_pvcs(story, operator):
     world = story.world
     made = world.create("statefulsets", "db", namespace="payments", spec={"replicas": 1})
     owner = {
@@ -225,15 +240,21 @@ def test_the_claims_of_an_owner(story, operator):
         "name": "db",
         "uid": made["metadata"]["uid"],
     }
-    mine, other = disk(world, "data-db-0", ownerReferences=[owner]), disk(world, "other")
-    asked = world.deletion(KIRO_USER, "statefulsets", "db", namespace="payments")
-    request = request_in(story.main.ask(asked))
+    mine, other = (
+        create_bound_pvc(world, "data-db-0", ownerReferences=[owner]),
+        create_bound_pvc(world, "other"),
+    )
+    asked = world.build_deletion_request(KIRO_USER, "statefulsets", "db", namespace="payments")
+    request = get_change_request_name(story.main.ask(asked))
     story.sign(request)
     assert story.main.ask(asked).reason is Reason.NOT_KEPT
-    see(operator)
-    assert (policy(world, mine), policy(world, other)) == (("Retain", True), ("Delete", False))
+    reconcile_with_retention(operator)
+    assert (get_retention_state(world, mine), get_retention_state(world, other)) == (
+        ("Retain", True),
+        ("Delete", False),
+    )
     assert story.main.ask(asked).allowed
-    packed = (record(world, request) or {})["binaryData"]["objects.json.gz"]
+    packed = (get_retention_record(world, request) or {})["binaryData"]["objects.json.gz"]
     kinds = [each["kind"] for each in json.loads(gzip.decompress(base64.b64decode(packed)))]
     assert kinds == ["PersistentVolumeClaim"]
 
@@ -246,123 +267,127 @@ def test_the_claims_of_an_owner(story, operator):
         ("secrets", "the object and what it owns"),
     ],
 )
-def test_what_has_no_claims_has_a_record_too(story, operator, plural, kept):
+def test_target_without_pvcs_also_gets_a_retention_record(story, operator, plural, kept):
     world = story.world
-    story.change(
+    story.update_spec(
         "protectedenvironments", "default", resources=[{"group": "", "resource": "secrets"}]
     )
     world.create(plural, "web", namespace="payments", spec={"replicas": 3})
-    asked = world.deletion(KIRO_USER, plural, "web", namespace="payments")
-    request = request_in(story.main.ask(asked))
-    assert see(operator).get("kept", "") == (f"Kept for 7d after the deletion: {kept}.")
+    asked = world.build_deletion_request(KIRO_USER, plural, "web", namespace="payments")
+    request = get_change_request_name(story.main.ask(asked))
+    assert reconcile_with_retention(operator).get("kept", "") == (
+        f"Kept for 7d after the deletion: {kept}."
+    )
     story.sign(request)
-    assert see(operator)["outcome"] == "Approved"
-    assert record(world, request) is not None
+    assert reconcile_with_retention(operator)["outcome"] == "Approved"
+    assert get_retention_record(world, request) is not None
 
 
 @pytest.mark.parametrize("how", ["expired", "rejected"])
-def test_a_deletion_that_was_never_made_leaves_all_as_it_was(story, operator, how):
-    volume = disk(story.world)
-    request = approved(story)
-    see(operator)
-    assert policy(story.world, volume) == ("Retain", True)
+def test_retention_is_reverted_if_the_approved_deletion_never_happens(story, operator, how):
+    volume = create_bound_pvc(story.world)
+    request = request_and_approve_deletion(story)
+    reconcile_with_retention(operator)
+    assert get_retention_state(story.world, volume) == ("Retain", True)
     if how == "rejected":
         story.sign(request, "carol", verdict="Reject")
-    status = see(operator, after=MINUTE if how == "rejected" else 2 * HOUR)
-    see(operator)
-    assert policy(story.world, volume) == ("Retain", True), (
+    status = reconcile_with_retention(operator, after=MINUTE if how == "rejected" else 2 * HOUR)
+    reconcile_with_retention(operator)
+    assert get_retention_state(story.world, volume) == ("Retain", True), (
         "a deletion that was let through may just begin"
     )
-    see(operator, after=MINUTE)
+    reconcile_with_retention(operator, after=MINUTE)
     assert status["outcome"] in ("Rejected", "Expired")
-    assert see(operator)["kept"] == ""
-    assert policy(story.world, volume) == ("Delete", False)
-    see(operator, after=170 * HOUR)
-    assert record(story.world, request) is None
+    assert reconcile_with_retention(operator)["kept"] == ""
+    assert get_retention_state(story.world, volume) == ("Delete", False)
+    reconcile_with_retention(operator, after=170 * HOUR)
+    assert get_retention_record(story.world, request) is None
 
 
-def test_who_signs_again_later_keeps_the_data_longer(story, operator):
-    """The time counts from the signature that was used, not from one that was withdrawn."""
-    story.change("protectedenvironments", "default", keepDeleted="1h")
-    volume = disk(story.world)
-    request = approved(story)
-    see(operator)
-    story.change("reviewers", "bob", keys=[])
-    assert see(operator, after=HOUR)["outcome"] == "Pending"
+def test_later_reapproval_extends_the_retention_period(story, operator):
+    """The retention period starts from the approval that was used, not from one that was withdrawn."""
+    story.update_spec("protectedenvironments", "default", keepDeleted="1h")
+    volume = create_bound_pvc(story.world)
+    request = request_and_approve_deletion(story)
+    reconcile_with_retention(operator)
+    story.update_spec("reviewers", "bob", keys=[])
+    assert reconcile_with_retention(operator, after=HOUR)["outcome"] == "Pending"
     assert story.sign(request, "carol").allowed
-    assert "Kept until" in see(operator, after=timedelta(seconds=2))["kept"]
+    assert "Kept until" in reconcile_with_retention(operator, after=timedelta(seconds=2))["kept"]
     assert story.delete().allowed
     story.world.delete("namespaces", "payments")
-    phase(story.world, volume, "Released")
-    see(operator, after=HOUR + MINUTE)
-    assert policy(story.world, volume) == ("Retain", True)
-    see(operator, after=HOUR)
-    assert policy(story.world, volume) == ("Delete", False)
+    set_volume_phase(story.world, volume, "Released")
+    reconcile_with_retention(operator, after=HOUR + MINUTE)
+    assert get_retention_state(story.world, volume) == ("Retain", True)
+    reconcile_with_retention(operator, after=HOUR)
+    assert get_retention_state(story.world, volume) == ("Delete", False)
 
 
-def test_a_volume_is_taken_over_although_the_first_attempt_fails(story, operator):
-    """Otherwise it would be deleted together with the older record, which ends earlier."""
-    volume = disk(story.world)
-    asked = story.world.deletion(
+def test_moving_a_volume_to_a_newer_retention_record_is_retried_after_a_failure(story, operator):
+    """Otherwise the volume would be deleted with the older record, which expires earlier."""
+    volume = create_bound_pvc(story.world)
+    asked = story.world.build_deletion_request(
         KIRO_USER, "persistentvolumeclaims", "ledger", namespace="payments"
     )
-    story.sign(request_in(story.main.ask(asked)))
-    see(operator)
+    story.sign(get_change_request_name(story.main.ask(asked)))
+    reconcile_with_retention(operator)
     story.wait(MINUTE)
-    request = approved(story)
-    call = ("PATCH", path_of("persistentvolumes", volume))
+    request = request_and_approve_deletion(story)
+    call = ("PATCH", build_api_path("persistentvolumes", volume))
     operator.api.failing[call] = ApiError(500, "no")
-    see(operator)
+    reconcile_with_retention(operator)
     operator.api.failing.clear()
     for _ in range(3):
-        see(operator, after=timedelta(seconds=2))
+        reconcile_with_retention(operator, after=timedelta(seconds=2))
     mark = json.loads(
-        (story.world.get("persistentvolumes", volume) or {})["metadata"]["annotations"][MARK]
+        (story.world.get("persistentvolumes", volume) or {})["metadata"]["annotations"][
+            RETENTION_KEY
+        ]
     )
     assert mark["record"] == request
 
 
 @pytest.mark.parametrize("going", ["payments", "ledger"])
-def test_a_rejection_while_the_deletion_is_under_way_takes_no_data(story, operator, going):
-    """People who see a namespace go reject its deletion. Its claims may still be there."""
-    volume = disk(story.world)
-    request = approved(story)
-    see(operator)
+def test_rejection_during_a_running_deletion_leaves_the_volumes_retained(story, operator, going):
+    """People who see a namespace terminating may reject its deletion while its PVCs still exist."""
+    volume = create_bound_pvc(story.world)
+    request = request_and_approve_deletion(story)
+    reconcile_with_retention(operator)
     story.sign(request, "carol", verdict="Reject")
     home = {} if going == "payments" else {"namespace": "payments"}
     plural = "namespaces" if going == "payments" else "persistentvolumeclaims"
     ends = {"deletionTimestamp": "2026-11-22T12:00:00Z"}
     story.world.update(plural, going, lambda document: document["metadata"].update(ends), **home)
     for _ in range(3):
-        status = see(operator, after=MINUTE)
+        status = reconcile_with_retention(operator, after=MINUTE)
         assert (status["outcome"], status["kept"]) == (
             "Rejected",
-            f"Kept until 2026-11-29: 1 volume, 50 GiB; {ALL}.",
+            f"Kept until 2026-11-29: 1 volume, 50 GiB; {ALL_OBJECTS_TEXT}.",
         )
-    assert policy(story.world, volume) == ("Retain", True)
-    assert record(story.world, request) is not None
+    assert get_retention_state(story.world, volume) == ("Retain", True)
+    assert get_retention_record(story.world, request) is not None
 
 
-def test_an_operator_that_ends_before_it_has_said_so_has_kept_the_data(story, operator):
-    volume = disk(story.world)
-    request = request_in(story.delete())
-    see(operator)
+def test_volumes_stay_retained_if_the_operator_fails_before_writing_the_status(story, operator):
+    volume = create_bound_pvc(story.world)
+    request = get_change_request_name(story.delete())
+    reconcile_with_retention(operator)
     story.sign(request)
-    operator.api.failing["PATCH", f"{path_of('changerequests', request)}/status"] = ApiError(
+    operator.api.failing["PATCH", f"{build_api_path('changerequests', request)}/status"] = ApiError(
         500, "the operator ends here"
     )
     with pytest.raises(ApiError):
-        see(operator)
+        reconcile_with_retention(operator)
     assert story.delete().allowed
     story.world.delete("namespaces", "payments")
-    phase(story.world, volume, "Released")
-    after = Operator(story.world)
+    set_volume_phase(story.world, volume, "Released")
+    after = OperatorHarness(story.world)
     after.watches.unheard = "not listed yet"
-    with pytest.raises(UnableError):
-        after.look(after.lifecycle)
+    with pytest.raises(CannotDecideError):
+        after.reconcile_once(after.lifecycle)
     after.watches.unheard = ""
-    status = see(after, after=MINUTE)
+    status = reconcile_with_retention(after, after=MINUTE)
     assert (status["outcome"], status["kept"]) == (
         "Executed",
-        f"Kept for 7d after the deletion: 1 volume, 50 GiB; {ALL}.",
+        f"Kept for 7d after the deletion: 1 volume, 50 GiB; {ALL_OBJECTS_TEXT}.",
     )

@@ -1,4 +1,6 @@
-"""What was signed away comes back until somebody discards it, or its time is over."""
+"""Volumes that were deleted with approval can be restored until somebody discards them or the
+retention period ends.
+"""
 
 import json
 from datetime import timedelta
@@ -9,45 +11,50 @@ from countersign.decision.response import Reason
 from countersign.kube.api import ConflictError
 from tests.features.undo.volumes._retaining import (
     DAY,
-    MARK,
-    annotate,
-    deleted,
-    disk,
-    phase,
-    policy,
-    record,
-    see,
+    RETENTION_KEY,
+    annotate_retention_record,
+    create_bound_pvc,
+    delete_namespace_with_approval,
+    get_retention_record,
+    get_retention_state,
+    reconcile_with_retention,
+    set_volume_phase,
 )
 from tests.support.objects import HOUR, MINUTE
-from tests.support.replicas import KIRO_USER, request_in
-from tests.webhook._reviews import approved
+from tests.support.replicas import KIRO_USER, get_change_request_name
+from tests.webhook._reviews import request_and_approve_deletion
 
 
-def test_undo(story, operator):
-    """A Retain volume comes back too, though it never had a mark."""
-    volume, retained = disk(story.world), disk(story.world, "archive", policy="Retain")
-    request = deleted(story, operator, volume, retained)
-    assert policy(story.world, retained) == ("Retain", False)
+def test_undo_frees_retained_volumes_for_pvcs_with_the_old_names(story, operator):
+    """A volume whose reclaim policy was already Retain is restored too, although it never had the
+    retention label.
+    """
+    volume, retained = (
+        create_bound_pvc(story.world),
+        create_bound_pvc(story.world, "archive", policy="Retain"),
+    )
+    request = delete_namespace_with_approval(story, operator, volume, retained)
+    assert get_retention_state(story.world, retained) == ("Retain", False)
     home = story.world.create("namespaces", "payments")["metadata"]["uid"]
-    annotate(story.world, request, undo=home)
-    see(operator)
+    annotate_retention_record(story.world, request, undo=home)
+    reconcile_with_retention(operator)
     for name in (volume, retained):
         reference = (story.world.get("persistentvolumes", name) or {})["spec"]["claimRef"]
         assert reference == {"namespace": "payments", "name": reference["name"]}
-        phase(story.world, name, "Bound", uid=f"new-{name}")
-    see(operator)
-    assert policy(story.world, volume) == ("Retain", True)
+        set_volume_phase(story.world, name, "Bound", uid=f"new-{name}")
+    reconcile_with_retention(operator)
+    assert get_retention_state(story.world, volume) == ("Retain", True)
     assert (
         "kube-countersign.dev/undone"
-        in (record(story.world, request) or {})["metadata"]["annotations"]
+        in (get_retention_record(story.world, request) or {})["metadata"]["annotations"]
     )
-    assert see(operator)["kept"].startswith("Brought back at")
-    see(operator, after=8 * DAY)
-    assert policy(story.world, volume) == ("Delete", False)
-    assert record(story.world, request) is None
+    assert reconcile_with_retention(operator)["kept"].startswith("Brought back at")
+    reconcile_with_retention(operator, after=8 * DAY)
+    assert get_retention_state(story.world, volume) == ("Delete", False)
+    assert get_retention_record(story.world, request) is None
 
 
-def test_an_undo_before_anybody_has_seen_the_deletion(story, operator):
+def test_undo_before_the_operator_observed_the_deletion_leaves_the_volume_retained(story, operator):
     world = story.world
     made = world.create("statefulsets", "db", namespace="payments", spec={"replicas": 1})
     owner = {
@@ -56,61 +63,67 @@ def test_an_undo_before_anybody_has_seen_the_deletion(story, operator):
         "name": "db",
         "uid": made["metadata"]["uid"],
     }
-    volume = disk(world, ownerReferences=[owner])
-    asked = world.deletion(KIRO_USER, "statefulsets", "db", namespace="payments")
-    request = request_in(story.main.ask(asked))
+    volume = create_bound_pvc(world, ownerReferences=[owner])
+    asked = world.build_deletion_request(KIRO_USER, "statefulsets", "db", namespace="payments")
+    request = get_change_request_name(story.main.ask(asked))
     story.sign(request)
-    see(operator)
-    phase(world, volume, "Released")
-    annotate(world, request, undo=(world.get("namespaces", "payments") or {})["metadata"]["uid"])
-    see(operator)
-    phase(world, volume, "Bound", uid="the-new-claim")
+    reconcile_with_retention(operator)
+    set_volume_phase(world, volume, "Released")
+    annotate_retention_record(
+        world, request, undo=(world.get("namespaces", "payments") or {})["metadata"]["uid"]
+    )
+    reconcile_with_retention(operator)
+    set_volume_phase(world, volume, "Bound", uid="the-new-claim")
     for _ in range(3):
-        assert see(operator)["outcome"] == "Expired"
-    assert policy(world, volume) == ("Retain", True)
+        assert reconcile_with_retention(operator)["outcome"] == "Expired"
+    assert get_retention_state(world, volume) == ("Retain", True)
 
 
-def test_the_old_record_leaves_a_later_deletion_alone(story, operator):
-    """One of two volumes is back, and its new claim is signed away again."""
-    volume, other = disk(story.world), disk(story.world, "other")
-    request = deleted(story, operator, volume, other)
-    annotate(
+def test_old_retention_record_does_not_affect_a_later_deletion(story, operator):
+    """One of two volumes has been restored, and its new PVC is deleted with approval again."""
+    volume, other = create_bound_pvc(story.world), create_bound_pvc(story.world, "other")
+    request = delete_namespace_with_approval(story, operator, volume, other)
+    annotate_retention_record(
         story.world, request, undo=story.world.create("namespaces", "payments")["metadata"]["uid"]
     )
-    see(operator)
+    reconcile_with_retention(operator)
     claim = story.world.create(
         "persistentvolumeclaims", "ledger", namespace="payments", spec={"volumeName": volume}
     )
-    phase(story.world, volume, "Bound", uid=claim["metadata"]["uid"])
-    asked = story.world.deletion(
+    set_volume_phase(story.world, volume, "Bound", uid=claim["metadata"]["uid"])
+    asked = story.world.build_deletion_request(
         KIRO_USER, "persistentvolumeclaims", "ledger", namespace="payments"
     )
-    story.sign(request_in(story.main.ask(asked)))
+    story.sign(get_change_request_name(story.main.ask(asked)))
     for _ in range(3):
-        see(operator, after=timedelta(seconds=2))
-    assert policy(story.world, volume) == ("Retain", True)
+        reconcile_with_retention(operator, after=timedelta(seconds=2))
+    assert get_retention_state(story.world, volume) == ("Retain", True)
     mark = json.loads(
-        (story.world.get("persistentvolumes", volume) or {})["metadata"]["annotations"][MARK]
+        (story.world.get("persistentvolumes", volume) or {})["metadata"]["annotations"][
+            RETENTION_KEY
+        ]
     )
     assert (mark["policy"], mark["claim"]["uid"]) == ("Delete", claim["metadata"]["uid"])
     assert story.main.ask(asked).allowed
 
 
-def test_an_undo_that_never_ended_leaves_the_next_one_alone(story, operator):
-    """One of the volumes was never claimed.
+def test_unfinished_undo_does_not_interfere_with_the_next_undo(story, operator):
+    """No PVC ever bound one of the volumes.
 
-    The others are back, signed away again, and come back again.
+    The others are restored, deleted with approval again, and restored again.
     """
     world = story.world
     volume, retained, other = (
-        disk(world),
-        disk(world, "archive", policy="Retain"),
-        disk(world, "other"),
+        create_bound_pvc(world),
+        create_bound_pvc(world, "archive", policy="Retain"),
+        create_bound_pvc(world, "other"),
     )
-    first = deleted(story, operator, volume, retained, other)
-    annotate(world, first, undo=world.create("namespaces", "payments")["metadata"]["uid"])
-    see(operator)
-    phase(world, other, "Available")
+    first = delete_namespace_with_approval(story, operator, volume, retained, other)
+    annotate_retention_record(
+        world, first, undo=world.create("namespaces", "payments")["metadata"]["uid"]
+    )
+    reconcile_with_retention(operator)
+    set_volume_phase(world, other, "Available")
     for name in (volume, retained):
         claim = world.create(
             "persistentvolumeclaims",
@@ -118,89 +131,97 @@ def test_an_undo_that_never_ended_leaves_the_next_one_alone(story, operator):
             namespace="payments",
             spec={"volumeName": name},
         )
-        phase(world, name, "Bound", uid=claim["metadata"]["uid"])
-    see(operator)
-    second = deleted(story, operator, volume, retained)
-    annotate(world, second, undo=world.create("namespaces", "payments")["metadata"]["uid"])
+        set_volume_phase(world, name, "Bound", uid=claim["metadata"]["uid"])
+    reconcile_with_retention(operator)
+    second = delete_namespace_with_approval(story, operator, volume, retained)
+    annotate_retention_record(
+        world, second, undo=world.create("namespaces", "payments")["metadata"]["uid"]
+    )
     for _ in range(3):
-        see(operator)
+        reconcile_with_retention(operator)
         for name in (volume, retained):
             assert "uid" not in (world.get("persistentvolumes", name) or {})["spec"]["claimRef"]
 
 
-def test_data_goes_to_no_other_namespace_of_that_name(story, operator):
-    volume = disk(story.world)
-    request = deleted(story, operator, volume)
+def test_volume_is_not_freed_for_another_namespace_with_the_same_name(story, operator):
+    volume = create_bound_pvc(story.world)
+    request = delete_namespace_with_approval(story, operator, volume)
     before = story.world.get("persistentvolumes", volume) or {}
     mine = story.world.create("namespaces", "payments")["metadata"]["uid"]
     story.world.delete("namespaces", "payments")
     story.world.create("namespaces", "payments")
-    annotate(story.world, request, undo=mine)
-    see(operator)
+    annotate_retention_record(story.world, request, undo=mine)
+    reconcile_with_retention(operator)
     assert (story.world.get("persistentvolumes", volume) or {})["spec"] == before["spec"]
 
 
-def test_a_volume_is_locked_again_if_the_namespace_goes_before_a_claim_came(story, operator):
-    volume = disk(story.world)
-    request = deleted(story, operator, volume)
+def test_freed_volume_is_locked_again_if_the_namespace_is_deleted_before_it_binds(story, operator):
+    volume = create_bound_pvc(story.world)
+    request = delete_namespace_with_approval(story, operator, volume)
     before = (story.world.get("persistentvolumes", volume) or {})["spec"]["claimRef"]["uid"]
-    annotate(
+    annotate_retention_record(
         story.world, request, undo=story.world.create("namespaces", "payments")["metadata"]["uid"]
     )
-    see(operator)
+    reconcile_with_retention(operator)
     assert "uid" not in (story.world.get("persistentvolumes", volume) or {})["spec"]["claimRef"]
-    phase(story.world, volume, "Available")
+    set_volume_phase(story.world, volume, "Available")
     story.world.delete("namespaces", "payments")
     story.world.create("namespaces", "payments")
-    see(operator)
+    reconcile_with_retention(operator)
     assert (story.world.get("persistentvolumes", volume) or {})["spec"]["claimRef"]["uid"] == before
 
 
 @pytest.mark.parametrize("how", ["discard", "time is over"])
-def test_the_end(story, operator, how):
-    volume = disk(story.world)
-    request = deleted(story, operator, volume)
-    see(operator, after=7 * DAY)
-    assert policy(story.world, volume) == ("Retain", True)
+def test_discard_or_expiry_restores_the_reclaim_policy_and_deletes_the_record(story, operator, how):
+    volume = create_bound_pvc(story.world)
+    request = delete_namespace_with_approval(story, operator, volume)
+    reconcile_with_retention(operator, after=7 * DAY)
+    assert get_retention_state(story.world, volume) == ("Retain", True)
     if how == "discard":
-        annotate(story.world, request, discard="true")
-    see(operator, after=MINUTE if how == "discard" else HOUR)
-    assert policy(story.world, volume) == ("Delete", False)
-    assert record(story.world, request) is None
+        annotate_retention_record(story.world, request, discard="true")
+    reconcile_with_retention(operator, after=MINUTE if how == "discard" else HOUR)
+    assert get_retention_state(story.world, volume) == ("Delete", False)
+    assert get_retention_record(story.world, request) is None
 
 
-def test_time_does_not_run_out_under_an_undo(story, operator):
-    volume = disk(story.world)
-    request = deleted(story, operator, volume)
-    see(operator, after=7 * DAY)
-    annotate(
+def test_retention_is_extended_while_an_undo_is_in_progress(story, operator):
+    volume = create_bound_pvc(story.world)
+    request = delete_namespace_with_approval(story, operator, volume)
+    reconcile_with_retention(operator, after=7 * DAY)
+    annotate_retention_record(
         story.world, request, undo=story.world.create("namespaces", "payments")["metadata"]["uid"]
     )
-    see(operator)
-    phase(story.world, volume, "Available")
-    see(operator, after=HOUR)
-    assert policy(story.world, volume) == ("Retain", True)
-    see(operator, after=DAY)
-    assert policy(story.world, volume) == ("Delete", False)
-    assert record(story.world, request) is None
+    reconcile_with_retention(operator)
+    set_volume_phase(story.world, volume, "Available")
+    reconcile_with_retention(operator, after=HOUR)
+    assert get_retention_state(story.world, volume) == ("Retain", True)
+    reconcile_with_retention(operator, after=DAY)
+    assert get_retention_state(story.world, volume) == ("Delete", False)
+    assert get_retention_record(story.world, request) is None
 
 
-def test_a_freed_volume_that_nobody_claimed_counts_as_released_again(story, operator):
-    """Otherwise its disk would stay for good: only released volumes are deleted.
+def test_freed_volume_that_no_pvc_bound_becomes_released_again(story, operator):
+    """Otherwise its disk would never be deleted, because only Released volumes are reclaimed.
 
-    One that was on Retain would go to any claim of the old name.
+    A volume that was already on Retain could be bound by any PVC with the old name.
     """
-    volume, retained = disk(story.world), disk(story.world, "archive", policy="Retain")
-    request = deleted(story, operator, volume, retained)
-    annotate(
+    volume, retained = (
+        create_bound_pvc(story.world),
+        create_bound_pvc(story.world, "archive", policy="Retain"),
+    )
+    request = delete_namespace_with_approval(story, operator, volume, retained)
+    annotate_retention_record(
         story.world, request, undo=story.world.create("namespaces", "payments")["metadata"]["uid"]
     )
-    see(operator)
+    reconcile_with_retention(operator)
     for name in (volume, retained):
-        phase(story.world, name, "Available")
-    annotate(story.world, request, discard="true")
-    see(operator)
-    assert (policy(story.world, volume), policy(story.world, retained)) == (
+        set_volume_phase(story.world, name, "Available")
+    annotate_retention_record(story.world, request, discard="true")
+    reconcile_with_retention(operator)
+    assert (
+        get_retention_state(story.world, volume),
+        get_retention_state(story.world, retained),
+    ) == (
         ("Delete", False),
         ("Retain", False),
     )
@@ -208,51 +229,52 @@ def test_a_freed_volume_that_nobody_claimed_counts_as_released_again(story, oper
         assert (story.world.get("persistentvolumes", name) or {})["spec"]["claimRef"]["uid"]
 
 
-def test_a_claim_that_takes_a_freed_volume_in_the_last_moment_keeps_it(story, operator):
-    volume = disk(story.world)
-    request = deleted(story, operator, volume)
-    annotate(
+def test_pvc_that_binds_a_freed_volume_just_before_expiry_keeps_it(story, operator):
+    volume = create_bound_pvc(story.world)
+    request = delete_namespace_with_approval(story, operator, volume)
+    annotate_retention_record(
         story.world, request, undo=story.world.create("namespaces", "payments")["metadata"]["uid"]
     )
-    see(operator)
-    phase(story.world, volume, "Available")
-    annotate(story.world, request, discard="true")
-    operator.watches.tell_all()
-    phase(story.world, volume, "Bound", uid="new")  # the operator has not heard of it yet
+    reconcile_with_retention(operator)
+    set_volume_phase(story.world, volume, "Available")
+    annotate_retention_record(story.world, request, discard="true")
+    operator.watches.deliver_pending_events()
+    # the operator's cache does not have this change yet
+    set_volume_phase(story.world, volume, "Bound", uid="new")
     with pytest.raises(ConflictError):
-        operator.look(operator.keeping)
-    see(operator)
+        operator.reconcile_once(operator.keeping)
+    reconcile_with_retention(operator)
     assert (story.world.get("persistentvolumes", volume) or {})["spec"]["claimRef"]["uid"] == "new"
-    assert record(story.world, request) is None
+    assert get_retention_record(story.world, request) is None
 
 
-def test_a_volume_that_people_gave_to_another_claim_by_hand_stays_on_retain(story, operator):
-    volume = disk(story.world)
-    deleted(story, operator, volume)
-    phase(story.world, volume, "Bound", uid="another")
-    see(operator, after=8 * DAY)
-    assert policy(story.world, volume) == ("Retain", False)
+def test_volume_manually_bound_to_another_pvc_stays_on_retain(story, operator):
+    volume = create_bound_pvc(story.world)
+    delete_namespace_with_approval(story, operator, volume)
+    set_volume_phase(story.world, volume, "Bound", uid="another")
+    reconcile_with_retention(operator, after=8 * DAY)
+    assert get_retention_state(story.world, volume) == ("Retain", False)
 
 
-def test_without_its_record_a_volume_is_kept_as_long(story, operator):
-    volume = disk(story.world)
-    request = deleted(story, operator, volume)
+def test_volume_stays_retained_for_the_full_period_if_its_record_is_deleted(story, operator):
+    volume = create_bound_pvc(story.world)
+    request = delete_namespace_with_approval(story, operator, volume)
     story.world.delete("configmaps", request, namespace="countersign")
-    see(operator, after=6 * DAY)
-    assert policy(story.world, volume) == ("Retain", True)
-    see(operator, after=2 * DAY)
-    assert policy(story.world, volume) == ("Delete", False)
+    reconcile_with_retention(operator, after=6 * DAY)
+    assert get_retention_state(story.world, volume) == ("Retain", True)
+    reconcile_with_retention(operator, after=2 * DAY)
+    assert get_retention_state(story.world, volume) == ("Delete", False)
 
 
-def test_discarding_before_the_deletion_gives_the_policy_back_for_a_minute(story, operator):
-    """So that people can uninstall."""
-    volume = disk(story.world)
-    request = approved(story)
-    see(operator)
-    annotate(story.world, request, discard="true")
-    see(operator)
-    see(operator, after=timedelta(seconds=5))
-    assert policy(story.world, volume) == ("Delete", False)
+def test_discard_before_the_deletion_restores_the_reclaim_policy_for_a_minute(story, operator):
+    """This gives people time to uninstall Countersign."""
+    volume = create_bound_pvc(story.world)
+    request = request_and_approve_deletion(story)
+    reconcile_with_retention(operator)
+    annotate_retention_record(story.world, request, discard="true")
+    reconcile_with_retention(operator)
+    reconcile_with_retention(operator, after=timedelta(seconds=5))
+    assert get_retention_state(story.world, volume) == ("Delete", False)
     assert story.delete().reason is Reason.NOT_KEPT
-    see(operator, after=MINUTE)
-    assert policy(story.world, volume) == ("Retain", True)
+    reconcile_with_retention(operator, after=MINUTE)
+    assert get_retention_state(story.world, volume) == ("Retain", True)

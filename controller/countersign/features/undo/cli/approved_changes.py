@@ -4,30 +4,32 @@ from collections.abc import Sequence
 from datetime import timedelta
 from typing import Final
 
-from countersign.cli.kubectl import Cluster, list_if_allowed
+from countersign.cli.kubectl import KubectlClient, list_if_allowed
 from countersign.cli.request_names import CHANGE_REQUESTS
-from countersign.features.undo.cli.retained_records import Record
-from countersign.features.undo.history.entry import UPDATE, Entry
-from countersign.kube.document import items
+from countersign.features.undo.cli.retained_records import DeletionRecord
+from countersign.features.undo.history.entry import UPDATE, HistoryEntry
+from countersign.kube.document import get_list
 from countersign.presentation.request_view import RequestView, read_request
 
 _ROUNDING: Final = timedelta(seconds=1)
 """The times in a status have whole seconds."""
 
 
-def list_executed_requests(cluster: Cluster) -> list[RequestView]:
+def list_executed_requests(cluster: KubectlClient) -> list[RequestView]:
     """Empty for somebody who may not list them. Raises KubectlError."""
     found = list_if_allowed(cluster, CHANGE_REQUESTS, "--field-selector=status.outcome=Executed")
     return list(map(read_request, found or ()))
 
 
 def describe_approval(
-    entries: Sequence[Entry], records: Sequence[Record], requests: Sequence[RequestView]
+    entries: Sequence[HistoryEntry],
+    records: Sequence[DeletionRecord],
+    requests: Sequence[RequestView],
 ) -> str:
     """`entries`: the changes of one object. Empty if no approval of them is known."""
     for record in records:
-        deletion, reviewers = record.signed, items(record.told, "signers")
-        if deletion and reviewers and any(map(deletion.has, entries)):
+        deletion, reviewers = record.approved_deletion, get_list(record.details, "signers")
+        if deletion and reviewers and any(map(deletion.includes_entry, entries)):
             return f"{', '.join(reviewers)} approved its deletion"
     for request in requests:
         if any(_may_cover(request, entry) for entry in entries):
@@ -35,7 +37,7 @@ def describe_approval(
     return ""
 
 
-def _may_cover(request: RequestView, entry: Entry) -> bool:
+def _may_cover(request: RequestView, entry: HistoryEntry) -> bool:
     """An entry does not name its approval, so another update in the same period also matches."""
     target, place = request.target, entry.place
     approved_at = max((each.at for each in request.approvals if each.at), default=None)
@@ -43,7 +45,7 @@ def _may_cover(request: RequestView, entry: Entry) -> bool:
         entry.operation == UPDATE
         and entry.username == request.requester.username
         and (target.kind, target.namespace, target.name)
-        == (place.kind, place.namespace, place.name)
+        == (place.qualified_resource, place.namespace, place.name)
         and approved_at is not None
         and request.settled_at is not None
         and approved_at <= entry.at <= request.settled_at + _ROUNDING

@@ -1,4 +1,4 @@
-"""`kubectl countersign changes`: what agents deleted, changed and made."""
+"""`kubectl countersign changes`: lists what agents deleted, updated and created."""
 
 import shlex
 from collections.abc import Sequence
@@ -6,28 +6,41 @@ from datetime import datetime
 from difflib import unified_diff
 from typing import Final
 
-from countersign.cli.arguments import command_parser, kubectl_of
-from countersign.cli.kubectl import Cluster
+from countersign.cli.arguments import build_command_parser, build_kubectl
+from countersign.cli.kubectl import KubectlClient
 from countersign.cli.manifest_yaml import to_yaml
 from countersign.cli.output import add_output_flag, print_document
-from countersign.cli.program_name import program
-from countersign.cli.terminal import Terminal, bold, green, red, yellow
-from countersign.features.undo.cli.history_health import store_fault
-from countersign.features.undo.cli.history_reader import Choice, Store, add_choice, look
-from countersign.features.undo.cli.retained_records import own_login
+from countersign.cli.program_name import get_program_name
+from countersign.cli.terminal import Terminal, style_bold, style_green, style_red, style_yellow
+from countersign.features.undo.cli.history_health import read_history_write_error
+from countersign.features.undo.cli.history_reader import (
+    HistoryFilter,
+    HistoryStore,
+    add_history_filter_flags,
+    read_live_objects,
+)
+from countersign.features.undo.cli.retained_records import explain_permission_errors
 from countersign.features.undo.history.entry import CREATE, DELETE, UPDATE
 from countersign.features.undo.history.eviction import DELETIONS, UPDATES
-from countersign.features.undo.history.evidence import Change
-from countersign.features.undo.history.fields import APPLIED, in_words, side
-from countersign.features.undo.history.manifests import manifest
-from countersign.features.undo.history.plan import by_object, plan, verdicts
+from countersign.features.undo.history.evidence import RecordedChange
+from countersign.features.undo.history.fields import (
+    LAST_APPLIED_ANNOTATION,
+    build_diff_side,
+    format_field_path,
+)
+from countersign.features.undo.history.manifests import build_restore_manifest
+from countersign.features.undo.history.plan import (
+    describe_undoability,
+    group_changes_by_object,
+    plan_undo,
+)
 from countersign.kube.clock import SystemClock
-from countersign.kube.document import Json, JsonObject, items, mapping
+from countersign.kube.document import Json, JsonObject, get_list, get_mapping
 from countersign.kube.times import render_time
-from countersign.kube.words import listed
-from countersign.presentation.change_requests import in_one_unit
+from countersign.kube.words import format_truncated_list
+from countersign.presentation.change_requests import format_short_duration
 
-_DID: Final = {CREATE: "created", UPDATE: "changed", DELETE: "deleted"}
+_OPERATION_VERBS: Final = {CREATE: "created", UPDATE: "changed", DELETE: "deleted"}
 _SHOWN_VERDICTS: Final = {
     "is back": "already undone",
     "is back, or was never stored": "already undone, or never applied",
@@ -45,7 +58,7 @@ _EXAMPLES: Final = """\
 
 
 def changes_command(arguments: Sequence[str]) -> int:
-    parser = command_parser(
+    parser = build_command_parser(
         "changes",
         "List the objects that agents created, changed or deleted, and whether each change can be undone.",
         _EXAMPLES,
@@ -56,135 +69,156 @@ def changes_command(arguments: Sequence[str]) -> int:
         metavar="NAME",
         help="show the diff of this change, or all diffs of an object given as NAMESPACE/NAME or KIND/NAME",
     )
-    add_choice(parser)
+    add_history_filter_flags(parser)
     add_output_flag(parser, "the changes")
     options = parser.parse_intermixed_args(arguments)
     cluster, choice = (
-        kubectl_of(options),
-        Choice(options.by, options.since, options.namespace, options.names),
+        build_kubectl(options),
+        HistoryFilter(options.by, options.since, options.namespace, options.names),
     )
-    with own_login(cluster, shlex.join(["changes", *arguments])):
+    with explain_permission_errors(cluster, shlex.join(["changes", *arguments])):
         show_changes(cluster, Terminal(), choice, SystemClock().now(), output=options.output or "")
     return 0
 
 
 def show_changes(
-    cluster: Cluster, terminal: Terminal, choice: Choice, now: datetime, *, output: str = ""
+    cluster: KubectlClient,
+    terminal: Terminal,
+    choice: HistoryFilter,
+    now: datetime,
+    *,
+    output: str = "",
 ) -> None:
     """Raises CountersignError."""
-    store = Store(cluster)
-    changes = store.timeline(
-        [each for each in store.chosen(choice) if each.by or choice.names or choice.namespace]
+    store = HistoryStore(cluster)
+    changes = store.load_timeline(
+        [
+            each
+            for each in store.select_entries(choice)
+            if each.author or choice.names or choice.namespace
+        ]
     )
-    steps = plan(changes, look(cluster, (each.entry.place for each in changes)))
-    of = {each[-1].entry.place: each for each in by_object(changes)}
+    steps = plan_undo(changes, read_live_objects(cluster, (each.entry.place for each in changes)))
+    of = {each[-1].entry.place: each for each in group_changes_by_object(changes)}
     rows = sorted(
-        (row for step in steps for row in verdicts(step, of[step.place])),
+        (row for step in steps for row in describe_undoability(step, of[step.place])),
         key=lambda row: row[0].entry.at,
     )
     changes = [each for each in changes if each.selected]
-    reach = _reach(store.reach(), changes, choice)
+    reach = _summarize_history_coverage(store.read_eviction_times(), changes, choice)
     if output:
         listed_changes = [
-            {"name": each.entry.name, **each.entry.head(), "fields": _fields(each), "undo": verdict}
+            {
+                "name": each.entry.name,
+                **each.entry.render_header(),
+                "fields": _list_changed_fields(each),
+                "undo": verdict,
+            }
             for each, verdict in rows
         ]
         print_document({"changes": listed_changes, "reach": reach}, output)
         return
     rows = [(change, _SHOWN_VERDICTS.get(verdict, verdict)) for change, verdict in rows]
     if not store.is_on:
-        terminal.say(
-            yellow(
+        terminal.print_line(
+            style_yellow(
                 "The history is turned off, so new changes are not recorded and cannot be undone. To turn it on, set the Helm value history.enabled=true."
             )
         )
-    if fault := store_fault(cluster):
-        terminal.say(yellow(fault))
+    if fault := read_history_write_error(cluster):
+        terminal.print_line(style_yellow(fault))
     if not rows:
-        terminal.say(
+        terminal.print_line(
             "No recorded change matches. Widen the search: use a longer --since, or leave out --by and -n."
             if changes
-            else store.what_would_match()
+            else store.suggest_matching_filters()
         )
     elif choice.names:
         for change, verdict in rows:
-            _show_difference(terminal, change, verdict)
+            _print_diff(terminal, change, verdict)
         return
     else:
-        grouped: dict[str, list[tuple[Change, str]]] = {}
+        grouped: dict[str, list[tuple[RecordedChange, str]]] = {}
         for row in rows:
-            grouped.setdefault(row[0].entry.place.words, []).append(row)
-        terminal.table(
+            grouped.setdefault(row[0].entry.place.display_name, []).append(row)
+        terminal.print_table(
             ("NAME", "AGE", "BY", "ACTION", "OBJECT", "CHANGES", "CAN UNDO", "FIELDS"),
-            [_row(each, now) for each in grouped.values()],
+            [_format_table_row(each, now) for each in grouped.values()],
         )
-        terminal.say(
+        terminal.print_line(
             f"Changes: {len(rows)}. Objects: {len(grouped)}. NAME is each object's latest change."
         )
-        terminal.say(
-            f"\nTo undo one change: {program()} undo NAME\nTo undo all changes of an agent: {program()} undo --by AGENT --since TIME"
+        terminal.print_line(
+            f"\nTo undo one change: {get_program_name()} undo NAME\nTo undo all changes of an agent: {get_program_name()} undo --by AGENT --since TIME"
         )
     for agent, times in reach.items():
         for pool in (DELETIONS, UPDATES):
             if pool in times:
-                terminal.say(
-                    yellow(
+                terminal.print_line(
+                    style_yellow(
                         f"Warning: the history reached its size limit and evicted some {pool} by {agent} up to {times[pool]}. "
                         "They are not listed and cannot be undone: restore them from your own manifests or backups."
                     )
                 )
 
 
-def _reach(pushed: JsonObject, changes: Sequence[Change], choice: Choice) -> Json:
-    """For each agent: the oldest of these changes, and the newest of each pool that had to make
-    room.
+def _summarize_history_coverage(
+    evicted: JsonObject, changes: Sequence[RecordedChange], choice: HistoryFilter
+) -> Json:
+    """For each agent: the time of its oldest listed change, and of the newest entry that was
+    evicted from each pool.
     """
     found: Json = {}
     for change in sorted(changes, key=lambda each: each.entry.at):
-        found.setdefault(change.entry.by, {"oldest": render_time(change.entry.at)})
+        found.setdefault(change.entry.author, {"oldest": render_time(change.entry.at)})
     since = render_time(choice.since) if choice.since else ""
     for pool in (DELETIONS, UPDATES):
-        for agent, time in mapping(pushed, pool).items():
+        for agent, time in get_mapping(evicted, pool).items():
             if time >= since and (agent in found or choice.by.casefold() in ("", agent.casefold())):
                 found.setdefault(agent, {})[pool] = time
     return {agent: found[agent] for agent in sorted(found) if agent}
 
 
-def _fields(change: Change) -> list[str]:
-    return [in_words(each) for each in items(change.body, "fields") if each["path"][-1] != APPLIED]
+def _list_changed_fields(change: RecordedChange) -> list[str]:
+    return [
+        format_field_path(each)
+        for each in get_list(change.body, "fields")
+        if each["path"][-1] != LAST_APPLIED_ANNOTATION
+    ]
 
 
-def _row(rows: Sequence[tuple[Change, str]], now: datetime) -> Sequence[str]:
+def _format_table_row(rows: Sequence[tuple[RecordedChange, str]], now: datetime) -> Sequence[str]:
     entry = rows[-1][0].entry
-    fields = sorted({name for each, _ in rows for name in _fields(each)})
-    age = in_one_unit(now - entry.at)
+    fields = sorted({name for each, _ in rows for name in _list_changed_fields(each)})
+    age = format_short_duration(now - entry.at)
     return (
         entry.name,
         age,
-        ", ".join(dict.fromkeys(each.entry.by or "Kubernetes" for each, _ in rows)),
-        ", ".join(dict.fromkeys(_DID[each.entry.operation] for each, _ in rows)),
-        entry.place.words,
+        ", ".join(dict.fromkeys(each.entry.author or "Kubernetes" for each, _ in rows)),
+        ", ".join(dict.fromkeys(_OPERATION_VERBS[each.entry.operation] for each, _ in rows)),
+        entry.place.display_name,
         str(len(rows)),
         "; ".join(dict.fromkeys(verdict for _, verdict in rows)),
-        listed(fields, 2) if fields else "",
+        format_truncated_list(fields, 2) if fields else "",
     )
 
 
-def _show_difference(terminal: Terminal, change: Change, verdict: str) -> None:
+def _print_diff(terminal: Terminal, change: RecordedChange, verdict: str) -> None:
     entry = change.entry
-    terminal.say(
-        bold(
-            f"{entry.name}: {entry.username} {_DID[entry.operation]} {entry.place.words} at {render_time(entry.at)}."
+    terminal.print_line(
+        style_bold(
+            f"{entry.name}: {entry.username} {_OPERATION_VERBS[entry.operation]} {entry.place.display_name} at {render_time(entry.at)}."
         ),
         f" Can undo: {verdict}",
     )
-    sides = [side(items(change.body, "fields"), member) for member in ("old", "new")]
+    sides = [build_diff_side(get_list(change.body, "fields"), member) for member in ("old", "new")]
     if "object" in change.body:
-        sides[0] = manifest(entry.place, change.body["object"])
+        sides[0] = build_restore_manifest(entry.place, change.body["object"])
     for document, when in zip(sides, ("before", "after"), strict=True):
-        document.get("metadata", {}).get("annotations", {}).pop(APPLIED, None)
-        # As `kubectl diff` hides them; tools copy values into annotations.
-        if entry.place.kind == "secrets":
+        document.get("metadata", {}).get("annotations", {}).pop(LAST_APPLIED_ANNOTATION, None)
+        # Mask a Secret's values, as `kubectl diff` does. Mask its annotations too, because tools
+        # copy values into them.
+        if entry.place.qualified_resource == "secrets":
             for hidden in (
                 document.get("data", {}),
                 document.get("metadata", {}).get("annotations", {}),
@@ -192,6 +226,10 @@ def _show_difference(terminal: Terminal, change: Change, verdict: str) -> None:
                 hidden.update(dict.fromkeys(hidden, f"*** ({when})"))
     before, after = (to_yaml([each]).splitlines() if each else [] for each in sides)
     for line in unified_diff(before, after, "before", "after", n=20, lineterm=""):
-        terminal.say(
-            red(line) if line.startswith("-") else green(line) if line.startswith("+") else line
+        terminal.print_line(
+            style_red(line)
+            if line.startswith("-")
+            else style_green(line)
+            if line.startswith("+")
+            else line
         )

@@ -1,27 +1,29 @@
-"""`kubectl countersign discard`: deletes the kept data of signed deletions early."""
+"""`kubectl countersign discard`: deletes the retained data of approved deletions before the
+retention period ends.
+"""
 
 import shlex
 from collections.abc import Mapping, Sequence
 from typing import Final
 
 from countersign.api.names import ANNOTATION_DISCARD, ANNOTATION_KEPT, LABEL_KEPT
-from countersign.cli.arguments import command_parser, kubectl_of
-from countersign.cli.kubectl import Cluster, KubectlError
-from countersign.cli.terminal import Terminal, bold, green, red
-from countersign.features.undo.cli.history_reader import Choice, Store
+from countersign.cli.arguments import build_command_parser, build_kubectl
+from countersign.cli.kubectl import KubectlClient, KubectlError
+from countersign.cli.terminal import Terminal, style_bold, style_green, style_red
+from countersign.features.undo.cli.history_reader import HistoryFilter, HistoryStore
 from countersign.features.undo.cli.retained_records import (
-    Record,
-    ask,
-    mark,
-    marked_volumes,
-    newest,
-    own_login,
-    present,
-    records,
-    until,
-    volume_lines,
+    DeletionRecord,
+    annotate_record,
+    explain_permission_errors,
+    find_newest_record,
+    format_volume_lines,
+    get_existing_objects,
+    list_deletion_records,
+    list_retained_volumes,
+    prompt_user,
+    wait_until,
 )
-from countersign.kube.document import JsonObject, items, name_of, text
+from countersign.kube.document import JsonObject, get_list, get_name, get_string
 from countersign.kube.errors import CountersignError
 
 _EXAMPLES: Final = """\
@@ -30,7 +32,7 @@ _EXAMPLES: Final = """\
 
 
 def discard_command(arguments: Sequence[str]) -> int:
-    parser = command_parser(
+    parser = build_command_parser(
         "discard",
         "Permanently delete the retained volumes of an approved deletion, or recorded changes, before they expire. Afterwards they cannot be restored.",
         _EXAMPLES,
@@ -57,95 +59,101 @@ def discard_command(arguments: Sequence[str]) -> int:
     options = parser.parse_args(arguments)
     if [bool(options.name), bool(options.secret), options.all].count(True) != 1:
         parser.error("specify what to delete: exactly one of NAME, --secret and --all")
-    cluster = kubectl_of(options)
-    with own_login(
+    cluster = build_kubectl(options)
+    with explain_permission_errors(
         cluster,
         shlex.join(["discard", *(each for each in arguments if each not in ("-y", "--yes"))]),
     ):
         if options.secret:
-            return discard_changes(
+            return discard_history_entries(
                 cluster, Terminal(), options.secret, yes=options.yes, secret=True
             )
-        return discard(cluster, Terminal(), options.name or "", yes=options.yes)
+        return discard_retained_data(cluster, Terminal(), options.name or "", yes=options.yes)
 
 
-def discard(cluster: Cluster, terminal: Terminal, name: str = "", *, yes: bool = False) -> int:
-    """Delete the kept data of one deletion; without a name, of all.
+def discard_retained_data(
+    cluster: KubectlClient, terminal: Terminal, name: str = "", *, yes: bool = False
+) -> int:
+    """Deletes the retained data of the deletion `name`, or of all deletions if no name is given.
 
-    Returns when the disks are gone. Raises CountersignError.
+    Returns once the disks are deleted. Raises CountersignError.
     """
-    chosen = records(cluster)
+    chosen = list_deletion_records(cluster)
     if name:
-        if (found := newest(cluster, terminal, chosen, name)) is None:
-            return discard_changes(cluster, terminal, name, yes=yes)
+        if (found := find_newest_record(cluster, terminal, chosen, name)) is None:
+            return discard_history_entries(cluster, terminal, name, yes=yes)
         chosen = [found]
     volumes = {
         volume: each
-        for volume, each in marked_volumes(cluster).items()
+        for volume, each in list_retained_volumes(cluster).items()
         if not name
         or any(
-            f'"record":"{record.name}"' in text(each, "metadata", "annotations", ANNOTATION_KEPT)
+            f'"record":"{record.name}"'
+            in get_string(each, "metadata", "annotations", ANNOTATION_KEPT)
             for record in chosen
         )
     }
     if not volumes and not chosen:
-        terminal.say(_in_history(cluster) or "There is no retained data to delete.")
+        terminal.print_line(
+            _describe_remaining_history(cluster) or "There is no retained data to delete."
+        )
         return 0
     released = [
-        volume for volume, each in volumes.items() if text(each, "status", "phase") != "Bound"
+        volume for volume, each in volumes.items() if get_string(each, "status", "phase") != "Bound"
     ]
     in_use = [volume for volume in volumes if volume not in released]
     own_policy = [
         each
         for record in chosen
-        for each in items(record.told, "volumes")
-        if text(each, "policy") == "Retain"
+        for each in get_list(record.details, "volumes")
+        if get_string(each, "policy") == "Retain"
     ]
-    terminal.say(
-        bold(
-            f"Permanently delete the retained data of {chosen[0].words if name else 'all approved deletions'}"
+    terminal.print_line(
+        style_bold(
+            f"Permanently delete the retained data of {chosen[0].target_description if name else 'all approved deletions'}"
         )
     )
-    terminal.facts(
+    terminal.print_facts(
         [
             (
                 "Permanently deleted",
-                [red(_in_words(volumes[each])) for each in released] or ["no volumes"],
+                [style_red(_describe_volume(volumes[each])) for each in released] or ["no volumes"],
             ),
-            ("Not deleted (in use)", [_in_words(volumes[each]) for each in in_use]),
-            ("Not deleted (own Retain policy)", volume_lines(own_policy)),
+            ("Not deleted (in use)", [_describe_volume(volumes[each]) for each in in_use]),
+            ("Not deleted (own Retain policy)", format_volume_lines(own_policy)),
         ]
     )
     what, answer = (
-        (f"the name {chosen[0].called}", chosen[0].called)
+        (f"the name {chosen[0].display_name}", chosen[0].display_name)
         if name
         else ("the number of volumes to be deleted", str(len(released)))
     )
     if (
         not yes
-        and ask(terminal, f"This cannot be undone. To continue, type {what}: ", "--yes") != answer
+        and prompt_user(terminal, f"This cannot be undone. To continue, type {what}: ", "--yes")
+        != answer
     ):
         raise CountersignError("Cancelled. Nothing was changed.")
     for record in chosen:
-        mark(cluster, record, {ANNOTATION_DISCARD: "true"})
-    _wait(cluster, terminal, chosen, volumes)
-    terminal.say(
-        green("Done."),
+        annotate_record(cluster, record, {ANNOTATION_DISCARD: "true"})
+    _wait_until_discarded(cluster, terminal, chosen, volumes)
+    terminal.print_line(
+        style_green("Done."),
         f" Volumes deleted: {len(released)}. Volumes still in use, with their original reclaim policy restored: {len(in_use)}.",
     )
-    if not name and (rest := _in_history(cluster)):
-        terminal.say(rest)
+    if not name and (rest := _describe_remaining_history(cluster)):
+        terminal.print_line(rest)
     if in_use:
-        terminal.say(
+        terminal.print_line(
             "While an approval to delete these volumes is still valid, Countersign retains them again after a minute. "
             "If you are uninstalling Countersign, do that now."
         )
     return 0
 
 
-def _in_history(cluster: Cluster) -> str:
-    store = Store(cluster)
-    count = len(store.entries(Choice(), with_copies=True))
+def _describe_remaining_history(cluster: KubectlClient) -> str:
+    store = HistoryStore(cluster)
+    count = len(store.list_entries(HistoryFilter(), with_copies=True))
     return (
         (
             f"The history still has {count} changes, which may contain previous values of Secrets. "
@@ -156,31 +164,37 @@ def _in_history(cluster: Cluster) -> str:
     )
 
 
-def discard_changes(
-    cluster: Cluster, terminal: Terminal, name: str, *, yes: bool = False, secret: bool = False
+def discard_history_entries(
+    cluster: KubectlClient,
+    terminal: Terminal,
+    name: str,
+    *,
+    yes: bool = False,
+    secret: bool = False,
 ) -> int:
-    """Delete one change, or all of one object.
+    """Deletes one recorded change, or all recorded changes of one object.
 
-    `secret`: only the old values of a Secret; `changes` still lists it. Raises CountersignError.
+    With `secret`, only a Secret's old values are deleted, and `changes` still lists the change.
+    Raises CountersignError.
     """
-    store = Store(cluster)
+    store = HistoryStore(cluster)
     entries = [
         each
-        for each in store.chosen(Choice(names=[name]), with_copies=True)
-        if not secret or each.place.kind == "secrets"
+        for each in store.select_entries(HistoryFilter(names=[name]), with_copies=True)
+        if not secret or each.place.qualified_resource == "secrets"
     ]
     if not entries:
         raise CountersignError(
             f"The history has no Secret {name!a}. Check the name with `kubectl countersign changes`, and give it as NAMESPACE/NAME."
         )
-    terminal.say(
-        bold(
-            f"Permanently delete the recorded previous versions of {', '.join(sorted({each.place.words for each in entries}))} (history entries: {len(entries)}). Live objects are not affected."
+    terminal.print_line(
+        style_bold(
+            f"Permanently delete the recorded previous versions of {', '.join(sorted({each.place.display_name for each in entries}))} (history entries: {len(entries)}). Live objects are not affected."
         )
     )
     if (
         not yes
-        and ask(
+        and prompt_user(
             terminal,
             f"These changes can then no longer be undone. To continue, type {name}: ",
             "--yes",
@@ -194,36 +208,40 @@ def discard_changes(
             *(["secrets"] if entry.sealed else []),
         ):
             try:
-                cluster.raw("delete", f"{store.root}/{resource}/{entry.name}")
+                cluster.send_raw_request("delete", f"{store.root}/{resource}/{entry.name}")
             except KubectlError as error:
-                if not error.not_found:
+                if not error.is_not_found:
                     raise
-    terminal.say(green("Done."), " Backups of etcd may still contain the previous values.")
+    terminal.print_line(
+        style_green("Done."), " Backups of etcd may still contain the previous values."
+    )
     return 0
 
 
-def _wait(
-    cluster: Cluster,
+def _wait_until_discarded(
+    cluster: KubectlClient,
     terminal: Terminal,
-    chosen: Sequence[Record],
+    chosen: Sequence[DeletionRecord],
     volumes: Mapping[str, JsonObject],
 ) -> None:
-    """Wait until the operator has restored the old policies, and the storage drivers have deleted
-    the disks. Raises CountersignError.
+    """Waits until the operator has restored the old reclaim policies, and the storage drivers have
+    deleted the disks. Raises CountersignError.
     """
     left: list[str] = []
 
-    def done() -> bool:
+    def is_discard_complete() -> bool:
         left[:] = [
-            name_of(each) for each in present(cluster, "persistentvolumes", volumes) if _waits(each)
+            get_name(each)
+            for each in get_existing_objects(cluster, "persistentvolumes", volumes)
+            if _is_volume_cleanup_pending(each)
         ]
         names = [each.name for each in chosen]
         return not left and not (
-            names and present(cluster, "configmaps", names, chosen[0].own_namespace)
+            names and get_existing_objects(cluster, "configmaps", names, chosen[0].own_namespace)
         )
 
     try:
-        until(terminal, done, "the retained data is deleted", "")
+        wait_until(terminal, is_discard_complete, "the retained data is deleted", "")
     except CountersignError:
         raise CountersignError(
             f"The retained data is not yet deleted after two minutes. Remaining volumes: {', '.join(left) or 'none'}. Check that Countersign's operator and the storage driver are running. "
@@ -231,12 +249,12 @@ def _wait(
         ) from None
 
 
-def _waits(volume: JsonObject) -> bool:
-    return text(volume, "metadata", "labels", LABEL_KEPT) == "true" or text(
+def _is_volume_cleanup_pending(volume: JsonObject) -> bool:
+    return get_string(volume, "metadata", "labels", LABEL_KEPT) == "true" or get_string(
         volume, "status", "phase"
     ) in ("Released", "Failed")
 
 
-def _in_words(volume: JsonObject) -> str:
-    claim = f"{text(volume, 'spec', 'claimRef', 'namespace')}/{text(volume, 'spec', 'claimRef', 'name')}"
-    return f"PVC {claim}, {text(volume, 'spec', 'capacity', 'storage')} (volume {name_of(volume)})"
+def _describe_volume(volume: JsonObject) -> str:
+    claim = f"{get_string(volume, 'spec', 'claimRef', 'namespace')}/{get_string(volume, 'spec', 'claimRef', 'name')}"
+    return f"PVC {claim}, {get_string(volume, 'spec', 'capacity', 'storage')} (volume {get_name(volume)})"

@@ -1,4 +1,4 @@
-"""Reads the history, and the objects that it is about, with the caller's own rights."""
+"""Reads the change history, and the objects that it refers to, with the caller's own permissions."""
 
 import argparse
 import re
@@ -9,34 +9,46 @@ from functools import partial
 from typing import Final, NamedTuple
 from urllib.parse import urlencode
 
-from countersign.api.history import NAME, store_of
+from countersign.api.history import NAME, get_history_namespace
 from countersign.api.names import ANNOTATION_ENVIRONMENTS, GROUP, LABEL_HISTORY
-from countersign.cli.arguments import ago
-from countersign.cli.kubectl import Cluster, KubectlError, at_once
-from countersign.cli.program_name import program
+from countersign.cli.arguments import parse_since_argument
+from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
+from countersign.cli.program_name import get_program_name
 from countersign.features.undo.history.entry import (
-    BODY,
+    BODY_KEY,
     FORMAT,
-    HEAD,
+    HEADER_KEY,
     LABEL_NAMESPACE,
     LABEL_SECOND,
     REACH,
-    Entry,
-    Place,
+    HistoryEntry,
+    ObjectLocation,
+    decompress_body,
     parse_entry,
-    unpack,
 )
-from countersign.features.undo.history.evidence import Change
-from countersign.kube.document import JsonObject, items, mapping, name_of, namespace_of, parse, text
+from countersign.features.undo.history.evidence import RecordedChange
+from countersign.kube.document import (
+    JsonObject,
+    get_list,
+    get_mapping,
+    get_name,
+    get_namespace,
+    get_string,
+    parse_json,
+)
 from countersign.kube.errors import CountersignError
 
 LABEL_RUN: Final = f"{GROUP}/undo-run"
-"""On the entries that `undo` wrote: the name of that run."""
+"""The label on history entries that `undo` wrote. Its value is the name of that undo run."""
 LABEL_OWN: Final = f"{GROUP}/undo-own"
-"""The run undid changes of its own user, so `undo --by` that user must not select it again."""
+"""Marks an undo run that reverted its own user's changes, so that `undo --by` that user does not
+select the run's writes.
+"""
 LABEL_FINISHED: Final = f"{GROUP}/undo-finished"
-"""On an entry that is no change, but lists the changes that a run has finished."""
-_SHORT: Final = {
+"""Marks an entry that records no change, but lists the changes that an undo run has finished
+reverting.
+"""
+_KIND_SHORT_NAMES: Final = {
     "cm": "configmap",
     "cj": "cronjob",
     "deploy": "deployment",
@@ -54,48 +66,50 @@ _SHORT: Final = {
     "sts": "statefulset",
     "svc": "service",
 }
-_PAGE: Final = 500
-_NAMES: Final = 200  # in one selector
-_FEW: Final = 5  # namespaces; for more, one list of the whole cluster is quicker
+_PAGE_SIZE: Final = 500
+_MAX_NAMES_PER_SELECTOR: Final = 200  # Names in one label selector
+_MAX_NAMESPACED_LISTS: Final = 5  # With more namespaces than this, one cluster-wide list is faster
 
 
-class Choice(NamedTuple):
-    """Which changes people mean. `names`: of changes, or NAMESPACE/NAME of objects."""
+class HistoryFilter(NamedTuple):
+    """Selects history entries by the user's arguments. `names` holds names of changes, or
+    NAMESPACE/NAME of objects.
+    """
 
     by: str = ""
     since: datetime | None = None
     namespace: str = ""
     names: Sequence[str] = ()
 
-    def has(self, entry: Entry) -> bool:
+    def matches_entry(self, entry: HistoryEntry) -> bool:
         return (
             self.by.casefold() in ("", *entry.agents, entry.username.casefold())
             and (self.since is None or entry.at >= self.since)
-            and self.namespace in ("", entry.place.home)
-            and (not self.names or any(self.calls(name, entry) for name in self.names))
+            and self.namespace in ("", entry.place.effective_namespace)
+            and (not self.names or any(self.matches_name(name, entry) for name in self.names))
         )
 
-    def calls(self, name: str, entry: Entry) -> bool:
+    def matches_name(self, name: str, entry: HistoryEntry) -> bool:
         return (
-            name in (entry.name, entry.name.removeprefix("change-"), entry.place.called)
-            or f"{self.namespace}/{name}" == entry.place.called
-            or is_called(name, entry.place)
+            name in (entry.name, entry.name.removeprefix("change-"), entry.place.namespaced_name)
+            or f"{self.namespace}/{name}" == entry.place.namespaced_name
+            or is_name_of_object(name, entry.place)
         )
 
 
-def is_called(name: str, place: Place) -> bool:
+def is_name_of_object(name: str, place: ObjectLocation) -> bool:
     """Whether `name` is NAMESPACE/NAME or KIND/NAME of the object."""
     kind, _, rest = name.partition("/")
     word, _, group = kind.lower().partition(".")
-    word = _SHORT.get(word, word)
-    return name == place.called or (
+    word = _KIND_SHORT_NAMES.get(word, word)
+    return name == place.namespaced_name or (
         rest == place.name
         and group in ("", place.group)
         and place.resource in (word, f"{word}s", f"{word}es", f"{word[:-1]}ies")
     )
 
 
-def add_choice(parser: argparse.ArgumentParser) -> None:
+def add_history_filter_flags(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--by",
         default="",
@@ -104,7 +118,7 @@ def add_choice(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument(
         "--since",
-        type=_time,
+        type=_parse_since_argument,
         metavar="TIME",
         help="select only changes newer than a duration such as 2h, or a local time such as 2026-12-24T18:00",
     )
@@ -112,78 +126,91 @@ def add_choice(parser: argparse.ArgumentParser) -> None:
         "-n",
         "--namespace",
         default="",
-        type=_namespace,
+        type=_parse_namespace_argument,
         help="select only changes in this namespace",
     )
 
 
-def _namespace(written: str) -> str:
-    if not re.fullmatch(r"([a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?)?", written.lower()):
+def _parse_namespace_argument(value: str) -> str:
+    if not re.fullmatch(r"([a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?)?", value.lower()):
         raise argparse.ArgumentTypeError(
-            f"{written!a} is not a valid namespace name: give one name, such as shop"
+            f"{value!a} is not a valid namespace name: give one name, such as shop"
         )
-    return written.lower()
+    return value.lower()
 
 
-def _time(written: str) -> datetime:
+def _parse_since_argument(value: str) -> datetime:
     try:
         return (
-            datetime.fromisoformat(written.upper()).astimezone()
-            if "-" in written[1:]
-            else ago(written.lower())
+            datetime.fromisoformat(value.upper()).astimezone()
+            if "-" in value[1:]
+            else parse_since_argument(value.lower())
         )
     except (ValueError, OverflowError, argparse.ArgumentTypeError):
         raise argparse.ArgumentTypeError(
-            f"{written!a} is not a duration or a time: use a value such as 2h, 7d or 2026-12-24T18:00 (your local time)"
+            f"{value!a} is not a duration or a time: use a value such as 2h, 7d or 2026-12-24T18:00 (your local time)"
         ) from None
 
 
-class Store:
-    """The history of a cluster.
+class HistoryStore:
+    """Reads a cluster's change history.
 
-    `namespace` is "" if its Countersign has none. All methods raise KubectlError.
+    `namespace` is "" if the installed Countersign has no history. All methods raise KubectlError.
     """
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: KubectlClient) -> None:
         self._cluster = cluster
         # Agents cannot write this binding, but they could create a namespace with any name.
-        binding = get(cluster, f"/apis/rbac.authorization.k8s.io/v1/clusterrolebindings/{NAME}")
+        binding = get_object_or_empty(
+            cluster, f"/apis/rbac.authorization.k8s.io/v1/clusterrolebindings/{NAME}"
+        )
         self.is_installed = bool(binding)
         self.namespace = (
-            store_of(text(items(binding, "subjects")[0], "namespace")) if binding else ""
+            get_history_namespace(get_string(get_list(binding, "subjects")[0], "namespace"))
+            if binding
+            else ""
         )
-        self.is_on = text(binding, "metadata", "annotations", LABEL_HISTORY) == "on"
+        self.is_on = get_string(binding, "metadata", "annotations", LABEL_HISTORY) == "on"
         self.root = f"/api/v1/namespaces/{self.namespace}"
         self._bodies: dict[str, str] = {}
         self._metadata: dict[str, JsonObject] = {}
-        self._listed: list[Entry] = []
+        self._listed: list[HistoryEntry] = []
 
     def open_after_rollback(self, own_namespace: str) -> None:
-        """Read the history that an older chart has left behind. A record proves that it existed."""
-        self.namespace = store_of(own_namespace)
+        """Points the store at the history that remains after a rollback to an older chart. A
+        deletion record proves that the history existed.
+        """
+        self.namespace = get_history_namespace(own_namespace)
         self.root = f"/api/v1/namespaces/{self.namespace}"
 
     @property
-    def listed(self) -> Sequence[Entry]:
-        """All entries of the last list, also those that were not chosen."""
+    def listed_entries(self) -> Sequence[HistoryEntry]:
+        """All entries of the last list request, including those that the filter did not select."""
         return self._listed
 
-    def label(self, entry: Entry, key: str) -> str:
-        return text(self._metadata.get(entry.name), "labels", key)
+    def get_entry_label(self, entry: HistoryEntry, key: str) -> str:
+        return get_string(self._metadata.get(entry.name), "labels", key)
 
-    def environments(self, changes: Sequence[Change]) -> str:
+    def get_recorded_environments(self, changes: Sequence[RecordedChange]) -> str:
         known = (self._metadata.get(each.entry.name) for each in changes)
         return max(
-            (text(each, "annotations", ANNOTATION_ENVIRONMENTS) for each in known), default=""
+            (get_string(each, "annotations", ANNOTATION_ENVIRONMENTS) for each in known), default=""
         )
 
-    def timeline(self, entries: Sequence[Entry]) -> list[Change]:
-        """These changes, and as evidence the other entries of their objects in the last list."""
-        names, objects = {each.name for each in entries}, {each.place.words for each in entries}
+    def load_timeline(self, entries: Sequence[HistoryEntry]) -> list[RecordedChange]:
+        """Loads these changes, marked as selected, together with the other listed entries of the
+        same objects as evidence.
+        """
+        names, objects = (
+            {each.name for each in entries},
+            {each.place.display_name for each in entries},
+        )
         undone: dict[str, list[str]] = {}
-        marks = everything(self._cluster, f"{self.root}/configmaps", f"{LABEL_FINISHED}=true")
+        marks = list_all_pages(self._cluster, f"{self.root}/configmaps", f"{LABEL_FINISHED}=true")
         for mark in marks if entries else ():
-            for name, left in mapping(unpack(text(mark, "binaryData", BODY)), "undone").items():
+            for name, left in get_mapping(
+                decompress_body(get_string(mark, "binaryData", BODY_KEY)), "undone"
+            ).items():
                 earlier = undone.setdefault(name, left)
                 undone[name] = [each for each in left if each in earlier]
         return [
@@ -192,57 +219,79 @@ class Store:
                 undone=each.entry.name in undone,
                 open_fields=undone.get(each.entry.name, ()),
             )
-            for each in self.opened([each for each in self._listed if each.place.words in objects])
+            for each in self.load_entry_bodies(
+                [each for each in self._listed if each.place.display_name in objects]
+            )
         ]
 
-    def what_would_match(self) -> str:
+    def suggest_matching_filters(self) -> str:
         counted = Counter(
-            f"--by {each.by} -n {each.place.home}".removesuffix(" -n ")
-            for each in self.entries(Choice())
-            if each.by
+            f"--by {each.author} -n {each.place.effective_namespace}".removesuffix(" -n ")
+            for each in self.list_entries(HistoryFilter())
+            if each.author
         )
-        found = ", ".join(f"{flags} ({count})" for flags, count in counted.most_common(_FEW))
+        found = ", ".join(
+            f"{flags} ({count})" for flags, count in counted.most_common(_MAX_NAMESPACED_LISTS)
+        )
         return f"No recorded change matches. {f'Try one of these selections (number of changes): {found}.' if found else 'The history is empty.'}"
 
-    def entries(self, choice: Choice, *, with_copies: bool = False) -> list[Entry]:
+    def list_entries(
+        self, selection: HistoryFilter, *, with_copies: bool = False
+    ) -> list[HistoryEntry]:
         selector = [f"{LABEL_HISTORY}={FORMAT}"]
-        selector += [f"{LABEL_NAMESPACE}={choice.namespace}"] if choice.namespace else []
+        selector += [f"{LABEL_NAMESPACE}={selection.namespace}"] if selection.namespace else []
         selector += (
-            [f"{LABEL_SECOND}>{max(int(choice.since.timestamp()) - 1, 0)}"] if choice.since else []
+            [f"{LABEL_SECOND}>{max(int(selection.since.timestamp()) - 1, 0)}"]
+            if selection.since
+            else []
         )
         found = []
         for document in (
-            everything(self._cluster, f"{self.root}/configmaps", ",".join(selector))
+            list_all_pages(self._cluster, f"{self.root}/configmaps", ",".join(selector))
             if self.namespace
             else ()
         ):
-            if (entry := parse_entry(document)) and not text(
+            if (entry := parse_entry(document)) and not get_string(
                 document, "metadata", "labels", LABEL_FINISHED
             ):
                 found.append(entry)
-                self._bodies[entry.name] = text(document, "binaryData", BODY)
-                self._metadata[entry.name] = mapping(document, "metadata")
-        # Where people need approvals, the webhook records the writes of `undo` a second time.
-        saved = {_request(each) for each in found if self.label(each, LABEL_RUN)}
+                self._bodies[entry.name] = get_string(document, "binaryData", BODY_KEY)
+                self._metadata[entry.name] = get_mapping(document, "metadata")
+        # Where people require approval, the webhook records the writes of `undo` a second time.
+        # Drop those duplicates.
+        saved = {
+            _build_request_key(each) for each in found if self.get_entry_label(each, LABEL_RUN)
+        }
         self._listed = [
-            each for each in found if self.label(each, LABEL_RUN) or _request(each) not in saved
+            each
+            for each in found
+            if self.get_entry_label(each, LABEL_RUN) or _build_request_key(each) not in saved
         ]
-        runs = choice._replace(names=())
+        runs = selection._replace(names=())
         return [
             each
             for each in (found if with_copies else self._listed)
-            if choice.has(each) or (self.label(each, LABEL_RUN) in choice.names and runs.has(each))
+            if selection.matches_entry(each)
+            or (
+                self.get_entry_label(each, LABEL_RUN) in selection.names
+                and runs.matches_entry(each)
+            )
         ]
 
-    def chosen(self, choice: Choice, *, with_copies: bool = False) -> list[Entry]:
-        """The same for what people typed. Raises CountersignError for a name that nothing has."""
-        found = self.entries(choice, with_copies=with_copies)
-        for name in choice.names:
+    def select_entries(
+        self, selection: HistoryFilter, *, with_copies: bool = False
+    ) -> list[HistoryEntry]:
+        """Like `list_entries`, but for user input: raises CountersignError for a name that matches
+        nothing.
+        """
+        found = self.list_entries(selection, with_copies=with_copies)
+        for name in selection.names:
             if not any(
-                choice.calls(name, each) or name == self.label(each, LABEL_RUN) for each in found
+                selection.matches_name(name, each) or name == self.get_entry_label(each, LABEL_RUN)
+                for each in found
             ):
                 raise CountersignError(
-                    f"No recorded change or retained deletion matches {name!a}. Check the name: `{program()} undo` lists restorable deletions, and `{program()} changes` lists recorded changes."
+                    f"No recorded change or retained deletion matches {name!a}. Check the name: `{get_program_name()} undo` lists restorable deletions, and `{get_program_name()} changes` lists recorded changes."
                 )
         if not self.namespace:
             raise CountersignError(
@@ -250,113 +299,129 @@ class Store:
             )
         return found
 
-    def opened(self, entries: Sequence[Entry]) -> list[Change]:
-        """The entries with their bodies. One without a body says why in `lost`."""
+    def load_entry_bodies(self, entries: Sequence[HistoryEntry]) -> list[RecordedChange]:
+        """The entries with their bodies. If a body is unavailable, the entry's `lost` field says
+        why.
+        """
         sealed, why = (
             [each.name for each in entries if each.sealed],
             "its old contents were discarded",
         )
         try:
-            for start in range(0, len(sealed), _NAMES):
-                for each in everything(
+            for start in range(0, len(sealed), _MAX_NAMES_PER_SELECTOR):
+                for each in list_all_pages(
                     self._cluster,
                     f"{self.root}/secrets",
-                    f"{HEAD} in ({','.join(sealed[start : start + _NAMES])})",
+                    f"{HEADER_KEY} in ({','.join(sealed[start : start + _MAX_NAMES_PER_SELECTOR])})",
                 ):
-                    self._bodies[name_of(each)] = text(each, "data", BODY)
+                    self._bodies[get_name(each)] = get_string(each, "data", BODY_KEY)
         except KubectlError as error:
-            if not error.forbidden:
+            if not error.is_forbidden:
                 raise
             why = (
                 f"you may not read the Secrets in {self.namespace}, but a cluster administrator can"
             )
-        bodies = ((each, unpack(self._bodies[each.name])) for each in entries)
+        bodies = ((each, decompress_body(self._bodies[each.name])) for each in entries)
         return [
-            Change(each, body) if body else Change(each._replace(lost=each.lost or why), {})
+            RecordedChange(each, body)
+            if body
+            else RecordedChange(each._replace(lost=each.lost or why), {})
             for each, body in bodies
         ]
 
-    def reach(self) -> JsonObject:
-        """See REACH."""
-        found: JsonObject = parse(
-            text(get(self._cluster, f"{self.root}/configmaps/{REACH}"), "data", REACH) or "{}"
+    def read_eviction_times(self) -> JsonObject:
+        """For each pool and agent, the time of the newest entry that was evicted from the history."""
+        found: JsonObject = parse_json(
+            get_string(
+                get_object_or_empty(self._cluster, f"{self.root}/configmaps/{REACH}"), "data", REACH
+            )
+            or "{}"
         )
         return found
 
 
-def _request(entry: Entry) -> tuple[str, ...]:
+def _build_request_key(entry: HistoryEntry) -> tuple[str, ...]:
     return entry.uid, entry.operation, entry.based_on, entry.username
 
 
-def get(cluster: Cluster, path: str) -> JsonObject:
-    """Empty if there is no such object, or no such kind. Raises KubectlError."""
+def get_object_or_empty(cluster: KubectlClient, path: str) -> JsonObject:
+    """Returns an empty dict if the object or its kind does not exist. Raises KubectlError."""
     try:
-        found: JsonObject = cluster.raw("get", path)
+        found: JsonObject = cluster.send_raw_request("get", path)
     except KubectlError as error:
-        if error.not_found:
+        if error.is_not_found:
             return {}
         raise
     return found
 
 
-def everything(cluster: Cluster, collection: str, selector: str = "") -> Iterator[JsonObject]:
+def list_all_pages(
+    cluster: KubectlClient, collection: str, selector: str = ""
+) -> Iterator[JsonObject]:
     """Raises KubectlError."""
     following = ""
     while True:
-        page = get(
+        page = get_object_or_empty(
             cluster,
-            f"{collection}?{urlencode({'labelSelector': selector, 'limit': _PAGE, 'continue': following})}",
+            f"{collection}?{urlencode({'labelSelector': selector, 'limit': _PAGE_SIZE, 'continue': following})}",
         )
         head = {
-            "apiVersion": text(page, "apiVersion"),
-            "kind": text(page, "kind").removesuffix("List"),
+            "apiVersion": get_string(page, "apiVersion"),
+            "kind": get_string(page, "kind").removesuffix("List"),
         }
-        yield from ({**head, **each} for each in items(page, "items"))
-        if not (following := text(page, "metadata", "continue")):
+        yield from ({**head, **each} for each in get_list(page, "items"))
+        if not (following := get_string(page, "metadata", "continue")):
             return
 
 
-def look(cluster: Cluster, places: Iterable[Place]) -> Mapping[Place, JsonObject | None]:
-    """The objects as they are now: empty if one is gone, None if this person may not read it.
+def read_live_objects(
+    cluster: KubectlClient, places: Iterable[ObjectLocation]
+) -> Mapping[ObjectLocation, JsonObject | None]:
+    """The current state of each object: empty if it no longer exists, None if the user may not read
+    it.
 
     Raises KubectlError.
     """
-    kinds: dict[Place, dict[str, set[Place]]] = {}
+    kinds: dict[ObjectLocation, dict[str, set[ObjectLocation]]] = {}
     for place in places:
         kinds.setdefault(place._replace(namespace="", name=""), {}).setdefault(
             place.namespace, set()
         ).add(place)
 
-    def read(within: Place, wanted: set[Place]) -> Mapping[Place, JsonObject | None]:
-        found: dict[Place, JsonObject | None] = {each: {} for each in wanted}
+    def read_collection(
+        within: ObjectLocation, wanted: set[ObjectLocation]
+    ) -> Mapping[ObjectLocation, JsonObject | None]:
+        found: dict[ObjectLocation, JsonObject | None] = {each: {} for each in wanted}
         try:
             for each in (
-                [get(cluster, min(wanted).path)]
+                [get_object_or_empty(cluster, min(wanted).api_path)]
                 if len(wanted) == 1
-                else everything(cluster, within.collection)
+                else list_all_pages(cluster, within.collection_path)
             ):
                 if (
                     place := within._replace(
-                        namespace=namespace_of(each),
-                        name=name_of(each),
+                        namespace=get_namespace(each),
+                        name=get_name(each),
                     )
                 ) in wanted:
                     found[place] = each
         except KubectlError as error:
-            if not error.forbidden:
+            if not error.is_forbidden:
                 raise
             return dict.fromkeys(wanted)
         return found
 
     calls = [
-        partial(read, kind._replace(namespace=namespace), wanted)
+        partial(read_collection, kind._replace(namespace=namespace), wanted)
         for kind, by_namespace in kinds.items()
         for namespace, wanted in (
             by_namespace
-            if len(by_namespace) <= _FEW
-            else {"": set[Place]().union(*by_namespace.values())}
+            if len(by_namespace) <= _MAX_NAMESPACED_LISTS
+            else {"": set[ObjectLocation]().union(*by_namespace.values())}
         ).items()
     ]
     return {
-        place: each for some in (at_once(*calls) if calls else ()) for place, each in some.items()
+        place: each
+        for some in (run_concurrently(*calls) if calls else ())
+        for place, each in some.items()
     }

@@ -6,31 +6,43 @@ from datetime import timedelta
 from functools import cached_property
 from typing import Final
 
-from countersign.cli.kubectl import Cluster, KubectlError, username_of
+from countersign.cli.kubectl import KubectlClient, KubectlError, fetch_username
 from countersign.features.undo.cli.history_reader import (
     LABEL_FINISHED,
     LABEL_OWN,
     LABEL_RUN,
-    Store,
-    everything,
+    HistoryStore,
+    list_all_pages,
 )
-from countersign.features.undo.history.bodies import body_of
-from countersign.features.undo.history.entry import CREATE, MOST_BYTES, UPDATE, Entry, Place, pack
-from countersign.features.undo.history.kinds import is_sealed
-from countersign.features.undo.history.plan import Step
-from countersign.features.undo.history.storage import HELM, config_map, new_name, sealed_body
+from countersign.features.undo.history.bodies import build_entry_body
+from countersign.features.undo.history.entry import (
+    CREATE,
+    MAX_BODY_BYTES,
+    UPDATE,
+    HistoryEntry,
+    ObjectLocation,
+    compress_body,
+)
+from countersign.features.undo.history.kinds import needs_secret_storage
+from countersign.features.undo.history.plan import UndoStep
+from countersign.features.undo.history.storage import (
+    HELM_LABELS,
+    build_body_secret,
+    build_entry_config_map,
+    generate_entry_name,
+)
 from countersign.kube.clock import SystemClock
-from countersign.kube.document import Json, JsonObject, name_of, text, uid_of
+from countersign.kube.document import Json, JsonObject, get_name, get_string, get_uid
 
-_AT_LEAST: Final = timedelta(days=1)
-Write = tuple[Step, str, JsonObject]
-"""A step, the operation, and the object that results."""
+_MIN_RETENTION: Final = timedelta(days=1)
+PlannedWrite = tuple[UndoStep, str, JsonObject]
+"""A step, its operation, and the resulting object."""
 
 
-class Journal:
-    """One run of `undo`. `name` selects all that it has saved."""
+class UndoJournal:
+    """Writes the history entries of one run of `undo`. They are all labelled with the run's `name`."""
 
-    def __init__(self, cluster: Cluster, store: Store) -> None:
+    def __init__(self, cluster: KubectlClient, store: HistoryStore) -> None:
         self._cluster, self._store = cluster, store
         self.name = f"undo-{secrets.token_hex(6)}"
         self.has_saved = False
@@ -38,40 +50,48 @@ class Journal:
 
     @cached_property
     def username(self) -> str:
-        return username_of(self._cluster)
+        return fetch_username(self._cluster)
 
-    def is_known(self, uid: str) -> bool:
-        """Whether the history has an entry of this object that is not its creation by a person."""
-        return uid in self._known
+    def has_history_entry(self, uid: str) -> bool:
+        """Whether the history has an entry for this object, other than its creation by a person."""
+        return uid in self._recorded_uids
 
     @cached_property
-    def _known(self) -> set[str]:
-        return {each.uid for each in self._store.listed if each.agents or each.operation != CREATE}
+    def _recorded_uids(self) -> set[str]:
+        return {
+            each.uid
+            for each in self._store.listed_entries
+            if each.agents or each.operation != CREATE
+        }
 
-    def save(self, writes: Sequence[Write]) -> set[Place]:
-        """Returns the objects that could not be saved; `fault` says why."""
+    def record_writes(self, writes: Sequence[PlannedWrite]) -> set[ObjectLocation]:
+        """Records what the writes will overwrite. Returns the objects that could not be recorded;
+        `fault` says why.
+        """
         if not self._store.is_on:
             return {step.place for step, _, _ in writes}
         entries, failed = [], set()
         for step, operation, new in writes:
-            if body := body_of(operation, step.place, step.live, new):
-                packed = pack(body)
-                if len(packed) > MOST_BYTES:
+            if body := build_entry_body(operation, step.place, step.live, new):
+                packed = compress_body(body)
+                if len(packed) > MAX_BODY_BYTES:
                     failed.add(step.place)
                     self.fault = "it is too large for the history"
                     continue
-                entry = self._entry(step.place, operation, [step], len(packed))._replace(
-                    uid=uid_of(step.live or new),
+                entry = self._build_entry(step.place, operation, [step], len(packed))._replace(
+                    uid=get_uid(step.live or new),
                     username=self.username,
-                    based_on=text(step.live, "metadata", "resourceVersion"),
-                    sealed=is_sealed(step.place),
+                    based_on=get_string(step.live, "metadata", "resourceVersion"),
+                    sealed=needs_secret_storage(step.place),
                 )
                 entries.append((entry, step, packed))
-        made = self._create("configmaps", [self._head(*each) for each in entries])
-        bodies = self._create(
+        made = self._create_objects(
+            "configmaps", [self._build_entry_config_map(*each) for each in entries]
+        )
+        bodies = self._create_objects(
             "secrets",
             [
-                self._body(made[entry.name], step, packed)
+                self._build_entry_secret(made[entry.name], step, packed)
                 for entry, step, packed in entries
                 if entry.sealed and entry.name in made
             ],
@@ -83,57 +103,70 @@ class Journal:
             if each.name not in (bodies if each.sealed else made)
         }
 
-    def finish(self, steps: Sequence[Step]) -> bool:
-        """Mark the changes that these steps found undone. False if that failed."""
-        done = {name: left for each in steps for name, left in each.finished().items()}
+    def mark_undone(self, steps: Sequence[UndoStep]) -> bool:
+        """Marks the changes that these steps have verified as undone. Returns False if that failed."""
+        done = {
+            name: left for each in steps for name, left in each.collect_finished_changes().items()
+        }
         if not (done and self._store.is_on):
             return True
-        packed = pack({"undone": done})
-        entry = self._entry(
-            Place("", "v1", "configmaps", "", self.name), UPDATE, steps, len(packed)
+        packed = compress_body({"undone": done})
+        entry = self._build_entry(
+            ObjectLocation("", "v1", "configmaps", "", self.name), UPDATE, steps, len(packed)
         )
-        head = self._head(entry, steps[0], packed)
+        head = self._build_entry_config_map(entry, steps[0], packed)
         head["metadata"]["labels"][LABEL_FINISHED] = "true"
-        return bool(self._create("configmaps", [head]))
+        return bool(self._create_objects("configmaps", [head]))
 
-    def _entry(self, place: Place, operation: str, steps: Sequence[Step], size: int) -> Entry:
+    def _build_entry(
+        self, place: ObjectLocation, operation: str, steps: Sequence[UndoStep], size: int
+    ) -> HistoryEntry:
         now = SystemClock().now()
-        spans = (each.entry.until - each.entry.at for step in steps for each in step.changes)
-        until = now + max([_AT_LEAST, *spans])
-        return Entry(new_name(), now, until, operation, place, size=size)
+        spans = (each.entry.until - each.entry.at for step in steps for each in step.load_changes)
+        until = now + max([_MIN_RETENTION, *spans])
+        return HistoryEntry(generate_entry_name(), now, until, operation, place, size=size)
 
-    def _head(self, entry: Entry, step: Step, packed: bytes) -> Json:
-        made = config_map(entry, packed, self._store.environments(step.changes), {})
+    def _build_entry_config_map(self, entry: HistoryEntry, step: UndoStep, packed: bytes) -> Json:
+        made = build_entry_config_map(
+            entry, packed, self._store.get_recorded_environments(step.load_changes), {}
+        )
         made["metadata"]["labels"][LABEL_RUN] = self.name
-        if any(each.entry.username == entry.username for each in step.changes):
+        if any(each.entry.username == entry.username for each in step.load_changes):
             made["metadata"]["labels"][LABEL_OWN] = "true"
         return made
 
-    def _body(self, head: JsonObject, step: Step, packed: bytes) -> Json:
-        is_helm = text(step.live, "metadata", "labels", "owner") == HELM["owner"]
-        return sealed_body(head, packed, {LABEL_RUN: self.name, **(HELM if is_helm else {})})
+    def _build_entry_secret(
+        self, entry_config_map: JsonObject, step: UndoStep, packed: bytes
+    ) -> Json:
+        is_helm = get_string(step.live, "metadata", "labels", "owner") == HELM_LABELS["owner"]
+        return build_body_secret(
+            entry_config_map, packed, {LABEL_RUN: self.name, **(HELM_LABELS if is_helm else {})}
+        )
 
-    def _create(self, resource: str, documents: Sequence[Json]) -> Mapping[str, JsonObject]:
-        """Those that exist afterwards, by name. One kubectl creates all, which is much quicker."""
+    def _create_objects(self, resource: str, documents: Sequence[Json]) -> Mapping[str, JsonObject]:
+        """Creates the objects with a single kubectl call, which is much faster. Returns those that
+        exist afterwards, by name.
+        """
         if not documents:
             return {}
         together = {"apiVersion": "v1", "kind": "List", "items": documents}
         try:
-            self._cluster.write(
+            self._cluster.send_manifest(
                 "create", together, "--validate=false", f"--namespace={self._store.namespace}"
             )
         except KubectlError as error:
-            # kubectl goes on after a failure, and prints no single document: the list decides.
+            # kubectl continues after a failure and prints no single document, so the list below
+            # determines what was created.
             self.fault = (
                 "the write to the history was denied"
-                if error.forbidden
+                if error.is_forbidden
                 else "the write to the history failed"
             )
         try:
-            found = everything(
+            found = list_all_pages(
                 self._cluster, f"{self._store.root}/{resource}", f"{LABEL_RUN}={self.name}"
             )
-            wanted = set(map(name_of, documents))
-            return {name_of(each): each for each in found if name_of(each) in wanted}
+            wanted = set(map(get_name, documents))
+            return {get_name(each): each for each in found if get_name(each) in wanted}
         except KubectlError:
             return {}

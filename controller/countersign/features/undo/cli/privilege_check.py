@@ -1,7 +1,8 @@
-"""Finds the steps of an undo that agents may not take themselves.
+"""Finds the steps of an undo that agents would not be allowed to take themselves.
 
-An agent that reaches the webhook can make up changes (docs/undo.md, Limits). `undo` must not lend
-it a person's rights unasked. So the table for agents judges each write of an undo.
+An agent that can reach the webhook can forge history entries (docs/undo.md, Limits). `undo` must
+not apply those with a person's permissions without asking, so each of its writes is checked against
+the agent rules.
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -10,52 +11,63 @@ from functools import cached_property, partial
 from typing import Final
 
 from countersign.agent_rules.pods import CUSTOM_ACCOUNT, POD
-from countersign.agent_rules.rule import Case, Row, variables
+from countersign.agent_rules.rule import AgentRule, RuleContext, build_expression_variables
 from countersign.agent_rules.table import RULES
 from countersign.api.names import API_VERSION, RBAC
-from countersign.cache.store import ClusterStore
-from countersign.cli.kubectl import Cluster, KubectlError, at_once
+from countersign.cache.store import ClusterCache
+from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
 from countersign.decision.identify import Agent
 from countersign.decision.request import Operation, Request, UserInfo
 from countersign.decision.snapshot import Snapshot
-from countersign.features.undo.cli.history_reader import everything
-from countersign.features.undo.history.manifests import manifest
-from countersign.features.undo.history.plan import Action, Step
-from countersign.kube.document import JsonObject, name_of, namespace_of
+from countersign.features.undo.cli.history_reader import list_all_pages
+from countersign.features.undo.history.manifests import build_restore_manifest
+from countersign.features.undo.history.plan import UndoAction, UndoStep
+from countersign.kube.document import JsonObject, get_name, get_namespace
 from countersign.rbac import objects
-from countersign.rbac.privileged_accounts import KUBE_SYSTEM, Strength, strength_for
+from countersign.rbac.privileged_accounts import (
+    KUBE_SYSTEM,
+    PrivilegedAccounts,
+    find_privileged_accounts_for_environments,
+)
 
-# No particular agent: a made-up change may name any.
-_AGENT: Final = Agent("", ("",), (), "")
-_PATHS: Final = {
+# A placeholder agent, because a forged change may name any agent.
+_ANY_AGENT: Final = Agent("", ("",), (), "")
+_COLLECTION_PATHS: Final = {
     "namespaces": "/api/v1/namespaces",
     **{
         each: f"/apis/{API_VERSION}/{each}" for each in ("agentidentities", "protectedenvironments")
     },
-    **{each: objects.path_of(each) for each in objects.COLLECTIONS},
+    **{each: objects.build_rbac_path(each) for each in objects.COLLECTIONS},
 }
 
 
-def powerful(cluster: Cluster, steps: Sequence[Step], signed: Collection[str]) -> Iterator[str]:
-    """Names each such object, with the reason. Raises CountersignError.
+def find_privileged_steps(
+    cluster: KubectlClient, steps: Sequence[UndoStep], approved_targets: Collection[str]
+) -> Iterator[str]:
+    """Yields each object that agents may not write, with the reason. Raises CountersignError.
 
-    `signed`: namespaces and objects that people signed away. These get their accounts back.
+    `approved_targets` are the namespaces and objects that were deleted with approval. These are
+    restored without checking their ServiceAccounts.
     """
-    table = _Table(cluster)
+    table = _AgentRuleChecker(cluster)
     for step in steps:
         place = step.place
         if place.namespace == KUBE_SYSTEM or (place.group == RBAC and not place.namespace):
-            yield f"{place.words} (it affects the whole cluster)"
-        elif step.action is not Action.DELETE:
-            is_signed = place.namespace in signed or place.words in signed
-            if why := table.against(_request(step), accounts=not is_signed):
-                yield f"{place.words} ({why})"
+            yield f"{place.display_name} (it affects the whole cluster)"
+        elif step.action is not UndoAction.DELETE:
+            is_signed = (
+                place.namespace in approved_targets or place.display_name in approved_targets
+            )
+            if why := table.find_violation(
+                _build_admission_request(step), check_accounts=not is_signed
+            ):
+                yield f"{place.display_name} ({why})"
 
 
-def _request(step: Step) -> Request:
-    place, is_new = step.place, step.action is Action.BRING_BACK
+def _build_admission_request(step: UndoStep) -> Request:
+    place, is_new = step.place, step.action is UndoAction.RESTORE
     new, old = (
-        deepcopy(each) if step.action is Action.CHANGE_BACK else manifest(place, each)
+        deepcopy(each) if step.action is UndoAction.REVERT else build_restore_manifest(place, each)
         for each in (step.wanted, step.live)
     )
     request = Request(
@@ -72,75 +84,88 @@ def _request(step: Step) -> Request:
         old_object=None if is_new else old,
         dry_run=True,
     )
-    # The table expects objects as the API server has completed them.
+    # The agent rules expect objects with the API server's defaults applied.
     for tree in (new, old):
-        if pod := POD.of({**variables(request), "object": tree}):
+        if pod := POD.evaluate({**build_expression_variables(request), "object": tree}):
             account = pod.get("serviceAccountName") or pod.get("serviceAccount")
             pod["serviceAccountName"] = account or "default"
     return request
 
 
-class _Table:
-    """It reads the cluster's roles and settings once, and only if a rule needs them."""
+class _AgentRuleChecker:
+    """Evaluates the agent rules on the client. It reads RBAC and our custom resources once, and
+    only if a rule needs them.
+    """
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: KubectlClient) -> None:
         self._cluster = cluster
 
-    def against(self, request: Request, *, accounts: bool) -> str:
+    def find_violation(self, request: Request, *, check_accounts: bool) -> str:
         for row in RULES:
-            if row.unkept or (row.judge and not accounts) or not row.meets(request):
+            if (
+                row.only_unrecorded_secrets
+                or (row.judge and not check_accounts)
+                or not row.matches_request(request)
+            ):
                 continue
             if row.account is CUSTOM_ACCOUNT:
-                # A made-up object may name a harmless one in a field that the API server drops.
+                # A forged object may name a harmless ServiceAccount in a field that the API server
+                # drops.
                 return "its ServiceAccount cannot be checked"
-            if row.judge and self._listed is None:
+            if row.judge and self._objects_by_resource is None:
                 return "you may not list roles, so its permissions are unknown"
-            if row.judge is None or row.finding(self._case(row, request)):
+            if row.judge is None or row.evaluate_request(self._build_rule_context(row, request)):
                 return f"it matches the agent rule {row.name}"
         return ""
 
-    def _case(self, row: Row, request: Request) -> Case:
+    def _build_rule_context(self, rule: AgentRule, request: Request) -> RuleContext:
         read = None
-        if row.reads:
-            target = row.reads(request)
-            read = self._of(target.resource).get((target.namespace, target.name))
-        account = row.account.of(variables(request, read)) if row.account else ""
-        return Case(request, _AGENT, self._snapshot, self._strength, read, account)
+        if rule.reads:
+            target = rule.reads(request)
+            read = self._get_objects(target.resource).get((target.namespace, target.name))
+        account = (
+            rule.account.evaluate(build_expression_variables(request, read)) if rule.account else ""
+        )
+        return RuleContext(
+            request, _ANY_AGENT, self._snapshot, self._account_privileges, read, account
+        )
 
-    def _of(self, plural: str) -> Mapping[tuple[str, str], JsonObject]:
-        return (self._listed or {})[plural]
+    def _get_objects(self, plural: str) -> Mapping[tuple[str, str], JsonObject]:
+        return (self._objects_by_resource or {})[plural]
 
     @cached_property
-    def _listed(self) -> Mapping[str, Mapping[tuple[str, str], JsonObject]] | None:
-        def read(path: str) -> Mapping[tuple[str, str], JsonObject]:
+    def _objects_by_resource(self) -> Mapping[str, Mapping[tuple[str, str], JsonObject]] | None:
+        def list_collection(path: str) -> Mapping[tuple[str, str], JsonObject]:
             return {
-                (namespace_of(each), name_of(each)): each
-                for each in everything(self._cluster, path)
+                (get_namespace(each), get_name(each)): each
+                for each in list_all_pages(self._cluster, path)
             }
 
         try:
-            found = at_once(*(partial(read, path) for path in _PATHS.values()))
+            found = run_concurrently(
+                *(partial(list_collection, path) for path in _COLLECTION_PATHS.values())
+            )
         except KubectlError as error:
-            if not error.forbidden:
+            if not error.is_forbidden:
                 raise
             return None
-        return dict(zip(_PATHS, found, strict=True))
+        return dict(zip(_COLLECTION_PATHS, found, strict=True))
 
     @cached_property
     def _snapshot(self) -> Snapshot:
-        store = ClusterStore("")
+        store = ClusterCache("")
         for plural in ("protectedenvironments", "agentidentities", "namespaces"):
-            for each in self._of(plural).values():
-                store.apply(plural, "ADDED", each)
+            for each in self._get_objects(plural).values():
+                store.apply_watch_event(plural, "ADDED", each)
         return store.snapshot()
 
     @cached_property
-    def _strength(self) -> Strength:
+    def _account_privileges(self) -> PrivilegedAccounts:
         roles, bindings = (
-            [each for plural in plurals for each in self._of(plural).values()]
+            [each for plural in plurals for each in self._get_objects(plural).values()]
             for plurals in (objects.ROLES, objects.BINDINGS)
         )
-        return strength_for(
+        return find_privileged_accounts_for_environments(
             dict(map(objects.parse_role, roles)),
             map(objects.parse_binding, bindings),
             self._snapshot.identities.values(),

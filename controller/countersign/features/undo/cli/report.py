@@ -1,73 +1,81 @@
-"""What `undo` says at its end, from the objects as it has read them back."""
+"""Prints the result of `undo`, based on the objects as it read them back from the cluster."""
 
 from collections.abc import Sequence
 
-from countersign.cli.program_name import program
-from countersign.cli.terminal import Terminal, green, yellow
+from countersign.cli.program_name import get_program_name
+from countersign.cli.terminal import Terminal, style_green, style_yellow
 from countersign.features.undo.cli.retained_records import (
-    Record,
+    DeletionRecord,
 )
-from countersign.features.undo.cli.run import Run
-from countersign.features.undo.history.entry import Place
-from countersign.features.undo.history.plan import WRITING, Action, Step
-from countersign.kube.document import items
-from countersign.kube.words import listed
+from countersign.features.undo.cli.run import UndoRun
+from countersign.features.undo.history.entry import ObjectLocation
+from countersign.features.undo.history.plan import WRITE_ACTIONS, UndoAction, UndoStep
+from countersign.kube.document import get_list
+from countersign.kube.words import format_truncated_list
 
 
-def report(
+def report_undo_result(
     terminal: Terminal,
-    run: Run,
-    steps: Sequence[Step],
-    after: Sequence[Step],
-    failed: set[Place],
-    record: Record | None,
+    run: UndoRun,
+    steps: Sequence[UndoStep],
+    after: Sequence[UndoStep],
+    failed: set[ObjectLocation],
+    record: DeletionRecord | None,
 ) -> int:
-    """Mark what was read back as undone, and count it. Returns the exit status."""
-    if not run.journal.finish([each for each in after if each.place not in failed]):
-        terminal.say(
-            yellow(
+    """Marks the verified changes as undone, and prints the totals. Returns the exit status."""
+    if not run.journal.mark_undone([each for each in after if each.place not in failed]):
+        terminal.print_line(
+            style_yellow(
                 f"Warning: the changes could not be marked as undone: {run.journal.fault}. Do not run this undo again later, because it would revert them again."
             )
         )
     left = {each.place: each.left for each in after if each.left}
     for place, why in left.items():
         if place not in failed:
-            terminal.say(yellow(f"Not undone: {place.words}:"), f" {why}.")
+            terminal.print_line(style_yellow(f"Not undone: {place.display_name}:"), f" {why}.")
     left = dict.fromkeys(failed, "see above") | left
     rest = [each.action for each in steps if each.place not in left]
     if run.journal.has_saved:
-        terminal.say(f"To reverse this undo: {program()} undo {run.journal.name} --created")
+        terminal.print_line(
+            f"To reverse this undo: {get_program_name()} undo {run.journal.name} --created"
+        )
     lost = record.lost if record else ()
     for sentence in lost:
-        terminal.say(
-            yellow(
+        terminal.print_line(
+            style_yellow(
                 f"Missing from the history, so restore it from your own manifests or backups: {sentence}"
             )
         )
     if record and not (left or lost):
-        terminal.say(green(f"{record.words[:1].upper()}{record.words[1:]} is restored."))
-    if record and not_copied(record):
-        terminal.say(
+        terminal.print_line(
+            style_green(
+                f"{record.target_description[:1].upper()}{record.target_description[1:]} is restored."
+            )
+        )
+    if record and list_unsaved_kinds(record):
+        terminal.print_line(
             'Recreate the objects listed under "Not restorable" from your own manifests. Pods cannot start until their Secrets exist.'
         )
     if failed:
-        terminal.say(
+        terminal.print_line(
             "Fix the errors above, then run the same command again to continue. To skip an object, add --except KIND/NAME."
         )
     reasons = (
-        listed([f"{place.words}: {why.partition('. ')[0]}" for place, why in left.items()], 3)
+        format_truncated_list(
+            [f"{place.display_name}: {why.partition('. ')[0]}" for place, why in left.items()], 3
+        )
         if left
         else ""
     )
-    terminal.say(
-        (yellow if left or lost else green)(
-            f"{sum(each in WRITING for each in rest)} restored, {rest.count(Action.NOTHING)} already in their previous state, "
-            f"{rest.count(Action.STAYS)} skipped, {len(left)} not undone{f' ({reasons})' if left else ''}."
+    terminal.print_line(
+        (style_yellow if left or lost else style_green)(
+            f"{sum(each in WRITE_ACTIONS for each in rest)} restored, {rest.count(UndoAction.NOTHING)} already in their previous state, "
+            f"{rest.count(UndoAction.STAYS)} skipped, {len(left)} not undone{f' ({reasons})' if left else ''}."
             f"{' Part of this deletion is missing from the history (see above).' if lost else ''}"
         )
     )
     return int(bool(left or lost))
 
 
-def not_copied(record: Record) -> Sequence[str]:
-    return () if record.signed else items(record.told, "notCopied")
+def list_unsaved_kinds(record: DeletionRecord) -> Sequence[str]:
+    return () if record.approved_deletion else get_list(record.details, "notCopied")

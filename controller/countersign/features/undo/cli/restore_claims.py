@@ -1,4 +1,6 @@
-"""Gives claims their old volumes back, and finds the workloads that must wait for that."""
+"""Rebinds restored PVCs to their old PersistentVolumes, and finds the workloads that must wait for
+that.
+"""
 
 import json
 from collections.abc import Mapping, Sequence
@@ -9,44 +11,46 @@ from countersign.api.names import (
     ANNOTATION_UNDONE,
     ANNOTATION_UNUSED,
     LABEL_KEPT,
-    OWN_WORK,
+    OWN_WORK_PREFIX,
 )
-from countersign.cli.kubectl import Cluster
+from countersign.cli.kubectl import KubectlClient
 from countersign.cli.terminal import Terminal
-from countersign.features.undo.cli.history_reader import look
-from countersign.features.undo.cli.restore_objects import Restorer
+from countersign.features.undo.cli.history_reader import read_live_objects
+from countersign.features.undo.cli.restore_objects import ObjectRestorer
 from countersign.features.undo.cli.retained_records import (
-    Record,
-    has_released,
-    mark,
-    present,
-    until,
+    DeletionRecord,
+    annotate_record,
+    get_existing_objects,
+    has_released_volume,
+    wait_until,
 )
-from countersign.features.undo.history.entry import Place
-from countersign.features.undo.history.evidence import Change
-from countersign.features.undo.history.kinds import CLAIMS, is_custom
-from countersign.features.undo.history.plan import Action, Step
+from countersign.features.undo.history.entry import ObjectLocation
+from countersign.features.undo.history.evidence import RecordedChange
+from countersign.features.undo.history.kinds import CLAIMS, is_custom_resource_group
+from countersign.features.undo.history.plan import UndoAction, UndoStep
 from countersign.kube.document import (
     JsonObject,
-    items,
-    mapping,
-    name_of,
-    namespace_of,
-    text,
-    uid_of,
+    get_list,
+    get_mapping,
+    get_name,
+    get_namespace,
+    get_string,
+    get_uid,
 )
 from countersign.kube.errors import CountersignError
 
 
-def volume_of(claim: JsonObject) -> str:
-    return text(claim, "spec", "volumeName")
+def get_volume_name(pvc: JsonObject) -> str:
+    return get_string(pvc, "spec", "volumeName")
 
 
-def keeper_of(kept: Sequence[Record], claim: Step) -> Record | None:
-    """The newest record that keeps the claim's old volume."""
+def find_retaining_record(
+    deletions: Sequence[DeletionRecord], pvc_step: UndoStep
+) -> DeletionRecord | None:
+    """The newest deletion record that retains the PVC's old volume."""
     keeping = (
         each
-        for each in kept
+        for each in deletions
         if {ANNOTATION_UNUSED, ANNOTATION_DISCARD}.isdisjoint(each.annotations)
     )
     return next(
@@ -54,221 +58,256 @@ def keeper_of(kept: Sequence[Record], claim: Step) -> Record | None:
             each
             for each in keeping
             if any(
-                text(held, "name") == volume_of(claim.wanted)
-                for held in items(each.told, "volumes")
+                get_string(held, "name") == get_volume_name(pvc_step.wanted)
+                for held in get_list(each.details, "volumes")
             )
         ),
         None,
     )
 
 
-def bring_claims(
-    cluster: Cluster,
+def restore_pvcs(
+    cluster: KubectlClient,
     terminal: Terminal,
-    restorer: Restorer,
-    kept: Sequence[Record],
-    claims: Sequence[Step],
+    restorer: ObjectRestorer,
+    deletions: Sequence[DeletionRecord],
+    pvc_steps: Sequence[UndoStep],
     namespaces: Mapping[str, str],
 ) -> None:
-    """Create the claims, and wait until each has its old volume.
+    """Creates the PVCs, and waits until each is bound to its old volume.
 
-    `namespaces`: their UIDs, by name. Raises CountersignError.
+    `namespaces` maps namespace names to UIDs. Raises CountersignError.
 
-    The operator frees the volumes first, since earlier claims would take longer.
+    The operator frees the volumes first, because PVCs created before that would take longer to
+    bind.
     """
-    restorer.run(
+    restorer.apply_steps(
         each
-        for each in claims
-        if each.action is Action.FINISH or not (volume_of(each.wanted) or each.live)
+        for each in pvc_steps
+        if each.action is UndoAction.FINISH or not (get_volume_name(each.wanted) or each.live)
     )
-    claims = [each for each in claims if volume_of(each.wanted) not in ("", volume_of(each.live))]
+    pvc_steps = [
+        each
+        for each in pvc_steps
+        if get_volume_name(each.wanted) not in ("", get_volume_name(each.live))
+    ]
     known = set(
         map(
-            name_of,
-            present(cluster, "persistentvolumes", (volume_of(each.wanted) for each in claims)),
+            get_name,
+            get_existing_objects(
+                cluster, "persistentvolumes", (get_volume_name(each.wanted) for each in pvc_steps)
+            ),
         )
     )
-    keepers: dict[str, Record] = {}
-    for claim in claims:
-        old, record = volume_of(claim.wanted), keeper_of(kept, claim)
+    keepers: dict[str, DeletionRecord] = {}
+    for claim in pvc_steps:
+        old, record = get_volume_name(claim.wanted), find_retaining_record(deletions, claim)
         if old not in known:
-            restorer.fail(
+            restorer.report_failure(
                 claim.place,
                 "Its PersistentVolume no longer exists, so the data is permanently lost. Restore it from your own backups.",
             )
         elif record is None:
-            restorer.fail(
+            restorer.report_failure(
                 claim.place,
                 f"Its PersistentVolume {old} exists, but Countersign no longer retains it. Create a PVC and bind it to that volume yourself.",
             )
-        elif volume_of(claim.live):
-            restorer.fail(
+        elif get_volume_name(claim.live):
+            restorer.report_failure(
                 claim.place,
-                f"A PVC of this name exists and is bound to another volume. The original volume {old} is retained until {text(record.told, 'until')}. To switch the PVC to the original volume, run the same command with --replace.",
+                f"A PVC of this name exists and is bound to another volume. The original volume {old} is retained until {get_string(record.details, 'until')}. To switch the PVC to the original volume, run the same command with --replace.",
             )
         else:
             keepers[record.name] = record
-    if not (claims := [each for each in claims if each.place not in restorer.failed]):
+    if not (pvc_steps := [each for each in pvc_steps if each.place not in restorer.failed]):
         return
-    remedy = f"Check that Countersign's operator is running: kubectl -n {kept[0].own_namespace} get pods. Then run the same command again to continue."
-    free = {"", *(uid_of(each.live) for each in claims)}
+    remedy = f"Check that Countersign's operator is running: kubectl -n {deletions[0].own_namespace} get pods. Then run the same command again to continue."
+    free = {"", *(get_uid(each.live) for each in pvc_steps)}
 
-    def taken() -> list[JsonObject]:
-        """The volumes that still belong to a deleted claim."""
-        found = present(cluster, "persistentvolumes", (volume_of(each.wanted) for each in claims))
-        return [each for each in found if text(each, "spec", "claimRef", "uid") not in free]
+    def list_unfreed_volumes() -> list[JsonObject]:
+        """The volumes whose claimRef still points to a deleted PVC."""
+        found = get_existing_objects(
+            cluster, "persistentvolumes", (get_volume_name(each.wanted) for each in pvc_steps)
+        )
+        return [each for each in found if get_string(each, "spec", "claimRef", "uid") not in free]
 
-    def are_bound() -> bool:
-        found = look(cluster, {each.place for each in claims} - restorer.failed)
-        return all(text(each, "status", "phase") == "Bound" for each in found.values())
+    def are_pvcs_bound() -> bool:
+        found = read_live_objects(cluster, {each.place for each in pvc_steps} - restorer.failed)
+        return all(get_string(each, "status", "phase") == "Bound" for each in found.values())
 
-    # Otherwise the operator would take the volume of a claim that was just deleted for one that is
-    # back.
-    until(
+    # Wait for the release first. Otherwise the operator would mistake the volume of a just-deleted
+    # PVC for one that is already restored.
+    wait_until(
         terminal,
-        lambda: all(text(each, "status", "phase") != "Bound" for each in taken()),
+        lambda: all(
+            get_string(each, "status", "phase") != "Bound" for each in list_unfreed_volumes()
+        ),
         "Kubernetes has released the volumes",
         remedy,
     )
     for record in keepers.values():
-        give(cluster, record, namespaces)
-    until(terminal, lambda: not taken(), "the operator has made the volumes available", remedy)
-    restorer.run(each for each in claims if not each.live)
-    until(terminal, are_bound, "all PVCs are bound to their original volumes", remedy)
-    # It was there without a volume, and a storage driver may have been quicker.
-    waited = [each for each in claims if each.live]
-    found = look(cluster, (each.place for each in waited))
+        annotate_restore_namespaces(cluster, record, namespaces)
+    wait_until(
+        terminal,
+        lambda: not list_unfreed_volumes(),
+        "the operator has made the volumes available",
+        remedy,
+    )
+    restorer.apply_steps(each for each in pvc_steps if not each.live)
+    wait_until(terminal, are_pvcs_bound, "all PVCs are bound to their original volumes", remedy)
+    # Check the PVCs that already existed unbound: a storage driver may have provisioned a new
+    # volume for them first.
+    waited = [each for each in pvc_steps if each.live]
+    found = read_live_objects(cluster, (each.place for each in waited))
     for claim in waited:
-        if volume_of(found[claim.place] or {}) != volume_of(claim.wanted):
-            restorer.fail(
+        if get_volume_name(found[claim.place] or {}) != get_volume_name(claim.wanted):
+            restorer.report_failure(
                 claim.place,
                 "The PVC was bound to a new volume first. To switch the PVC to the original volume, run the same command with --replace.",
             )
 
 
-def give(cluster: Cluster, record: Record, namespaces: Mapping[str, str]) -> None:
-    """Tell the operator which namespaces get the data."""
+def annotate_restore_namespaces(
+    cluster: KubectlClient, record: DeletionRecord, namespaces: Mapping[str, str]
+) -> None:
+    """Annotates the deletion record, to tell the operator into which namespaces the data is
+    restored.
+    """
     uids = [namespaces[name] for name in record.namespaces if name in namespaces] or [
-        text(record.target, "uid")
+        get_string(record.target, "uid")
     ]
-    mark(cluster, record, {ANNOTATION_UNDO: ",".join(uids), ANNOTATION_UNDONE: None})
+    annotate_record(cluster, record, {ANNOTATION_UNDO: ",".join(uids), ANNOTATION_UNDONE: None})
 
 
-def put_claims_aside(
-    cluster: Cluster,
+def delete_conflicting_pvcs(
+    cluster: KubectlClient,
     terminal: Terminal,
-    restorer: Restorer,
-    kept: Sequence[Record],
-    steps: Sequence[Step],
-) -> list[Step]:
-    """Delete the new claims that have the names of old ones, and the workloads on them.
+    restorer: ObjectRestorer,
+    deletions: Sequence[DeletionRecord],
+    steps: Sequence[UndoStep],
+) -> list[UndoStep]:
+    """Deletes the new PVCs that have the names of old ones, and the workloads that use them.
 
-    Their volumes stay. Returns the steps of those workloads. Raises CountersignError.
+    Their volumes are retained. Returns the steps of those workloads. Raises CountersignError.
     """
     claims = [
         each
         for each in steps
-        if each.place.kind == CLAIMS and each.action is Action.REPLACE and keeper_of(kept, each)
+        if each.place.qualified_resource == CLAIMS
+        and each.action is UndoAction.REPLACE
+        and find_retaining_record(deletions, each)
     ]
     known = set(
         map(
-            name_of,
-            present(cluster, "persistentvolumes", (volume_of(each.wanted) for each in claims)),
+            get_name,
+            get_existing_objects(
+                cluster, "persistentvolumes", (get_volume_name(each.wanted) for each in claims)
+            ),
         )
     )
-    claims = [each for each in claims if volume_of(each.wanted) in known]
+    claims = [each for each in claims if get_volume_name(each.wanted) in known]
     users = [
         each
         for each in steps
         if each.wanted
         and each.place.group == "apps"
-        and any(uses(each.live, claim.place.called) for claim in claims)
+        and any(uses_pvc(each.live, claim.place.namespaced_name) for claim in claims)
     ]
     for user in users:
         if (
-            text(user.live, "spec", "persistentVolumeClaimRetentionPolicy", "whenDeleted")
+            get_string(user.live, "spec", "persistentVolumeClaimRetentionPolicy", "whenDeleted")
             == "Delete"
         ):
             raise CountersignError(
-                f"{user.place.words} uses a PVC that --replace would replace, and recreating the workload would delete its PVCs. Set its spec.persistentVolumeClaimRetentionPolicy.whenDeleted to Retain, then run the same command again."
+                f"{user.place.display_name} uses a PVC that --replace would replace, and recreating the workload would delete its PVCs. Set its spec.persistentVolumeClaimRetentionPolicy.whenDeleted to Retain, then run the same command again."
             )
     for claim in claims:
-        if volume := volume_of(claim.live):
-            # Without our mark, it stays for good, also if it was kept as somebody's own work.
+        if volume := get_volume_name(claim.live):
+            # Remove our label and annotation, so that the volume is retained permanently, even if
+            # the operator was retaining it as somebody's own work.
             patch = {
                 "metadata": {"labels": {LABEL_KEPT: None}, "annotations": {LABEL_KEPT: None}},
                 "spec": {"persistentVolumeReclaimPolicy": "Retain"},
             }
-            cluster.text(
+            cluster.run_text(
                 "patch", "persistentvolume", volume, "--type=merge", f"--patch={json.dumps(patch)}"
             )
-            terminal.say(
-                f"The newer data of PVC {claim.place.called} remains in PersistentVolume {volume}, whose reclaim policy is now Retain. Delete that volume yourself when you no longer need it."
+            terminal.print_line(
+                f"The newer data of PVC {claim.place.namespaced_name} remains in PersistentVolume {volume}, whose reclaim policy is now Retain. Delete that volume yourself when you no longer need it."
             )
     for each in (*users, *claims):
-        restorer.remove(each)
+        restorer.back_up_and_delete(each)
     return users
 
 
-def uses(document: JsonObject, claim: str) -> bool:
-    """Whether an object would start on the claim `NAMESPACE/NAME`, or make an empty one of that
+def uses_pvc(document: JsonObject, pvc_name: str) -> bool:
+    """Whether an object would mount the PVC `NAMESPACE/NAME`, or create an empty one with that
     name.
     """
-    namespace, _, name = claim.partition("/")
-    if namespace != namespace_of(document):
+    namespace, _, name = pvc_name.partition("/")
+    if namespace != get_namespace(document):
         return False
-    spec = mapping(document, "spec", "jobTemplate", "spec") or mapping(document, "spec")
+    spec = get_mapping(document, "spec", "jobTemplate", "spec") or get_mapping(document, "spec")
     mounted = (
-        text(each, "persistentVolumeClaim", "claimName")
-        for each in items(spec, "template", "spec", "volumes")
+        get_string(each, "persistentVolumeClaim", "claimName")
+        for each in get_list(spec, "template", "spec", "volumes")
     )
     stem, _, number = name.rpartition("-")
     made = number.isdecimal() and any(
-        stem == f"{name_of(each)}-{name_of(document)}"
-        for each in items(spec, "volumeClaimTemplates")
+        stem == f"{get_name(each)}-{get_name(document)}"
+        for each in get_list(spec, "volumeClaimTemplates")
     )
-    # Databases' operators put the name of their object into the names of its claims.
+    # Database operators put the name of their custom resource into the names of its PVCs.
     return (
         name in mounted
         or made
         or (
-            is_custom(text(document, "apiVersion").rpartition("/")[0])
-            and f"-{name_of(document)}-" in f"-{name}-"
+            is_custom_resource_group(get_string(document, "apiVersion").rpartition("/")[0])
+            and f"-{get_name(document)}-" in f"-{name}-"
         )
     )
 
 
-def needed_first(
-    kept: Sequence[Record], volumes: Mapping[str, JsonObject], steps: Sequence[Step]
-) -> list[Change]:
-    """The deleted claims that the steps need, and that are not among them: each from the newest
-    record that keeps its volume.
+def find_required_pvcs(
+    deletions: Sequence[DeletionRecord],
+    volumes: Mapping[str, JsonObject],
+    steps: Sequence[UndoStep],
+) -> list[RecordedChange]:
+    """The deleted PVCs that the steps need but do not restore. Each comes from the newest record
+    that retains its volume.
     """
-    found: dict[Place, Change] = {}
+    found: dict[ObjectLocation, RecordedChange] = {}
     own, coming = (
         {each.place for each in steps},
-        [each for each in steps if each.action is Action.BRING_BACK],
+        [each for each in steps if each.action is UndoAction.RESTORE],
     )
-    for record in (each for each in reversed(kept) if has_released(each, volumes)):
-        for claim in record.copies():
+    for record in (each for each in reversed(deletions) if has_released_volume(each, volumes)):
+        for claim in record.unpack_saved_objects():
             place, phase = (
                 claim.entry.place,
-                text(volumes.get(volume_of(claim.body["object"])), "status", "phase"),
+                get_string(volumes.get(get_volume_name(claim.body["object"])), "status", "phase"),
             )
             if (
                 phase not in ("", "Bound")
                 and place not in own
-                and any(uses(each.wanted, place.called) or _held(each, record) for each in coming)
+                and any(
+                    uses_pvc(each.wanted, place.namespaced_name)
+                    or _contained_own_work_pvc(each, record)
+                    for each in coming
+                )
             ):
                 found[place] = claim
     return list(found.values())
 
 
-def _held(namespace: Step, record: Record) -> bool:
-    """Whether a claim of own work was in this namespace."""
-    is_there = namespace.place.kind == "namespaces" and record.namespaces == [namespace.place.name]
+def _contained_own_work_pvc(namespace: UndoStep, record: DeletionRecord) -> bool:
+    """Whether the record is of a PVC that was deleted as own work from this namespace."""
+    is_there = namespace.place.qualified_resource == "namespaces" and record.namespaces == [
+        namespace.place.name
+    ]
     return (
         is_there
-        and record.name.startswith(OWN_WORK)
-        and text(record.told, "approved") >= text(namespace.wanted, "metadata", "creationTimestamp")
+        and record.name.startswith(OWN_WORK_PREFIX)
+        and get_string(record.details, "approved")
+        >= get_string(namespace.wanted, "metadata", "creationTimestamp")
     )

@@ -1,4 +1,4 @@
-"""Carries out the steps of an undo, with the caller's own rights."""
+"""Executes the steps of an undo, with the caller's own permissions."""
 
 from collections.abc import Callable, Iterable, Sequence
 from copy import deepcopy
@@ -7,30 +7,50 @@ from itertools import groupby
 from typing import TYPE_CHECKING, Final
 
 from countersign.api.names import RBAC
-from countersign.cli.kubectl import Cluster, KubectlError, at_once
-from countersign.cli.terminal import Terminal, red, yellow
-from countersign.features.undo.cli.history_reader import get
-from countersign.features.undo.history.entry import CREATE, DELETE, LABEL_ASIDE, UPDATE, Place
-from countersign.features.undo.history.field_managers import handed_back
-from countersign.features.undo.history.fields import is_our_mark
-from countersign.features.undo.history.helm import revision_of
-from countersign.features.undo.history.kinds import DEFINITIONS, is_custom
-from countersign.features.undo.history.manifests import manifest
-from countersign.features.undo.history.plan import MANAGER, Action, Step, step_for
-from countersign.kube.document import Json, JsonObject, items, mapping, strings, text, uid_of
+from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
+from countersign.cli.terminal import Terminal, style_red, style_yellow
+from countersign.features.undo.cli.history_reader import get_object_or_empty
+from countersign.features.undo.history.entry import (
+    CREATE,
+    DELETE,
+    LABEL_ASIDE,
+    UPDATE,
+    ObjectLocation,
+)
+from countersign.features.undo.history.field_managers import restore_field_managers
+from countersign.features.undo.history.fields import is_countersign_metadata_key
+from countersign.features.undo.history.helm import parse_release_record_name
+from countersign.features.undo.history.kinds import DEFINITIONS, is_custom_resource_group
+from countersign.features.undo.history.manifests import build_restore_manifest
+from countersign.features.undo.history.plan import (
+    UNDO_FIELD_MANAGER,
+    UndoAction,
+    UndoStep,
+    plan_undo_step,
+)
+from countersign.kube.document import (
+    Json,
+    JsonObject,
+    get_list,
+    get_mapping,
+    get_string,
+    get_string_map,
+    get_uid,
+)
 
 if TYPE_CHECKING:
-    from countersign.features.undo.cli.journal import Journal, Write
+    from countersign.features.undo.cli.journal import PlannedWrite, UndoJournal
 
-# The API server's words for the address or port of another Service.
-_TAKEN: Final = "is already allocated"
-_AS_US: Final = f"?fieldManager={MANAGER}"
-_ATTEMPTS: Final = 5
-_BATCH: Final = 100
-# Until the status is back: Strimzi would give the cluster a new ID.
-_PAUSED: Final = "strimzi.io/pause-reconciliation"
-_RUNNING: Final = ("apps", "batch")
-_MADE_ANEW: Final = (
+# The API server's error text when another Service has the cluster IP or node port.
+_ALREADY_ALLOCATED: Final = "is already allocated"
+_FIELD_MANAGER_QUERY: Final = f"?fieldManager={UNDO_FIELD_MANAGER}"
+_MAX_ATTEMPTS: Final = 5
+_BATCH_SIZE: Final = 100
+# Pauses Strimzi until the status is restored, because it would otherwise give the Kafka cluster a
+# new ID.
+_STRIMZI_PAUSE_ANNOTATION: Final = "strimzi.io/pause-reconciliation"
+_WORKLOAD_GROUPS: Final = ("apps", "batch")
+_RECREATABLE_KINDS: Final = (
     "secrets",
     "configmaps",
     "services",
@@ -39,44 +59,46 @@ _MADE_ANEW: Final = (
     "daemonsets.apps",
     "jobs.batch",
 )
-"""If a field of these is immutable, `--replace` deletes the object first."""
+"""If a field of one of these kinds is immutable, `--replace` deletes and recreates the object."""
 
 
-def _wave(step: Step) -> int:
-    """Each object comes after what it needs.
+def _get_restore_order(step: UndoStep) -> int:
+    """Orders the steps so that each object comes after its dependencies.
 
-    Secrets come before their owners, which would make new passwords.
+    Secrets come before their owners, which would otherwise generate new passwords.
     """
     place = step.place
-    if step.action is Action.DELETE and revision_of(place.name)[0]:
-        return 6  # until then, an interrupted undo knows that it is about a Helm release
-    if step.action is Action.DELETE or place.kind == DEFINITIONS:
+    if step.action is UndoAction.DELETE and parse_release_record_name(place.name)[0]:
+        return 6  # Last, so that an interrupted undo can still tell that it concerns a Helm release
+    if step.action is UndoAction.DELETE or place.qualified_resource == DEFINITIONS:
         return 0
-    if place.kind == "resourcequotas" and step.action is Action.BRING_BACK:
-        return 5  # a new quota refuses everything until it has counted
-    if place.group in _RUNNING or place.kind == "replicationcontrollers":
+    if place.qualified_resource == "resourcequotas" and step.action is UndoAction.RESTORE:
+        return 5  # Late, because a new quota denies everything until its usage is computed
+    if place.group in _WORKLOAD_GROUPS or place.qualified_resource == "replicationcontrollers":
         return 4
     return (
         3
-        if is_custom(place.group)
+        if is_custom_resource_group(place.group)
         else 2
-        if place.resource.endswith("rolebindings") or text(step.wanted, "type").endswith("-token")
+        if place.resource.endswith("rolebindings")
+        or get_string(step.wanted, "type").endswith("-token")
         else 1
     )
 
 
-class Restorer:
-    """`failed`: the objects that are not as they should be.
+class ObjectRestorer:
+    """Writes the steps of an undo to the cluster. `failed` collects the objects that could not be
+    restored.
 
-    `replace`: whether it may delete an object that it cannot change.
+    `replace` allows it to delete an object that it cannot update.
     """
 
     def __init__(
         self,
-        cluster: Cluster,
+        cluster: KubectlClient,
         terminal: Terminal,
-        steps: Sequence[Step],
-        journal: "Journal",
+        steps: Sequence[UndoStep],
+        journal: "UndoJournal",
         *,
         replace: bool,
         accept_loss: bool,
@@ -86,167 +108,187 @@ class Restorer:
         self._cluster = cluster
         self._terminal = terminal
         self._replace = replace
-        # The new UID for each old one.
-        self._uids = {uid_of(each.wanted): uid_of(each.live) for each in steps}
-        self._written: list[tuple[Step, JsonObject]] = []
-        self.failed: set[Place] = set()
+        # Maps each object's old UID to its new one.
+        self._uids = {get_uid(each.wanted): get_uid(each.live) for each in steps}
+        self._written: list[tuple[UndoStep, JsonObject]] = []
+        self.failed: set[ObjectLocation] = set()
 
-    def run(self, steps: Iterable[Step]) -> None:
-        for _, wave in groupby(sorted(steps, key=_wave), _wave):
+    def apply_steps(self, steps: Iterable[UndoStep]) -> None:
+        for _, wave in groupby(sorted(steps, key=_get_restore_order), _get_restore_order):
             waiting = list(wave)
-            for start in range(0, len(waiting), _BATCH):
-                if saved := self._saved(waiting[start : start + _BATCH]):
-                    at_once(*(partial(self._attempt, each) for each in saved))
-                if len(waiting) > _BATCH:
-                    done = min(start + _BATCH, len(waiting))
-                    self._terminal.say(
+            for start in range(0, len(waiting), _BATCH_SIZE):
+                if saved := self._back_up_live_objects(waiting[start : start + _BATCH_SIZE]):
+                    run_concurrently(*(partial(self._apply_step, each) for each in saved))
+                if len(waiting) > _BATCH_SIZE:
+                    done = min(start + _BATCH_SIZE, len(waiting))
+                    self._terminal.print_line(
                         f"Processed {done} of {len(waiting)} objects in this stage ..."
                     )
 
-    def _saved(self, steps: Sequence[Step]) -> list[Step]:
-        """Save what the steps overwrite or delete. Returns those that may go on."""
-        unsaved = self._journal.save([write for each in steps if (write := _write_of(each))])
+    def _back_up_live_objects(self, steps: Sequence[UndoStep]) -> list[UndoStep]:
+        """Records in the history what the steps will overwrite or delete. Returns the steps that
+        may proceed.
+        """
+        unsaved = self._journal.record_writes(
+            [write for each in steps if (write := _build_planned_write(each))]
+        )
         for step in (each for each in steps if each.place in unsaved):
-            is_loss = step.action is Action.DELETE or step.place.kind == "secrets"
+            is_loss = step.action is UndoAction.DELETE or step.place.qualified_resource == "secrets"
             if is_loss and not self._accept_loss:
-                self.fail(
+                self.report_failure(
                     step.place,
                     f"Its current contents cannot be saved first: {self._journal.fault}. Copy them yourself if you need them, then run the same command with --accept-loss, which loses them permanently.",
                 )
             else:
-                self._terminal.say(
-                    yellow(
-                        f"Warning: continuing without saving the current version of {step.place.words}, so this step cannot be reversed: {self._journal.fault}."
+                self._terminal.print_line(
+                    style_yellow(
+                        f"Warning: continuing without saving the current version of {step.place.display_name}, so this step cannot be reversed: {self._journal.fault}."
                     )
                 )
         return [each for each in steps if each.place not in self.failed]
 
-    def finish(self) -> None:
-        """Put the objects under their owners, and their fields under their managers."""
-        self._journal.save(
+    def finalize_restored_objects(self) -> None:
+        """Restores the objects' ownerReferences and field managers."""
+        self._journal.record_writes(
             [
                 (step._replace(live={}), CREATE, written)
                 for step, written in self._written
-                if step.changes and self._is_new(step, written)
+                if step.load_changes and self._is_created_by_undo(step, written)
             ]
         )
         if self._written:
-            at_once(*(partial(self._hand_back, *each) for each in self._written))
-
-    def _is_new(self, step: Step, written: JsonObject) -> bool:
-        """Whether this undo, or the interrupted one that it finishes, has created the object."""
-        if step.action is Action.FINISH:
-            return _was_created(step) and not self._journal.is_known(uid_of(written))
-        return uid_of(written) != uid_of(step.live)
-
-    def fail(self, place: Place, why: str) -> None:
-        self.failed.add(place)
-        self._terminal.say(red(f"Not restored: {place.words}."), f" {why}")
-
-    def remove(self, step: Step) -> None:
-        """Save the live object, and delete it. Raises KubectlError."""
-        step = step._replace(action=Action.DELETE, live=get(self._cluster, step.place.path))
-        if not self._saved([step]):
-            raise KubectlError(
-                f"{step.place.words} was not replaced, because its current version cannot be saved first. Copy it yourself, then run the same command with --accept-loss."
+            run_concurrently(
+                *(partial(self._restore_owners_and_field_managers, *each) for each in self._written)
             )
-        self._delete(step)
 
-    def _delete(self, step: Step) -> None:
+    def _is_created_by_undo(self, step: UndoStep, written: JsonObject) -> bool:
+        """Whether this undo, or the interrupted one that it finishes, has created the object."""
+        if step.action is UndoAction.FINISH:
+            return _is_recreation(step) and not self._journal.has_history_entry(get_uid(written))
+        return get_uid(written) != get_uid(step.live)
+
+    def report_failure(self, place: ObjectLocation, reason: str) -> None:
+        self.failed.add(place)
+        self._terminal.print_line(style_red(f"Not restored: {place.display_name}."), f" {reason}")
+
+    def back_up_and_delete(self, step: UndoStep) -> None:
+        """Records the live object in the history, and deletes it. Raises KubectlError."""
+        step = step._replace(
+            action=UndoAction.DELETE, live=get_object_or_empty(self._cluster, step.place.api_path)
+        )
+        if not self._back_up_live_objects([step]):
+            raise KubectlError(
+                f"{step.place.display_name} was not replaced, because its current version cannot be saved first. Copy it yourself, then run the same command with --accept-loss."
+            )
+        self._delete_object(step)
+
+    def _delete_object(self, step: UndoStep) -> None:
         options = {
             "kind": "DeleteOptions",
             "apiVersion": "v1",
             "propagationPolicy": "Background",
             "preconditions": {
-                member: text(step.live, "metadata", member) for member in ("uid", "resourceVersion")
+                member: get_string(step.live, "metadata", member)
+                for member in ("uid", "resourceVersion")
             },
         }
-        self._cluster.raw("delete", step.place.path, options)
+        self._cluster.send_raw_request("delete", step.place.api_path, options)
 
-    def _attempt(self, step: Step, attempts: int = _ATTEMPTS) -> None:
+    def _apply_step(self, step: UndoStep, attempts: int = _MAX_ATTEMPTS) -> None:
         try:
-            if step.action is Action.DELETE:
-                self._delete(step)
+            if step.action is UndoAction.DELETE:
+                self._delete_object(step)
                 return
-            written = self._write(step)
-            self._uids[uid_of(step.wanted)] = uid_of(written)
+            written = self._write_object(step)
+            self._uids[get_uid(step.wanted)] = get_uid(written)
             self._written.append(
                 (
                     step,
-                    written if not _was_created(step) else self._with_status(step, written),
+                    written if not _is_recreation(step) else self._restore_status(step, written),
                 )
             )
         except KubectlError as error:
-            if error.conflict and attempts:
-                self._retry(step, attempts - 1)
-            elif error.not_permitted:
-                self.fail(
+            if error.is_conflict and attempts:
+                self._retry_after_conflict(step, attempts - 1)
+            elif error.is_rbac_denial:
+                self.report_failure(
                     step.place,
                     f"{error.answer.splitlines()[-1]}. Ask a cluster administrator to run the same command.",
                 )
-            elif not (error.not_found and step.action is Action.DELETE):
-                self.fail(step.place, str(error))
+            elif not (error.is_not_found and step.action is UndoAction.DELETE):
+                self.report_failure(step.place, str(error))
 
-    def _retry(self, step: Step, attempts: int) -> None:
-        """Somebody else wrote first. Plan again, and write only if the step is still the same."""
-        live = get(self._cluster, step.place.path)
-        if not step.changes:
+    def _retry_after_conflict(self, step: UndoStep, attempts: int) -> None:
+        """Somebody else changed the object first. Plans the step again, and writes only if its
+        action is still the same.
+        """
+        live = get_object_or_empty(self._cluster, step.place.api_path)
+        if not step.load_changes:
             return
-        again = step_for(
-            step.changes, live, created=step.action is Action.DELETE, replace=self._replace
+        again = plan_undo_step(
+            step.load_changes, live, created=step.action is UndoAction.DELETE, replace=self._replace
         )
-        if step.action is Action.BRING_BACK:
-            self._uids[uid_of(step.wanted)] = uid_of(live)
-        if again.action is step.action or again.action is Action.REPLACE:
-            for each in self._saved([again]):
-                self._attempt(each, attempts)
+        if step.action is UndoAction.RESTORE:
+            self._uids[get_uid(step.wanted)] = get_uid(live)
+        if again.action is step.action or again.action is UndoAction.REPLACE:
+            for each in self._back_up_live_objects([again]):
+                self._apply_step(each, attempts)
 
-    def _put(self, step: Step) -> JsonObject:
-        """It fails with a conflict unless the object is still the version that was saved."""
-        answer: JsonObject = self._cluster.raw("replace", step.place.path + _AS_US, _result(step))
+    def _put_object(self, step: UndoStep) -> JsonObject:
+        """Fails with a conflict unless the object still has the resourceVersion that was backed up."""
+        answer: JsonObject = self._cluster.send_raw_request(
+            "replace", step.place.api_path + _FIELD_MANAGER_QUERY, _build_updated_object(step)
+        )
         return answer
 
-    def _write(self, step: Step) -> JsonObject:
-        if step.action is Action.CHANGE_BACK:
-            return self._put(step)
-        if step.action is Action.REPLACE:
+    def _write_object(self, step: UndoStep) -> JsonObject:
+        if step.action is UndoAction.REVERT:
+            return self._put_object(step)
+        if step.action is UndoAction.REPLACE:
             try:
-                return self._put(step)
+                return self._put_object(step)
             except KubectlError as error:
-                if " is invalid" not in error.answer or step.place.kind not in _MADE_ANEW:
+                if (
+                    " is invalid" not in error.answer
+                    or step.place.qualified_resource not in _RECREATABLE_KINDS
+                ):
                     raise
                 if not self._replace:
                     raise KubectlError(
                         "A newer object has this name, and its immutable fields differ. To delete it and restore the original, run the same command with --replace."
                     ) from None
-                self.remove(step)
-        return step.live if step.action is Action.FINISH else self._create(step)
+                self.back_up_and_delete(step)
+        return step.live if step.action is UndoAction.FINISH else self._recreate_object(step)
 
-    def _create(self, step: Step) -> JsonObject:
-        made = manifest(step.place, step.wanted)
-        if owners := self._owners(step):
+    def _recreate_object(self, step: UndoStep) -> JsonObject:
+        made = build_restore_manifest(step.place, step.wanted)
+        if owners := self._resolve_owner_references(step):
             made["metadata"]["ownerReferences"] = owners
         if step.place.group == "kafka.strimzi.io":
-            made["metadata"].setdefault("annotations", {})[_PAUSED] = "true"
+            made["metadata"].setdefault("annotations", {})[_STRIMZI_PAUSE_ANNOTATION] = "true"
         try:
-            return self._post(step.place, made)
+            return self._post_object(step.place, made)
         except KubectlError as error:
-            if _TAKEN in error.answer:
-                return self._create_elsewhere(step.place, made)
+            if _ALREADY_ALLOCATED in error.answer:
+                return self._create_service_with_new_addresses(step.place, made)
             raise
 
-    def _post(self, place: Place, document: JsonObject) -> JsonObject:
-        answer: JsonObject = self._cluster.raw("create", place.collection + _AS_US, document)
+    def _post_object(self, place: ObjectLocation, document: JsonObject) -> JsonObject:
+        answer: JsonObject = self._cluster.send_raw_request(
+            "create", place.collection_path + _FIELD_MANAGER_QUERY, document
+        )
         return answer
 
-    def _create_elsewhere(self, place: Place, service: JsonObject) -> JsonObject:
-        """Create a Service although other Services have its cluster IP or its node ports.
+    def _create_service_with_new_addresses(
+        self, place: ObjectLocation, service: JsonObject
+    ) -> JsonObject:
+        """Creates a Service whose old cluster IP or node ports now belong to other Services.
 
-        It keeps what is still free.
+        It keeps whichever of the two is still free.
         """
         address: Json = {"clusterIP": None, "clusterIPs": None}
         ports = {
-            "ports": [{**port, "nodePort": None} for port in items(service, "spec", "ports")],
+            "ports": [{**port, "nodePort": None} for port in get_list(service, "spec", "ports")],
             "healthCheckNodePort": None,
         }
         for what, changed in (
@@ -255,125 +297,139 @@ class Restorer:
             ("a new cluster IP and new node ports", address | ports),
         ):
             try:
-                made = self._post(place, {**service, "spec": {**service["spec"], **changed}})
+                made = self._post_object(place, {**service, "spec": {**service["spec"], **changed}})
             except KubectlError as error:
-                if _TAKEN not in error.answer:
+                if _ALREADY_ALLOCATED not in error.answer:
                     raise
             else:
-                self._terminal.say(
-                    f"Service {place.called} was restored with {what}, because another Service now uses the original. Update any client that has the original hard-coded."
+                self._terminal.print_line(
+                    f"Service {place.namespaced_name} was restored with {what}, because another Service now uses the original. Update any client that has the original hard-coded."
                 )
                 return made
         raise KubectlError(
             "Other Services now use its cluster IP or node ports. Free them, then run the same command again."
         )
 
-    def _with_status(self, step: Step, written: JsonObject) -> JsonObject:
-        status = mapping(step.wanted, "status")
-        if not is_custom(step.place.group) or not status or status == mapping(written, "status"):
+    def _restore_status(self, step: UndoStep, written: JsonObject) -> JsonObject:
+        status = get_mapping(step.wanted, "status")
+        if (
+            not is_custom_resource_group(step.place.group)
+            or not status
+            or status == get_mapping(written, "status")
+        ):
             return written
 
-        def restored(live: Json) -> Json:
-            """Conditions that its controller has written in the meantime are newer."""
-            newer = items(live, "status", "conditions")
+        def merge_old_status(live: Json) -> Json:
+            """Keeps the conditions that the object's controller has written in the meantime,
+            because they are newer.
+            """
+            newer = get_list(live, "status", "conditions")
             return {**live, "status": {**status, **({"conditions": newer} if newer else {})}}
 
-        return self._update(step.place, written, restored, "/status")
+        return self._update_with_retry(step.place, written, merge_old_status, "/status")
 
-    def _owners(self, step: Step) -> list[JsonObject]:
-        """Those that exist.
+    def _resolve_owner_references(self, step: UndoStep) -> list[JsonObject]:
+        """The ownerReferences whose owners exist, with their current UIDs.
 
-        Under an owner that is gone, the garbage collector would delete the object again.
+        With a reference to a missing owner, the garbage collector would delete the object again.
         """
         return [
             {**each, "uid": uid}
-            for each in items(step.wanted, "metadata", "ownerReferences")
-            if (uid := self._owner(step.place, each))
+            for each in get_list(step.wanted, "metadata", "ownerReferences")
+            if (uid := self._find_owner_uid(step.place, each))
         ]
 
-    def _owner(self, place: Place, reference: JsonObject) -> str:
-        if (old := text(reference, "uid")) not in self._uids:
-            kind = f"{text(reference, 'kind')}.{text(reference, 'apiVersion').rpartition('/')[0]}".rstrip(
+    def _find_owner_uid(self, place: ObjectLocation, reference: JsonObject) -> str:
+        if (old := get_string(reference, "uid")) not in self._uids:
+            kind = f"{get_string(reference, 'kind')}.{get_string(reference, 'apiVersion').rpartition('/')[0]}".rstrip(
                 "."
             )
             try:
-                found = self._cluster.text(
+                found = self._cluster.run_text(
                     "get",
                     f"--namespace={place.namespace}",
                     "-o=jsonpath={.metadata.uid}",
                     "--",
                     kind,
-                    text(reference, "name"),
+                    get_string(reference, "name"),
                 )
             except KubectlError:
                 found = ""
             self._uids[old] = old if found == old else ""
         return self._uids[old]
 
-    def _hand_back(self, step: Step, written: JsonObject) -> None:
-        """Otherwise the next server-side apply, such as Helm's, would meet a conflict with our
-        field manager.
+    def _restore_owners_and_field_managers(self, step: UndoStep, written: JsonObject) -> None:
+        """Restores the old field managers, because the next server-side apply, such as Helm's,
+        would otherwise conflict with ours.
         """
 
-        def managed(live: Json) -> Json:
-            known = [*items(live, "metadata", "managedFields")]
-            earlier = [items(each.body, "managedFields") for each in step.changes]
-            known = handed_back(known, earlier, MANAGER)
-            if _was_created(step):
+        def set_old_field_managers(live: Json) -> Json:
+            known = [*get_list(live, "metadata", "managedFields")]
+            earlier = [get_list(each.body, "managedFields") for each in step.load_changes]
+            known = restore_field_managers(known, earlier, UNDO_FIELD_MANAGER)
+            if _is_recreation(step):
                 known += [
                     each
-                    for each in items(step.wanted, "metadata", "managedFields")
-                    if text(each, "subresource") != "status"
+                    for each in get_list(step.wanted, "metadata", "managedFields")
+                    if get_string(each, "subresource") != "status"
                 ]
             managers = {
-                tuple(text(each, key) for key in ("manager", "operation", "subresource")): each
+                tuple(
+                    get_string(each, key) for key in ("manager", "operation", "subresource")
+                ): each
                 for each in known
             }
             live["metadata"]["managedFields"] = [
-                each for key, each in managers.items() if key[0] != MANAGER
+                each for key, each in managers.items() if key[0] != UNDO_FIELD_MANAGER
             ] or [{}]
             live["metadata"].get("labels", {}).pop(LABEL_ASIDE, None)
-            if _PAUSED not in strings(step.wanted, "metadata", "annotations"):
-                live["metadata"].get("annotations", {}).pop(_PAUSED, None)
+            if _STRIMZI_PAUSE_ANNOTATION not in get_string_map(
+                step.wanted, "metadata", "annotations"
+            ):
+                live["metadata"].get("annotations", {}).pop(_STRIMZI_PAUSE_ANNOTATION, None)
             return live
 
-        def owned(live: Json) -> Json:
-            live["metadata"].setdefault("ownerReferences", self._owners(step))
+        def set_old_owners(live: Json) -> Json:
+            live["metadata"].setdefault("ownerReferences", self._resolve_owner_references(step))
             return live
 
         try:
             if (
-                _was_created(step)
-                and self._owners(step)
-                and not items(written, "metadata", "ownerReferences")
+                _is_recreation(step)
+                and self._resolve_owner_references(step)
+                and not get_list(written, "metadata", "ownerReferences")
             ):
-                written = self._update(step.place, written, owned)
-            self._update(step.place, written, managed)
+                written = self._update_with_retry(step.place, written, set_old_owners)
+            self._update_with_retry(step.place, written, set_old_field_managers)
         except KubectlError as error:
-            self._terminal.say(
-                yellow(
-                    f"Restored {step.place.words}, but not its owner references or field managers. Fix this error, then run the same command again:"
+            self._terminal.print_line(
+                style_yellow(
+                    f"Restored {step.place.display_name}, but not its owner references or field managers. Fix this error, then run the same command again:"
                 ),
                 f" {error}",
             )
 
-    def _update(
+    def _update_with_retry(
         self,
-        place: Place,
+        place: ObjectLocation,
         live: JsonObject,
-        change: Callable[[Json], JsonObject],
+        mutate: Callable[[Json], JsonObject],
         subresource: str = "",
     ) -> JsonObject:
-        """Controllers write at the same time: after a conflict, change their version."""
-        for _ in range(_ATTEMPTS):
+        """Controllers write concurrently, so after a conflict this reads their version and applies
+        the change to it.
+        """
+        for _ in range(_MAX_ATTEMPTS):
             try:
-                answer: JsonObject = self._cluster.raw(
-                    "replace", place.path + subresource + _AS_US, change(deepcopy(dict(live)))
+                answer: JsonObject = self._cluster.send_raw_request(
+                    "replace",
+                    place.api_path + subresource + _FIELD_MANAGER_QUERY,
+                    mutate(deepcopy(dict(live))),
                 )
             except KubectlError as error:
-                if not error.conflict:
+                if not error.is_conflict:
                     raise
-                live = self._cluster.raw("get", place.path)
+                live = self._cluster.send_raw_request("get", place.api_path)
             else:
                 return answer
         raise KubectlError(
@@ -381,36 +437,36 @@ class Restorer:
         )
 
 
-def _was_created(step: Step) -> bool:
-    """Whether it restores a deleted object, rather than fields of the live one."""
-    return not uid_of(step.live) or uid_of(step.wanted) != uid_of(step.live)
+def _is_recreation(step: UndoStep) -> bool:
+    """Whether the step restores a deleted object, rather than fields of the live one."""
+    return not get_uid(step.live) or get_uid(step.wanted) != get_uid(step.live)
 
 
-def _result(step: Step) -> JsonObject:
-    if step.action is Action.REPLACE:
-        return _replaced(step, deepcopy(dict(step.live)))
+def _build_updated_object(step: UndoStep) -> JsonObject:
+    if step.action is UndoAction.REPLACE:
+        return _build_replacement(step, deepcopy(dict(step.live)))
     return step.wanted
 
 
-def _write_of(step: Step) -> "Write | None":
+def _build_planned_write(step: UndoStep) -> "PlannedWrite | None":
     """None for a step that overwrites nothing."""
-    if step.action is Action.DELETE:
+    if step.action is UndoAction.DELETE:
         return step, DELETE, {}
-    is_update = step.action in (Action.CHANGE_BACK, Action.REPLACE)
-    return (step, UPDATE, _result(step)) if is_update else None
+    is_update = step.action in (UndoAction.REVERT, UndoAction.REPLACE)
+    return (step, UPDATE, _build_updated_object(step)) if is_update else None
 
 
-def _replaced(step: Step, live: Json) -> Json:
-    """The old contents in the live object."""
-    made = manifest(step.place, step.wanted)
+def _build_replacement(step: UndoStep, live: Json) -> Json:
+    """The object's old contents, combined with the live object's metadata."""
+    made = build_restore_manifest(step.place, step.wanted)
     for member in ("labels", "annotations"):
         ours = {
             key: value
-            for key, value in strings(live, "metadata", member).items()
-            if is_our_mark(key)
+            for key, value in get_string_map(live, "metadata", member).items()
+            if is_countersign_metadata_key(key)
         }
-        live["metadata"][member] = strings(made, "metadata", member) | ours
+        live["metadata"][member] = get_string_map(made, "metadata", member) | ours
     made["metadata"] = live["metadata"]
-    if step.place.kind == "services":  # nobody can change its address
+    if step.place.qualified_resource == "services":  # A Service's cluster IP is immutable
         made["spec"] |= {member: live["spec"].get(member) for member in ("clusterIP", "clusterIPs")}
     return made

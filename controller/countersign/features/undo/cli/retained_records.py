@@ -1,9 +1,9 @@
-"""Finds the data of signed deletions that the operator still keeps.
+"""Finds the data of approved deletions that the operator still retains.
 
 Each deletion has a record: a ConfigMap in Countersign's own namespace.
 
 Agents may not write in this namespace. Otherwise an agent could change a record, and `undo` would
-create its objects with a person's rights.
+create its objects with a person's permissions.
 """
 
 import json
@@ -23,388 +23,449 @@ from countersign.api.names import (
     LABEL_KEPT,
     UNDONE,
 )
-from countersign.api.quantity import bytes_in
+from countersign.api.quantity import parse_quantity_bytes
 from countersign.cli.kubectl import (
     NOT_INSTALLED,
-    Cluster,
+    KubectlClient,
     KubectlError,
-    at_once,
-    list_all,
-    username_of,
+    fetch_username,
+    list_objects,
+    run_concurrently,
 )
-from countersign.cli.program_name import program
+from countersign.cli.program_name import get_program_name
 from countersign.cli.terminal import NoTerminalError, Terminal
-from countersign.features.undo.cli.history_reader import Choice, Store, look
-from countersign.features.undo.history.approved_deletions import Signed, signed_in
-from countersign.features.undo.history.entry import DELETE, Entry, Place
-from countersign.features.undo.history.evidence import Change
-from countersign.features.undo.history.kinds import CLAIMS, is_custom
-from countersign.features.undo.history.plan import Action, plan
+from countersign.features.undo.cli.history_reader import (
+    HistoryFilter,
+    HistoryStore,
+    read_live_objects,
+)
+from countersign.features.undo.history.approved_deletions import (
+    ApprovedDeletionScope,
+    parse_deletion_scope,
+)
+from countersign.features.undo.history.entry import DELETE, HistoryEntry, ObjectLocation
+from countersign.features.undo.history.evidence import RecordedChange
+from countersign.features.undo.history.kinds import CLAIMS, is_custom_resource_group
+from countersign.features.undo.history.plan import UndoAction, plan_undo
 from countersign.kube.document import (
     JsonObject,
-    items,
-    mapping,
-    name_of,
-    namespace_of,
-    parse,
-    text,
-    uid_of,
+    get_list,
+    get_mapping,
+    get_name,
+    get_namespace,
+    get_string,
+    get_uid,
+    parse_json,
 )
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import parse_time, render_time
-from countersign.presentation.change_requests import in_one_unit
+from countersign.presentation.change_requests import format_short_duration
 from countersign.presentation.request_view import read_request
 from countersign.presentation.titles import format_target
 
-_SECONDS: Final = 0.5
-_SOON: Final = 4
-_PATIENCE: Final = 240
-"""The number of checks, `_SECONDS` apart: after `_SOON` the command says what it waits for, after
-`_PATIENCE` it fails.
+_POLL_SECONDS: Final = 0.5
+_POLLS_BEFORE_MESSAGE: Final = 4
+_MAX_POLLS: Final = 240
+"""The number of polls, `_POLL_SECONDS` apart, after which the command fails. After
+`_POLLS_BEFORE_MESSAGE` polls it prints what it is waiting for.
 """
 
-# kubectl asks for each name alone, and for only five a second; so more are picked from the whole
-# list.
-_FEW: Final = 10
+# kubectl sends one request per name, and only five per second. For more names than this, listing
+# and filtering is faster.
+_MAX_NAMED_GETS: Final = 10
 
 
-class Record(NamedTuple):
+class DeletionRecord(NamedTuple):
     name: str
     own_namespace: str
     annotations: JsonObject
-    told: JsonObject
-    """`data.record`: target, requester, signers, approved, until, volumes and notCopied."""
-    packed: str
-    """The manifests."""
+    details: JsonObject
+    """The ConfigMap's `data.record`: target, requester, signers, approved, until, volumes and
+    notCopied.
+    """
+    packed_manifests: str
+    """The deleted objects' manifests, gzipped and base64-encoded."""
     inventory: str = ""
     """See features/undo/history/inventory.py."""
     lost: Sequence[str] = ()
-    """The operator's sentences about what the history did not record."""
+    """The operator's messages about what the history did not record."""
 
     @property
     def target(self) -> JsonObject:
-        return mapping(self.told, "target")
+        return get_mapping(self.details, "target")
 
     @property
-    def words(self) -> str:
-        """Such as `namespace payments`."""
-        return format_target(read_request({"spec": self.told}).target)
+    def target_description(self) -> str:
+        """The deleted object's kind and name, such as `namespace payments`."""
+        return format_target(read_request({"spec": self.details}).target)
 
     @property
     def resource(self) -> str:
-        """As kubectl takes it, such as `statefulsets.apps`."""
-        return ".".join(filter(None, (text(self.target, "resource"), text(self.target, "group"))))
+        """The resource in the form that kubectl accepts, such as `statefulsets.apps`."""
+        return ".".join(
+            filter(None, (get_string(self.target, "resource"), get_string(self.target, "group")))
+        )
 
     @property
     def is_namespace(self) -> bool:
         return self.resource == "namespaces"
 
     @property
-    def called(self) -> str:
-        """The name that people type: `payments`, or `payments/data` for an object in a
-        namespace.
-        """
-        return "/".join(filter(None, (text(self.target, "namespace"), text(self.target, "name"))))
+    def display_name(self) -> str:
+        """The name that users type: `payments`, or `payments/data` for an object in a namespace."""
+        return "/".join(
+            filter(None, (get_string(self.target, "namespace"), get_string(self.target, "name")))
+        )
 
     @property
     def namespaces(self) -> list[str]:
-        """The namespaces of its claims.
+        """The namespaces of the deleted PVCs.
 
-        A cluster-scoped owner may have claims in several namespaces.
+        A cluster-scoped owner may have PVCs in several namespaces.
         """
         if self.is_namespace:
-            return [text(self.target, "name")]
-        found = {text(each, "claim").partition("/")[0] for each in items(self.told, "volumes")}
-        return sorted(found | {text(self.target, "namespace")} - {""})
+            return [get_string(self.target, "name")]
+        found = {
+            get_string(each, "claim").partition("/")[0]
+            for each in get_list(self.details, "volumes")
+        }
+        return sorted(found | {get_string(self.target, "namespace")} - {""})
 
     @property
-    def given_to(self) -> list[str]:
-        """The UIDs of the namespaces that already get the data back."""
-        return list(filter(None, text(self.annotations, ANNOTATION_UNDO).split(",")))
+    def restore_namespace_uids(self) -> list[str]:
+        """The UIDs of the namespaces into which `undo` is already restoring the data."""
+        return list(filter(None, get_string(self.annotations, ANNOTATION_UNDO).split(",")))
 
     @property
-    def signed(self) -> Signed | None:
-        return signed_in(self.told, unused=ANNOTATION_UNUSED in self.annotations)
+    def approved_deletion(self) -> ApprovedDeletionScope | None:
+        return parse_deletion_scope(self.details, unused=ANNOTATION_UNUSED in self.annotations)
 
-    def copies(self) -> list[Change]:
-        """Its claims, as if the history had them.
+    def unpack_saved_objects(self) -> list[RecordedChange]:
+        """The PVCs saved in this record, in the form of history changes.
 
-        A record of an earlier version has other kinds, too.
+        A record from an earlier version also contains other kinds.
         """
-        from base64 import b64decode  # noqa: PLC0415  # only undo needs them
-        from gzip import decompress  # noqa: PLC0415  # the same
+        from base64 import b64decode  # noqa: PLC0415  # Imported lazily: only `undo` needs it
+        from gzip import decompress  # noqa: PLC0415  # Imported lazily: only `undo` needs it
 
-        found, at = [], parse_time(text(self.told, "approved"))
-        for each in parse(decompress(b64decode(self.packed))) if self.packed else ():
+        found, at = [], parse_time(get_string(self.details, "approved"))
+        for each in (
+            parse_json(decompress(b64decode(self.packed_manifests)))
+            if self.packed_manifests
+            else ()
+        ):
             (group, _, version), kind = (
-                text(each, "apiVersion").rpartition("/"),
-                text(each, "kind").lower(),
+                get_string(each, "apiVersion").rpartition("/"),
+                get_string(each, "kind").lower(),
             )
             is_target = not self.is_namespace and kind != "persistentvolumeclaim"
             resource = (
-                text(self.target, "resource")
+                get_string(self.target, "resource")
                 if is_target
                 else f"{kind}es"
                 if kind.endswith("s")
                 else f"{kind}s"
             )
-            place = Place(group, version, resource, namespace_of(each), name_of(each))
-            found.append(Change(Entry(self.name, at, at, DELETE, place), {"object": each}))
+            place = ObjectLocation(group, version, resource, get_namespace(each), get_name(each))
+            found.append(
+                RecordedChange(HistoryEntry(self.name, at, at, DELETE, place), {"object": each})
+            )
         return found
 
-    def changes(self, store: Store) -> list[Change]:
-        """All that went by this deletion. Raises KubectlError."""
+    def load_changes(self, store: HistoryStore) -> list[RecordedChange]:
+        """The changes for all objects that this deletion removed. Raises KubectlError."""
         signed, within = (
-            self.signed,
-            self.called if self.is_namespace else text(self.target, "namespace"),
+            self.approved_deletion,
+            self.display_name if self.is_namespace else get_string(self.target, "namespace"),
         )
         found = (
-            store.timeline(
+            store.load_timeline(
                 [
                     each
-                    for each in store.entries(Choice(since=signed.since, namespace=within))
-                    if signed.has(each)
+                    for each in store.list_entries(
+                        HistoryFilter(since=signed.since, namespace=within)
+                    )
+                    if signed.includes_entry(each)
                 ]
             )
             if signed
             else []
         )
         whole = {each.entry.place for each in found if each.body and each.selected}
-        return [*found, *(each for each in self.copies() if each.entry.place not in whole)]
+        return [
+            *found,
+            *(each for each in self.unpack_saved_objects() if each.entry.place not in whole),
+        ]
 
 
 @contextmanager
-def own_login(cluster: Cluster, command: str) -> Iterator[None]:
-    """Explains a missing right: people read which one, agents read whom to ask.
+def explain_permission_errors(cluster: KubectlClient, command: str) -> Iterator[None]:
+    """Rewrites permission errors: a person is told which permission is missing, and an agent is
+    told whom to ask.
 
-    `command`: the command that another person can run.
+    `command` is the command that somebody else can run instead.
 
     Raises CountersignError.
     """
     try:
         yield
     except KubectlError as error:
-        if not (error.forbidden or error.not_permitted):
+        if not (error.is_forbidden or error.is_rbac_denial):
             raise
-        if sentences.DENIED_TO_AGENTS in error.answer or username_of(cluster).startswith(
+        if sentences.DENIED_TO_AGENTS in error.answer or fetch_username(cluster).startswith(
             "system:serviceaccount:"
         ):
             raise CountersignError(
-                f"Agents may not run this command. Ask the person you work for to run: {program()} {command}"
+                f"Agents may not run this command. Ask the person you work for to run: {get_program_name()} {command}"
             ) from None
-        if error.not_permitted:
+        if error.is_rbac_denial:
             raise CountersignError(
-                f"{error.answer.splitlines()[-1]}\nThis command uses your own credentials, which lack that permission. Ask a cluster administrator, or somebody with the ClusterRole countersign-undo, to run: {program()} {command}"
+                f"{error.answer.splitlines()[-1]}\nThis command uses your own credentials, which lack that permission. Ask a cluster administrator, or somebody with the ClusterRole countersign-undo, to run: {get_program_name()} {command}"
             ) from None
         raise
 
 
-def records(cluster: Cluster) -> list[Record]:
-    """The newest first. Raises CountersignError."""
-    from countersign.api.retained_volumes import INVENTORY, LOST  # noqa: PLC0415  # the plugin starts faster without it
+def list_deletion_records(cluster: KubectlClient) -> list[DeletionRecord]:
+    """The records of retained deletions, newest first. Raises CountersignError."""
+    from countersign.api.retained_volumes import INVENTORY_KEY, LOST_KEY  # noqa: PLC0415  # Imported lazily for a fast start
 
     # This binding names Countersign's namespace. Agents cannot change the binding, but they could
     # create a namespace with any name.
-    binding = present(cluster, "clusterrolebindings", ["countersign-operator"])
+    binding = get_existing_objects(cluster, "clusterrolebindings", ["countersign-operator"])
     if not binding:
         raise CountersignError(NOT_INSTALLED)
-    own_namespace = text(items(binding[0], "subjects")[0], "namespace")
-    found = list_all(
+    own_namespace = get_string(get_list(binding[0], "subjects")[0], "namespace")
+    found = list_objects(
         cluster, "configmaps", f"--namespace={own_namespace}", f"--selector={LABEL_KEPT}=true"
     )
     return sorted(
         (
-            Record(
-                name_of(each),
+            DeletionRecord(
+                get_name(each),
                 own_namespace,
-                mapping(each, "metadata", "annotations"),
-                parse(text(each, "data", "record")),
-                text(each, "binaryData", "objects.json.gz"),
-                text(each, "data", INVENTORY),
-                parse(text(each, "data", LOST) or "[]"),
+                get_mapping(each, "metadata", "annotations"),
+                parse_json(get_string(each, "data", "record")),
+                get_string(each, "binaryData", "objects.json.gz"),
+                get_string(each, "data", INVENTORY_KEY),
+                parse_json(get_string(each, "data", LOST_KEY) or "[]"),
             )
             for each in found
         ),
-        key=lambda record: text(record.told, "approved"),
+        key=lambda record: get_string(record.details, "approved"),
         reverse=True,
     )
 
 
-def newest(
-    cluster: Cluster, terminal: Terminal, kept: Sequence[Record], name: str
-) -> Record | None:
+def find_newest_record(
+    cluster: KubectlClient, terminal: Terminal, all_records: Sequence[DeletionRecord], name: str
+) -> DeletionRecord | None:
     """The record of the latest deletion of the object with this name.
 
-    Raises CountersignError for a namespace that still has all.
+    Raises CountersignError for a namespace from which nothing was deleted.
     """
-    found = [each for each in kept if name in (each.name, each.called)]
+    found = [each for each in all_records if name in (each.name, each.display_name)]
     if not found:
         return None
-    unmade = still_there(cluster, found)
+    unmade = find_unexecuted_deletions(cluster, found)
     made = [each for each in found if each.name not in unmade]
     if not made and not found[0].is_namespace:
-        return None  # the history may have a change, such as a signed stop
+        return None  # The history may still have a change, such as an approved scale to zero
     if not made:
         raise CountersignError(
-            f"Nothing was deleted: {found[0].words} still exists. To list what was changed in it, run: {program()} changes -n {found[0].called}"
+            f"Nothing was deleted: {found[0].target_description} still exists. To list what was changed in it, run: {get_program_name()} changes -n {found[0].display_name}"
         )
     if made[1:]:
-        older = ", ".join(f"{each.name} ({text(each.told, 'approved')})" for each in made[1:])
-        terminal.say(
+        older = ", ".join(
+            f"{each.name} ({get_string(each.details, 'approved')})" for each in made[1:]
+        )
+        terminal.print_line(
             f"{len(made)} deletions of {name} are retained, and the newest is selected. To select an older one, use its name instead: {older}\n"
         )
     return made[0]
 
 
-def still_there(cluster: Cluster, kept: Sequence[Record]) -> Collection[str]:
-    """The names of the records whose deletion was never made. Raises KubectlError.
+def find_unexecuted_deletions(
+    cluster: KubectlClient, deletions: Sequence[DeletionRecord]
+) -> Collection[str]:
+    """The names of the records whose deletion was approved but never executed. Raises KubectlError.
 
-    A signed deletion of a namespace also allows those of its objects alone. So it counts as made
-    once one of them is gone.
+    An approved deletion of a namespace also allows deleting its objects one by one, so it counts as
+    executed once one of them is gone.
     """
     asked: dict[tuple[str, str], list[str]] = {}
-    for each in kept:
-        asked.setdefault((each.resource, text(each.target, "namespace")), []).append(
-            text(each.target, "name")
+    for each in deletions:
+        asked.setdefault((each.resource, get_string(each.target, "namespace")), []).append(
+            get_string(each.target, "name")
         )
     found = (
-        at_once(
+        run_concurrently(
             *(
-                partial(present, cluster, resource, names, place)
+                partial(get_existing_objects, cluster, resource, names, place)
                 for (resource, place), names in asked.items()
             )
         )
         if asked
         else []
     )
-    alive = {uid_of(each) for some in found for each in some if not is_ending(each)}
+    alive = {get_uid(each) for some in found for each in some if not is_terminating(each)}
     unmade = [
         each
-        for each in kept
-        if text(each.target, "uid") in alive or ANNOTATION_UNUSED in each.annotations
+        for each in deletions
+        if get_string(each.target, "uid") in alive or ANNOTATION_UNUSED in each.annotations
     ]
-    names = [text(disk, "name") for each in unmade for disk in items(each.told, "volumes")]
+    names = [
+        get_string(disk, "name") for each in unmade for disk in get_list(each.details, "volumes")
+    ]
     free = {
-        name_of(disk)
-        for disk in present(cluster, "persistentvolumes", names)
-        if text(disk, "status", "phase") != "Bound"
+        get_name(disk)
+        for disk in get_existing_objects(cluster, "persistentvolumes", names)
+        if get_string(disk, "status", "phase") != "Bound"
     }
     unmade = [
         each
         for each in unmade
-        if free.isdisjoint(text(disk, "name") for disk in items(each.told, "volumes"))
+        if free.isdisjoint(get_string(disk, "name") for disk in get_list(each.details, "volumes"))
     ]
-    return {each.name for each in unmade if not (each.is_namespace and _was_emptied(cluster, each))}
+    return {
+        each.name
+        for each in unmade
+        if not (each.is_namespace and _has_deleted_objects(cluster, each))
+    }
 
 
-def _was_emptied(cluster: Cluster, record: Record) -> bool:
+def _has_deleted_objects(cluster: KubectlClient, record: DeletionRecord) -> bool:
     changes = [
         each
-        for each in record.changes(Store(cluster))
-        if each.entry.place.kind not in ("namespaces", CLAIMS)
+        for each in record.load_changes(HistoryStore(cluster))
+        if each.entry.place.qualified_resource not in ("namespaces", CLAIMS)
     ]
-    steps = plan(changes, look(cluster, (each.entry.place for each in changes)))
+    steps = plan_undo(changes, read_live_objects(cluster, (each.entry.place for each in changes)))
     gone = (
-        Action.BRING_BACK,
-        Action.CANNOT,
-        Action.FINISH,
-        *([Action.DIFFERS] if record.signed else []),
+        UndoAction.RESTORE,
+        UndoAction.CANNOT,
+        UndoAction.FINISH,
+        *([UndoAction.DIFFERS] if record.approved_deletion else []),
     )
     return any(each.action in gone for each in steps)
 
 
-def volumes_of(cluster: Cluster, kept: Iterable[Record]) -> Mapping[str, JsonObject]:
-    """Those of the records' volumes that exist."""
-    names = (text(disk, "name") for each in kept for disk in items(each.told, "volumes"))
-    return {name_of(each): each for each in present(cluster, "persistentvolumes", names)}
+def get_record_volumes(
+    cluster: KubectlClient, deletions: Iterable[DeletionRecord]
+) -> Mapping[str, JsonObject]:
+    """The records' PersistentVolumes that still exist, by name."""
+    names = (
+        get_string(disk, "name") for each in deletions for disk in get_list(each.details, "volumes")
+    )
+    return {
+        get_name(each): each for each in get_existing_objects(cluster, "persistentvolumes", names)
+    }
 
 
-def has_released(record: Record, volumes: Mapping[str, JsonObject]) -> bool:
-    """Whether one of its volumes has no claim."""
+def has_released_volume(record: DeletionRecord, volumes: Mapping[str, JsonObject]) -> bool:
+    """Whether one of the record's PersistentVolumes is no longer bound to a PVC."""
     return any(
-        text(volumes.get(text(each, "name")), "status", "phase") not in ("", "Bound")
-        for each in items(record.told, "volumes")
+        get_string(volumes.get(get_string(each, "name")), "status", "phase") not in ("", "Bound")
+        for each in get_list(record.details, "volumes")
     )
 
 
-def revoke(
-    cluster: Cluster, terminal: Terminal, kept: Sequence[Record], now: datetime, *, wait: bool
+def revoke_approvals(
+    cluster: KubectlClient,
+    terminal: Terminal,
+    deletions: Sequence[DeletionRecord],
+    now: datetime,
+    *,
+    wait: bool,
 ) -> None:
-    """End the signatures of these records.
+    """Revokes the approvals of these deletions.
 
-    Otherwise they would delete again what comes back. Raises CountersignError.
+    Otherwise the requester could use them to delete the restored objects again. Raises
+    CountersignError.
     """
-    for record in kept:
-        mark(cluster, record, {ANNOTATION_REVOKED: render_time(now)})
+    for record in deletions:
+        annotate_record(cluster, record, {ANNOTATION_REVOKED: render_time(now)})
 
-    if kept and not wait:
-        terminal.say(
+    if deletions and not wait:
+        terminal.print_line(
             "Warning: this cluster's operator is too old to revoke the approval of the deletion. Until it expires, the requester may be able to use it again."
         )
         return
 
-    def have_ended() -> bool:
-        requests = present(cluster, f"changerequests.{GROUP}", (each.name for each in kept))
+    def are_approvals_revoked() -> bool:
+        requests = get_existing_objects(
+            cluster, f"changerequests.{GROUP}", (each.name for each in deletions)
+        )
         return all(
-            any(text(each, "type") == UNDONE for each in items(request, "status", "conditions"))
+            any(
+                get_string(each, "type") == UNDONE
+                for each in get_list(request, "status", "conditions")
+            )
             for request in requests
         )
 
-    until(
+    wait_until(
         terminal,
-        have_ended,
+        are_approvals_revoked,
         "the operator has revoked the approvals of the deletion",
         "Check that Countersign's operator is running and is not older than this plugin. Then run the same command again.",
     )
 
 
-def is_ending(document: JsonObject) -> bool:
-    return bool(text(document, "metadata", "deletionTimestamp"))
+def is_terminating(document: JsonObject) -> bool:
+    return bool(get_string(document, "metadata", "deletionTimestamp"))
 
 
-def present(
-    cluster: Cluster, resource: str, names: Iterable[str], namespace: str = ""
+def get_existing_objects(
+    cluster: KubectlClient, resource: str, names: Iterable[str], namespace: str = ""
 ) -> Sequence[JsonObject]:
-    """Those of these objects that exist. Raises KubectlError."""
+    """Gets the named objects, and omits those that do not exist. Raises KubectlError."""
     names = dict.fromkeys(names)
-    if not names:  # kubectl would list them all
+    if not names:  # Without names, kubectl would list all objects
         return ()
     place = [f"--namespace={namespace}"] if namespace else []
     try:
-        if len(names) > _FEW:
-            return [each for each in list_all(cluster, resource, *place) if name_of(each) in names]
-        answer = cluster.text("get", resource, *names, *place, "--ignore-not-found", "-o", "json")
+        if len(names) > _MAX_NAMED_GETS:
+            return [
+                each for each in list_objects(cluster, resource, *place) if get_name(each) in names
+            ]
+        answer = cluster.run_text(
+            "get", resource, *names, *place, "--ignore-not-found", "-o", "json"
+        )
     except KubectlError as error:
         if "the server doesn't have a resource type" in error.answer or (
-            error.forbidden and is_custom(resource.partition(".")[2])
+            error.is_forbidden and is_custom_resource_group(resource.partition(".")[2])
         ):
             return ()
         raise
-    found = parse(answer) if answer.strip() else {"items": []}
-    return items(found, "items") if "items" in found else [found]
+    found = parse_json(answer) if answer.strip() else {"items": []}
+    return get_list(found, "items") if "items" in found else [found]
 
 
-def marked_volumes(cluster: Cluster) -> Mapping[str, JsonObject]:
+def list_retained_volumes(cluster: KubectlClient) -> Mapping[str, JsonObject]:
     return {
-        name_of(each): each
-        for each in list_all(cluster, "persistentvolumes", f"--selector={LABEL_KEPT}=true")
+        get_name(each): each
+        for each in list_objects(cluster, "persistentvolumes", f"--selector={LABEL_KEPT}=true")
     }
 
 
-def mark(
-    cluster: Cluster, record: Record, notes: Mapping[str, str | None], *, dry_run: bool = False
+def annotate_record(
+    cluster: KubectlClient,
+    record: DeletionRecord,
+    annotations: Mapping[str, str | None],
+    *,
+    dry_run: bool = False,
 ) -> None:
-    """Write annotations on a record.
+    """Patches the annotations of a deletion record.
 
-    A dry run checks early whether this person may do it. Raises KubectlError.
+    A dry run checks early whether the user has the permission. Raises KubectlError.
     """
-    patch = json.dumps({"metadata": {"annotations": notes}})
+    patch = json.dumps({"metadata": {"annotations": annotations}})
     document = {
         "apiVersion": "v1",
         "kind": "ConfigMap",
         "metadata": {"name": record.name, "namespace": record.own_namespace},
     }
-    cluster.write(
+    cluster.send_manifest(
         "patch",
         document,
         "--type=merge",
@@ -413,42 +474,54 @@ def mark(
     )
 
 
-def until(terminal: Terminal, holds: Callable[[], bool], what: str, remedy: str) -> None:
-    """Wait, and say so if it takes long. Raises CountersignError after two minutes."""
-    for attempt in range(_PATIENCE):
-        if holds():
+def wait_until(
+    terminal: Terminal, is_done: Callable[[], bool], description: str, remedy: str
+) -> None:
+    """Polls until `is_done` returns true, and prints a message if that takes long. Raises
+    CountersignError after two minutes.
+    """
+    for attempt in range(_MAX_POLLS):
+        if is_done():
             return
-        if attempt == _SOON:
-            terminal.say(f"Waiting until {what} ...")
-        time.sleep(_SECONDS)
-    raise CountersignError(f"Timed out after two minutes while waiting until {what}. {remedy}")
+        if attempt == _POLLS_BEFORE_MESSAGE:
+            terminal.print_line(f"Waiting until {description} ...")
+        time.sleep(_POLL_SECONDS)
+    raise CountersignError(
+        f"Timed out after two minutes while waiting until {description}. {remedy}"
+    )
 
 
-def ask(terminal: Terminal, question: str, option: str) -> str:
-    """`option`: the option that scripts use instead of an answer. Raises NoTerminalError."""
+def prompt_user(terminal: Terminal, question: str, script_flag: str) -> str:
+    """`script_flag` is the flag that scripts pass instead of answering. Raises NoTerminalError."""
     try:
-        return terminal.ask(question)
+        return terminal.prompt(question)
     except NoTerminalError as error:
-        raise NoTerminalError(f"{error}\nTo continue without a prompt, add {option}.") from None
+        raise NoTerminalError(
+            f"{error}\nTo continue without a prompt, add {script_flag}."
+        ) from None
 
 
-def read_deletion_entries(cluster: Cluster, kept: Sequence[Record]) -> Sequence[Entry]:
+def read_deletion_entries(
+    cluster: KubectlClient, kept: Sequence[DeletionRecord]
+) -> Sequence[HistoryEntry]:
     """The history since the oldest of these deletions was requested.
 
     Empty for somebody who may not read it. Raises KubectlError.
     """
-    since = min((each.signed.since for each in kept if each.signed), default=None)
+    since = min(
+        (each.approved_deletion.since for each in kept if each.approved_deletion), default=None
+    )
     try:
-        return Store(cluster).entries(Choice(since=since)) if since else ()
+        return HistoryStore(cluster).list_entries(HistoryFilter(since=since)) if since else ()
     except KubectlError as error:
-        if error.forbidden:
+        if error.is_forbidden:
             return ()
         raise
 
 
 def describe_deletion_time(
-    record: Record,
-    entries: Iterable[Entry],
+    record: DeletionRecord,
+    entries: Iterable[HistoryEntry],
     volumes: Mapping[str, JsonObject],
     now: datetime,
 ) -> str:
@@ -457,23 +530,29 @@ def describe_deletion_time(
     Without its history entry, the release of its volumes is the best evidence. Without that, only
     the time of the approval is known, which may be much earlier.
     """
-    disks = (volumes.get(text(each, "name"), {}) for each in items(record.told, "volumes"))
+    disks = (
+        volumes.get(get_string(each, "name"), {}) for each in get_list(record.details, "volumes")
+    )
     released = [
         parse_time(at)
         for each in disks
-        if text(each, "status", "phase") == "Released"
-        and (at := text(each, "status", "lastPhaseTransitionTime"))
+        if get_string(each, "status", "phase") == "Released"
+        and (at := get_string(each, "status", "lastPhaseTransitionTime"))
     ]
-    approval, uid = record.signed, text(record.target, "uid")
-    recorded = (each.at for each in entries if approval and each.uid == uid and approval.has(each))
+    approval, uid = record.approved_deletion, get_string(record.target, "uid")
+    recorded = (
+        each.at
+        for each in entries
+        if approval and each.uid == uid and approval.includes_entry(each)
+    )
     if deleted_at := min(recorded, default=None) or max(released, default=None):
-        return f"{in_one_unit(now - deleted_at)} ago"
-    return f"at most {in_one_unit(now - parse_time(text(record.told, 'approved')))} ago"
+        return f"{format_short_duration(now - deleted_at)} ago"
+    return f"at most {format_short_duration(now - parse_time(get_string(record.details, 'approved')))} ago"
 
 
-def volumes_in_words(volumes: Sequence[JsonObject]) -> str:
-    """How many, and how large together."""
-    size = sum(bytes_in(text(each, "size")) for each in volumes) / 2**30
+def format_volume_totals(volumes: Sequence[JsonObject]) -> str:
+    """The number of volumes and their total size."""
+    size = sum(parse_quantity_bytes(get_string(each, "size")) for each in volumes) / 2**30
     count = f"{len(volumes)} volume{'' if len(volumes) == 1 else 's'}"
     return (
         f"{count}, {f'{size:.4g}Gi' if size >= 1 else f'{size * 1024:.4g}Mi'}"
@@ -482,5 +561,5 @@ def volumes_in_words(volumes: Sequence[JsonObject]) -> str:
     )
 
 
-def volume_lines(volumes: Sequence[JsonObject]) -> list[str]:
-    return [f"PVC {text(each, 'claim')}, {text(each, 'size')}" for each in volumes]
+def format_volume_lines(volumes: Sequence[JsonObject]) -> list[str]:
+    return [f"PVC {get_string(each, 'claim')}, {get_string(each, 'size')}" for each in volumes]

@@ -1,44 +1,61 @@
-"""The order of an undo: the old signatures end, then come namespaces, claims with their old
-volumes, and the rest.
+"""Runs an undo in order: it revokes the old approvals, then restores namespaces, PVCs with their
+old volumes, and all other objects.
 """
 
 from collections.abc import Iterable, Sequence
 from datetime import datetime
 from typing import NamedTuple
 
-from countersign.api.names import ANNOTATION_CREATED_BY, OWN_WORK, PERSON
-from countersign.cli.kubectl import Cluster, KubectlError
-from countersign.cli.terminal import Terminal, yellow
-from countersign.features.undo.cli.history_reader import Store, everything, get, look
-from countersign.features.undo.cli.restore_claims import bring_claims, give, put_claims_aside, uses
-from countersign.features.undo.cli.restore_objects import Restorer
-from countersign.features.undo.cli.retained_records import (
-    Record,
-    ask,
-    is_ending,
-    present,
-    revoke,
-    until,
+from countersign.api.names import ANNOTATION_CREATED_BY, OWN_WORK_PREFIX, PERSON_PREFIX
+from countersign.cli.kubectl import KubectlClient, KubectlError
+from countersign.cli.terminal import Terminal, style_yellow
+from countersign.features.undo.cli.history_reader import (
+    HistoryStore,
+    get_object_or_empty,
+    list_all_pages,
+    read_live_objects,
 )
-from countersign.features.undo.history.entry import Place
-from countersign.features.undo.history.evidence import Change
+from countersign.features.undo.cli.restore_claims import (
+    annotate_restore_namespaces,
+    delete_conflicting_pvcs,
+    restore_pvcs,
+    uses_pvc,
+)
+from countersign.features.undo.cli.restore_objects import ObjectRestorer
+from countersign.features.undo.cli.retained_records import (
+    DeletionRecord,
+    get_existing_objects,
+    is_terminating,
+    prompt_user,
+    revoke_approvals,
+    wait_until,
+)
+from countersign.features.undo.history.entry import ObjectLocation
+from countersign.features.undo.history.evidence import RecordedChange
 from countersign.features.undo.history.helm import (
-    new_records,
-    revision_of,
-    with_release,
-    without_reinstalled,
+    adjust_steps_for_release,
+    parse_release_record_name,
+    select_new_release_records,
+    skip_reinstalled_releases,
 )
 from countersign.features.undo.history.kinds import CLAIMS
-from countersign.features.undo.history.plan import WRITING, Action, Step, has_all, plan, step_for
-from countersign.kube.document import JsonObject, items, name_of, text, uid_of
+from countersign.features.undo.history.plan import (
+    WRITE_ACTIONS,
+    UndoAction,
+    UndoStep,
+    has_all_wanted_fields,
+    plan_undo,
+    plan_undo_step,
+)
+from countersign.kube.document import JsonObject, get_list, get_name, get_string, get_uid
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import parse_time
-from countersign.presentation.change_requests import in_one_unit
+from countersign.presentation.change_requests import format_short_duration
 
-_AGAIN = "Use `kubectl describe` to see what blocks the deletion, such as a finalizer. Then run the same command again."
+_RETRY_REMEDY = "Use `kubectl describe` to see what blocks the deletion, such as a finalizer. Then run the same command again."
 
 
-class Wishes(NamedTuple):
+class UndoOptions(NamedTuple):
     """The flags of `undo`."""
 
     yes: bool = False
@@ -50,80 +67,98 @@ class Wishes(NamedTuple):
     without: Sequence[str] = ()
 
 
-def agree(terminal: Terminal, question: str, option: str) -> None:
-    """Raises CountersignError unless the person says yes."""
-    if ask(terminal, f"{question} [y/N] ", option).lower() not in ("y", "yes"):
+def require_confirmation(terminal: Terminal, question: str, script_flag: str) -> None:
+    """Raises CountersignError unless the user answers yes."""
+    if prompt_user(terminal, f"{question} [y/N] ", script_flag).lower() not in ("y", "yes"):
         raise CountersignError("Cancelled. Nothing was changed.")
 
 
-def wait_for_the_end(cluster: Cluster, terminal: Terminal, record: Record) -> None:
-    """Wait until the deletion is complete: only then does the history have all of it.
+def wait_until_deleted(cluster: KubectlClient, terminal: Terminal, record: DeletionRecord) -> None:
+    """Waits until the deletion is complete, because only then has the history recorded all of it.
 
     Raises CountersignError.
     """
     uid, claims = (
-        text(record.target, "uid"),
-        [each.entry.place for each in record.copies() if each.entry.place.kind == CLAIMS],
+        get_string(record.target, "uid"),
+        [
+            each.entry.place
+            for each in record.unpack_saved_objects()
+            if each.entry.place.qualified_resource == CLAIMS
+        ],
     )
     if record.resource == CLAIMS:
-        _check_unused(
+        _check_pvcs_unused(
             cluster,
-            [place for place, each in look(cluster, claims).items() if each and is_ending(each)],
+            [
+                place
+                for place, each in read_live_objects(cluster, claims).items()
+                if each and is_terminating(each)
+            ],
         )
 
-    def is_over() -> bool:
-        target = present(
+    def is_deletion_complete() -> bool:
+        target = get_existing_objects(
             cluster,
             record.resource,
-            [text(record.target, "name")],
-            text(record.target, "namespace"),
+            [get_string(record.target, "name")],
+            get_string(record.target, "namespace"),
         )
         namespaces, left = (
-            present(cluster, "namespaces", record.namespaces),
-            list(filter(None, look(cluster, claims).values())),
+            get_existing_objects(cluster, "namespaces", record.namespaces),
+            list(filter(None, read_live_objects(cluster, claims).values())),
         )
         owners = {
-            text(owner, "uid")
+            get_string(owner, "uid")
             for claim in left
-            for owner in items(claim, "metadata", "ownerReferences")
+            for owner in get_list(claim, "metadata", "ownerReferences")
         }
-        # Shortly after its owner is gone, the garbage collector deletes a claim.
-        return not any(map(is_ending, [*target, *namespaces, *left])) and (
-            uid in map(uid_of, target) or uid not in owners
+        # Also wait for PVCs whose owner is gone, because the garbage collector deletes them shortly
+        # afterwards.
+        return not any(map(is_terminating, [*target, *namespaces, *left])) and (
+            uid in map(get_uid, target) or uid not in owners
         )
 
-    until(terminal, is_over, f"the deletion of {record.words} is complete", _AGAIN)
+    wait_until(
+        terminal,
+        is_deletion_complete,
+        f"the deletion of {record.target_description} is complete",
+        _RETRY_REMEDY,
+    )
 
 
-def _check_unused(cluster: Cluster, claims: Iterable[Place]) -> None:
-    """Raises CountersignError if a pod holds up the deletion of a claim. Waiting would not help."""
-    for claim in claims:
-        for pod in everything(cluster, claim._replace(resource="pods").collection):
-            if not is_ending(pod) and any(
-                text(each, "persistentVolumeClaim", "claimName") == claim.name
-                for each in items(pod, "spec", "volumes")
+def _check_pvcs_unused(cluster: KubectlClient, pvcs: Iterable[ObjectLocation]) -> None:
+    """Raises CountersignError if a pod blocks the deletion of a PVC, because waiting would not
+    help.
+    """
+    for claim in pvcs:
+        for pod in list_all_pages(cluster, claim._replace(resource="pods").collection_path):
+            if not is_terminating(pod) and any(
+                get_string(each, "persistentVolumeClaim", "claimName") == claim.name
+                for each in get_list(pod, "spec", "volumes")
             ):
                 raise CountersignError(
-                    f"PVC {claim.called} is terminating, but pod {name_of(pod)} still uses it. Its data is safe. It can be restored only after Kubernetes has finished deleting it. "
+                    f"PVC {claim.namespaced_name} is terminating, but pod {get_name(pod)} still uses it. Its data is safe. It can be restored only after Kubernetes has finished deleting it. "
                     "At a convenient time, scale that pod's workload to zero, then run the same command again."
                 )
 
 
-class Run:
-    """`kept`: all records, the newest first. The methods raise CountersignError."""
+class UndoRun:
+    """Plans, executes and verifies one undo. It is given all deletion records, newest first. The
+    methods raise CountersignError.
+    """
 
     def __init__(
         self,
-        cluster: Cluster,
+        cluster: KubectlClient,
         terminal: Terminal,
-        kept: Sequence[Record],
-        wishes: Wishes,
+        kept: Sequence[DeletionRecord],
+        wishes: UndoOptions,
         now: datetime,
-        store: Store,
+        store: HistoryStore,
     ) -> None:
-        from countersign.features.undo.cli.journal import Journal  # noqa: PLC0415  # the plugin starts faster without it
+        from countersign.features.undo.cli.journal import UndoJournal  # noqa: PLC0415  # Imported lazily for a fast start
 
-        self.journal = Journal(cluster, store)
+        self.journal = UndoJournal(cluster, store)
         self._has_history = store.is_installed
         self._cluster = cluster
         self._terminal = terminal
@@ -131,68 +166,76 @@ class Run:
         self._wishes = wishes
         self._now = now
 
-    def plan(self, changes: Sequence[Change]) -> list[Step]:
-        live = look(self._cluster, (each.entry.place for each in changes))
-        steps = plan(changes, live, created=self._wishes.created, replace=self._wishes.replace)
+    def plan_steps(self, changes: Sequence[RecordedChange]) -> list[UndoStep]:
+        live = read_live_objects(self._cluster, (each.entry.place for each in changes))
+        steps = plan_undo(changes, live, created=self._wishes.created, replace=self._wishes.replace)
         releases = {
-            (each.place.namespace, revision_of(each.place.name)[0]): each.place
-            for each in new_records(steps)
+            (each.place.namespace, parse_release_record_name(each.place.name)[0]): each.place
+            for each in select_new_release_records(steps)
         }
         for (_, release), record in releases.items():
             try:
                 found = list(
-                    everything(self._cluster, record.collection, f"owner=helm,name={release}")
+                    list_all_pages(
+                        self._cluster, record.collection_path, f"owner=helm,name={release}"
+                    )
                 )
             except KubectlError as error:
-                if not error.forbidden:
+                if not error.is_forbidden:
                     raise
                 found = []
-            steps = with_release(steps, record, found)
-        return without_reinstalled(steps)
+            steps = adjust_steps_for_release(steps, record, found)
+        return skip_reinstalled_releases(steps)
 
-    def read_back(self, steps: Sequence[Step]) -> list[Step]:
-        """For each step, what would still be to do, by the objects as they are now."""
-        # A PVC that differed may have got its old volume.
-        written = {each.place for each in steps if each.action in (*WRITING, Action.DIFFERS)}
-        live = look(self._cluster, written)
+    def verify_steps(self, steps: Sequence[UndoStep]) -> list[UndoStep]:
+        """Reads the objects again, and returns for each step what still remains to do."""
+        # A PVC that differed may since have been bound to its old volume.
+        written = {
+            each.place for each in steps if each.action in (*WRITE_ACTIONS, UndoAction.DIFFERS)
+        }
+        live = read_live_objects(self._cluster, written)
 
-        def again(step: Step) -> Step:
+        def verify_step(step: UndoStep) -> UndoStep:
             if (found := live[step.place]) is None:
-                return step.leave(
+                return step.skip_with_reason(
                     "you do not have permission to read it. Ask a cluster administrator to run the same command"
                 )
-            if step.action is Action.DELETE:
-                if found and uid_of(found) == uid_of(step.live) and not is_ending(found):
-                    return step.leave(
+            if step.action is UndoAction.DELETE:
+                if found and get_uid(found) == get_uid(step.live) and not is_terminating(found):
+                    return step.skip_with_reason(
                         "it still exists after its deletion. Run the same command again"
                     )
-                return step._replace(action=Action.NOTHING, left="")
+                return step._replace(action=UndoAction.NOTHING, left="")
             after = (
-                step_for(step.changes, found)
-                if step.changes
-                else step._replace(action=Action.NOTHING)
+                plan_undo_step(step.load_changes, found)
+                if step.load_changes
+                else step._replace(action=UndoAction.NOTHING)
             )
-            is_created = step.action is Action.BRING_BACK and after.action is Action.DIFFERS
-            if is_created and has_all(step.place, step.wanted, found):
-                action = Action.STAYS if step.left else Action.NOTHING
+            is_created = step.action is UndoAction.RESTORE and after.action is UndoAction.DIFFERS
+            if is_created and has_all_wanted_fields(step.place, step.wanted, found):
+                action = UndoAction.STAYS if step.left else UndoAction.NOTHING
                 return after._replace(action=action, left=step.left)
-            if step.action is Action.REPLACE and after.action is Action.DIFFERS:
-                return after.leave(
+            if step.action is UndoAction.REPLACE and after.action is UndoAction.DIFFERS:
+                return after.skip_with_reason(
                     "it differs from its previous version again, probably because a controller changed it. Fix it in that controller's configuration"
                 )
-            if after.action in WRITING and after.action is not Action.FINISH:
-                return after.leave(
+            if after.action in WRITE_ACTIONS and after.action is not UndoAction.FINISH:
+                return after.skip_with_reason(
                     "it still differs from its previous version. Run the same command again, or fix it with kubectl edit"
                 )
             return after
 
-        return [again(each) if each.place in written else each for each in steps]
+        return [verify_step(each) if each.place in written else each for each in steps]
 
-    def carry_out(self, steps: Sequence[Step], signed: Sequence[Record]) -> set[Place]:
-        """`signed`: the deletions that are undone whole. Returns the objects that failed."""
+    def execute_steps(
+        self, steps: Sequence[UndoStep], approved_deletions: Sequence[DeletionRecord]
+    ) -> set[ObjectLocation]:
+        """`approved_deletions` are undone as a whole. Returns the objects that could not be
+        restored.
+        """
         cluster, terminal = self._cluster, self._terminal
-        steps = self._when_gone(steps)
-        restorer = Restorer(
+        steps = self._wait_for_terminating_objects(steps)
+        restorer = ObjectRestorer(
             cluster,
             terminal,
             steps,
@@ -200,23 +243,24 @@ class Run:
             replace=self._wishes.replace,
             accept_loss=self._wishes.accept_loss,
         )
-        namespaces = self._namespaces(restorer, steps, signed)
-        for record in signed:
-            give(cluster, record, namespaces)
-        written = {uid_of(each.live) for each in steps if each.action in WRITING}
+        namespaces = self._ensure_namespaces(restorer, steps, approved_deletions)
+        for record in approved_deletions:
+            annotate_restore_namespaces(cluster, record, namespaces)
+        written = {get_uid(each.live) for each in steps if each.action in WRITE_ACTIONS}
         touched = {*namespaces.values(), *written}
-        revoke(
+        revoke_approvals(
             cluster,
             terminal,
             [
                 each
                 for each in self._kept
-                if text(each.target, "uid") in touched
-                and not each.name.startswith(OWN_WORK)
-                # An approval that this person got for a step of this undo is about to be used.
+                if get_string(each.target, "uid") in touched
+                and not each.name.startswith(OWN_WORK_PREFIX)
+                # Do not revoke an approval that this user got for a step of this undo: it is about
+                # to be used.
                 and not (
-                    text(each.target, "uid") in written
-                    and text(each.told, "requester") == self.journal.username
+                    get_string(each.target, "uid") in written
+                    and get_string(each.details, "requester") == self.journal.username
                 )
             ],
             self._now,
@@ -225,90 +269,111 @@ class Run:
         steps = [
             each
             for each in steps
-            if each.place.kind != "namespaces" or each.action is not Action.BRING_BACK
+            if each.place.qualified_resource != "namespaces"
+            or each.action is not UndoAction.RESTORE
         ]
-        if any(each.place.kind == CLAIMS and each.action is Action.REPLACE for each in steps):
-            users = put_claims_aside(cluster, terminal, restorer, self._kept, steps)
+        if any(
+            each.place.qualified_resource == CLAIMS and each.action is UndoAction.REPLACE
+            for each in steps
+        ):
+            users = delete_conflicting_pvcs(cluster, terminal, restorer, self._kept, steps)
             removed = {each.place for each in users} | {
                 place
-                for place, each in look(
+                for place, each in read_live_objects(
                     cluster,
                     (
                         each.place
                         for each in steps
-                        if each.place.kind == CLAIMS and each.action is Action.REPLACE
+                        if each.place.qualified_resource == CLAIMS
+                        and each.action is UndoAction.REPLACE
                     ),
                 ).items()
-                if not each or is_ending(each)
+                if not each or is_terminating(each)
             }
-            steps = self._when_gone(
+            steps = self._wait_for_terminating_objects(
                 [
-                    each._replace(action=Action.BRING_BACK) if each.place in removed else each
+                    each._replace(action=UndoAction.RESTORE) if each.place in removed else each
                     for each in steps
                 ]
             )
         claims = {
             each.place: each
             for each in steps
-            if each.place.kind == CLAIMS
+            if each.place.qualified_resource == CLAIMS
             and each.wanted
-            and each.action not in (Action.CHANGE_BACK, Action.CANNOT)
-            and uid_of(each.live) != (uid_of(each.wanted) or None)
+            and each.action not in (UndoAction.REVERT, UndoAction.CANNOT)
+            and get_uid(each.live) != (get_uid(each.wanted) or None)
         }
-        bring_claims(cluster, terminal, restorer, self._kept, list(claims.values()), namespaces)
-        lacking = [place.called for place in restorer.failed]
+        restore_pvcs(cluster, terminal, restorer, self._kept, list(claims.values()), namespaces)
+        lacking = [place.namespaced_name for place in restorer.failed]
         steps = [each for each in steps if each.place not in claims]
         for step in steps:
-            if step.action is Action.CANNOT:
-                restorer.fail(step.place, f"{step.note[:1].upper()}{step.note[1:]}.")
-            elif step.action is Action.BRING_BACK and (
-                needed := sorted(claim for claim in lacking if uses(step.wanted, claim))
+            if step.action is UndoAction.CANNOT:
+                restorer.report_failure(step.place, f"{step.note[:1].upper()}{step.note[1:]}.")
+            elif step.action is UndoAction.RESTORE and (
+                needed := sorted(claim for claim in lacking if uses_pvc(step.wanted, claim))
             ):
-                restorer.fail(
+                restorer.report_failure(
                     step.place,
                     f"It would start without the data of PVC {', '.join(needed)}. Fix the error for that PVC above, then run the same command again.",
                 )
-        restorer.run(
-            [each for each in steps if each.action in WRITING and each.place not in restorer.failed]
+        restorer.apply_steps(
+            [
+                each
+                for each in steps
+                if each.action in WRITE_ACTIONS and each.place not in restorer.failed
+            ]
         )
-        restorer.finish()
+        restorer.finalize_restored_objects()
         return restorer.failed
 
-    def _when_gone(self, steps: Sequence[Step]) -> list[Step]:
-        """The steps, once the objects that are being deleted have given up their names."""
-        ending = {each.place for each in steps if each.action is Action.BRING_BACK and each.live}
-        what = f"the deletion of {', '.join(sorted(each.words for each in ending))} is complete"
-        until(
+    def _wait_for_terminating_objects(self, steps: Sequence[UndoStep]) -> list[UndoStep]:
+        """Waits until the terminating objects are gone, so that their names are free. Returns the
+        updated steps.
+        """
+        ending = {each.place for each in steps if each.action is UndoAction.RESTORE and each.live}
+        what = (
+            f"the deletion of {', '.join(sorted(each.display_name for each in ending))} is complete"
+        )
+        wait_until(
             self._terminal,
             lambda: (
-                not any(each and is_ending(each) for each in look(self._cluster, ending).values())
+                not any(
+                    each and is_terminating(each)
+                    for each in read_live_objects(self._cluster, ending).values()
+                )
             ),
             what,
-            _AGAIN,
+            _RETRY_REMEDY,
         )
         return [each._replace(live={}) if each.place in ending else each for each in steps]
 
-    def _namespaces(
-        self, restorer: Restorer, steps: Sequence[Step], signed: Sequence[Record]
+    def _ensure_namespaces(
+        self,
+        restorer: ObjectRestorer,
+        steps: Sequence[UndoStep],
+        approved_deletions: Sequence[DeletionRecord],
     ) -> dict[str, str]:
-        """The UIDs of the namespaces that get something back, by name.
+        """The UIDs, by name, of the namespaces into which something is restored.
 
-        Those that are missing are created.
+        Missing namespaces are created.
         """
-        coming = [each for each in steps if each.action in (*WRITING, Action.DIFFERS)]
-        names = {each.place.home for each in coming} | {
-            name for each in signed for name in each.namespaces
+        coming = [each for each in steps if each.action in (*WRITE_ACTIONS, UndoAction.DIFFERS)]
+        names = {each.place.effective_namespace for each in coming} | {
+            name for each in approved_deletions for name in each.namespaces
         }
-        places = [Place("", "v1", "namespaces", "", name) for name in sorted(names) if name]
-        found, own = look(self._cluster, places), {each.place: each for each in coming}
+        places = [
+            ObjectLocation("", "v1", "namespaces", "", name) for name in sorted(names) if name
+        ]
+        found, own = read_live_objects(self._cluster, places), {each.place: each for each in coming}
         for place, there in found.items():
             if there and not (self._wishes.into_existing or self._wishes.replace):
-                self._check_same(
+                self._confirm_if_namespace_recreated(
                     there, [each for each in coming if each.place.namespace == place.name]
                 )
         bare = {"apiVersion": "v1", "kind": "Namespace"}
-        restorer.run(
-            own.get(place) or Step(Action.BRING_BACK, place, (), bare, {})
+        restorer.apply_steps(
+            own.get(place) or UndoStep(UndoAction.RESTORE, place, (), bare, {})
             for place in places
             if not found[place]
         )
@@ -317,36 +382,42 @@ class Run:
                 "The namespace could not be created, so nothing in it was restored. Fix the error above, then run the same command again."
             )
         return {
-            place.name: uid_of(found[place] or get(self._cluster, place.path)) for place in places
+            place.name: get_uid(found[place] or get_object_or_empty(self._cluster, place.api_path))
+            for place in places
         }
 
-    def _check_same(self, namespace: JsonObject, steps: Sequence[Step]) -> None:
-        """Ask before data goes into a namespace that somebody has created since."""
+    def _confirm_if_namespace_recreated(
+        self, namespace: JsonObject, steps: Sequence[UndoStep]
+    ) -> None:
+        """Asks before restoring data into a namespace that somebody has created since the deletion."""
         uid, created = (
-            uid_of(namespace),
-            parse_time(text(namespace, "metadata", "creationTimestamp")),
+            get_uid(namespace),
+            parse_time(get_string(namespace, "metadata", "creationTimestamp")),
         )
-        # A copy in a record names no UID of its namespace.
-        targets = {each.name: text(each.target, "uid") for each in self._kept if each.is_namespace}
+        # An object saved in a deletion record has no namespace UID, so take it from the record's
+        # target.
+        targets = {
+            each.name: get_string(each.target, "uid") for each in self._kept if each.is_namespace
+        }
         before = [
             (entry.namespace_uid or targets.get(entry.name), entry.at)
-            for entry in (each.changes[-1].entry for each in steps)
+            for entry in (each.load_changes[-1].entry for each in steps)
         ]
         if any(old != uid if old else created > at for old, at in before) and not any(
-            uid in each.given_to for each in self._kept
+            uid in each.restore_namespace_uids for each in self._kept
         ):
             maker = (
-                text(namespace, "metadata", "annotations", ANNOTATION_CREATED_BY).removeprefix(
-                    PERSON
-                )
+                get_string(
+                    namespace, "metadata", "annotations", ANNOTATION_CREATED_BY
+                ).removeprefix(PERSON_PREFIX)
                 or "Somebody"
             )
-            self._terminal.say(
-                yellow(
-                    f"{maker} created a new namespace named {name_of(namespace)} {in_one_unit(self._now - created)} ago. It is not the namespace that was deleted."
+            self._terminal.print_line(
+                style_yellow(
+                    f"{maker} created a new namespace named {get_name(namespace)} {format_short_duration(self._now - created)} ago. It is not the namespace that was deleted."
                 )
             )
-            agree(
+            require_confirmation(
                 self._terminal,
                 "Everyone with access to the new namespace will be able to read the restored data. Restore into it?",
                 "--into-existing",

@@ -1,5 +1,5 @@
-"""`kubectl countersign undo`: takes back what agents did, and brings back what people signed
-away.
+"""`kubectl countersign undo`: reverts agents' changes, and restores objects that were deleted with
+approval.
 """
 
 import shlex
@@ -13,56 +13,61 @@ from countersign.api.names import (
     ANNOTATION_REVOKED,
     ANNOTATION_UNDONE,
 )
-from countersign.cli.arguments import command_parser, kubectl_of
-from countersign.cli.kubectl import Cluster, at_once
-from countersign.cli.program_name import program
-from countersign.cli.terminal import Part, Terminal, bold, red, yellow
+from countersign.cli.arguments import build_command_parser, build_kubectl
+from countersign.cli.kubectl import KubectlClient, run_concurrently
+from countersign.cli.program_name import get_program_name
+from countersign.cli.terminal import Part, Terminal, style_bold, style_red, style_yellow
 from countersign.features.undo.cli.approved_changes import describe_approval, list_executed_requests
 from countersign.features.undo.cli.history_reader import (
-    Choice,
-    Store,
-    add_choice,
-    is_called,
+    HistoryFilter,
+    HistoryStore,
+    add_history_filter_flags,
+    is_name_of_object,
 )
-from countersign.features.undo.cli.report import not_copied, report
-from countersign.features.undo.cli.restore_claims import needed_first
+from countersign.features.undo.cli.report import list_unsaved_kinds, report_undo_result
+from countersign.features.undo.cli.restore_claims import find_required_pvcs
 from countersign.features.undo.cli.retained_records import (
-    Record,
+    DeletionRecord,
+    annotate_record,
     describe_deletion_time,
-    has_released,
-    mark,
-    marked_volumes,
-    newest,
-    own_login,
+    explain_permission_errors,
+    find_newest_record,
+    find_unexecuted_deletions,
+    format_volume_lines,
+    format_volume_totals,
+    get_record_volumes,
+    has_released_volume,
+    list_deletion_records,
+    list_retained_volumes,
     read_deletion_entries,
-    records,
-    still_there,
-    volume_lines,
-    volumes_in_words,
-    volumes_of,
 )
-from countersign.features.undo.cli.run import Run, Wishes, agree, wait_for_the_end
+from countersign.features.undo.cli.run import (
+    UndoOptions,
+    UndoRun,
+    require_confirmation,
+    wait_until_deleted,
+)
 from countersign.features.undo.cli.selection import (
-    changes_of,
-    selected_changes,
-    unrecorded,
-    with_helm_upgrades,
+    expand_to_whole_helm_upgrades,
+    find_unrecorded_deletions,
+    load_deletion_changes,
+    select_changes,
 )
-from countersign.features.undo.history.entry import DELETE, Place
+from countersign.features.undo.history.entry import DELETE, ObjectLocation
 from countersign.features.undo.history.kinds import CLAIMS
-from countersign.features.undo.history.manifests import grants
-from countersign.features.undo.history.plan import WRITING, Action, Step
+from countersign.features.undo.history.manifests import describe_binding
+from countersign.features.undo.history.plan import WRITE_ACTIONS, UndoAction, UndoStep
 from countersign.kube.clock import SystemClock
-from countersign.kube.document import items, text
+from countersign.kube.document import get_list, get_string
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import parse_time, render_time
-from countersign.presentation.change_requests import in_one_unit
+from countersign.presentation.change_requests import format_short_duration
 
 _STEP_NAMES: Final = {
-    Action.FINISH: "resume restore",
-    Action.STAYS: "skip",
-    Action.DIFFERS: "name conflict",
-    Action.CANNOT: "cannot undo",
+    UndoAction.FINISH: "resume restore",
+    UndoAction.STAYS: "skip",
+    UndoAction.DIFFERS: "name conflict",
+    UndoAction.CANNOT: "cannot undo",
 }
 _EXAMPLES: Final = """\
   {program} undo --by kiro --since 2h    undo everything that this agent deleted or changed
@@ -75,7 +80,7 @@ If undo is interrupted, run the same command again to continue."""
 
 
 def undo_command(arguments: Sequence[str]) -> int:
-    parser = command_parser(
+    parser = build_command_parser(
         "undo",
         "Revert an agent's changes, or restore what was deleted with approval. The command shows its plan and asks before it changes anything.",
         _EXAMPLES,
@@ -86,7 +91,7 @@ def undo_command(arguments: Sequence[str]) -> int:
         metavar="NAME",
         help="what to undo: a namespace, an object as NAMESPACE/NAME or KIND/NAME, a change request, or names from `changes`",
     )
-    add_choice(parser)
+    add_history_filter_flags(parser)
     for flags, does in (
         (["-y", "--yes"], "apply the plan without asking for confirmation"),
         (["--created"], "also delete the objects that the agent created"),
@@ -117,82 +122,95 @@ def undo_command(arguments: Sequence[str]) -> int:
         help="skip this object (repeatable)",
     )
     options = parser.parse_intermixed_args(arguments)
-    cluster, terminal, now = kubectl_of(options), Terminal(), SystemClock().now()
+    cluster, terminal, now = build_kubectl(options), Terminal(), SystemClock().now()
     choice, wishes = (
-        Choice(options.by, options.since, options.namespace, options.name),
-        Wishes(*(getattr(options, each) for each in Wishes._fields)),
+        HistoryFilter(options.by, options.since, options.namespace, options.name),
+        UndoOptions(*(getattr(options, each) for each in UndoOptions._fields)),
     )
-    with own_login(
+    with explain_permission_errors(
         cluster, shlex.join(["undo", *(each for each in arguments if each not in ("-y", "--yes"))])
     ):
         if not any(choice):
-            show_kept(cluster, terminal, now)
+            print_restorable_deletions(cluster, terminal, now)
             return 0
-        from countersign.cli.suspended_agents import active_agent_hints  # noqa: PLC0415  # the plugin starts faster without it
+        from countersign.cli.suspended_agents import build_active_agent_warnings  # noqa: PLC0415  # Imported lazily for a fast start
 
-        for hint in active_agent_hints(cluster, choice.by) if choice.by else ():
-            terminal.say(hint)
-        return undo(cluster, terminal, choice, now, wishes)
+        for hint in build_active_agent_warnings(cluster, choice.by) if choice.by else ():
+            terminal.print_line(hint)
+        return undo_changes(cluster, terminal, choice, now, wishes)
 
 
-def show_kept(cluster: Cluster, terminal: Terminal, now: datetime) -> None:
+def print_restorable_deletions(cluster: KubectlClient, terminal: Terminal, now: datetime) -> None:
     """List the deletions that can be undone. Raises KubectlError."""
-    kept, volumes = at_once(lambda: records(cluster), lambda: marked_volumes(cluster))
-    unmade = still_there(cluster, kept)
+    kept, volumes = run_concurrently(
+        lambda: list_deletion_records(cluster), lambda: list_retained_volumes(cluster)
+    )
+    unmade = find_unexecuted_deletions(cluster, kept)
     kept = [each for each in kept if each.name not in unmade]
     entries = read_deletion_entries(cluster, kept)
-    newest_of = {each.called: each for each in reversed(kept)}
+    newest_of = {each.display_name: each for each in reversed(kept)}
     rows = [
         (
-            each.called if newest_of[each.called] is each else each.name,
-            volumes_in_words(items(each.told, "volumes")),
+            each.display_name if newest_of[each.display_name] is each else each.name,
+            format_volume_totals(get_list(each.details, "volumes")),
             describe_deletion_time(each, entries, volumes, now),
-            text(each.told, "requester"),
-            ", ".join(items(each.told, "signers")) or "nobody (own work)",
-            in_one_unit(parse_time(text(each.told, "until")) - now),
+            get_string(each.details, "requester"),
+            ", ".join(get_list(each.details, "signers")) or "nobody (own work)",
+            format_short_duration(parse_time(get_string(each.details, "until")) - now),
         )
         for each in kept
         if ANNOTATION_DISCARD not in each.annotations
-        and (ANNOTATION_UNDONE not in each.annotations or has_released(each, volumes))
+        and (ANNOTATION_UNDONE not in each.annotations or has_released_volume(each, volumes))
     ]
     if not rows:
-        terminal.say(
-            f"There is no approved deletion to restore. To list the changes that agents made without approval, run: {program()} changes"
+        terminal.print_line(
+            f"There is no approved deletion to restore. To list the changes that agents made without approval, run: {get_program_name()} changes"
         )
         return
-    terminal.table(("NAME", "RETAINED", "DELETED", "BY", "APPROVED BY", "TIME LEFT"), rows)
-    terminal.say(f"\nTo restore one, run: {program()} undo NAME")
+    terminal.print_table(("NAME", "RETAINED", "DELETED", "BY", "APPROVED BY", "TIME LEFT"), rows)
+    terminal.print_line(f"\nTo restore one, run: {get_program_name()} undo NAME")
 
 
-def undo(
-    cluster: Cluster, terminal: Terminal, choice: Choice, now: datetime, wishes: Wishes
+def undo_changes(
+    cluster: KubectlClient,
+    terminal: Terminal,
+    selection: HistoryFilter,
+    now: datetime,
+    undo_options: UndoOptions,
 ) -> int:
-    """1. Find the changes.  2. This person may undo them.  3. They have read the steps, and agree.
-    4. Carry them out.
+    """Finds the changes, checks that the user may undo them, shows the steps and asks for
+    confirmation, then executes the steps.
 
-    Exit status 1 if something could not come back. Raises CountersignError.
+    Returns exit status 1 if something could not be restored. Raises CountersignError.
     """
-    from countersign.features.undo.cli.history_health import store_fault  # noqa: PLC0415  # the plugin starts faster without it
+    from countersign.features.undo.cli.history_health import read_history_write_error  # noqa: PLC0415  # Imported lazily for a fast start
 
-    kept, store = at_once(lambda: records(cluster), lambda: Store(cluster))  # 1
-    is_one = len(choice.names) == 1 and not (choice.by or choice.since)
+    # Step 1: find the changes
+    kept, store = run_concurrently(
+        lambda: list_deletion_records(cluster), lambda: HistoryStore(cluster)
+    )
+    is_one = len(selection.names) == 1 and not (selection.by or selection.since)
     record = (
-        newest(cluster, terminal, kept, f"{choice.namespace}/{choice.names[0]}".lstrip("/"))
+        find_newest_record(
+            cluster, terminal, kept, f"{selection.namespace}/{selection.names[0]}".lstrip("/")
+        )
         if is_one
         else None
     )
-    if record and record.signed and not store.namespace:
+    if record and record.approved_deletion and not store.namespace:
         store.open_after_rollback(record.own_namespace)
     if record and ANNOTATION_DISCARD in record.annotations:
         raise CountersignError(
-            f"Cannot restore {record.words}: somebody has discarded its retained data, which is being deleted now. Restore it from your own backups."
+            f"Cannot restore {record.target_description}: somebody has discarded its retained data, which is being deleted now. Restore it from your own backups."
         )
-    called = {each.name: each.called for each in kept}
+    called = {each.name: each.display_name for each in kept}
     chosen = (
         []
         if record
-        else selected_changes(
-            cluster, store, choice._replace(names=[called.get(name, name) for name in choice.names])
+        else select_changes(
+            cluster,
+            store,
+            selection._replace(names=[called.get(name, name) for name in selection.names]),
         )
     )
     gone = {
@@ -206,123 +224,137 @@ def undo(
         else [
             each
             for each in kept
-            if each.signed and not each.signed.unused and text(each.target, "uid") in gone
+            if each.approved_deletion
+            and not each.approved_deletion.unused
+            and get_string(each.target, "uid") in gone
         ]
     )
     for each in signed:
-        mark(cluster, each, {ANNOTATION_REVOKED: render_time(now)}, dry_run=True)  # 2
-        wait_for_the_end(cluster, terminal, each)
-    volumes = volumes_of(cluster, kept)
-    of_records = [change for each in signed for change in changes_of(cluster, store, each, volumes)]
+        # Step 2: a dry run checks the user's permission
+        annotate_record(cluster, each, {ANNOTATION_REVOKED: render_time(now)}, dry_run=True)
+        wait_until_deleted(cluster, terminal, each)
+    volumes = get_record_volumes(cluster, kept)
+    of_records = [
+        change for each in signed for change in load_deletion_changes(cluster, store, each, volumes)
+    ]
     changes = list(
         {
             (each.entry.name, each.entry.place): each
             for each in sorted([*chosen, *of_records], key=lambda each: each.selected)
         }.values()
     )
-    if fault := store_fault(cluster):
-        terminal.say(yellow(fault))
+    if fault := read_history_write_error(cluster):
+        terminal.print_line(style_yellow(fault))
     if not (record or changes):
-        terminal.say(store.what_would_match())
+        terminal.print_line(store.suggest_matching_filters())
         return 0
-    run = Run(cluster, terminal, kept, wishes, now, store)
-    steps = run.plan(changes)
-    steps = with_helm_upgrades(store, steps, changes, run.plan) if not record else steps
-    steps += unrecorded(cluster, signed, changes)
-    steps += run.plan(needed_first(kept, volumes, steps))
-    for name in wishes.without:
-        if not any(is_called(name, each.place) for each in steps):
+    run = UndoRun(cluster, terminal, kept, undo_options, now, store)
+    steps = run.plan_steps(changes)
+    steps = (
+        expand_to_whole_helm_upgrades(store, steps, changes, run.plan_steps)
+        if not record
+        else steps
+    )
+    steps += find_unrecorded_deletions(cluster, signed, changes)
+    steps += run.plan_steps(find_required_pvcs(kept, volumes, steps))
+    for name in undo_options.without:
+        if not any(is_name_of_object(name, each.place) for each in steps):
             raise CountersignError(
-                f"--except {name!a} matches none of the selected objects, so nothing was changed. Correct the name: `{program()} changes` lists the objects."
+                f"--except {name!a} matches none of the selected objects, so nothing was changed. Correct the name: `{get_program_name()} changes` lists the objects."
             )
     steps = [
-        each for each in steps if not any(is_called(name, each.place) for name in wishes.without)
+        each
+        for each in steps
+        if not any(is_name_of_object(name, each.place) for name in undo_options.without)
     ]
-    if record:  # 3
-        terminal.say(bold(f"Restore {record.words}"))
+    if record:  # Step 3: show the steps and ask for confirmation
+        terminal.print_line(style_bold(f"Restore {record.target_description}"))
         when = describe_deletion_time(record, (each.entry for each in of_records), volumes, now)
-        terminal.facts(_facts(record, steps, when))
-    _show(
+        terminal.print_facts(_build_restore_summary(record, steps, when))
+    _print_steps(
         terminal,
         [
             each
             for each in steps
-            if not record or each.action is not Action.BRING_BACK or _note(each)
+            if not record or each.action is not UndoAction.RESTORE or _format_step_note(each)
         ],
         {} if record else _describe_approvals(cluster, steps, kept),
     )
-    if not record and not any(each.action in WRITING for each in steps):
-        terminal.say(
+    if not record and not any(each.action in WRITE_ACTIONS for each in steps):
+        terminal.print_line(
             "Nothing was changed: none of the selected objects needs a step that undo can take."
         )
-        return report(terminal, run, steps, steps, set(), None)
-    if not wishes.yes:
-        agree(terminal, "Restore it?" if record else "Undo these changes?", "--yes")
-    if not wishes.privileged:
-        _ask_about_power(cluster, terminal, steps, signed)
-    failed = run.carry_out(steps, signed)  # 4
-    return report(terminal, run, steps, run.read_back(steps), failed, record)
+        return report_undo_result(terminal, run, steps, steps, set(), None)
+    if not undo_options.yes:
+        require_confirmation(terminal, "Restore it?" if record else "Undo these changes?", "--yes")
+    if not undo_options.privileged:
+        _confirm_privileged_steps(cluster, terminal, steps, signed)
+    failed = run.execute_steps(steps, signed)  # Step 4: execute the steps
+    return report_undo_result(terminal, run, steps, run.verify_steps(steps), failed, record)
 
 
-def _facts(
-    record: Record, steps: Sequence[Step], when: str
+def _build_restore_summary(
+    record: DeletionRecord, steps: Sequence[UndoStep], deletion_age: str
 ) -> Iterator[tuple[str, Sequence[Part]]]:
-    volumes = items(record.told, "volumes")
+    volumes = get_list(record.details, "volumes")
     coming = (
         each
         for each in steps
-        if each.action is Action.BRING_BACK and each.place.kind not in ("namespaces", CLAIMS)
+        if each.action is UndoAction.RESTORE
+        and each.place.qualified_resource not in ("namespaces", CLAIMS)
     )
     counted = ", ".join(
         f"{kind}: {count}"
-        for kind, count in sorted(Counter(text(each.wanted, "kind") for each in coming).items())
+        for kind, count in sorted(
+            Counter(get_string(each.wanted, "kind") for each in coming).items()
+        )
     )
-    own = {text(each, "claim") for each in volumes}
+    own = {get_string(each, "claim") for each in volumes}
     others = [
-        f"PVC {each.place.called}"
+        f"PVC {each.place.namespaced_name}"
         for each in steps
-        if each.place.kind == CLAIMS and each.place.called not in own
+        if each.place.qualified_resource == CLAIMS and each.place.namespaced_name not in own
     ]
-    yield "Deleted", [f"{when} by {text(record.told, 'requester')}"]
+    yield "Deleted", [f"{deletion_age} by {get_string(record.details, 'requester')}"]
     yield (
         "Approved by",
-        [", ".join(items(record.told, "signers")) or "nobody (own work needs no approval)"],
+        [", ".join(get_list(record.details, "signers")) or "nobody (own work needs no approval)"],
     )
     yield (
         "Restores",
         [
-            *([volumes_in_words(volumes)] if volumes or not counted else []),
-            *volume_lines(volumes),
+            *([format_volume_totals(volumes)] if volumes or not counted else []),
+            *format_volume_lines(volumes),
             *others,
             *([counted] if counted else []),
         ],
     )
-    yield "Not restorable", [red(each) for each in not_copied(record)]
-    yield "Retained until", [text(record.told, "until")]
+    yield "Not restorable", [style_red(each) for each in list_unsaved_kinds(record)]
+    yield "Retained until", [get_string(record.details, "until")]
 
 
 def _describe_approvals(
-    cluster: Cluster, steps: Sequence[Step], kept: Sequence[Record]
-) -> dict[Place, str]:
+    cluster: KubectlClient, steps: Sequence[UndoStep], kept: Sequence[DeletionRecord]
+) -> dict[ObjectLocation, str]:
     """For each step that writes, who approved what it reverses. Raises KubectlError."""
-    writing = [step for step in steps if step.action in WRITING]
-    reverts = any(step.action is Action.CHANGE_BACK for step in writing)
+    writing = [step for step in steps if step.action in WRITE_ACTIONS]
+    reverts = any(step.action is UndoAction.REVERT for step in writing)
     requests = list_executed_requests(cluster) if reverts else []
     return {
-        step.place: describe_approval([each.entry for each in step.changes], kept, requests)
+        step.place: describe_approval([each.entry for each in step.load_changes], kept, requests)
         for step in writing
     }
 
 
-def _name_step(step: Step) -> Part:
+def _name_step(step: UndoStep) -> Part:
     name = _STEP_NAMES.get(step.action, step.action.value)
-    return name if step.action in WRITING else yellow(name)
+    return name if step.action in WRITE_ACTIONS else style_yellow(name)
 
 
-def _note(step: Step) -> str:
-    is_old_value = step.place.kind == "secrets" and step.action in (
-        Action.CHANGE_BACK,
-        Action.REPLACE,
+def _format_step_note(step: UndoStep) -> str:
+    is_old_value = step.place.qualified_resource == "secrets" and step.action in (
+        UndoAction.REVERT,
+        UndoAction.REPLACE,
     )
     return "; ".join(
         filter(
@@ -330,57 +362,68 @@ def _note(step: Step) -> str:
             (
                 "restores the Secret's previous value" if is_old_value else "",
                 step.note,
-                grants(step.wanted) if step.action in WRITING else "",
+                describe_binding(step.wanted) if step.action in WRITE_ACTIONS else "",
             ),
         )
     )
 
 
-def _show(terminal: Terminal, steps: Sequence[Step], approvals: Mapping[Place, str]) -> None:
+def _print_steps(
+    terminal: Terminal, steps: Sequence[UndoStep], approvals: Mapping[ObjectLocation, str]
+) -> None:
     rows = [
         (
             _name_step(each),
-            each.place.words,
-            "; ".join(filter(None, (_note(each), approvals.get(each.place)))),
+            each.place.display_name,
+            "; ".join(filter(None, (_format_step_note(each), approvals.get(each.place)))),
         )
         for each in steps
-        if each.action is not Action.NOTHING
+        if each.action is not UndoAction.NOTHING
     ]
     if rows:
-        terminal.table(("STEP", "OBJECT", "NOTE"), rows)
-        terminal.say(f"Objects: {len(rows)}.")
+        terminal.print_table(("STEP", "OBJECT", "NOTE"), rows)
+        terminal.print_line(f"Objects: {len(rows)}.")
 
 
-def _ask_about_power(
-    cluster: Cluster, terminal: Terminal, steps: Sequence[Step], signed: Sequence[Record]
+def _confirm_privileged_steps(
+    cluster: KubectlClient,
+    terminal: Terminal,
+    steps: Sequence[UndoStep],
+    approved_deletions: Sequence[DeletionRecord],
 ) -> None:
-    """Raises CountersignError unless the person agrees."""
-    from countersign.features.undo.history.inventory import is_vouched, parse_inventory  # noqa: PLC0415  # the plugin starts faster without it
+    """Asks before writing objects that agents may not write themselves. Raises CountersignError
+    unless the user agrees.
+    """
+    from countersign.features.undo.history.inventory import matches_inventory, parse_inventory  # noqa: PLC0415  # Imported lazily for a fast start
 
-    # A record's own copies have no username: the operator wrote them.
-    seen = [each for record in signed for each in parse_inventory(record.inventory)]
+    # Objects saved in a deletion record have no username: the operator wrote them, so they need no
+    # check.
+    seen = [each for record in approved_deletions for each in parse_inventory(record.inventory)]
     shown = [
         each
         for each in steps
-        if each.action in WRITING
-        and any(change.entry.username for change in each.changes)
-        and not (each.action is Action.BRING_BACK and is_vouched(seen, each.place, each.wanted))
+        if each.action in WRITE_ACTIONS
+        and any(change.entry.username for change in each.load_changes)
+        and not (
+            each.action is UndoAction.RESTORE and matches_inventory(seen, each.place, each.wanted)
+        )
     ]
     if not shown:
         return
-    from countersign.features.undo.cli.privilege_check import powerful  # noqa: PLC0415  # it takes long to load
+    from countersign.features.undo.cli.privilege_check import find_privileged_steps  # noqa: PLC0415  # Imported lazily: it is slow to load
 
     away = [
-        each.called if each.is_namespace else f"{each.resource} {each.called}" for each in signed
+        each.display_name if each.is_namespace else f"{each.resource} {each.display_name}"
+        for each in approved_deletions
     ]
-    if found := list(powerful(cluster, shown, away)):
-        terminal.say(
-            yellow(
+    if found := list(find_privileged_steps(cluster, shown, away)):
+        terminal.print_line(
+            style_yellow(
                 f"This undo would use your permissions to write privileged objects that agents may not write themselves: {', '.join(found)}."
             ),
-            f"\nAn agent could have forged their history entries. Review each one first: {program()} changes KIND/NAME -n NAMESPACE",
+            f"\nAn agent could have forged their history entries. Review each one first: {get_program_name()} changes KIND/NAME -n NAMESPACE",
         )
-        agree(
+        require_confirmation(
             terminal,
             "Have you checked that their previous versions are legitimate, and do you want to write them?",
             "--privileged",

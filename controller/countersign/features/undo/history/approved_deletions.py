@@ -1,19 +1,20 @@
-"""Which entries belong to a deletion that people signed for."""
+"""Decides which history entries belong to an approved deletion."""
 
 from datetime import datetime
 from typing import NamedTuple
 
-from countersign.features.undo.history.entry import DELETE, Entry
-from countersign.kube.document import JsonObject, items, mapping, text
+from countersign.features.undo.history.entry import DELETE, HistoryEntry
+from countersign.kube.document import JsonObject, get_list, get_mapping, get_string
 from countersign.kube.times import parse_time
 
 
-class Signed(NamedTuple):
-    """The member `history` of a record. `uids`: of the target, and of the namespaces that it owns.
+class ApprovedDeletionScope(NamedTuple):
+    """The field `history` of a deletion record.
 
-    `since`: when somebody asked. `usable`: when the last deletion that the signatures allow has
-    begun. `unused`: the target was still there then. `promised`: reviewers were told that its
-    objects can be restored.
+    `uids` are those of the target and of the namespaces that it owns. `since` is when the deletion
+    was requested. `usable` is the time by which the last deletion that the approval allows has
+    begun. `unused` means that the target still existed then. `promised` means that reviewers were
+    told that its objects can be restored.
     """
 
     uids: frozenset[str]
@@ -23,29 +24,33 @@ class Signed(NamedTuple):
     unused: bool
     promised: bool = True
 
-    def touches(self, entry: Entry) -> bool:
+    def involves_target(self, entry: HistoryEntry) -> bool:
         return not self.uids.isdisjoint((entry.uid, entry.namespace_uid, *entry.owners))
 
-    def has(self, entry: Entry) -> bool:
-        if entry.operation != DELETE or entry.at < self.since or not self.touches(entry):
+    def includes_entry(self, entry: HistoryEntry) -> bool:
+        if entry.operation != DELETE or entry.at < self.since or not self.involves_target(entry):
             return False
-        if not entry.by or entry.terminating:  # controllers may take days
+        if not entry.author or entry.terminating:  # controllers may take days to finish a deletion
             return entry.at <= self.usable or not self.unused
         return entry.at <= self.usable and (
             entry.username == self.requester or entry.uid in self.uids
         )
 
 
-def signed_in(told: JsonObject, *, unused: bool) -> Signed | None:
-    """None for own work, and for a record of an earlier version, which has copies instead."""
-    if "history" not in told:
+def parse_deletion_scope(record: JsonObject, *, unused: bool) -> ApprovedDeletionScope | None:
+    """Read the field `history` of a deletion record. Return None for own work, and for a record
+    from an earlier version, which has copies of the objects instead.
+    """
+    if "history" not in record:
         return None
-    since, usable = (parse_time(text(told, "history", member)) for member in ("since", "usable"))
-    return Signed(
-        frozenset(items(told, "history", "uids")),
-        text(told, "requester"),
+    since, usable = (
+        parse_time(get_string(record, "history", member)) for member in ("since", "usable")
+    )
+    return ApprovedDeletionScope(
+        frozenset(get_list(record, "history", "uids")),
+        get_string(record, "requester"),
         since,
         usable,
         unused,
-        promised=mapping(told, "history").get("promised") is not False,
+        promised=get_mapping(record, "history").get("promised") is not False,
     )

@@ -1,7 +1,8 @@
-"""Tells the history which requests it must leave to the decision.
+"""Predicts which requests the history webhook must leave to the deciding webhook.
 
-The API server calls all validating webhooks at the same time, perhaps at different replicas. So the
-history cannot see the answer of /validate or /rules, and works it out itself, without side effects.
+The API server calls all validating webhooks in parallel, possibly on different replicas. So the
+history webhook cannot see the answer from /validate or /rules, and computes it itself, without side
+effects.
 """
 
 from dataclasses import replace
@@ -11,133 +12,147 @@ from countersign.agent_rules.table import RULES
 from countersign.api.protected_kinds import AUTOSCALERS
 from countersign.decision.classify import (
     Deletion,
-    Relabelling,
-    Shrinking,
-    Stopping,
-    classify,
-    gives_up_address,
-    leaves_no_replica,
+    NamespaceRelabel,
+    ScaleToZero,
+    StatefulSetShrink,
+    classify_request,
+    has_zero_replicas,
+    is_load_balancer_removal,
 )
-from countersign.decision.decide import Withhold
+from countersign.decision.decide import DenyVerdict
 from countersign.decision.identify import BUILTIN_CONTROLLERS, Agent, Human
 from countersign.decision.request import Operation, Request
 from countersign.decision.response import Reason
 from countersign.decision.snapshot import Snapshot
-from countersign.features.undo.history.kinds import is_custom
-from countersign.kube.document import items, mapping, text
+from countersign.features.undo.history.kinds import is_custom_resource_group
+from countersign.kube.document import get_list, get_mapping, get_string
 from countersign.kube.errors import CountersignError
 from countersign.webhook.allows import BY_APPROVAL
-from countersign.webhook.dependencies import Outside
-from countersign.webhook.evaluate import Judge
-from countersign.webhook.review import Review
+from countersign.webhook.dependencies import WebhookDependencies
+from countersign.webhook.evaluate import ChangeEvaluator
+from countersign.webhook.review import AdmissionPipeline
 
-_SECONDS: Final = 1.0  # of the two that the API server waits for the history
-_IN_DOUBT: Final = (Reason.UNABLE, Reason.UNKNOWN)
+# half of the two seconds that the API server waits for the history webhook
+_PREDICTION_TIMEOUT: Final = 1.0
+_INCONCLUSIVE_REASONS: Final = (Reason.UNABLE, Reason.UNKNOWN)
 
 
-class Foresight:
-    def __init__(self, outside: Outside, judge: Judge, review: Review, *, secrets: bool) -> None:
+class DecisionPredictor:
+    def __init__(
+        self,
+        outside: WebhookDependencies,
+        judge: ChangeEvaluator,
+        review: AdmissionPipeline,
+        *,
+        secrets: bool,
+    ) -> None:
         """`secrets`: whether the history records the contents of Secrets."""
-        self._rows = [row for row in RULES if not (secrets and row.unkept)]
+        self._rules = [row for row in RULES if not (secrets and row.only_unrecorded_secrets)]
         self._outside = outside
         self._judge = judge
         self._review = review
 
-    async def is_decided(self, request: Request) -> bool:
-        """Whether we deny the request, or allow it by an approval and record it ourselves then.
+    async def is_denied_or_approved(self, request: Request) -> bool:
+        """Whether Countersign will deny the request, or allow it through an approval and then
+        record it in the history itself.
 
-        False in doubt: `undo` sees that an attempt was not stored, but cannot see a missing entry.
+        False if uncertain: `undo` can detect an entry for a write that never happened, but not a
+        missing entry.
         """
         if request.user.username in BUILTIN_CONTROLLERS:
             return False
         try:
-            return await self._by_validate(request) or (
-                any(row.meets(request) for row in self._rows)
-                and await self._ask(request, rules=True)
+            return await self._predict_validate_decision(request) or (
+                any(row.matches_request(request) for row in self._rules)
+                and await self._predict_by_dry_run(request, rules=True)
             )
         except CountersignError:
             return False
 
-    async def _by_validate(self, request: Request) -> bool:
+    async def _predict_validate_decision(self, request: Request) -> bool:
         snapshot = self._outside.state.snapshot()
-        match classify(request):
-            case Deletion() as change if _ends_object(request, snapshot):
-                return await self._guarded(request, change, snapshot)
-            case Relabelling() as change:
-                return await self._guarded(request, change, snapshot)
-            case Stopping() if _stops(request):
-                return await self._ask(request)
-            case Shrinking() if _may_drop_claims(request):
-                return await self._ask(request)
+        match classify_request(request):
+            case Deletion() as change if _is_deletion_or_equivalent(request, snapshot):
+                return await self._predict_protected_change(request, change, snapshot)
+            case NamespaceRelabel() as change:
+                return await self._predict_protected_change(request, change, snapshot)
+            case ScaleToZero() if _scales_to_zero(request):
+                return await self._predict_by_dry_run(request)
+            case StatefulSetShrink() if _may_delete_pvcs(request):
+                return await self._predict_by_dry_run(request)
             case _:
                 return False
 
-    async def _guarded(
-        self, request: Request, change: Deletion | Relabelling, snapshot: Snapshot
+    async def _predict_protected_change(
+        self, request: Request, change: Deletion | NamespaceRelabel, snapshot: Snapshot
     ) -> bool:
-        """A repeated denial is answered from memory."""
+        """A repeated denial is predicted from the cache, without a live read."""
         now = self._outside.clock.now()
-        verdict = self._judge.judge(request, change, snapshot, now, {}).verdict
-        if isinstance(verdict, Withhold) or verdict.request is not None:
+        verdict = self._judge.evaluate_change(request, change, snapshot, now, {}).verdict
+        if isinstance(verdict, DenyVerdict) or verdict.request is not None:
             return True
-        # Only a live read shows whose work it is, and whether it owns volumes.
+        # Only a live read shows who created the object, and whether it owns volumes.
         needs_read = verdict.reason is Reason.OWN_WORK or (
             request.operation is Operation.DELETE
-            and is_custom(request.group)
-            and isinstance(snapshot.directory.identify(request.user), Agent | Human)
-            and (await self._outside.live.losses(change.target, timeout=_SECONDS)).owns_surely
+            and is_custom_resource_group(request.group)
+            and isinstance(snapshot.directory.identify_user(request.user), Agent | Human)
+            and (
+                await self._outside.live.count_losses(change.target, timeout=_PREDICTION_TIMEOUT)
+            ).is_confirmed_owner
         )
-        return needs_read and await self._ask(request)
+        return needs_read and await self._predict_by_dry_run(request)
 
-    async def _ask(self, request: Request, *, rules: bool = False) -> bool:
-        answer = await self._review.rehearse(
+    async def _predict_by_dry_run(self, request: Request, *, rules: bool = False) -> bool:
+        answer = await self._review.simulate_review(
             replace(request, dry_run=True),
-            deadline=self._outside.clock.monotonic() + _SECONDS,
+            deadline=self._outside.clock.monotonic() + _PREDICTION_TIMEOUT,
             rules=rules,
         )
         if answer.allowed:
             return answer.reason in BY_APPROVAL or answer.reason is Reason.DRY_RUN
-        return answer.reason not in _IN_DOUBT
+        return answer.reason not in _INCONCLUSIVE_REASONS
 
 
-# `classify` relies on the API server to send only some updates (policies/webhooks/). The history
+# `classify_request` relies on the API server to send only some updates (policies/webhooks/). The history
 # gets all of them, so these functions repeat that choice.
 
 
-def _ends_object(request: Request, snapshot: Snapshot) -> bool:
-    if request.operation is Operation.DELETE or _stops(request):
+def _is_deletion_or_equivalent(request: Request, snapshot: Snapshot) -> bool:
+    if request.operation is Operation.DELETE or _scales_to_zero(request):
         return True
-    if gives_up_address(request):
-        return bool(items(request.old_object, "status", "loadBalancer", "ingress"))
+    if is_load_balancer_removal(request):
+        return bool(get_list(request.old_object, "status", "loadBalancer", "ingress"))
     before, after = (
-        {text(owner, "uid") for owner in items(each, "metadata", "ownerReferences")}
+        {get_string(owner, "uid") for owner in get_list(each, "metadata", "ownerReferences")}
         for each in (request.old_object, request.object)
     )
-    return not after <= before and isinstance(snapshot.directory.identify(request.user), Human)
+    return not after <= before and isinstance(snapshot.directory.identify_user(request.user), Human)
 
 
-def _replicas(request: Request) -> tuple[int, int]:
-    """Before and after. A Scale leaves zero out."""
+def _get_replica_counts(request: Request) -> tuple[int, int]:
+    """Return the replica count before and after the update. A Scale object omits the field when it
+    is zero.
+    """
     absent = 0 if request.subresource == "scale" else 1
     before, after = (
-        mapping(each, "spec").get("replicas", absent)
+        get_mapping(each, "spec").get("replicas", absent)
         for each in (request.old_object, request.object)
     )
     return before, after
 
 
-def _stops(request: Request) -> bool:
-    return leaves_no_replica(request) and _replicas(request)[0] > 0
+def _scales_to_zero(request: Request) -> bool:
+    return has_zero_replicas(request) and _get_replica_counts(request)[0] > 0
 
 
-def _may_drop_claims(request: Request) -> bool:
+def _may_delete_pvcs(request: Request) -> bool:
     if request.subresource == "scale":
-        before, after = _replicas(request)
+        before, after = _get_replica_counts(request)
         return after < before
-    spec = mapping(request.object, "spec")
+    spec = get_mapping(request.object, "spec")
     if request.kind in AUTOSCALERS:
-        is_changed = spec != mapping(request.old_object, "spec") or mapping(
+        is_changed = spec != get_mapping(request.old_object, "spec") or get_mapping(
             request.object, "metadata", "annotations"
-        ) != mapping(request.old_object, "metadata", "annotations")
-        return is_changed and text(spec, "scaleTargetRef", "kind") == "StatefulSet"
-    return "Delete" in mapping(spec, "persistentVolumeClaimRetentionPolicy").values()
+        ) != get_mapping(request.old_object, "metadata", "annotations")
+        return is_changed and get_string(spec, "scaleTargetRef", "kind") == "StatefulSet"
+    return "Delete" in get_mapping(spec, "persistentVolumeClaimRetentionPolicy").values()

@@ -1,10 +1,10 @@
-"""One kept change, and how it is stored (docs/undo.md, The store).
+"""A history entry, which records one change, and its storage format (docs/undo.md, The store).
 
-Later versions must read this format.
+Later versions must be able to read this format.
 
 An entry is a ConfigMap. Its annotation says who changed what, and its data has the body. A body
-that not every reader of ConfigMaps may see is `sealed`: it lies in a Secret of the same name. So
-the operator and people on call can list the history without the right to read Secrets.
+that not every reader of ConfigMaps may see is `sealed`: it is stored in a Secret of the same name.
+So the operator and people on call can list the history without permission to read Secrets.
 """
 
 import base64
@@ -15,23 +15,35 @@ from typing import Final, NamedTuple
 from urllib.parse import quote
 
 from countersign.api.names import GROUP, LABEL_HISTORY
-from countersign.kube.document import Json, JsonObject, canonical, items, name_of, parse, text
-from countersign.kube.times import rfc3339
+from countersign.kube.document import (
+    Json,
+    JsonObject,
+    get_list,
+    get_name,
+    get_string,
+    parse_json,
+    render_canonical_json,
+)
+from countersign.kube.times import render_time_microseconds
 
 FORMAT: Final = "1"
-"""The value of LABEL_HISTORY. Readers pass over other values, and over members that they do not
-know.
+"""The format version, stored in the label LABEL_HISTORY. Readers skip entries of other versions,
+and ignore fields that they do not know.
 """
-HEAD: Final = f"{GROUP}/change"
-"""The annotation of an entry. On a sealed body, a label with the entry's name."""
+HEADER_KEY: Final = f"{GROUP}/change"
+"""The key of the annotation with an entry's header. On the Secret with a sealed body, it is the key
+of a label with the entry's name.
+"""
 LABEL_NAMESPACE: Final = f"{GROUP}/namespace"
 LABEL_SECOND: Final = f"{GROUP}/second"
 LABEL_ASIDE: Final = f"{GROUP}/put-aside"
-"""`undo --replace` sets it on an object, so that the history keeps what it replaces."""
-BODY: Final = "body.json.gz"
+"""`undo --replace` sets this label on an object, so that the history records the object before it
+is replaced.
+"""
+BODY_KEY: Final = "body.json.gz"
 REACH: Final = "reach"
-"""The ConfigMap, and its member, with the time of the newest entry that made room: by pool, then by
-agent.
+"""The name of a ConfigMap, and of its data key, that stores the time of the newest evicted entry,
+by pool and then by agent.
 """
 
 CONTROLLERS: Final = (
@@ -40,12 +52,14 @@ CONTROLLERS: Final = (
     "system:serviceaccount:kube-system:namespace-controller",
 )
 CREATE, UPDATE, DELETE = "CREATE", "UPDATE", "DELETE"
-MOST_BYTES: Final = 1024 * 1024 - len(BODY)  # the API server's limit
-_MOST_UNPACKED: Final = 32 * 1024 * 1024
+# the API server's size limit for a ConfigMap or Secret
+MAX_BODY_BYTES: Final = 1024 * 1024 - len(BODY_KEY)
+_MAX_UNPACKED_BYTES: Final = 32 * 1024 * 1024
 _GZIP: Final = 16 + zlib.MAX_WBITS
 
 
-class Place(NamedTuple):  # dataclasses would take the plugin 20 ms to load
+# not a dataclass: importing dataclasses would delay the kubectl plugin's start by 20 ms
+class ObjectLocation(NamedTuple):
     """Where the API server serves an object."""
 
     group: str
@@ -55,25 +69,25 @@ class Place(NamedTuple):  # dataclasses would take the plugin 20 ms to load
     name: str
 
     @property
-    def kind(self) -> str:
-        """As kubectl takes it, such as `statefulsets.apps`."""
+    def qualified_resource(self) -> str:
+        """The resource and its API group as kubectl accepts them, such as `statefulsets.apps`."""
         return f"{self.resource}.{self.group}".rstrip(".")
 
     @property
-    def called(self) -> str:
+    def namespaced_name(self) -> str:
         return f"{self.namespace}/{self.name}".lstrip("/")
 
     @property
-    def words(self) -> str:
-        return f"{self.kind} {self.called}"
+    def display_name(self) -> str:
+        return f"{self.qualified_resource} {self.namespaced_name}"
 
     @property
-    def home(self) -> str:
-        """The namespace that it is in, or that it is."""
-        return self.name if self.kind == "namespaces" else self.namespace
+    def effective_namespace(self) -> str:
+        """The object's namespace, or its own name if it is a Namespace."""
+        return self.name if self.qualified_resource == "namespaces" else self.namespace
 
     @property
-    def collection(self) -> str:
+    def collection_path(self) -> str:
         root = ("apis", self.group) if self.group else ("api",)
         within = ("namespaces", self.namespace) if self.namespace else ()
         return "".join(
@@ -81,25 +95,24 @@ class Place(NamedTuple):  # dataclasses would take the plugin 20 ms to load
         )
 
     @property
-    def path(self) -> str:
-        return f"{self.collection}/{quote(self.name, safe='')}"
+    def api_path(self) -> str:
+        return f"{self.collection_path}/{quote(self.name, safe='')}"
 
 
-class Entry(NamedTuple):
-    """`agents`: the requester's identities. `based_on`: the resourceVersion before the change.
+class HistoryEntry(NamedTuple):
+    """The header of one recorded change. features/undo/history/bodies.py describes its body.
 
-    `terminating`: the object was deleted while its namespace was being deleted.
-
-    `owners`: UIDs. `size`: of the packed body. `lost`: why there is no body, or "".
-
-    features/undo/history/bodies.py describes the body.
+    `agents` are the requester's AgentIdentities. `based_on` is the resourceVersion before the
+    change. `terminating` means that the object was deleted while its namespace was being deleted.
+    `owners` are UIDs. `size` is that of the compressed body. `lost` says why there is no body, or
+    is "".
     """
 
     name: str
     at: datetime
     until: datetime
     operation: str
-    place: Place
+    place: ObjectLocation
     uid: str = ""
     agents: tuple[str, ...] = ()
     username: str = ""
@@ -112,16 +125,18 @@ class Entry(NamedTuple):
     terminating: bool = False
 
     @property
-    def by(self) -> str:
-        """The agent, or somebody else's username; "" for the cluster's controllers."""
+    def author(self) -> str:
+        """Who made the change: the agent's name, another requester's username, or "" for the
+        built-in controllers.
+        """
         return (
             self.agents[0] if self.agents else "" if self.username in CONTROLLERS else self.username
         )
 
-    def head(self) -> Json:
+    def render_header(self) -> Json:
         return {
-            "at": rfc3339(self.at),
-            "until": rfc3339(self.until),
+            "at": render_time_microseconds(self.at),
+            "until": render_time_microseconds(self.until),
             "operation": self.operation,
             "object": {**self.place._asdict(), "uid": self.uid, "resourceVersion": self.based_on},
             "agents": list(self.agents),
@@ -137,51 +152,57 @@ class Entry(NamedTuple):
     def metadata(self) -> Json:
         labels = {
             LABEL_HISTORY: FORMAT,
-            LABEL_NAMESPACE: self.place.home,
+            LABEL_NAMESPACE: self.place.effective_namespace,
             LABEL_SECOND: str(int(self.at.timestamp())),
         }
-        return {"name": self.name, "labels": labels, "annotations": {HEAD: canonical(self.head())}}
+        return {
+            "name": self.name,
+            "labels": labels,
+            "annotations": {HEADER_KEY: render_canonical_json(self.render_header())},
+        }
 
 
-def parse_entry(document: JsonObject) -> Entry | None:
-    """None for a ConfigMap that is no entry of this format.
+def parse_entry(document: JsonObject) -> HistoryEntry | None:
+    """Parse a history entry. Return None for a ConfigMap that is not an entry of this format.
 
-    Entries share their texts, since the operator remembers all of them.
+    Strings are interned, since the operator holds all entries in memory.
     """
-    if text(document, "metadata", "labels", LABEL_HISTORY) != FORMAT:
+    if get_string(document, "metadata", "labels", LABEL_HISTORY) != FORMAT:
         return None
     try:
-        head = parse(text(document, "metadata", "annotations", HEAD))
-        return Entry(
-            name=name_of(document),
-            at=datetime.fromisoformat(text(head, "at")),
-            until=datetime.fromisoformat(text(head, "until")),
-            operation=intern(text(head, "operation")),
-            place=Place(*(intern(text(head, "object", member)) for member in Place._fields)),
-            uid=intern(text(head, "object", "uid")),
-            agents=tuple(map(intern, items(head, "agents"))),
-            username=intern(text(head, "username")),
-            based_on=text(head, "object", "resourceVersion"),
-            namespace_uid=intern(text(head, "namespaceUid")),
-            owners=tuple(items(head, "owners")),
+        head = parse_json(get_string(document, "metadata", "annotations", HEADER_KEY))
+        return HistoryEntry(
+            name=get_name(document),
+            at=datetime.fromisoformat(get_string(head, "at")),
+            until=datetime.fromisoformat(get_string(head, "until")),
+            operation=intern(get_string(head, "operation")),
+            place=ObjectLocation(
+                *(intern(get_string(head, "object", member)) for member in ObjectLocation._fields)
+            ),
+            uid=intern(get_string(head, "object", "uid")),
+            agents=tuple(map(intern, get_list(head, "agents"))),
+            username=intern(get_string(head, "username")),
+            based_on=get_string(head, "object", "resourceVersion"),
+            namespace_uid=intern(get_string(head, "namespaceUid")),
+            owners=tuple(get_list(head, "owners")),
             size=int(head["size"]),
             sealed=head["sealed"] is True,
-            lost=text(head, "lost"),
+            lost=get_string(head, "lost"),
             terminating=head.get("terminating") is True,
         )
     except (ValueError, KeyError, TypeError):
         return None
 
 
-def pack(body: object) -> bytes:
-    return zlib.compress(canonical(body).encode(), wbits=_GZIP)
+def compress_body(body: object) -> bytes:
+    return zlib.compress(render_canonical_json(body).encode(), wbits=_GZIP)
 
 
-def unpack(written: str) -> JsonObject | None:
-    """The body in a ConfigMap or Secret; None if it is damaged."""
+def decompress_body(encoded: str) -> JsonObject | None:
+    """Decode the body stored in a ConfigMap or Secret. Return None if it is corrupt."""
     try:
-        body = parse(
-            zlib.decompressobj(_GZIP).decompress(base64.b64decode(written), _MOST_UNPACKED)
+        body = parse_json(
+            zlib.decompressobj(_GZIP).decompress(base64.b64decode(encoded), _MAX_UNPACKED_BYTES)
         )
     except (ValueError, zlib.error):
         return None

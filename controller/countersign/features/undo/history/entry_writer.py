@@ -7,24 +7,26 @@ from typing import Final, NamedTuple
 
 from prometheus_client import CollectorRegistry, Counter
 
-from countersign.features.undo.history.entry import DELETE, UPDATE, Entry
+from countersign.features.undo.history.entry import DELETE, UPDATE, HistoryEntry
 from countersign.features.undo.history.storage import (
-    config_map,
-    is_permanent,
-    new_name,
-    sealed_body,
+    build_body_secret,
+    build_entry_config_map,
+    generate_entry_name,
+    is_permanent_write_error,
 )
 from countersign.kube.api import Api, ApiError, ConflictError
 from countersign.kube.document import JsonObject
 
 _log: Final = logging.getLogger(__name__)
 
-_SECONDS: Final = 4.0
-_MOST_UNSEALED: Final = 1000
+_WRITE_TIMEOUT: Final = 4.0
+_MAX_INCOMPLETE_ENTRIES: Final = 1000
 
 
-class Failure(NamedTuple):
-    """Without the API server's message, since a policy that denies a Secret may quote it."""
+class HistoryWriteFailure(NamedTuple):
+    """A failed history write. It omits the API server's message, since a policy that denies a
+    Secret may quote its contents.
+    """
 
     status: int
     is_permanent: bool
@@ -33,76 +35,86 @@ class Failure(NamedTuple):
         return f"writing the history failed with HTTP status {self.status}"
 
 
-class EntryWriter:
+class HistoryEntryWriter:
     def __init__(self, api: Api, registry: CollectorRegistry, *, store: str) -> None:
         self._api = api
         self._root = f"/api/v1/namespaces/{store}"
-        self._writing: dict[object, asyncio.Task[Failure | None]] = {}
-        # ConfigMaps whose Secret failed. A controller retries for an hour, and must not add a
-        # ConfigMap each time.
-        self._unsealed: dict[object, JsonObject] = {}
-        self._counted = Counter(
+        self._writing: dict[object, asyncio.Task[HistoryWriteFailure | None]] = {}
+        # ConfigMaps whose Secret could not be created. They are reused, since a controller retries
+        # for an hour and must not add a ConfigMap each time.
+        self._incomplete_entries: dict[object, JsonObject] = {}
+        self._changes_counter = Counter(
             "countersign_history_changes_total",
             "Changes for the history, by whether they were recorded.",
             ["kept"],
             registry=registry,
         )
-        self._counted.labels("false")
+        self._changes_counter.labels("false")
 
-    async def write(
-        self, entry: Entry, packed: bytes, environments: str, labels: Mapping[str, str]
-    ) -> Failure | None:
-        """The write goes on if the caller is cancelled.
+    async def write_entry(
+        self, entry: HistoryEntry, packed: bytes, environments: str, labels: Mapping[str, str]
+    ) -> HistoryWriteFailure | None:
+        """Write a history entry. The write continues if the caller is cancelled.
 
-        Two entries of the webhook configuration may show one deletion; they share one write.
+        Two webhook entries may report the same deletion, in which case they share one write.
         """
         is_deletion = entry.operation == DELETE and entry.uid
         key = (entry.uid, entry.based_on, entry.username) if is_deletion else entry.name
         if key not in self._writing:
-            task = asyncio.create_task(self._write(key, entry, packed, environments, labels))
+            task = asyncio.create_task(
+                self._create_entry_objects(key, entry, packed, environments, labels)
+            )
             self._writing[key] = task
             task.add_done_callback(lambda _: self._writing.pop(key))
         return await asyncio.shield(self._writing[key])
 
-    async def _write(
-        self, key: object, entry: Entry, packed: bytes, environments: str, labels: Mapping[str, str]
-    ) -> Failure | None:
-        stored = self._unsealed.pop(key, None)
+    async def _create_entry_objects(
+        self,
+        key: object,
+        entry: HistoryEntry,
+        packed: bytes,
+        environments: str,
+        labels: Mapping[str, str],
+    ) -> HistoryWriteFailure | None:
+        stored = self._incomplete_entries.pop(key, None)
         try:
             stored = stored or await self._api.create(
                 f"{self._root}/configmaps",
-                config_map(entry, packed, environments, labels),
-                timeout=_SECONDS,
+                build_entry_config_map(entry, packed, environments, labels),
+                timeout=_WRITE_TIMEOUT,
             )
             if entry.sealed:
-                await self._seal(stored, packed, labels)
+                await self._create_entry_secret(stored, packed, labels)
         except ApiError as error:
             if "already exists" in str(error) and not stored and entry.operation == UPDATE:
-                # An earlier attempt at the same suspension has the name (agent_rules/deployer_suspensions.py).
-                return await self.write(
-                    entry._replace(name=new_name()), packed, environments, labels
+                # An earlier attempt at the same suspension already used this name, so use a new one
+                # (agent_rules/deployer_suspensions.py).
+                return await self.write_entry(
+                    entry._replace(name=generate_entry_name()), packed, environments, labels
                 )
-            if stored and len(self._unsealed) >= _MOST_UNSEALED:
-                del self._unsealed[next(iter(self._unsealed))]
+            if stored and len(self._incomplete_entries) >= _MAX_INCOMPLETE_ENTRIES:
+                del self._incomplete_entries[next(iter(self._incomplete_entries))]
             if stored:
-                self._unsealed[key] = stored
+                self._incomplete_entries[key] = stored
             _log.error(
                 "not kept: %s of %a by %a: HTTP status %d",
                 entry.operation,
-                entry.place.words,
+                entry.place.display_name,
                 entry.username,
                 error.status,
             )
-            self._counted.labels("false").inc()
-            return Failure(error.status, is_permanent(error))
-        self._counted.labels("false" if entry.lost else "true").inc()
+            self._changes_counter.labels("false").inc()
+            return HistoryWriteFailure(error.status, is_permanent_write_error(error))
+        self._changes_counter.labels("false" if entry.lost else "true").inc()
         return None
 
-    async def _seal(self, owner: JsonObject, packed: bytes, labels: Mapping[str, str]) -> None:
-        body = sealed_body(owner, packed, labels)
+    async def _create_entry_secret(
+        self, owner: JsonObject, packed: bytes, labels: Mapping[str, str]
+    ) -> None:
+        body = build_body_secret(owner, packed, labels)
         try:
-            await self._api.create(f"{self._root}/secrets", body, timeout=_SECONDS)
+            await self._api.create(f"{self._root}/secrets", body, timeout=_WRITE_TIMEOUT)
         except ConflictError as error:
-            # Otherwise an earlier write was stored, although its answer was lost.
+            # "Already exists" is a success: an earlier write was stored, but its response was lost.
             if "already exists" not in str(error):
                 raise

@@ -1,54 +1,66 @@
-"""Which entries make room when the store is full.
+"""Selects the history entries to evict when the store reaches its size limit.
 
-The store has three pools, and none takes room from another. In a full pool, the agent or the signed
-deletion that takes the most gives way.
+The store has three pools, each with its own limit. In a full pool, entries are evicted from the
+agent or the approved deletion that uses the most space.
 """
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Final
 
-from countersign.features.undo.history.entry import DELETE, Entry
+from countersign.features.undo.history.entry import DELETE, HistoryEntry
 
 SIGNED, DELETIONS, UPDATES = "signed", "deletions", "updates"
-_PARTS: Final[Mapping[str, float]] = {SIGNED: 0.25, DELETIONS: 0.25, UPDATES: 0.5}
-_FRAME: Final = 1500  # bytes of an object without its body
-MOST_ENTRIES: Final = 20_000
-"""Many controllers cache every ConfigMap or Secret of the cluster, and pay for each of them."""
-_LARGE: Final = 16 * 1024
+_POOL_SHARES: Final[Mapping[str, float]] = {SIGNED: 0.25, DELETIONS: 0.25, UPDATES: 0.5}
+_OBJECT_OVERHEAD: Final = 1500  # bytes that a ConfigMap or Secret takes without the entry's body
+MAX_ENTRIES: Final = 20_000
+"""The number of entries is limited too, since many controllers cache every ConfigMap or Secret of
+the cluster, and each one costs them memory.
+"""
+_LARGE_ENTRY_BYTES: Final = 16 * 1024
 
 
-def weight(entry: Entry, size: int) -> int:
-    """However small it is, an entry takes its share of a store with `MOST_ENTRIES`."""
-    return max(entry.size + _FRAME * (2 if entry.sealed else 1), -(-size // MOST_ENTRIES))
+def compute_entry_cost(entry: HistoryEntry, max_bytes: int) -> int:
+    """The bytes that an entry counts for. However small it is, it counts for at least one
+    `MAX_ENTRIES`th of the store.
+    """
+    return max(
+        entry.size + _OBJECT_OVERHEAD * (2 if entry.sealed else 1), -(-max_bytes // MAX_ENTRIES)
+    )
 
 
-def pool_of(entry: Entry, record: str) -> str:
+def choose_pool(entry: HistoryEntry, record: str) -> str:
     return SIGNED if record else DELETIONS if entry.operation == DELETE else UPDATES
 
 
-def giving_way(entries: Iterable[tuple[Entry, str]], size: int) -> Iterator[tuple[Entry, str]]:
-    """`entries`: each with the record of its signed deletion, or "". Yields entries with their
-    pools.
+def select_evictions(
+    entries: Iterable[tuple[HistoryEntry, str]], max_bytes: int
+) -> Iterator[tuple[HistoryEntry, str]]:
+    """Yield the entries to evict, each with its pool. `entries` pairs each entry with the record of
+    its approved deletion, or "".
 
-    Large entries go before small ones, then the oldest first. So Helm's old releases do not push
-    out a deleted key.
+    Large entries are evicted before small ones, then the oldest first. So Helm's old releases do
+    not push out a deleted key.
     """
-    pools: defaultdict[str, defaultdict[str, list[Entry]]] = defaultdict(lambda: defaultdict(list))
+    pools: defaultdict[str, defaultdict[str, list[HistoryEntry]]] = defaultdict(
+        lambda: defaultdict(list)
+    )
     for entry, record in entries:
-        pools[pool_of(entry, record)][record or entry.by].append(entry)
+        pools[choose_pool(entry, record)][record or entry.author].append(entry)
     for pool, shares in pools.items():
         taken = {
-            whose: sum(weight(each, size) for each in share) for whose, share in shares.items()
+            whose: sum(compute_entry_cost(each, max_bytes) for each in share)
+            for whose, share in shares.items()
         }
-        over = sum(taken.values()) - size * _PARTS[pool]
+        over = sum(taken.values()) - max_bytes * _POOL_SHARES[pool]
         for share in shares.values() if over > 0 else ():
             share.sort(
-                key=lambda each: (each.size < _LARGE, bool(each.lost), each.at), reverse=True
+                key=lambda each: (each.size < _LARGE_ENTRY_BYTES, bool(each.lost), each.at),
+                reverse=True,
             )
         while over > 0:
             whose = max(taken, key=taken.__getitem__)
             entry = shares[whose].pop()
-            taken[whose] -= weight(entry, size)
-            over -= weight(entry, size)
+            taken[whose] -= compute_entry_cost(entry, max_bytes)
+            over -= compute_entry_cost(entry, max_bytes)
             yield entry, pool

@@ -1,7 +1,8 @@
-"""Which recorded requests the API server stored.
+"""Works out which of the recorded requests the API server really stored.
 
-Admission also shows retried attempts, attempts on a stale version, and those that another webhook
-denied. At most one attempt on each version was stored, and the later states say which.
+Admission also sees retried attempts, attempts on a stale resourceVersion, and those that another
+webhook denied. At most one attempt on each resourceVersion was stored, and the object's later
+states show which.
 """
 
 from collections.abc import Iterator, Sequence
@@ -9,19 +10,25 @@ from copy import deepcopy
 from itertools import groupby
 from typing import NamedTuple
 
-from countersign.features.undo.history.entry import CREATE, DELETE, UPDATE, Entry
-from countersign.features.undo.history.fields import digest, is_as_after, take_back, written
-from countersign.kube.document import Json, JsonObject, items, mapping, text, uid_of
+from countersign.features.undo.history.entry import CREATE, DELETE, UPDATE, HistoryEntry
+from countersign.features.undo.history.fields import (
+    compute_digest,
+    has_new_value,
+    revert_field,
+    select_client_fields,
+)
+from countersign.kube.document import Json, JsonObject, get_list, get_mapping, get_string, get_uid
 
 
-class Change(NamedTuple):
-    """`body`: empty if the entry is `lost`.
+class RecordedChange(NamedTuple):
+    """A history entry with its body, which is empty if the entry is `lost`.
 
-    `selected`: False if it only serves as evidence. `undone`: an undo has finished it, except for
-    `open_fields`. `proven`: False for an update that later states neither prove nor rule out.
+    `selected` is False if the change only serves as evidence about others. `undone` means that an
+    earlier undo reverted it, except for `open_fields`. `proven` is False for an update that later
+    states neither prove nor rule out.
     """
 
-    entry: Entry
+    entry: HistoryEntry
     body: JsonObject
     selected: bool = True
     undone: bool = False
@@ -29,102 +36,130 @@ class Change(NamedTuple):
     proven: bool = True
 
     @property
-    def is_finished(self) -> bool:
+    def is_fully_undone(self) -> bool:
         return self.undone and not self.open_fields
 
 
-def stored(changes: Sequence[Change], live: JsonObject) -> list[Change]:
-    """Those changes of one name that are not ruled out. Both lists have the oldest first."""
-    by_uid: dict[str, list[Change]] = {}
+def select_stored_changes(
+    changes: Sequence[RecordedChange], live: JsonObject
+) -> list[RecordedChange]:
+    """Of the changes to one object name, return those that the API server may have stored. Both
+    lists have the oldest first.
+    """
+    by_uid: dict[str, list[RecordedChange]] = {}
     for change in changes:
         by_uid.setdefault(change.entry.uid, []).append(change)
     return [
         change
-        for uid in sorted(by_uid, key=lambda each: bool(each) and each == uid_of(live))
-        for change in _of_one_object(by_uid[uid], live)
+        for uid in sorted(by_uid, key=lambda each: bool(each) and each == get_uid(live))
+        for change in _select_stored_changes_of_uid(by_uid[uid], live)
     ]
 
 
-def _version(change: Change) -> int:
+def _get_base_version(change: RecordedChange) -> int:
     return int(change.entry.based_on) if change.entry.based_on.isdecimal() else 0
 
 
-def _of_one_object(changes: Sequence[Change], live: JsonObject) -> list[Change]:
+def _select_stored_changes_of_uid(
+    changes: Sequence[RecordedChange], live: JsonObject
+) -> list[RecordedChange]:
     creations, updates, deletions = (
-        sorted((each for each in changes if each.entry.operation == operation), key=_version)
+        sorted(
+            (each for each in changes if each.entry.operation == operation), key=_get_base_version
+        )
         for operation in (CREATE, UPDATE, DELETE)
     )
-    is_live = bool(uid_of(live)) and changes[0].entry.uid == uid_of(live)
-    if (is_live and not text(live, "metadata", "deletionTimestamp")) or (
-        deletions and _was_outlived(deletions[-1], updates)
+    is_live = bool(get_uid(live)) and changes[0].entry.uid == get_uid(live)
+    if (is_live and not get_string(live, "metadata", "deletionTimestamp")) or (
+        deletions and _was_updated_after_deletion(deletions[-1], updates)
     ):
         deletions = []
-    last, end = live, text(live, "metadata", "resourceVersion")
+    last, end = live, get_string(live, "metadata", "resourceVersion")
     if deletions:
-        last, end = mapping(deletions[-1].body, "object"), deletions[-1].entry.based_on
+        last, end = get_mapping(deletions[-1].body, "object"), deletions[-1].entry.based_on
     if end.isdecimal() and (is_live or deletions):
-        updates = [each for each in updates if _version(each) < int(end)]
+        updates = [each for each in updates if _get_base_version(each) < int(end)]
     existed = is_live or len(changes) > len(creations)
     return [
         *(creations[-1:] if existed else ()),
-        *reversed(list(_updates(updates, last))),
+        *reversed(list(_select_stored_updates(updates, last))),
         *deletions[-1:],
     ]
 
 
-def _was_outlived(deletion: Change, updates: Sequence[Change]) -> bool:
-    """A new owner is also recorded as a deletion, since the garbage collector may follow unseen."""
+def _was_updated_after_deletion(
+    deletion: RecordedChange, updates: Sequence[RecordedChange]
+) -> bool:
+    """Whether a later update shows that the object survived this deletion.
+
+    A change of `ownerReferences` is an exception. It is also recorded as a deletion, since the
+    garbage collector may then delete the object without our seeing it.
+    """
     is_for_owner = any(
         field["path"] == ["metadata", "ownerReferences"]
         for each in updates
-        if _version(each) == _version(deletion)
-        for field in items(each.body, "fields")
+        if _get_base_version(each) == _get_base_version(deletion)
+        for field in get_list(each.body, "fields")
     )
-    return not is_for_owner and any(_version(each) > _version(deletion) for each in updates)
+    return not is_for_owner and any(
+        _get_base_version(each) > _get_base_version(deletion) for each in updates
+    )
 
 
-def _updates(updates: Sequence[Change], last: JsonObject) -> Iterator[Change]:
-    """Walks back from the object's last state, version by version."""
+def _select_stored_updates(
+    updates: Sequence[RecordedChange], last: JsonObject
+) -> Iterator[RecordedChange]:
+    """Yield the updates that may have been stored, walking back from the object's last state one
+    resourceVersion at a time.
+    """
     state: Json = deepcopy(dict(last))
-    following, generation = digest(written(last)), mapping(last, "metadata").get("generation")
-    later: list[Change] = []
-    for _, group in groupby(reversed(updates), _version):
+    following, generation = (
+        compute_digest(select_client_fields(last)),
+        get_mapping(last, "metadata").get("generation"),
+    )
+    later: list[RecordedChange] = []
+    for _, group in groupby(reversed(updates), _get_base_version):
         attempts = list(group)
-        possible = [each for each in attempts if not _raises_past(each, generation)]
-        scores = [_score(each, state, following) for each in possible]
+        possible = [each for each in attempts if not _exceeds_generation(each, generation)]
+        scores = [_score_attempt(each, state, following) for each in possible]
         if any(scores):
             yield possible[scores.index(max(scores))]
         else:
             for each in possible:
-                if not any(_repeats(other, each) for other in later):
+                if not any(_is_retry(other, each) for other in later):
                     yield each._replace(proven=False)
                     later.append(each)
-        # Every attempt shows true old values, whether or not it was stored.
+        # The old values in an attempt are real, whether or not the attempt was stored.
         for each in attempts:
-            for field in items(each.body, "fields"):
-                take_back(state, field, force=True)
+            for field in get_list(each.body, "fields"):
+                revert_field(state, field, force=True)
         later += attempts
-        following = text(attempts[0].body, "before")
-        generation = next(iter(items(attempts[0].body, "generation")), None)
+        following = get_string(attempts[0].body, "before")
+        generation = next(iter(get_list(attempts[0].body, "generation")), None)
 
 
-def _raises_past(attempt: Change, generation: int | None) -> bool:
-    return bool(generation) and max(items(attempt.body, "generation"), default=0) > (
+def _exceeds_generation(attempt: RecordedChange, generation: int | None) -> bool:
+    return bool(generation) and max(get_list(attempt.body, "generation"), default=0) > (
         generation or 0
     )
 
 
-def _score(attempt: Change, state: JsonObject, following: str) -> float:
-    """2 if the next version is its very result; otherwise the share of its fields that it has."""
-    if following and text(attempt.body, "after") == following:
+def _score_attempt(attempt: RecordedChange, state: JsonObject, next_digest: str) -> float:
+    """Rate how well the next version matches the attempt: 2 if it is exactly the attempt's result,
+    and otherwise the fraction of the attempt's fields that it has.
+    """
+    if next_digest and get_string(attempt.body, "after") == next_digest:
         return 2
-    fields = items(attempt.body, "fields")
-    return sum(is_as_after(state, each) for each in fields) / max(len(fields), 1)
+    fields = get_list(attempt.body, "fields")
+    return sum(has_new_value(state, each) for each in fields) / max(len(fields), 1)
 
 
-def _repeats(later: Change, attempt: Change) -> bool:
+def _is_retry(later: RecordedChange, attempt: RecordedChange) -> bool:
     asked, again = (
-        {(str(field["path"]), text(field, "became")) for field in items(each.body, "fields")}
+        {
+            (str(field["path"]), get_string(field, "became"))
+            for field in get_list(each.body, "fields")
+        }
         for each in (attempt, later)
     )
     return later.entry.username == attempt.entry.username and bool(asked) and asked <= again

@@ -1,43 +1,60 @@
-"""Returns reverted fields to their old field managers, so that server-side apply goes on."""
+"""Returns reverted fields to their previous field managers, so that server-side apply keeps
+working.
+"""
 
 from collections.abc import Iterator, Sequence
 
-from countersign.kube.document import Json, JsonObject, mapping, text
+from countersign.kube.document import Json, JsonObject, get_mapping, get_string
 
 
-def _members(tree: JsonObject, path: tuple[str, ...] = ()) -> Iterator[tuple[str, ...]]:
+def _list_managed_field_paths(
+    tree: JsonObject, path: tuple[str, ...] = ()
+) -> Iterator[tuple[str, ...]]:
     for key, below in tree.items():
         if below:
-            yield from _members(below, (*path, key))
+            yield from _list_managed_field_paths(below, (*path, key))
         else:
             yield path if key == "." else (*path, key)
 
 
-def _key(manager: JsonObject) -> tuple[str, ...]:
-    return tuple(text(manager, member) for member in ("manager", "operation", "subresource"))
+def _get_manager_key(manager: JsonObject) -> tuple[str, ...]:
+    return tuple(get_string(manager, member) for member in ("manager", "operation", "subresource"))
 
 
-def handed_back(
-    now: Sequence[JsonObject], earlier: Sequence[Sequence[JsonObject]], ours: str
+def restore_field_managers(
+    current: Sequence[JsonObject], earlier: Sequence[Sequence[JsonObject]], our_manager: str
 ) -> list[JsonObject]:
-    """`now` without the manager `ours`, whose fields go to the first owners in `earlier`."""
-    managers = {_key(each): each for each in now if text(each, "manager") != ours}
+    """Return the managedFields `current` without `our_manager`. Each of its fields goes to its
+    owners in the first snapshot of `earlier` that has the field.
+    """
+    managers = {
+        _get_manager_key(each): each
+        for each in current
+        if get_string(each, "manager") != our_manager
+    }
     free = {
         path
-        for each in now
-        if text(each, "manager") == ours
-        for path in _members(mapping(each, "fieldsV1"))
+        for each in current
+        if get_string(each, "manager") == our_manager
+        for path in _list_managed_field_paths(get_mapping(each, "fieldsV1"))
     }
     for snapshot in earlier:
         taken: set[tuple[str, ...]] = set()
-        for old in (each for each in snapshot if text(each, "manager") != ours):
-            if paths := free.intersection(_members(mapping(old, "fieldsV1"))):
+        for old in (each for each in snapshot if get_string(each, "manager") != our_manager):
+            if paths := free.intersection(_list_managed_field_paths(get_mapping(old, "fieldsV1"))):
                 taken |= paths
                 tree: Json = {}
-                for path in paths.union(_members(mapping(managers.get(_key(old)), "fieldsV1"))):
+                for path in paths.union(
+                    _list_managed_field_paths(
+                        get_mapping(managers.get(_get_manager_key(old)), "fieldsV1")
+                    )
+                ):
                     node = tree
                     for step in (*path, "."):
                         node = node.setdefault(step, {})
-                managers[_key(old)] = {**managers.get(_key(old), old), "fieldsV1": tree}
+                managers[_get_manager_key(old)] = {
+                    **managers.get(_get_manager_key(old), old),
+                    "fieldsV1": tree,
+                }
         free -= taken
     return list(managers.values())

@@ -1,8 +1,8 @@
-"""The fields that an update changed, and how to take them back.
+"""Computes the fields that an update changed, and reverts them.
 
 A field is {"path": […], "old": VALUE, "became": DIGEST, "new": VALUE}. Without "old" the update
-added it, without "became" it removed it. "new" is only for people to read. A step of a path is a
-key, or {"name": NAME, "at": INDEX} in a list of named things, such as containers.
+added it, and without "became" it removed it. "new" is only for people to read. A step of a path is
+a key, or {"name": NAME, "at": INDEX} in a list of named items, such as containers.
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -10,21 +10,30 @@ from copy import deepcopy
 from typing import Any, Final
 
 from countersign.api.names import GROUP, LABEL_ACCOUNTS
-from countersign.kube.document import Json, JsonObject, canonical, items, mapping, strings, text
+from countersign.kube.document import (
+    Json,
+    JsonObject,
+    get_list,
+    get_mapping,
+    get_string,
+    get_string_map,
+    render_canonical_json,
+)
 
-APPLIED: Final = "kubectl.kubernetes.io/last-applied-configuration"
+LAST_APPLIED_ANNOTATION: Final = "kubectl.kubernetes.io/last-applied-configuration"
 _ABSENT: Final = object()
-# The API server leaves them out while they are empty.
-_MAPS: Final = ("labels", "annotations", "data", "binaryData")
-# Characters of a new value: a large one must not leave the old one without room.
-_SHOWN: Final = 8192
+# The API server omits these maps while they are empty.
+_OMIT_EMPTY_MAPS: Final = ("labels", "annotations", "data", "binaryData")
+# The longest new value that is recorded, in characters. A larger one could leave no space in the
+# entry for the old value.
+_MAX_NEW_VALUE_LENGTH: Final = 8192
 
 
-def is_our_mark(key: str) -> bool:
+def is_countersign_metadata_key(key: str) -> bool:
     return key.startswith(f"{GROUP}/") and key != LABEL_ACCOUNTS
 
 
-def substance(document: JsonObject) -> Json:
+def strip_metadata_and_status(document: JsonObject) -> Json:
     """An object without its metadata and status."""
     return {
         key: value
@@ -33,68 +42,76 @@ def substance(document: JsonObject) -> Json:
     }
 
 
-def digest(value: object) -> str:
-    from hashlib import sha256  # noqa: PLC0415  # the plugin starts faster without it
+def compute_digest(value: object) -> str:
+    from hashlib import sha256  # noqa: PLC0415  # the kubectl plugin starts faster without this import
 
-    return "" if value is _ABSENT else sha256(canonical(value).encode()).hexdigest()
+    return "" if value is _ABSENT else sha256(render_canonical_json(value).encode()).hexdigest()
 
 
-def changed(old: JsonObject, new: JsonObject, *, secret: bool = False) -> list[Json]:
-    """`secret`: leave the new values out."""
+def diff_fields(old: JsonObject, new: JsonObject, *, secret: bool = False) -> list[Json]:
+    """List the fields that differ between two versions of an object. With `secret`, leave out the
+    new values.
+    """
     found = []
-    for path, before, after in _differences((), written(old), written(new)):
+    for path, before, after in _walk_differences(
+        (), select_client_fields(old), select_client_fields(new)
+    ):
         field: Json = {"path": list(path)} | ({} if before is _ABSENT else {"old": before})
         if after is not _ABSENT:
-            field |= {"became": digest(after)} | (
-                {} if secret or len(canonical(after)) > _SHOWN else {"new": after}
+            field |= {"became": compute_digest(after)} | (
+                {}
+                if secret or len(render_canonical_json(after)) > _MAX_NEW_VALUE_LENGTH
+                else {"new": after}
             )
         found.append(field)
     return found
 
 
-def written(document: JsonObject) -> Json:
-    """What clients write."""
+def select_client_fields(document: JsonObject) -> Json:
+    """The parts of an object that clients write: no status, and of the metadata only owners,
+    finalizers, and labels and annotations that are not ours.
+    """
     metadata = {
         key: value
-        for key, value in mapping(document, "metadata").items()
+        for key, value in get_mapping(document, "metadata").items()
         if key in ("ownerReferences", "finalizers")
     }
     for member in ("labels", "annotations"):
         metadata[member] = {
             key: value
-            for key, value in strings(document, "metadata", member).items()
-            if not is_our_mark(key)
+            for key, value in get_string_map(document, "metadata", member).items()
+            if not is_countersign_metadata_key(key)
         }
-    return {**substance(document), "metadata": metadata}
+    return {**strip_metadata_and_status(document), "metadata": metadata}
 
 
-def _differences(
+def _walk_differences(
     path: tuple[object, ...], old: Any, new: Any
 ) -> Iterator[tuple[tuple[object, ...], Any, Any]]:
     if old == new:
         return
     if (
         path
-        and path[-1] in _MAPS
+        and path[-1] in _OMIT_EMPTY_MAPS
         and all(each is _ABSENT or isinstance(each, Mapping) for each in (old, new))
     ):
-        old, new = mapping(old), mapping(new)
+        old, new = get_mapping(old), get_mapping(new)
     if isinstance(old, Mapping) and isinstance(new, Mapping):
         for key in {**old, **new}:
-            yield from _differences((*path, key), old.get(key, _ABSENT), new.get(key, _ABSENT))
+            yield from _walk_differences((*path, key), old.get(key, _ABSENT), new.get(key, _ABSENT))
         return
-    before, after = _by_name(old), _by_name(new)
+    before, after = _index_by_name(old), _index_by_name(new)
     if (
         before
         and after
         and [name for name in before if name in after] == [name for name in after if name in before]
     ):
-        # What was added comes first: once that is taken back, the old indexes are right again.
+        # Added items come first: once they are removed again, the old indexes are correct.
         for index, name in [
             *((0, name) for name in after if name not in before),
             *enumerate(before),
         ]:
-            yield from _differences(
+            yield from _walk_differences(
                 (*path, {"name": name, "at": index}),
                 before.get(name, _ABSENT),
                 after.get(name, _ABSENT),
@@ -103,45 +120,45 @@ def _differences(
         yield path, old, new
 
 
-def _by_name(value: object) -> Json:
-    """Empty unless it is a list of things with different names."""
+def _index_by_name(value: object) -> Json:
+    """Index a list's items by name. The result is empty unless every item has a unique name."""
     if not isinstance(value, list):
         return {}
-    named = {text(each, "name"): each for each in value}
+    named = {get_string(each, "name"): each for each in value}
     return named if len(named) == len(value) and "" not in named else {}
 
 
-def _at(tree: Any, path: Sequence[Any]) -> Any:
+def _get_at_path(tree: Any, path: Sequence[Any]) -> Any:
     for step in path:
         tree = (
-            mapping(tree).get(step, _ABSENT)
+            get_mapping(tree).get(step, _ABSENT)
             if isinstance(step, str)
-            else _by_name(tree).get(step["name"], _ABSENT)
+            else _index_by_name(tree).get(step["name"], _ABSENT)
         )
     return tree
 
 
-def by_entries(field: JsonObject) -> list[JsonObject]:
-    """A list of named things that was added or removed whole, as one field for each entry.
+def split_list_field(field: JsonObject) -> list[JsonObject]:
+    """If a whole list of named items was added or removed, return one field for each item.
 
-    So an entry that somebody else has added since is no obstacle.
+    So an item that somebody else has added since does not block the revert.
     """
     if "old" in field and "became" in field:
         return [field]
-    entries = _by_name(field.get("old", field.get("new")))
+    entries = _index_by_name(field.get("old", field.get("new")))
     return [
         {"path": [*field["path"], {"name": name, "at": index}], "whole": True}
-        | ({"old": each} if "old" in field else {"became": digest(each)})
+        | ({"old": each} if "old" in field else {"became": compute_digest(each)})
         for index, (name, each) in enumerate(entries.items())
     ] or [field]
 
 
-def is_displaced(
+def is_replaced_by_renamed_item(
     document: JsonObject, field: JsonObject, others: Sequence[JsonObject], failed: Collection[str]
 ) -> bool:
-    """Whether the update renamed this entry of a list, and the new one has to stay.
+    """Whether the update renamed this list item, and the item with the new name cannot be reverted.
 
-    Restoring it would give the list both, such as two containers on one port.
+    Restoring the old item would leave both in the list, such as two containers on one port.
     """
     return (
         not isinstance(field["path"][-1], str)
@@ -149,31 +166,35 @@ def is_displaced(
         and any(
             each["path"][:-1] == field["path"][:-1]
             and "old" not in each
-            and in_words(each) in failed
-            and not is_as_before(document, each)
+            and format_field_path(each) in failed
+            and not has_old_value(document, each)
             for each in others
         )
     )
 
 
-def is_as_before(document: JsonObject, field: JsonObject) -> bool:
-    return bool(_at(document, field["path"]) == field.get("old", _ABSENT))
+def has_old_value(document: JsonObject, field: JsonObject) -> bool:
+    return bool(_get_at_path(document, field["path"]) == field.get("old", _ABSENT))
 
 
-def is_as_after(document: JsonObject, field: JsonObject) -> bool:
-    return digest(_at(document, field["path"])) == text(field, "became")
+def has_new_value(document: JsonObject, field: JsonObject) -> bool:
+    return compute_digest(_get_at_path(document, field["path"])) == get_string(field, "became")
 
 
-def take_back(document: Json, field: JsonObject, *, force: bool = False) -> bool:
+def revert_field(document: Json, field: JsonObject, *, force: bool = False) -> bool:
     """Give the field its old value, in place.
 
-    False if it no longer has the value that the update gave it, unless `force`.
+    Return False if it no longer has the value that the update gave it, unless `force` is set.
     """
-    if not (force or is_as_after(document, field)):
+    if not (force or has_new_value(document, field)):
         return False
     *above, last = field["path"]
-    around = _at(document, above[:-1]) if above and above[-1] in _MAPS else None
-    parent = around.setdefault(above[-1], {}) if isinstance(around, dict) else _at(document, above)
+    around = _get_at_path(document, above[:-1]) if above and above[-1] in _OMIT_EMPTY_MAPS else None
+    parent = (
+        around.setdefault(above[-1], {})
+        if isinstance(around, dict)
+        else _get_at_path(document, above)
+    )
     if isinstance(last, str) and isinstance(parent, dict):
         if "old" in field:
             parent[last] = deepcopy(field["old"])
@@ -182,12 +203,12 @@ def take_back(document: Json, field: JsonObject, *, force: bool = False) -> bool
         if isinstance(around, dict) and not parent:
             del around[above[-1]]
         return True
-    holder = _at(document, above[:-1]) if field.get("whole") else None
+    holder = _get_at_path(document, above[:-1]) if field.get("whole") else None
     if isinstance(holder, dict):
         parent = holder.setdefault(above[-1], [])
     if isinstance(last, str) or not isinstance(parent, list):
         return False
-    parent[:] = [each for each in parent if text(each, "name") != last["name"]]
+    parent[:] = [each for each in parent if get_string(each, "name") != last["name"]]
     if "old" in field:
         parent.insert(last["at"], deepcopy(field["old"]))
     if isinstance(holder, dict) and not parent:
@@ -195,28 +216,26 @@ def take_back(document: Json, field: JsonObject, *, force: bool = False) -> bool
     return True
 
 
-def in_words(field: JsonObject) -> str:
-    """Such as `spec.containers[web].image`."""
+def format_field_path(field: JsonObject) -> str:
+    """The field's path as text, such as `spec.containers[web].image`."""
     return "".join(
         f".{step}" if isinstance(step, str) else f"[{step['name']}]"
-        for step in items(field, "path")
+        for step in get_list(field, "path")
     ).removeprefix(".")
 
 
-def side(fields: Sequence[JsonObject], member: str) -> Json:
-    """An object with only these fields, for a diff. `member`: "old" or "new"."""
+def build_diff_side(fields: Sequence[JsonObject], side: str) -> Json:
+    """Build an object with only these fields, as one side of a diff. `build_diff_side` is "old" or
+    "new".
+    """
     root: Json = {}
     for field in fields:
         tree: Any = root
         for step, following in zip(field["path"], [*field["path"][1:], None], strict=True):
-            if (
-                following is None
-                and member not in field
-                and (member == "old" or "became" not in field)
-            ):
+            if following is None and side not in field and (side == "old" or "became" not in field):
                 break
             value = (
-                field.get(member, "(too long to show)")
+                field.get(side, "(too long to show)")
                 if following is None
                 else {}
                 if isinstance(following, str)
@@ -225,7 +244,7 @@ def side(fields: Sequence[JsonObject], member: str) -> Json:
             if isinstance(step, str):
                 tree = tree.setdefault(step, value)
             else:
-                if step["name"] not in _by_name(tree):
-                    tree.append({"name": step["name"], **mapping(value)})
-                tree = _by_name(tree)[step["name"]]
+                if step["name"] not in _index_by_name(tree):
+                    tree.append({"name": step["name"], **get_mapping(value)})
+                tree = _index_by_name(tree)[step["name"]]
     return root

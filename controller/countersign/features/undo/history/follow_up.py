@@ -1,6 +1,7 @@
-"""Refuses an agent the next way after a refusal (decision/follow_up.py).
+"""Follow-up denials: while an agent's change request is pending or was recently rejected, denies
+its other destructive requests in that namespace (decision/follow_up.py).
 
-The API server asks by the history's entry, which passes without an answer.
+These requests arrive through the history's webhook entry, which fails open.
 """
 
 import asyncio
@@ -10,179 +11,217 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Final
 
-from countersign.api.history import name_of_creation, store_of
+from countersign.api.history import build_creation_entry_name, get_history_namespace
 from countersign.api.names import ANNOTATION_MEANWHILE, API_VERSION
-from countersign.api.protected_kinds import NAMESPACES, NOTED
+from countersign.api.protected_kinds import CREATOR_TRACKED_KINDS, NAMESPACES
 from countersign.api.types import Mode, Target
 from countersign.decision import denial
-from countersign.decision.advice import for_helm
-from countersign.decision.classify import PODS, Deletion, deletion_of, stops
-from countersign.decision.decide import Withhold
+from countersign.decision.advice import build_helm_warnings
+from countersign.decision.classify import PODS, Deletion, is_only_scale_to_zero, parse_deletion
+from countersign.decision.decide import DenyVerdict
 from countersign.decision.follow_up import (
-    Closed,
-    closed_roads,
-    controller_of,
-    ending,
+    FollowUpBlock,
+    find_blocked_namespaces,
+    get_controller_reference,
+    get_destructive_verb,
     is_irreplaceable,
 )
 from countersign.decision.identify import Agent
-from countersign.decision.own_work import maker
+from countersign.decision.own_work import get_creator
 from countersign.decision.request import Operation, Request
-from countersign.decision.response import Answer
-from countersign.features.undo.history.entry import Place
-from countersign.features.undo.history.kinds import is_passing
+from countersign.decision.response import AdmissionAnswer
+from countersign.features.undo.history.entry import ObjectLocation
+from countersign.features.undo.history.kinds import is_ephemeral
 from countersign.kube.api import METADATA_ONLY, Api, ApiError, ConflictError, NotFoundError
-from countersign.kube.document import items, namespace_of, text
+from countersign.kube.document import get_list, get_namespace, get_string
 from countersign.kube.errors import CountersignError
-from countersign.webhook.annotations import with_context
-from countersign.webhook.dependencies import Outside
-from countersign.webhook.evaluate import Judge
+from countersign.webhook.annotations import annotate_answer
+from countersign.webhook.dependencies import WebhookDependencies
+from countersign.webhook.evaluate import ChangeEvaluator
 
 _log: Final = logging.getLogger(__name__)
 
-# For reading. With the next, less than the two seconds that the API server waits.
-_SECONDS: Final = 1.2
-_NOTE_SECONDS: Final = 0.5
-_MOST_NOTED: Final = 30
+# The timeout for reads. Together with the next timeout, it must stay below the two seconds that the
+# API server waits.
+_READ_TIMEOUT: Final = 1.2
+_ANNOTATE_TIMEOUT: Final = 0.5
+_MAX_LISTED_ATTEMPTS: Final = 30
 
 
-class Road:
-    def __init__(self, api: Api, outside: Outside, judge: Judge, *, namespace: str) -> None:
+class FollowUpDenier:
+    def __init__(
+        self, api: Api, outside: WebhookDependencies, judge: ChangeEvaluator, *, namespace: str
+    ) -> None:
         self._api = api
         self._outside = outside
         self._judge = judge
-        self._entries = f"/api/v1/namespaces/{store_of(namespace)}/configmaps"
+        self._history_entries_path = (
+            f"/api/v1/namespaces/{get_history_namespace(namespace)}/configmaps"
+        )
 
-    async def refusal(self, request: Request) -> Answer | None:
-        """None if the request may go on. Raises UnableError while the cluster is not known."""
+    async def find_follow_up_denial(self, request: Request) -> AdmissionAnswer | None:
+        """Return the follow-up denial, or None if the request may proceed. Raises UnableError until
+        the cache has synced.
+        """
         is_eviction, clock = request.subresource == "eviction", self._outside.clock
-        verb = "evict" if is_eviction else ending(request)
-        place = Place(
+        verb = "evict" if is_eviction else get_destructive_verb(request)
+        place = ObjectLocation(
             request.group, request.version, request.resource, request.namespace, request.target_name
         )
         is_inside = request.namespace and request.kind != NAMESPACES
-        is_replaced = is_passing(place, request.old_object or {}) and not is_irreplaceable(request)
+        is_replaced = is_ephemeral(place, request.old_object or {}) and not is_irreplaceable(
+            request
+        )
         if not verb or not (is_inside or verb == "cordon") or is_replaced:
             return None
         started, snapshot = clock.monotonic(), self._outside.state.snapshot()
-        who = snapshot.directory.identify(request.user)
+        who = snapshot.directory.identify_user(request.user)
         only = "" if request.kind == PODS else request.namespace
-        roads = closed_roads(who, snapshot, clock.now(), only) if isinstance(who, Agent) else {}
-        if not roads:
+        restrictions = (
+            find_blocked_namespaces(who, snapshot, clock.now(), only)
+            if isinstance(who, Agent)
+            else {}
+        )
+        if not restrictions:
             return None
         try:
-            async with asyncio.timeout(_SECONDS):
+            async with asyncio.timeout(_READ_TIMEOUT):
                 closed = await (
-                    self._on_node(place.name, roads)
+                    self._check_node(place.name, restrictions)
                     if verb == "cordon"
-                    else self._evicting(request, place, roads)
+                    else self._check_eviction(request, place, restrictions)
                     if is_eviction
-                    else self._inside(request, roads)
+                    else self._check_namespaced_request(request, restrictions)
                 )
         except (CountersignError, TimeoutError) as error:
-            _log.warning("reading whose %a is failed: %s", place.words, error)
-            # In doubt it is somebody else's; but a node may have nothing to do with it.
-            closed = roads.get(request.namespace)
+            _log.warning("reading whose %a is failed: %s", place.display_name, error)
+            # If the read fails, assume that somebody else created the object. A node may be
+            # unrelated to the namespace, so it stays allowed.
+            closed = restrictions.get(request.namespace)
         if closed is None:
             return None
         if closed.until is None and not request.dry_run:
-            await self._note(
+            await self._annotate_denied_attempt(
                 closed.request.meta.name,
                 " ".join(f"{verb} {request.resource}/{place.name}".split())[:300],
             )
-        change = deletion_of(request) if verb == "delete" else None
+        change = parse_deletion(request) if verb == "delete" else None
         attempted = Target(
             request.group, request.version, request.resource, place.name, request.namespace
         )
-        answer = denial.road_closed(
-            closed, verb, attempted, for_helm(change) if isinstance(change, Deletion) else ()
+        answer = denial.deny_follow_up(
+            closed,
+            verb,
+            attempted,
+            build_helm_warnings(change) if isinstance(change, Deletion) else (),
         )
-        answer = with_context(
-            request, snapshot, Withhold(answer.reason, request=closed.request), answer=answer
+        answer = annotate_answer(
+            request, snapshot, DenyVerdict(answer.reason, request=closed.request), answer=answer
         )
         seconds = clock.monotonic() - started
-        self._outside.metrics.decided(allowed=False, reason=answer.reason.value, seconds=seconds)
-        return self._outside.recorded(request, answer, seconds) or answer
+        self._outside.metrics.observe_decision(
+            allowed=False, reason=answer.reason.value, seconds=seconds
+        )
+        return self._outside.record_decision(request, answer, seconds) or answer
 
-    async def _evicting(
-        self, request: Request, place: Place, roads: Mapping[str, Closed]
-    ) -> Closed | None:
-        """Also for a pod that is replaced: `kubectl drain` evicts after its cordon was denied."""
+    async def _check_eviction(
+        self, request: Request, place: ObjectLocation, restrictions: Mapping[str, FollowUpBlock]
+    ) -> FollowUpBlock | None:
+        """Check an eviction, even of a pod that a controller would replace, since `kubectl drain`
+        still evicts after its cordon was denied.
+        """
         try:
-            pod = await self._api.get(place.path)
+            pod = await self._api.get(place.api_path)
         except NotFoundError:
             return None
-        return await self._inside(replace(request, old_object=pod), roads)
+        return await self._check_namespaced_request(replace(request, old_object=pod), restrictions)
 
-    async def _inside(self, request: Request, roads: Mapping[str, Closed]) -> Closed | None:
-        """A pod of another namespace counts like its node, since a drain ends them all."""
-        if not isinstance(change := deletion_of(request), Deletion):
-            return None
-        closed = roads.get(request.namespace)
-        if closed is None and (node := text(request.old_object, "spec", "nodeName")):
-            closed = await self._on_node(node, roads)
-        if closed is None or await self._has_own_rule(request, change):
-            return None
-        return None if await self._is_own(request, change) else closed
-
-    async def _has_own_rule(self, request: Request, change: Deletion) -> bool:
-        """Whether /validate judges it at the same time: for its kind, or since it owns data.
-
-        Then people can sign for it.
+    async def _check_namespaced_request(
+        self, request: Request, restrictions: Mapping[str, FollowUpBlock]
+    ) -> FollowUpBlock | None:
+        """Return the restriction that applies to a namespaced object, or None. A pod in another
+        namespace is treated like its node, since a drain evicts all pods on the node.
         """
-        if request.operation is not Operation.DELETE and not stops(request):
+        if not isinstance(change := parse_deletion(request), Deletion):
+            return None
+        closed = restrictions.get(request.namespace)
+        if closed is None and (node := get_string(request.old_object, "spec", "nodeName")):
+            closed = await self._check_node(node, restrictions)
+        if closed is None or await self._is_decided_by_validate(request, change):
+            return None
+        return None if await self._was_created_by_requester(request, change) else closed
+
+    async def _is_decided_by_validate(self, request: Request, change: Deletion) -> bool:
+        """Whether /validate also evaluates this request, because of its kind or because the object
+        owns data.
+
+        In that case, reviewers can approve it.
+        """
+        if request.operation is not Operation.DELETE and not is_only_scale_to_zero(request):
             return False
         state, now = self._outside.state, self._outside.clock.now()
-        facts = self._judge.judge(request, change, state.snapshot(), now, {}).facts
+        facts = self._judge.evaluate_change(request, change, state.snapshot(), now, {}).facts
         if any(each.mode is Mode.ENFORCE for each in facts.hold.environments):
             return True
         return (
-            not facts.stop
-            and (await self._outside.live.losses(change.target, timeout=_SECONDS)).owns_surely
+            not facts.scale_to_zero
+            and (
+                await self._outside.live.count_losses(change.target, timeout=_READ_TIMEOUT)
+            ).is_confirmed_owner
         )
 
-    async def _is_own(self, request: Request, change: Deletion) -> bool:
-        """Most kinds have no note of their maker. But the history has what agents create."""
+    async def _was_created_by_requester(self, request: Request, change: Deletion) -> bool:
+        """Whether the requester created the object. Most kinds have no created-by annotation, but
+        the history records what agents create.
+        """
         if (
-            change.kind in NOTED
-            and maker(change.labels, change.annotations) == request.user.username
+            change.kind in CREATOR_TRACKED_KINDS
+            and get_creator(change.labels, change.annotations) == request.user.username
         ):
             return True
         uids = [change.target.uid]
         if request.kind == PODS or is_irreplaceable(request):
-            uids.append(text(controller_of(request.old_object), "uid"))
+            uids.append(get_string(get_controller_reference(request.old_object), "uid"))
         for uid in filter(None, uids):
             with suppress(NotFoundError):
                 await self._api.get(
-                    f"{self._entries}/{name_of_creation(uid, request.user.username)}"
+                    f"{self._history_entries_path}/{build_creation_entry_name(uid, request.user.username)}"
                 )
                 return True
         return False
 
-    async def _on_node(self, node: str, roads: Mapping[str, Closed]) -> Closed | None:
-        """A node counts like what runs on it. A drain begins with this."""
+    async def _check_node(
+        self, node: str, restrictions: Mapping[str, FollowUpBlock]
+    ) -> FollowUpBlock | None:
+        """Return the restriction of any namespace that has a pod on this node. This catches the
+        cordon with which a drain begins.
+        """
         query = {"fieldSelector": f"spec.nodeName={node}", "resourceVersion": "0"}
-        pods = items(
+        pods = get_list(
             await self._api.get("/api/v1/pods", query=query, accept=METADATA_ONLY), "items"
         )
         return next(
-            (roads[home] for pod in pods if (home := namespace_of(pod)) in roads),
+            (restrictions[home] for pod in pods if (home := get_namespace(pod)) in restrictions),
             None,
         )
 
-    async def _note(self, name: str, tried: str) -> None:
-        """Tell reviewers, if that works in time. The decision log has all of it."""
-        path = f"/apis/{API_VERSION}/changerequests/{name}"
+    async def _annotate_denied_attempt(self, request_name: str, attempt: str) -> None:
+        """Add the denied attempt to the change request's annotation for reviewers, if time allows.
+        The decision log has all attempts anyway.
+        """
+        path = f"/apis/{API_VERSION}/changerequests/{request_name}"
         with suppress(ApiError, TimeoutError):
-            async with asyncio.timeout(_NOTE_SECONDS):
+            async with asyncio.timeout(_ANNOTATE_TIMEOUT):
                 while True:
                     live = await self._api.get(path)
-                    lines = text(live, "metadata", "annotations", ANNOTATION_MEANWHILE).splitlines()
-                    if tried in lines or len(lines) > _MOST_NOTED:
+                    lines = get_string(
+                        live, "metadata", "annotations", ANNOTATION_MEANWHILE
+                    ).splitlines()
+                    if attempt in lines or len(lines) > _MAX_LISTED_ATTEMPTS:
                         return
                     notes = {
                         ANNOTATION_MEANWHILE: "\n".join(
-                            [*lines, tried if len(lines) < _MOST_NOTED else "and more"]
+                            [*lines, attempt if len(lines) < _MAX_LISTED_ATTEMPTS else "and more"]
                         )
                     }
                     with suppress(ConflictError):
@@ -190,7 +229,9 @@ class Road:
                             path,
                             {
                                 "metadata": {
-                                    "resourceVersion": text(live, "metadata", "resourceVersion"),
+                                    "resourceVersion": get_string(
+                                        live, "metadata", "resourceVersion"
+                                    ),
                                     "annotations": notes,
                                 }
                             },

@@ -1,29 +1,33 @@
-"""Finds out by trial writes whether the history can be written, and reports it."""
+"""Checks with dry-run writes whether the history can be written, and reports the result in a
+condition and a metric.
+"""
 
 from collections.abc import Callable
 from datetime import datetime, timedelta
 from typing import Final
 
-from countersign.api.history import store_of
+from countersign.api.history import get_history_namespace
 from countersign.api.retention import HISTORY_WRITABLE
 from countersign.decision.snapshot import Snapshot
-from countersign.features.undo.history.storage import trial_write
+from countersign.features.undo.history.storage import probe_history_store
 from countersign.kube.api import Api, Clock
-from countersign.operator.reports import Condition, Report
-from countersign.operator.status import StatusBoard
+from countersign.operator.reports import Condition, StatusReport
+from countersign.operator.status import StatusWriter
 
-_EVERY: Final = timedelta(seconds=3)
-_SECONDS: Final = 3.0
+_PROBE_INTERVAL: Final = timedelta(seconds=3)
+_PROBE_TIMEOUT: Final = 3.0
 
 
-class StoreHealth:
-    """`gauge` takes whether the last trial failed. `enabled`: whether the history is on."""
+class HistoryHealthReconciler:
+    """Probes the history store. `gauge` receives whether the last probe failed. `enabled` says
+    whether the history is on.
+    """
 
     def __init__(
         self,
         api: Api,
         clock: Clock,
-        statuses: StatusBoard,
+        statuses: StatusWriter,
         gauge: Callable[[bool], object],
         *,
         namespace: str,
@@ -33,37 +37,47 @@ class StoreHealth:
         self._clock = clock
         self._statuses = statuses
         self._gauge = gauge
-        self._store = store_of(namespace)
+        self._store = get_history_namespace(namespace)
         self._enabled = enabled
-        self._tried: datetime | None = None
+        self._probed_at: datetime | None = None
         self._fault = ""
         self.failed_at: datetime | None = None
-        """When a trial of this process last failed."""
+        """When a probe by this process last failed."""
 
-    async def fault(self) -> str:
-        """Why the history cannot be written, by a trial of the last three seconds; "" if it can."""
+    async def get_write_error(self) -> str:
+        """Why the history cannot be written, or "" if it can. The result is at most three seconds
+        old.
+        """
         now = self._clock.now()
-        if self._enabled and not (self._tried and self._tried <= now < self._tried + _EVERY):
-            # One failure may be a connection that has just closed.
-            self._fault = await self._trial() and await self._trial()
-            self._tried = self._clock.now()
-            self.failed_at = self._tried if self._fault else self.failed_at
+        if self._enabled and not (
+            self._probed_at and self._probed_at <= now < self._probed_at + _PROBE_INTERVAL
+        ):
+            # Probe twice, since a single failure may only be a connection that has just closed.
+            self._fault = await self._probe_store() and await self._probe_store()
+            self._probed_at = self._clock.now()
+            self.failed_at = self._probed_at if self._fault else self.failed_at
         return self._fault
 
-    async def _trial(self) -> str:
-        return await trial_write(self._api, self._store, self._clock.now(), timeout=_SECONDS)
+    async def _probe_store(self) -> str:
+        return await probe_history_store(
+            self._api, self._store, self._clock.now(), timeout=_PROBE_TIMEOUT
+        )
 
     async def reconcile(self, snapshot: Snapshot) -> datetime | None:
-        """Raises ApiError."""
-        fault = await self.fault()
+        """Report whether the history is writable, and return when to probe next. Raises ApiError."""
+        fault = await self.get_write_error()
         self._gauge(bool(fault))
-        if snapshot.default is not None:
-            await self._statuses.report(
-                Report("protectedenvironments", snapshot.default.meta, (self._condition(fault),))
+        if snapshot.default_environment is not None:
+            await self._statuses.write_status(
+                StatusReport(
+                    "protectedenvironments",
+                    snapshot.default_environment.meta,
+                    (self._build_writable_condition(fault),),
+                )
             )
-        return self._tried + _EVERY if self._tried else None
+        return self._probed_at + _PROBE_INTERVAL if self._probed_at else None
 
-    def _condition(self, fault: str) -> Condition:
+    def _build_writable_condition(self, fault: str) -> Condition:
         if not self._enabled:
             return Condition(
                 HISTORY_WRITABLE,

@@ -1,50 +1,63 @@
-"""What the operator saw of a deletion's target when people approved it.
+"""The inventory: the objects that the operator found in a deletion's target when the deletion was
+approved.
 
-Entries of the history can be missing or forged. The operator reads these objects from the API
-server itself, so `undo` can notice the first and rule out the second.
+History entries can be missing or forged. The operator reads these objects from the API server
+itself, so `undo` can detect missing entries and rule out forged ones.
 """
 
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from countersign.api.retained_volumes import INVENTORY, LOST
-from countersign.features.undo.history.entry import DELETE, Entry, Place
-from countersign.features.undo.history.fields import digest, substance
-from countersign.features.undo.history.manifests import manifest
-from countersign.kube.document import JsonObject, canonical, items, parse, strings, text, uid_of
+from countersign.api.retained_volumes import INVENTORY_KEY, LOST_KEY
+from countersign.features.undo.history.entry import DELETE, HistoryEntry, ObjectLocation
+from countersign.features.undo.history.fields import compute_digest, strip_metadata_and_status
+from countersign.features.undo.history.manifests import build_restore_manifest
+from countersign.kube.document import (
+    JsonObject,
+    get_list,
+    get_string,
+    get_string_map,
+    get_uid,
+    parse_json,
+    render_canonical_json,
+)
 
 __all__ = [
-    "INVENTORY",
-    "LOST",
-    "Seen",
-    "as_seen",
-    "contents_digest",
-    "is_vouched",
-    "missing",
+    "INVENTORY_KEY",
+    "LOST_KEY",
+    "InventoryItem",
+    "build_inventory_item",
+    "compute_contents_digest",
+    "find_unrecorded_objects",
+    "matches_inventory",
     "parse_inventory",
     "render_inventory",
 ]
 
 
-class Seen(NamedTuple):
-    place: Place
+class InventoryItem(NamedTuple):
+    place: ObjectLocation
     uid: str
     digest: str
 
 
-def contents_digest(place: Place, document: JsonObject) -> str:
-    """Of what `undo` would create. Records store it, so it must not change for a given object."""
-    made = manifest(place, document)
-    metadata = {member: strings(made, "metadata", member) for member in ("labels", "annotations")}
-    return digest({**substance(made), "metadata": metadata})
+def compute_contents_digest(place: ObjectLocation, document: JsonObject) -> str:
+    """The digest of the manifest that `undo` would create. Deletion records store it, so it must
+    never change for a given object.
+    """
+    made = build_restore_manifest(place, document)
+    metadata = {
+        member: get_string_map(made, "metadata", member) for member in ("labels", "annotations")
+    }
+    return compute_digest({**strip_metadata_and_status(made), "metadata": metadata})
 
 
-def as_seen(place: Place, document: JsonObject) -> Seen:
-    return Seen(place, uid_of(document), contents_digest(place, document))
+def build_inventory_item(place: ObjectLocation, document: JsonObject) -> InventoryItem:
+    return InventoryItem(place, get_uid(document), compute_contents_digest(place, document))
 
 
-def render_inventory(inventory: Iterable[Seen]) -> str:
-    return canonical(
+def render_inventory(inventory: Iterable[InventoryItem]) -> str:
+    return render_canonical_json(
         {
             "objects": [
                 {**each.place._asdict(), "uid": each.uid, "digest": each.digest}
@@ -54,29 +67,37 @@ def render_inventory(inventory: Iterable[Seen]) -> str:
     )
 
 
-def parse_inventory(written: str) -> list[Seen]:
-    """Empty for a record of an earlier version, and for a damaged list."""
+def parse_inventory(serialized: str) -> list[InventoryItem]:
+    """Parse a deletion record's inventory. It is empty if an earlier version wrote the record, or
+    if the list is corrupt.
+    """
     try:
-        found = items(parse(written), "objects")
+        found = get_list(parse_json(serialized), "objects")
     except ValueError:
         return []
     return [
-        Seen(
-            Place(*(text(each, member) for member in Place._fields)),
-            text(each, "uid"),
-            text(each, "digest"),
+        InventoryItem(
+            ObjectLocation(*(get_string(each, member) for member in ObjectLocation._fields)),
+            get_string(each, "uid"),
+            get_string(each, "digest"),
         )
         for each in found
     ]
 
 
-def is_vouched(inventory: Iterable[Seen], place: Place, document: JsonObject) -> bool:
-    """Whether the operator saw these very contents there. A name or a UID proves nothing."""
+def matches_inventory(
+    inventory: Iterable[InventoryItem], place: ObjectLocation, document: JsonObject
+) -> bool:
+    """Whether the operator saw an object with exactly these contents at this location. A matching
+    name or UID proves nothing.
+    """
     digests = [each.digest for each in inventory if each.place == place]
-    return bool(digests) and contents_digest(place, document) in digests
+    return bool(digests) and compute_contents_digest(place, document) in digests
 
 
-def missing(inventory: Iterable[Seen], entries: Iterable[Entry]) -> list[Seen]:
-    """The objects whose deletion has no entry."""
+def find_unrecorded_objects(
+    inventory: Iterable[InventoryItem], entries: Iterable[HistoryEntry]
+) -> list[InventoryItem]:
+    """The objects of the inventory whose deletion has no history entry."""
     recorded = {each.uid for each in entries if each.operation == DELETE}
     return [each for each in inventory if each.uid not in recorded]

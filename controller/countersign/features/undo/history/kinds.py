@@ -1,5 +1,5 @@
-"""What the history knows about kinds: which are not kept, which are sealed, and which do not come
-back.
+"""Classifies kinds for the history: which are not recorded, which have their body stored in a
+Secret, and which `undo` does not restore.
 """
 
 import re
@@ -7,16 +7,16 @@ from collections.abc import Mapping
 from typing import Final
 
 from countersign.api.history import UNSEEN_GROUPS
-from countersign.features.undo.history.entry import Place
-from countersign.kube.document import JsonObject, items, strings, text
+from countersign.features.undo.history.entry import ObjectLocation
+from countersign.kube.document import JsonObject, get_list, get_string, get_string_map
 
 CLAIMS: Final = "persistentvolumeclaims"
 DEFINITIONS: Final = "customresourcedefinitions.apiextensions.k8s.io"
-HOLD_MORE: Final = ("namespaces", CLAIMS, "persistentvolumes", DEFINITIONS)
-"""Deleting one of these deletes data that the history does not have."""
+DATA_HOLDING_KINDS: Final = ("namespaces", CLAIMS, "persistentvolumes", DEFINITIONS)
+"""Deleting an object of these kinds deletes data that the history does not record."""
 
 
-CORE: Final = (
+RECORDED_CORE_RESOURCES: Final = (
     "configmaps",
     "endpoints",
     "limitranges",
@@ -33,7 +33,7 @@ CORE: Final = (
     "services",
 )
 
-_OPEN_GROUPS: Final = (
+_UNSEALED_GROUPS: Final = (
     "",
     "apps",
     "autoscaling",
@@ -41,14 +41,14 @@ _OPEN_GROUPS: Final = (
     "policy",
     *(f"{name}.k8s.io" for name in ("discovery", "networking", "scheduling", "storage")),
 )
-_MADE_AGAIN: Final = (
+_RECREATED_BY_CONTROLLERS: Final = (
     "pods",
     "replicasets.apps",
     "controllerrevisions.apps",
     "endpointslices.discovery.k8s.io",
     "jobs.batch",
 )
-_OF_PODS: Final = (CLAIMS, "resourceclaims.resource.k8s.io", "ciliumendpoints.cilium.io")
+_POD_OWNED_KINDS: Final = (CLAIMS, "resourceclaims.resource.k8s.io", "ciliumendpoints.cilium.io")
 
 RUN_ONCE: Final[Mapping[str, str]] = {
     "pods": "Pods without a controller",
@@ -57,41 +57,53 @@ RUN_ONCE: Final[Mapping[str, str]] = {
     **dict.fromkeys(("backups.velero.io", "restores.velero.io"), "Velero Backups and Restores"),
     "volumesnapshots.snapshot.storage.k8s.io": "VolumeSnapshots",
 }
-"""Created again, these would do their work a second time. `undo` only names them."""
+"""If recreated, objects of these kinds would run a second time, so `undo` only lists them."""
 
 
-def is_custom(group: str) -> bool:
+def is_custom_resource_group(group: str) -> bool:
     return "." in group and not group.endswith(".k8s.io")
 
 
-def starts_a_run(place: Place) -> bool:
+def would_start_run(place: ObjectLocation) -> bool:
     """Whether creating the object would start a backup, a restore or another run."""
     is_named_so = re.search(r"(restore|backup)(session|job|run|request)?s$", place.resource)
     return (
-        place.kind in RUN_ONCE
-        or place.kind == "certificaterequests.cert-manager.io"
+        place.qualified_resource in RUN_ONCE
+        or place.qualified_resource == "certificaterequests.cert-manager.io"
         or place.group == "acme.cert-manager.io"
-        or (is_custom(place.group) and bool(is_named_so) and "schedul" not in place.resource)
+        or (
+            is_custom_resource_group(place.group)
+            and bool(is_named_so)
+            and "schedul" not in place.resource
+        )
     )
 
 
-def is_sealed(place: Place) -> bool:
-    """Whether the body lies in a Secret. Custom resources may contain passwords, too."""
-    return place.kind == "secrets" or place.group not in _OPEN_GROUPS
+def needs_secret_storage(place: ObjectLocation) -> bool:
+    """Whether the entry's body must be stored in a Secret. Custom resources may contain passwords,
+    too.
+    """
+    return place.qualified_resource == "secrets" or place.group not in _UNSEALED_GROUPS
 
 
-def is_passing(place: Place, document: JsonObject) -> bool:
-    """Whether the cluster makes the object again by itself, or nobody would want it back."""
-    owners = items(document, "metadata", "ownerReferences")
-    if place.group in UNSEEN_GROUPS or (not place.group and place.resource not in CORE):
+def is_ephemeral(place: ObjectLocation, document: JsonObject) -> bool:
+    """Whether the cluster recreates the object by itself, or nobody would want it restored."""
+    owners = get_list(document, "metadata", "ownerReferences")
+    if place.group in UNSEEN_GROUPS or (
+        not place.group and place.resource not in RECORDED_CORE_RESOURCES
+    ):
         return True
-    if place.kind == "endpoints":
-        return "endpoints.kubernetes.io/managed-by" in strings(document, "metadata", "labels")
-    if place.kind == "configmaps" and place.name in (
+    if place.qualified_resource == "endpoints":
+        return "endpoints.kubernetes.io/managed-by" in get_string_map(
+            document, "metadata", "labels"
+        )
+    if place.qualified_resource == "configmaps" and place.name in (
         "kube-root-ca.crt",
         "openshift-service-ca.crt",
     ):
         return True
-    if place.kind in _MADE_AGAIN:
+    if place.qualified_resource in _RECREATED_BY_CONTROLLERS:
         return any(owner.get("controller") for owner in owners)
-    return place.kind in _OF_PODS and any(text(owner, "kind") == "Pod" for owner in owners)
+    return place.qualified_resource in _POD_OWNED_KINDS and any(
+        get_string(owner, "kind") == "Pod" for owner in owners
+    )

@@ -3,17 +3,17 @@
 from collections.abc import Sequence
 from typing import Final
 
-from countersign.api.history import store_of
+from countersign.api.history import get_history_namespace
 from countersign.features.undo.history.entry import (
-    BODY,
+    BODY_KEY,
     LABEL_NAMESPACE,
     UPDATE,
-    Entry,
+    HistoryEntry,
+    decompress_body,
     parse_entry,
-    unpack,
 )
 from countersign.kube.api import METADATA_ONLY, Api, NotFoundError
-from countersign.kube.document import JsonObject, items, text
+from countersign.kube.document import JsonObject, get_list, get_string
 from countersign.operator.change_request.labels import LabelWrite
 
 MAX_BODIES: Final = 50
@@ -25,7 +25,7 @@ class RecordedLabelWrites:
 
     def __init__(self, api: Api, *, namespace: str) -> None:
         self._api = api
-        self._path = f"/api/v1/namespaces/{store_of(namespace)}/configmaps"
+        self._path = f"/api/v1/namespaces/{get_history_namespace(namespace)}/configmaps"
 
     async def __call__(self, namespace: str, uids: Sequence[str]) -> Sequence[LabelWrite]:
         query = {"labelSelector": f"{LABEL_NAMESPACE}={namespace}"}
@@ -33,7 +33,7 @@ class RecordedLabelWrites:
         entries = sorted(
             (
                 entry
-                for entry in map(parse_entry, items(found, "items"))
+                for entry in map(parse_entry, get_list(found, "items"))
                 if entry and entry.agents and entry.operation == UPDATE and entry.uid in uids
             ),
             key=lambda entry: entry.at,
@@ -45,13 +45,13 @@ class RecordedLabelWrites:
                 writes.append(_report_unread(entry))
                 continue
             writes += [
-                LabelWrite(entry.uid, entry.by, entry.at, field["path"][-1], field.get("old"))
-                for field in items(body, "fields")
+                LabelWrite(entry.uid, entry.author, entry.at, field["path"][-1], field.get("old"))
+                for field in get_list(body, "fields")
                 if field["path"][:-1] == ["metadata", "labels"]
             ]
         return writes
 
-    async def _read_body(self, entry: Entry) -> JsonObject | None:
+    async def _read_body(self, entry: HistoryEntry) -> JsonObject | None:
         """None if it is gone, or in a Secret, which the operator may not read."""
         if entry.sealed or entry.lost:
             return None
@@ -59,8 +59,8 @@ class RecordedLabelWrites:
             stored = await self._api.get(f"{self._path}/{entry.name}")
         except NotFoundError:
             return None
-        return unpack(text(stored, "binaryData", BODY))
+        return decompress_body(get_string(stored, "binaryData", BODY_KEY))
 
 
-def _report_unread(entry: Entry) -> LabelWrite:
-    return LabelWrite(entry.uid, entry.by, entry.at)
+def _report_unread(entry: HistoryEntry) -> LabelWrite:
+    return LabelWrite(entry.uid, entry.author, entry.at)

@@ -4,88 +4,112 @@ from copy import deepcopy
 from datetime import datetime
 from typing import Final
 
-from countersign.features.undo.history.entry import Place
-from countersign.features.undo.history.evidence import Change
-from countersign.features.undo.history.fields import is_our_mark
-from countersign.features.undo.history.kinds import is_custom
-from countersign.kube.document import Json, JsonObject, items, mapping, strings, text
+from countersign.features.undo.history.entry import ObjectLocation
+from countersign.features.undo.history.evidence import RecordedChange
+from countersign.features.undo.history.fields import is_countersign_metadata_key
+from countersign.features.undo.history.kinds import is_custom_resource_group
+from countersign.kube.document import (
+    Json,
+    JsonObject,
+    get_list,
+    get_mapping,
+    get_string,
+    get_string_map,
+)
 from countersign.kube.times import render_time
 
 _SET_BY_CLUSTER: Final = (
     "kubernetes.io/metadata.name",
     "kubernetes.io/service-account.uid",
-    "pv.kubernetes.io/b",  # with `bind-completed`, a new claim would count as lost
+    "pv.kubernetes.io/b",  # with `bind-completed`, a new PVC would get the phase Lost
     "volume.kubernetes.io/",
     "volume.beta.kubernetes.io/storage-provisioner",
     "deployment.kubernetes.io/",
     "deprecated.daemonset.template.generation",
     "batch.kubernetes.io/controller-uid",
     "controller-uid",
-    # With these, the cloud would look for the old load balancer, and make no new one.
+    # With these, the cloud provider would look for the old load balancer instead of creating a new
+    # one.
     "loadbalancer.openstack.org/load-balancer-",
     "service.beta.kubernetes.io/hash",
     "service.k8s.alibaba/loadbalancer-id",
 )
-"""Prefixes of labels and annotations."""
+"""Prefixes of the labels and annotations that the cluster sets, and that a restored object must not
+have.
+"""
 
 
-def manifest(place: Place, document: JsonObject) -> Json:
-    """Without owners and finalizers. Only custom resources have their status."""
+def build_restore_manifest(place: ObjectLocation, document: JsonObject) -> Json:
+    """A manifest that recreates the object, without owners and finalizers. Only custom resources
+    keep their status.
+    """
     made = deepcopy(
-        {key: value for key, value in document.items() if key != "status" or is_custom(place.group)}
+        {
+            key: value
+            for key, value in document.items()
+            if key != "status" or is_custom_resource_group(place.group)
+        }
     )
     made["metadata"] = {
         "name": place.name,
         **({"namespace": place.namespace} if place.namespace else {}),
-        **_marks(document),
+        **_copy_labels_and_annotations(document),
     }
-    if place.kind == "namespaces":
+    if place.qualified_resource == "namespaces":
         made.pop("spec", None)
-    elif place.kind == "secrets" and text(made, "type") == "kubernetes.io/service-account-token":
-        # The old token ended with its Secret, and Kubernetes writes a new one.
+    elif (
+        place.qualified_resource == "secrets"
+        and get_string(made, "type") == "kubernetes.io/service-account-token"
+    ):
+        # The old token became invalid when its Secret was deleted, and Kubernetes writes a new one.
         made.pop("data", None)
-    elif place.kind == "jobs.batch" and mapping(made, "spec", "template"):
-        made["spec"]["suspend"] = True  # or it would run a second time
+    elif place.qualified_resource == "jobs.batch" and get_mapping(made, "spec", "template"):
+        made["spec"]["suspend"] = True  # otherwise the Job would run a second time
         if not made["spec"].get("manualSelector"):
             made["spec"].pop("selector", None)
-            made["spec"]["template"]["metadata"] = _marks(made["spec"]["template"])
+            made["spec"]["template"]["metadata"] = _copy_labels_and_annotations(
+                made["spec"]["template"]
+            )
     return made
 
 
-def without_conditions_since(change: Change, since: datetime) -> Change:
-    """Drop what a controller concluded from the deletion itself.
+def drop_conditions_since(change: RecordedChange, since: datetime) -> RecordedChange:
+    """Drop the status conditions that a controller set in reaction to the deletion itself.
 
-    With `Issuing` restored, cert-manager would replace the key that has just come back.
+    With `Issuing` restored, cert-manager would replace the key that was just restored.
     """
-    if not items(change.body, "object", "status", "conditions"):
+    if not get_list(change.body, "object", "status", "conditions"):
         return change
     body = deepcopy(dict(change.body))
     status = body["object"]["status"]
     status["conditions"] = [
         each
         for each in status["conditions"]
-        if text(each, "lastTransitionTime") < render_time(since)
+        if get_string(each, "lastTransitionTime") < render_time(since)
     ]
     return change._replace(body=body)
 
 
-def _marks(document: JsonObject) -> Json:
+def _copy_labels_and_annotations(document: JsonObject) -> Json:
     found = {
         member: {
             key: value
-            for key, value in strings(document, "metadata", member).items()
-            if not (is_our_mark(key) or key.startswith(_SET_BY_CLUSTER))
+            for key, value in get_string_map(document, "metadata", member).items()
+            if not (is_countersign_metadata_key(key) or key.startswith(_SET_BY_CLUSTER))
         }
         for member in ("labels", "annotations")
     }
     return {member: marks for member, marks in found.items() if marks}
 
 
-def grants(document: JsonObject) -> str:
-    """What a binding grants to whom, or ""."""
+def describe_binding(document: JsonObject) -> str:
+    """Say which role a binding grants to which subjects. Return "" for other objects."""
     subjects = ", ".join(
-        f"{text(each, 'kind')} {text(each, 'name')}" for each in items(document, "subjects")
+        f"{get_string(each, 'kind')} {get_string(each, 'name')}"
+        for each in get_list(document, "subjects")
     )
     return (
-        f"grants {text(document, 'roleRef', 'name')} to {subjects}" if "roleRef" in document else ""
+        f"grants {get_string(document, 'roleRef', 'name')} to {subjects}"
+        if "roleRef" in document
+        else ""
     )

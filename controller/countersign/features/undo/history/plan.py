@@ -1,6 +1,6 @@
-"""What it takes to undo some changes, given the objects as they are now.
+"""Plans the steps that undo recorded changes, given the live objects.
 
-features/undo/history/evidence.py decides which changes count.
+features/undo/history/evidence.py decides which changes the API server really stored.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -8,64 +8,70 @@ from copy import deepcopy
 from enum import StrEnum
 from typing import Final, NamedTuple
 
-from countersign.features.undo.history.entry import CREATE, DELETE, UPDATE, Place
-from countersign.features.undo.history.evidence import Change, stored
+from countersign.features.undo.history.entry import CREATE, DELETE, UPDATE, ObjectLocation
+from countersign.features.undo.history.evidence import RecordedChange, select_stored_changes
 from countersign.features.undo.history.fields import (
-    APPLIED,
-    by_entries,
-    changed,
-    digest,
-    in_words,
-    is_as_before,
-    is_displaced,
-    substance,
-    take_back,
+    LAST_APPLIED_ANNOTATION,
+    compute_digest,
+    diff_fields,
+    format_field_path,
+    has_old_value,
+    is_replaced_by_renamed_item,
+    revert_field,
+    split_list_field,
+    strip_metadata_and_status,
 )
-from countersign.features.undo.history.kinds import CLAIMS, DEFINITIONS, HOLD_MORE, starts_a_run
-from countersign.features.undo.history.manifests import manifest
-from countersign.kube.document import Json, JsonObject, items, mapping, text, uid_of
-from countersign.kube.words import listed
+from countersign.features.undo.history.kinds import (
+    CLAIMS,
+    DATA_HOLDING_KINDS,
+    DEFINITIONS,
+    would_start_run,
+)
+from countersign.features.undo.history.manifests import build_restore_manifest
+from countersign.kube.document import Json, JsonObject, get_list, get_mapping, get_string, get_uid
+from countersign.kube.words import format_truncated_list
 
-MANAGER: Final = "countersign-undo"
-"""The field manager of `undo`, until it has handed the fields back."""
-_BOOKKEEPING: Final = (APPLIED, "deployment.kubernetes.io/revision")
-_ASSIGNED: Final = ("clusterIP", "clusterIPs", "nodePort", "healthCheckNodePort")
+UNDO_FIELD_MANAGER: Final = "countersign-undo"
+"""The field manager of `undo`, until it has returned the fields to their previous managers."""
+_BOOKKEEPING: Final = (LAST_APPLIED_ANNOTATION, "deployment.kubernetes.io/revision")
+_ASSIGNED_SERVICE_FIELDS: Final = ("clusterIP", "clusterIPs", "nodePort", "healthCheckNodePort")
 _UNREADABLE: Final = "you may not read it, but a cluster administrator can"
-_NAMED: Final = 5
+_MAX_LISTED_FIELDS: Final = 5
 
 
-class Action(StrEnum):
-    BRING_BACK = "restore"
-    CHANGE_BACK = "revert"
+class UndoAction(StrEnum):
+    RESTORE = "restore"
+    REVERT = "revert"
     REPLACE = "replace"
-    FINISH = "finish"  # an interrupted undo has created it
+    FINISH = "finish"  # an interrupted undo has already created the object
     DELETE = "delete"
     STAYS = "leave"
-    DIFFERS = "differs"  # somebody else's object has the name
+    DIFFERS = "differs"  # somebody else's object now has this name
     CANNOT = "cannot"
     NOTHING = "nothing"
 
 
-WRITING: Final = (
-    Action.BRING_BACK,
-    Action.CHANGE_BACK,
-    Action.REPLACE,
-    Action.FINISH,
-    Action.DELETE,
+WRITE_ACTIONS: Final = (
+    UndoAction.RESTORE,
+    UndoAction.REVERT,
+    UndoAction.REPLACE,
+    UndoAction.FINISH,
+    UndoAction.DELETE,
 )
 
 
-class Step(NamedTuple):
-    """`wanted`: the object as it was stored before the changes.
+class UndoStep(NamedTuple):
+    """What `undo` does to one object.
 
-    `live`: as it is now. Each is empty if there is none. `changes`: the stored, selected ones.
-    `left`: why the object will not be as before, or "". `open_fields`: others changed them since.
-    `is_touched`: the object is new, and somebody else has changed it.
+    `wanted` is the object as it was before the changes, and `live` as it is now; each is empty if
+    there is none. `load_changes` are the selected changes that were stored. `left` says why the
+    object will not be as before, or is "". `open_fields` are the fields that others have changed
+    since. `is_touched` means that the object is new, and somebody else has changed it.
     """
 
-    action: Action
-    place: Place
-    changes: Sequence[Change]
+    action: UndoAction
+    place: ObjectLocation
+    load_changes: Sequence[RecordedChange]
     wanted: JsonObject
     live: JsonObject
     note: str = ""
@@ -73,51 +79,53 @@ class Step(NamedTuple):
     open_fields: Sequence[str] = ()
     is_touched: bool = False
 
-    def leave(self, why: str) -> "Step":
-        return self._replace(action=Action.CANNOT, note=why, left=why)
+    def skip_with_reason(self, reason: str) -> "UndoStep":
+        return self._replace(action=UndoAction.CANNOT, note=reason, left=reason)
 
-    def finished(self) -> dict[str, list[str]]:
-        """The changes that need no further undo, each with its fields that are still open."""
-        if self.action is not Action.NOTHING and not (
-            self.action is Action.STAYS and self.open_fields
+    def collect_finished_changes(self) -> dict[str, list[str]]:
+        """The changes that need no further undo, each with its fields that could not be reverted."""
+        if self.action is not UndoAction.NOTHING and not (
+            self.action is UndoAction.STAYS and self.open_fields
         ):
             return {}
         found = {
             each.entry.name: [
-                name for name in map(in_words, _open(each)) if name in self.open_fields
+                name
+                for name in map(format_field_path, _list_unreverted_fields(each))
+                if name in self.open_fields
             ]
-            for each in self.changes
+            for each in self.load_changes
         }
         return {
             each.entry.name: found[each.entry.name]
-            for each in self.changes
+            for each in self.load_changes
             if each.entry.uid
             and not (each.undone and found[each.entry.name] == list(each.open_fields))
         }
 
 
-def _open(change: Change) -> list[JsonObject]:
+def _list_unreverted_fields(change: RecordedChange) -> list[JsonObject]:
     return [
         each
-        for whole in items(change.body, "fields")
-        for each in by_entries(whole)
-        if not change.undone or in_words(each) in change.open_fields
+        for whole in get_list(change.body, "fields")
+        for each in split_list_field(whole)
+        if not change.undone or format_field_path(each) in change.open_fields
     ]
 
 
-def by_object(changes: Iterable[Change]) -> list[list[Change]]:
-    """The changes of each name, the oldest first."""
-    found: dict[str, list[Change]] = {}
+def group_changes_by_object(changes: Iterable[RecordedChange]) -> list[list[RecordedChange]]:
+    """Group the changes by object name, with the oldest first in each group."""
+    found: dict[str, list[RecordedChange]] = {}
     for change in sorted(changes, key=lambda each: each.entry.at):
-        found.setdefault(change.entry.place.words, []).append(change)
+        found.setdefault(change.entry.place.display_name, []).append(change)
     return list(found.values())
 
 
-class _Rewind:
-    """Takes changes back in memory, the latest first. `state`: empty while there is no object.
+class _UndoSimulation:
+    """Reverts changes in memory, the latest first. `state` is empty while there is no object.
 
-    `is_new`: these changes made the live object. `is_untouched`: and nobody else has changed it
-    since.
+    `is_new` means that these changes created the live object, and `is_untouched` that nobody else
+    has changed it since.
     """
 
     def __init__(self, live: JsonObject) -> None:
@@ -127,305 +135,354 @@ class _Rewind:
         self.lost = ""
         self._oldest: dict[str, JsonObject] = {}
         self._failed: set[str] = set()
-        # The live object with only its own changes reverted, once an earlier one comes into view.
-        self.above: Json | None = None
-        self.open_above: list[str] = []
+        # The live object with only its own changes reverted. It is set on reaching an earlier
+        # object of the same name.
+        self.reverted_live: Json | None = None
+        self.live_conflicts: list[str] = []
 
-    def back(self, change: Change) -> int:
-        """Returns how many fields it took back."""
+    def revert_change(self, change: RecordedChange) -> int:
+        """Revert one change in memory, and return how many fields were reverted."""
         entry, taken = change.entry, 0
         if entry.operation == CREATE:
-            if entry.uid == uid_of(self._live) and not self.was_deleted:
+            if entry.uid == get_uid(self._live) and not self.was_deleted:
                 self.is_new, self.is_untouched = (
                     True,
-                    digest(substance(self.state)) == text(change.body, "digest"),
+                    compute_digest(strip_metadata_and_status(self.state))
+                    == get_string(change.body, "digest"),
                 )
-            if entry.uid == uid_of(self.state) or not self.state:
+            if entry.uid == get_uid(self.state) or not self.state:
                 self.state, self.lost, self.was_deleted = {}, "", False
                 self._failed.clear()
         elif entry.operation == UPDATE:
             self.lost = self.lost or entry.lost
-            for field in _open(change) if self.state else ():
-                name = in_words(field)
+            for field in _list_unreverted_fields(change) if self.state else ():
+                name = format_field_path(field)
                 self._oldest[name] = field
                 # Once somebody else has written a field, older changes of it no longer apply.
-                if is_displaced(self.state, field, _open(change), self._failed):
+                if is_replaced_by_renamed_item(
+                    self.state, field, _list_unreverted_fields(change), self._failed
+                ):
                     self._failed.add(name)
-                elif name not in self._failed and take_back(self.state, field):
+                elif name not in self._failed and revert_field(self.state, field):
                     taken += 1
-                elif change.proven or not is_as_before(self.state, field):
+                elif change.proven or not has_old_value(self.state, field):
                     self._failed.add(name)
-        # Or else somebody else made it again in between, and theirs is newer.
+        # Skip this deletion if somebody else recreated the object afterwards, since their version
+        # is newer.
         elif not (self.was_deleted and self.state):
-            if self.above is None:
-                self.above, self.open_above = self.state, self.open_fields()
+            if self.reverted_live is None:
+                self.reverted_live, self.live_conflicts = self.state, self.list_conflicting_fields()
             self._failed.clear()
             self.state, self.lost, self.was_deleted = (
-                deepcopy(dict(mapping(change.body, "object"))),
+                deepcopy(dict(get_mapping(change.body, "object"))),
                 entry.lost,
                 True,
             )
         return taken
 
-    def open_fields(self) -> list[str]:
-        """The fields that somebody has changed since."""
+    def list_conflicting_fields(self) -> list[str]:
+        """The fields that cannot be reverted, because somebody else has changed them since."""
         return sorted(
             name
             for name in self._failed
-            if not is_as_before(self.state, self._oldest[name]) and not name.endswith(_BOOKKEEPING)
+            if not has_old_value(self.state, self._oldest[name]) and not name.endswith(_BOOKKEEPING)
         )
 
 
-def step_for(
-    changes: Sequence[Change], live: JsonObject, *, created: bool = False, replace: bool = False
-) -> Step:
-    """`changes`: the stored ones of one name, the oldest first.
+def plan_undo_step(
+    changes: Sequence[RecordedChange],
+    live: JsonObject,
+    *,
+    created: bool = False,
+    replace: bool = False,
+) -> UndoStep:
+    """Plan the undo of one object. `changes` are its stored changes, the oldest first.
 
-    `created`: also delete what they made. `replace`: also what somebody else has made in its place.
+    With `created`, also delete an object that they created. With `replace`, also replace an object
+    that somebody else has created under its name.
     """
-    place, rewind = changes[-1].entry.place, _Rewind(live)
-    made = [each for each in changes if not each.is_finished]
+    place, rewind = changes[-1].entry.place, _UndoSimulation(live)
+    made = [each for each in changes if not each.is_fully_undone]
     for change in reversed(made):
-        rewind.back(change)
-    fields, wanted = rewind.open_fields(), rewind.state
-    if rewind.above and not (wanted or rewind.was_deleted):  # an earlier one came and went
-        fields, wanted = rewind.open_above, rewind.above
+        rewind.revert_change(change)
+    fields, wanted = rewind.list_conflicting_fields(), rewind.state
+    # an earlier object of this name was created and deleted again
+    if rewind.reverted_live and not (wanted or rewind.was_deleted):
+        fields, wanted = rewind.live_conflicts, rewind.reverted_live
     left = (
-        f"somebody else has changed these fields since, so they are not reverted: {listed(fields, _NAMED)}. Check their current values yourself"
+        f"somebody else has changed these fields since, so they are not reverted: {format_truncated_list(fields, _MAX_LISTED_FIELDS)}. Check their current values yourself"
         if fields
         else ""
     )
-    action, note = Action.NOTHING, ""
+    action, note = UndoAction.NOTHING, ""
     if rewind.was_deleted:
-        action, note = _after_deletion(place, rewind, live, replace=replace)
-        if action is Action.DIFFERS:
+        action, note = _plan_deletion_undo(place, rewind, live, replace=replace)
+        if action is UndoAction.DIFFERS:
             left = f"a newer object has its name and differs in {note}. To save and replace it, add --replace"
-        if action is not Action.REPLACE and rewind.above and rewind.above != live:
-            wanted = rewind.above
-            action, note = _after_updates(place, wanted, live)
+        if (
+            action is not UndoAction.REPLACE
+            and rewind.reverted_live
+            and rewind.reverted_live != live
+        ):
+            wanted = rewind.reverted_live
+            action, note = _plan_update_undo(place, wanted, live)
     elif rewind.is_new:
-        action, note = _after_creation(place, rewind, created=created)
-        left, fields = note if created and action is Action.STAYS else "", []
+        action, note = _plan_creation_undo(place, rewind, created=created)
+        left, fields = note if created and action is UndoAction.STAYS else "", []
     elif not live:
         if made and made[0].entry.operation == UPDATE and made[-1].entry.operation != DELETE:
             left = (
                 "somebody has deleted it since. Recreate it from your own manifests if you need it"
             )
     elif wanted:
-        action, note = _after_updates(place, wanted, live)
+        action, note = _plan_update_undo(place, wanted, live)
         left = "; ".join(filter(None, (left, rewind.lost)))
-        if rewind.lost and action is Action.NOTHING:
-            action = Action.CANNOT
-    if action is Action.CANNOT:
+        if rewind.lost and action is UndoAction.NOTHING:
+            action = UndoAction.CANNOT
+    if action is UndoAction.CANNOT:
         left = note or left
-    elif action is Action.NOTHING and any(
-        text(each, "manager") == MANAGER for each in items(live, "metadata", "managedFields")
+    elif action is UndoAction.NOTHING and any(
+        get_string(each, "manager") == UNDO_FIELD_MANAGER
+        for each in get_list(live, "metadata", "managedFields")
     ):
-        action = Action.FINISH
-    elif action is Action.NOTHING and left:
-        action = Action.STAYS
+        action = UndoAction.FINISH
+    elif action is UndoAction.NOTHING and left:
+        action = UndoAction.STAYS
     note = left if note in left else "; ".join(filter(None, (note, left)))
-    return Step(action, place, made, wanted, live, note, left, fields, not rewind.is_untouched)
+    return UndoStep(action, place, made, wanted, live, note, left, fields, not rewind.is_untouched)
 
 
-def _after_updates(place: Place, wanted: JsonObject, live: JsonObject) -> tuple[Action, str]:
-    paths = [each["path"] for each in changed(wanted, live, secret=True)]
+def _plan_update_undo(
+    place: ObjectLocation, wanted: JsonObject, live: JsonObject
+) -> tuple[UndoAction, str]:
+    paths = [each["path"] for each in diff_fields(wanted, live, secret=True)]
     if all(path[-1] in (*_BOOKKEEPING, "kubectl.kubernetes.io/restartedAt") for path in paths):
-        return Action.NOTHING, ""  # reverting a restart would restart it again
-    fields = _differences(wanted, live)
-    if _may_delete(wanted, live):
-        return Action.CANNOT, f"Kubernetes could delete data if this were reverted: {fields}"
+        return UndoAction.NOTHING, ""  # reverting a rollout restart would restart the pods again
+    fields = _describe_differences(wanted, live)
+    if _could_revert_delete_data(wanted, live):
+        return UndoAction.CANNOT, f"Kubernetes could delete data if this were reverted: {fields}"
     if live.get("immutable") is True and any(path[0] != "metadata" for path in paths):
-        return Action.CANNOT, "it is immutable"
-    if place.kind == CLAIMS and any(path[-1] == "storage" for path in paths):
-        return Action.CANNOT, "a volume cannot shrink"
-    if text(live, "spec", "type") == "LoadBalancer" != text(wanted, "spec", "type"):
+        return UndoAction.CANNOT, "it is immutable"
+    if place.qualified_resource == CLAIMS and any(path[-1] == "storage" for path in paths):
+        return UndoAction.CANNOT, "a volume cannot shrink"
+    if get_string(live, "spec", "type") == "LoadBalancer" != get_string(wanted, "spec", "type"):
         fields += "; this releases the address of its load balancer"
-    return Action.CHANGE_BACK, fields
+    return UndoAction.REVERT, fields
 
 
-def _may_delete(wanted: JsonObject, live: JsonObject) -> bool:
-    """Whether the old fields would have a controller delete claims, a disk, or the object
+def _could_revert_delete_data(wanted: JsonObject, live: JsonObject) -> bool:
+    """Whether restoring the old fields would make a controller delete PVCs, a disk, or the object
     itself.
     """
-    was, now = mapping(wanted, "spec"), mapping(live, "spec")
-    shrinks = text(
+    was, now = get_mapping(wanted, "spec"), get_mapping(live, "spec")
+    shrinks = get_string(
         was, "persistentVolumeClaimRetentionPolicy", "whenScaled"
     ) == "Delete" and was.get("replicas", 1) < now.get("replicas", 1)
     frees = (
-        text(was, "persistentVolumeReclaimPolicy")
+        get_string(was, "persistentVolumeReclaimPolicy")
         == "Delete"
-        != text(now, "persistentVolumeReclaimPolicy")
+        != get_string(now, "persistentVolumeReclaimPolicy")
     )
     owners = [
-        {text(owner, "uid") for owner in items(each, "metadata", "ownerReferences")}
+        {get_string(owner, "uid") for owner in get_list(each, "metadata", "ownerReferences")}
         for each in (wanted, live)
     ]
     return shrinks or frees or not owners[0] <= owners[1]
 
 
-def _after_creation(place: Place, rewind: _Rewind, *, created: bool) -> tuple[Action, str]:
-    if place.kind in HOLD_MORE:
+def _plan_creation_undo(
+    place: ObjectLocation, simulation: _UndoSimulation, *, created: bool
+) -> tuple[UndoAction, str]:
+    if place.qualified_resource in DATA_HOLDING_KINDS:
         return (
-            Action.STAYS,
+            UndoAction.STAYS,
             "it is new, but may contain other people's data. Delete it yourself if you are sure",
         )
     if not created:
-        return Action.STAYS, "it is new. To delete it, add --created"
+        return UndoAction.STAYS, "it is new. To delete it, add --created"
     return (
-        (Action.DELETE, "also deletes the objects that it owns")
-        if rewind.is_untouched
+        (UndoAction.DELETE, "also deletes the objects that it owns")
+        if simulation.is_untouched
         else (
-            Action.STAYS,
+            UndoAction.STAYS,
             "it is new, but somebody may have changed it since. Check it, and delete it yourself",
         )
     )
 
 
-def _after_deletion(
-    place: Place, rewind: _Rewind, live: JsonObject, *, replace: bool
-) -> tuple[Action, str]:
-    if starts_a_run(place):
+def _plan_deletion_undo(
+    place: ObjectLocation, simulation: _UndoSimulation, live: JsonObject, *, replace: bool
+) -> tuple[UndoAction, str]:
+    if would_start_run(place):
         return (
-            (Action.NOTHING, "")
+            (UndoAction.NOTHING, "")
             if live
-            else (Action.STAYS, "not recreated, because it would run a second time")
+            else (UndoAction.STAYS, "not recreated, because it would run a second time")
         )
-    if not rewind.state:
-        return Action.STAYS if live else Action.CANNOT, rewind.lost
-    if not live or text(live, "metadata", "deletionTimestamp"):
-        return Action.BRING_BACK, {
+    if not simulation.state:
+        return UndoAction.STAYS if live else UndoAction.CANNOT, simulation.lost
+    if not live or get_string(live, "metadata", "deletionTimestamp"):
+        return UndoAction.RESTORE, {
             "jobs.batch": "restored as suspended, so that it does not run again",
             DEFINITIONS: "without its custom resources",
-        }.get(place.kind, rewind.lost)
-    old, new = (_comparable(place, each) for each in (rewind.state, live))
-    for member in ("labels", "annotations"):  # controllers add their own
-        for key in {*mapping(new, "metadata", member)} - {*mapping(old, "metadata", member)}:
+        }.get(place.qualified_resource, simulation.lost)
+    old, new = (_normalize_for_comparison(place, each) for each in (simulation.state, live))
+    for member in ("labels", "annotations"):  # ignore added keys, since controllers add their own
+        for key in {*get_mapping(new, "metadata", member)} - {
+            *get_mapping(old, "metadata", member)
+        }:
             del new["metadata"][member][key]
-    fields = _differences(old, new)
-    # An owner derives these anew, but it cannot derive a password or a volume.
+    fields = _describe_differences(old, new)
+    # A controller can regenerate the objects that it owns, but not a password or a volume.
     is_derived = (
-        place.kind not in ("secrets", CLAIMS)
-        and not rewind.is_new
+        place.qualified_resource not in ("secrets", CLAIMS)
+        and not simulation.is_new
         and all(
-            any(owner.get("controller") for owner in items(each, "metadata", "ownerReferences"))
-            for each in (rewind.state, live)
+            any(owner.get("controller") for owner in get_list(each, "metadata", "ownerReferences"))
+            for each in (simulation.state, live)
         )
     )
-    is_unbound = place.kind == CLAIMS and not text(old, "spec", "volumeName")
-    if not fields or place.kind == "namespaces" or is_unbound or (is_derived and not replace):
-        return Action.NOTHING, ""
-    # Kubernetes makes this account again at once, without what people had put into it.
-    is_bare = (place.kind, place.name) == ("serviceaccounts", "default") and not (
-        substance(live) or mapping(live, "metadata", "annotations")
-    )
-    is_agents = rewind.is_untouched and place.kind not in (*HOLD_MORE, "jobs.batch")
-    is_kept_aside = replace and bool(place.namespace)
-    return Action.REPLACE if is_kept_aside or is_bare or is_agents else Action.DIFFERS, fields
-
-
-def _comparable(place: Place, document: JsonObject) -> Json:
-    """Without what differs anyway in an object that is made again."""
-    if place.kind == CLAIMS:
-        return {"spec": {"volumeName": text(document, "spec", "volumeName")}}
-    made = manifest(place, document)
-    if place.kind == "jobs.batch":
-        return substance(made)
-    for part in (
-        (made.get("spec", {}), *items(made, "spec", "ports")) if place.kind == "services" else ()
+    is_unbound = place.qualified_resource == CLAIMS and not get_string(old, "spec", "volumeName")
+    if (
+        not fields
+        or place.qualified_resource == "namespaces"
+        or is_unbound
+        or (is_derived and not replace)
     ):
-        for member in _ASSIGNED:
+        return UndoAction.NOTHING, ""
+    # Kubernetes recreates the ServiceAccount `default` at once, without what people had added to
+    # it.
+    is_bare = (place.qualified_resource, place.name) == ("serviceaccounts", "default") and not (
+        strip_metadata_and_status(live) or get_mapping(live, "metadata", "annotations")
+    )
+    is_agents = simulation.is_untouched and place.qualified_resource not in (
+        *DATA_HOLDING_KINDS,
+        "jobs.batch",
+    )
+    is_kept_aside = replace and bool(place.namespace)
+    return (
+        UndoAction.REPLACE if is_kept_aside or is_bare or is_agents else UndoAction.DIFFERS,
+        fields,
+    )
+
+
+def _normalize_for_comparison(place: ObjectLocation, document: JsonObject) -> Json:
+    """The object without the fields that always differ after it is recreated."""
+    if place.qualified_resource == CLAIMS:
+        return {"spec": {"volumeName": get_string(document, "spec", "volumeName")}}
+    made = build_restore_manifest(place, document)
+    if place.qualified_resource == "jobs.batch":
+        return strip_metadata_and_status(made)
+    for part in (
+        (made.get("spec", {}), *get_list(made, "spec", "ports"))
+        if place.qualified_resource == "services"
+        else ()
+    ):
+        for member in _ASSIGNED_SERVICE_FIELDS:
             part.pop(member, None)
     return made
 
 
-def has_all(place: Place, wanted: JsonObject, live: JsonObject) -> bool:
+def has_all_wanted_fields(place: ObjectLocation, wanted: JsonObject, live: JsonObject) -> bool:
     """Whether the live object differs at most by additions, such as defaults."""
-    fields = changed(*(_comparable(place, each) for each in (wanted, live)), secret=True)
+    fields = diff_fields(
+        *(_normalize_for_comparison(place, each) for each in (wanted, live)), secret=True
+    )
     return not any("old" in each for each in fields)
 
 
-def _differences(wanted: JsonObject, live: JsonObject) -> str:
+def _describe_differences(wanted: JsonObject, live: JsonObject) -> str:
     fields = [
-        in_words(each) for each in changed(wanted, live, secret=True) if each["path"][-1] != APPLIED
+        format_field_path(each)
+        for each in diff_fields(wanted, live, secret=True)
+        if each["path"][-1] != LAST_APPLIED_ANNOTATION
     ]
-    return listed(fields, _NAMED) if fields else ""
+    return format_truncated_list(fields, _MAX_LISTED_FIELDS) if fields else ""
 
 
-def plan(
-    changes: Iterable[Change],
-    live: Mapping[Place, JsonObject | None],
+def plan_undo(
+    changes: Iterable[RecordedChange],
+    live: Mapping[ObjectLocation, JsonObject | None],
     *,
     created: bool = False,
     replace: bool = False,
-) -> list[Step]:
-    """A step for each name, the latest first.
+) -> list[UndoStep]:
+    """Plan one undo step for each object name, the most recently changed first.
 
-    `live`: None for an object that this person may not read.
+    `live` has None for an object that the user may not read.
     """
     steps = []
-    for some in sorted(by_object(changes), key=lambda each: each[-1].entry.at, reverse=True):
+    for some in sorted(
+        group_changes_by_object(changes), key=lambda each: each[-1].entry.at, reverse=True
+    ):
         place = some[-1].entry.place
         found = live[place]
-        made = [each for each in (some if found is None else stored(some, found)) if each.selected]
+        made = [
+            each
+            for each in (some if found is None else select_stored_changes(some, found))
+            if each.selected
+        ]
         if made and found is not None:
-            steps.append(step_for(made, found, created=created, replace=replace))
-        elif made := [each for each in made if not each.is_finished]:
-            step = Step(Action.STAYS, place, made, {}, {}, _UNREADABLE)
+            steps.append(plan_undo_step(made, found, created=created, replace=replace))
+        elif made := [each for each in made if not each.is_fully_undone]:
+            step = UndoStep(UndoAction.STAYS, place, made, {}, {}, _UNREADABLE)
             is_new = made[0].entry.operation == CREATE and not created
-            steps.append(step if is_new else step.leave(_UNREADABLE))
+            steps.append(step if is_new else step.skip_with_reason(_UNREADABLE))
     return steps
 
 
-def verdicts(step: Step, changes: Sequence[Change]) -> Iterator[tuple[Change, str]]:
-    """Each change of a step that was made, and whether people can undo it, together with the later
-    ones.
+def describe_undoability(
+    step: UndoStep, changes: Sequence[RecordedChange]
+) -> Iterator[tuple[RecordedChange, str]]:
+    """Yield each stored change of a step, with a phrase that says whether it can be undone together
+    with the later changes.
     """
     if step.note == _UNREADABLE:
         yield from ((each, f"no: {_UNREADABLE}") for each in changes)
         return
-    rewind = _Rewind(step.live)
-    for change in reversed(stored(changes, step.live)):
+    rewind = _UndoSimulation(step.live)
+    for change in reversed(select_stored_changes(changes, step.live)):
         if not change.selected:
             continue
-        if change.is_finished:
+        if change.is_fully_undone:
             yield change, "is back"
             continue
-        entry, taken = change.entry, rewind.back(change)
+        entry, taken = change.entry, rewind.revert_change(change)
         if entry.operation == CREATE:
             yield (
                 change,
                 "gone"
-                if entry.uid != uid_of(step.live)
+                if entry.uid != get_uid(step.live)
                 else "no: it may hold data"
-                if entry.place.kind in HOLD_MORE
+                if entry.place.qualified_resource in DATA_HOLDING_KINDS
                 else "with --created",
             )
         elif entry.lost:
             yield change, f"no: {entry.lost}"
         elif entry.operation == DELETE:
-            action, _ = _after_deletion(step.place, rewind, step.live, replace=False)
+            action, _ = _plan_deletion_undo(step.place, rewind, step.live, replace=False)
             yield (
                 change,
                 {
-                    Action.NOTHING: "is back",
-                    Action.DIFFERS: "with --replace",
-                    Action.STAYS: "no: it would run again",
+                    UndoAction.NOTHING: "is back",
+                    UndoAction.DIFFERS: "with --replace",
+                    UndoAction.STAYS: "no: it would run again",
                 }.get(action, "yes"),
             )
         elif (
             taken
-            and (found := _after_updates(step.place, rewind.state, step.live))[0] is Action.CANNOT
+            and (found := _plan_update_undo(step.place, rewind.state, step.live))[0]
+            is UndoAction.CANNOT
         ):
             yield change, f"no: {found[1]}"
         elif taken:
-            yield change, "yes" if taken == len(_open(change)) else "in part"
+            yield change, "yes" if taken == len(_list_unreverted_fields(change)) else "in part"
         else:
             yield (
                 change,
                 "gone"
                 if not rewind.state
                 else ("is back" if change.proven else "is back, or was never stored")
-                if step.action is Action.NOTHING
+                if step.action is UndoAction.NOTHING
                 else "no: changed since",
             )

@@ -1,4 +1,4 @@
-"""Deletes the entries of the history whose time is over, or that have to make room.
+"""Deletes history entries that have expired, or that must be evicted to stay within the size limit.
 
 It reads only their metadata.
 """
@@ -9,39 +9,55 @@ from contextlib import suppress
 from datetime import datetime, timedelta
 from typing import Final
 
-from countersign.api.history import store_of
-from countersign.api.retained_volumes import KeptRecord
+from countersign.api.history import get_history_namespace
+from countersign.api.retained_volumes import RetentionRecord
 from countersign.cache.views import Watches
 from countersign.decision.snapshot import Snapshot
-from countersign.features.undo.history.approved_deletions import Signed, signed_in
+from countersign.features.undo.history.approved_deletions import (
+    ApprovedDeletionScope,
+    parse_deletion_scope,
+)
 from countersign.features.undo.history.entry import (
     DELETE,
     LABEL_NAMESPACE,
     REACH,
-    Entry,
+    HistoryEntry,
     parse_entry,
 )
-from countersign.features.undo.history.eviction import SIGNED, giving_way
-from countersign.features.undo.volumes.store import KeptObjects, for_each
+from countersign.features.undo.history.eviction import SIGNED, select_evictions
+from countersign.features.undo.volumes.store import RetentionStore, run_in_batches
 from countersign.kube.api import METADATA_ONLY, Api, Clock, NotFoundError
-from countersign.kube.document import Json, JsonObject, canonical, items, name_of, parse, text
+from countersign.kube.document import (
+    Json,
+    JsonObject,
+    get_list,
+    get_name,
+    get_string,
+    parse_json,
+    render_canonical_json,
+)
 from countersign.kube.times import render_time
 
-_EVERY: Final = timedelta(seconds=4)
-_MANY: Final = 10_000  # entries; for each so many, a round comes later by _EVERY
-_AT_ONCE: Final = 300  # entries in one call; then the other reconcilers run
-_MOST_NAMED: Final = 1000  # agents in the ConfigMap REACH
+_PRUNE_INTERVAL: Final = timedelta(seconds=4)
+# for every so many entries, the pause between passes grows by _PRUNE_INTERVAL
+_ENTRIES_PER_INTERVAL: Final = 10_000
+# after this many entries, the other reconcilers get their turn
+_MAX_DELETIONS_PER_PASS: Final = 300
+_MAX_AGENTS_IN_REACH: Final = 1000  # the most agents that the ConfigMap REACH lists for one pool
 
 
-class Room:
-    """Call `hear` for each event on the ConfigMaps at `path`. `size`: of the store, in bytes."""
+class HistoryPruneReconciler:
+    """Prunes the history. `size` is the store's size limit in bytes.
+
+    Call `handle_config_map_event` for each watch event on the ConfigMaps at `path`.
+    """
 
     def __init__(
         self,
         api: Api,
         clock: Clock,
         watches: Watches,
-        objects: KeptObjects,
+        objects: RetentionStore,
         *,
         namespace: str,
         size: int,
@@ -51,128 +67,139 @@ class Room:
         self._watches = watches
         self._objects = objects
         self._size = size
-        self._root = f"/api/v1/namespaces/{store_of(namespace)}"
+        self._root = f"/api/v1/namespaces/{get_history_namespace(namespace)}"
         self.path = f"{self._root}/configmaps"
-        self._entries: dict[str, Entry] = {}
-        self._deleted: dict[str, datetime] = {}  # by the object's UID
+        self._entries: dict[str, HistoryEntry] = {}
+        # when each deletion was recorded, by the object's UID
+        self._deleted: dict[str, datetime] = {}
         self._due: datetime | None = None
 
-    def hear(self, event: str, document: JsonObject) -> None:
+    def handle_config_map_event(self, event: str, document: JsonObject) -> None:
         entry = None if event == "DELETED" else parse_entry(document)
         if entry is None:
-            self._forget(name_of(document))
+            self._drop_cached_entry(get_name(document))
             return
         self._entries[entry.name] = entry
         if entry.operation == DELETE:
             self._deleted[entry.uid] = max(entry.at, self._deleted.get(entry.uid, entry.at))
 
-    def _forget(self, name: str) -> None:
+    def _drop_cached_entry(self, name: str) -> None:
         entry = self._entries.pop(name, None)
         if entry and self._deleted.get(entry.uid) == entry.at:
             del self._deleted[entry.uid]
 
-    async def entries_in(self, namespace: str) -> list[Entry]:
-        """A live read, since the watch may be behind. Raises ApiError."""
+    async def fetch_namespace_entries(self, namespace: str) -> list[HistoryEntry]:
+        """List a namespace's history entries with a live read, since the watch may lag. Raises
+        ApiError.
+        """
         query = {"labelSelector": f"{LABEL_NAMESPACE}={namespace}"}
         found = await self._api.get(self.path, query=query, accept=METADATA_ONLY)
-        return [entry for each in items(found, "items") if (entry := parse_entry(each))]
+        return [entry for each in get_list(found, "items") if (entry := parse_entry(each))]
 
-    def deleted_at(self, uid: str) -> datetime | None:
+    def get_deletion_time(self, uid: str) -> datetime | None:
         """When the deletion of this object was last recorded."""
         return self._deleted.get(uid)
 
-    async def erase(self, record: KeptRecord) -> None:
-        """Delete all that is kept of a discarded target, also its earlier changes.
+    async def erase_target_history(self, record: RetentionRecord) -> None:
+        """Delete all history entries of a discarded target, including its earlier changes.
 
         Raises CountersignError.
         """
-        if signed := signed_in(record.told, unused=record.unused):
+        if signed := parse_deletion_scope(record.details, unused=record.unused):
             self._watches.check([self.path])
-            await for_each(
-                [each for each in self._entries.values() if signed.touches(each)], self._delete
+            await run_in_batches(
+                [each for each in self._entries.values() if signed.involves_target(each)],
+                self._delete_entry,
             )
 
     async def reconcile(self, _snapshot: Snapshot) -> datetime | None:
-        """Raises CountersignError."""
+        """Delete expired entries, and evict others if the store is too large. Raises
+        CountersignError.
+        """
         self._objects.check()
         now = self._clock.now()
         if self._due and now < self._due:
             return None
-        entries = self._with_records()
+        entries = self._pair_entries_with_records()
         over = [entry for entry, record in entries if not record and entry.until <= now]
         pushed = list(
-            giving_way(
+            select_evictions(
                 ((entry, record) for entry, record in entries if record or entry.until > now),
                 self._size,
             )
         )
         if pushed:
-            await self._note_reach(pushed)
-        await for_each([*pushed, *((entry, "") for entry in over)][:_AT_ONCE], self._push_out)
-        if len(pushed) + len(over) > _AT_ONCE:
+            await self._record_eviction_times(pushed)
+        await run_in_batches(
+            [*pushed, *((entry, "") for entry in over)][:_MAX_DELETIONS_PER_PASS], self._evict_entry
+        )
+        if len(pushed) + len(over) > _MAX_DELETIONS_PER_PASS:
             return now
-        self._due = now + _EVERY * (1 + len(entries) // _MANY)
+        self._due = now + _PRUNE_INTERVAL * (1 + len(entries) // _ENTRIES_PER_INTERVAL)
         return None
 
-    def _with_records(self) -> list[tuple[Entry, str]]:
-        by_uid: defaultdict[str, list[tuple[str, Signed]]] = defaultdict(list)
+    def _pair_entries_with_records(self) -> list[tuple[HistoryEntry, str]]:
+        by_uid: defaultdict[str, list[tuple[str, ApprovedDeletionScope]]] = defaultdict(list)
         for name, record in self._objects.records.items():
-            if signed := signed_in(record.told, unused=record.unused):
+            if signed := parse_deletion_scope(record.details, unused=record.unused):
                 for uid in signed.uids:
                     by_uid[uid].append((name, signed))
 
-        def record_of(entry: Entry) -> str:
+        def find_deletion_record(entry: HistoryEntry) -> str:
             near = (
                 each
                 for uid in (entry.uid, entry.namespace_uid, *entry.owners)
                 for each in by_uid.get(uid, ())
             )
-            return next((name for name, signed in near if signed.has(entry)), "")
+            return next((name for name, signed in near if signed.includes_entry(entry)), "")
 
-        return [(entry, record_of(entry)) for entry in self._entries.values()]
+        return [(entry, find_deletion_record(entry)) for entry in self._entries.values()]
 
-    async def _push_out(self, pushed: tuple[Entry, str]) -> None:
-        """Of a signed deletion, the entry stays without its body, so that `undo` can name what is
-        missing.
+    async def _evict_entry(self, eviction: tuple[HistoryEntry, str]) -> None:
+        """Evict one entry. An entry of an approved deletion only loses its body, so that `undo` can
+        report what is missing.
         """
-        entry, pool = pushed
+        entry, pool = eviction
         if pool != SIGNED or entry.lost:
-            await self._delete(entry)
+            await self._delete_entry(entry)
             return
         if entry.sealed:
             with suppress(NotFoundError):
                 await self._api.delete(f"{self._root}/secrets/{entry.name}")
         bare = entry._replace(size=0, sealed=False, lost="the history had no room for it")
         with suppress(NotFoundError):
-            self.hear(
+            self.handle_config_map_event(
                 "MODIFIED",
                 await self._api.patch(
                     f"{self.path}/{entry.name}", {"metadata": bare.metadata(), "binaryData": None}
                 ),
             )
 
-    async def _delete(self, entry: Entry) -> None:
-        if entry.sealed:  # by name: a restore from a backup drops the Secret's owner
+    async def _delete_entry(self, entry: HistoryEntry) -> None:
+        # delete the Secret explicitly: a restore from a backup drops its ownerReference
+        if entry.sealed:
             with suppress(NotFoundError):
                 await self._api.delete(f"{self._root}/secrets/{entry.name}")
         with suppress(NotFoundError):
             await self._api.delete(f"{self.path}/{entry.name}")
-        self._forget(entry.name)
+        self._drop_cached_entry(entry.name)
 
-    async def _note_reach(self, pushed: Sequence[tuple[Entry, str]]) -> None:
+    async def _record_eviction_times(self, evictions: Sequence[tuple[HistoryEntry, str]]) -> None:
         try:
             found = await self._api.get(f"{self.path}/{REACH}")
         except NotFoundError:
             found = await self._api.create(
                 self.path, {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": REACH}}
             )
-        reach: Json = parse(text(found, "data", REACH) or "{}")
-        for entry, pool in pushed:
-            reach.setdefault(pool, {})[entry.by] = max(
-                text(reach, pool, entry.by), render_time(entry.at)
+        reach: Json = parse_json(get_string(found, "data", REACH) or "{}")
+        for entry, pool in evictions:
+            reach.setdefault(pool, {})[entry.author] = max(
+                get_string(reach, pool, entry.author), render_time(entry.at)
             )
         newest = {
-            pool: dict(sorted(times.items(), key=lambda each: each[1])[-_MOST_NAMED:])
+            pool: dict(sorted(times.items(), key=lambda each: each[1])[-_MAX_AGENTS_IN_REACH:])
             for pool, times in reach.items()
         }
-        await self._api.patch(f"{self.path}/{REACH}", {"data": {REACH: canonical(newest)}})
+        await self._api.patch(
+            f"{self.path}/{REACH}", {"data": {REACH: render_canonical_json(newest)}}
+        )

@@ -1,6 +1,6 @@
-"""The service behind /history: it keeps what is deleted or changed (docs/undo.md).
+"""The handler for /history, which records deleted and changed objects for `undo` (docs/undo.md).
 
-It decides nothing.
+It makes no admission decisions of its own.
 """
 
 import asyncio
@@ -14,221 +14,286 @@ from typing import Final, TypeGuard
 from prometheus_client import CollectorRegistry
 
 from countersign.agent_rules import deployer_suspensions
-from countersign.agent_rules.table import UNKEPT_SECRET
-from countersign.api.history import name_of_creation, store_of
+from countersign.agent_rules.table import UNRECORDED_SECRET_RULE
+from countersign.api.history import build_creation_entry_name, get_history_namespace
 from countersign.api.names import API_VERSION
 from countersign.api.outcomes import Outcome
 from countersign.api.protected_kinds import NAMESPACES
 from countersign.api.retention import HISTORY_WRITABLE, NEVER_PROMISED
 from countersign.api.status import read_conditions, read_progress, read_retention
 from countersign.api.types import ChangeRequest, ProtectedEnvironment
-from countersign.cache.views import State
+from countersign.cache.views import CachedState
 from countersign.decision.identify import BUILTIN_CONTROLLERS, Agent
 from countersign.decision.request import Operation, Request
-from countersign.decision.response import Answer, Reason
+from countersign.decision.response import AdmissionAnswer, Reason
 from countersign.decision.snapshot import Snapshot
-from countersign.decision.undo_window import takes_others_along
-from countersign.features.undo.history.bodies import body_of
-from countersign.features.undo.history.entry import LABEL_ASIDE, MOST_BYTES, Entry, Place, pack
-from countersign.features.undo.history.entry_writer import EntryWriter, Failure
-from countersign.features.undo.history.kinds import is_passing, is_sealed
-from countersign.features.undo.history.storage import HELM, new_name, trial_write
-from countersign.features.undo.history.webhook_configuration import path_for
-from countersign.http.admission_review import ReviewRefused, decode, encode
-from countersign.http.review_route import Reply
+from countersign.decision.undo_window import has_cascading_deletions
+from countersign.features.undo.history.bodies import build_entry_body
+from countersign.features.undo.history.entry import (
+    LABEL_ASIDE,
+    MAX_BODY_BYTES,
+    HistoryEntry,
+    ObjectLocation,
+    compress_body,
+)
+from countersign.features.undo.history.entry_writer import HistoryEntryWriter, HistoryWriteFailure
+from countersign.features.undo.history.kinds import is_ephemeral, needs_secret_storage
+from countersign.features.undo.history.storage import (
+    HELM_LABELS,
+    generate_entry_name,
+    probe_history_store,
+)
+from countersign.features.undo.history.webhook_configuration import build_history_path
+from countersign.http.admission_review import (
+    InvalidReviewError,
+    decode_admission_review,
+    encode_admission_response,
+)
+from countersign.http.review_route import HttpReply
 from countersign.kube.api import Api, ApiError, Clock
-from countersign.kube.document import JsonObject, items, mapping, strings, text, uid_of
-from countersign.kube.errors import UnableError
+from countersign.kube.document import (
+    JsonObject,
+    get_list,
+    get_mapping,
+    get_string,
+    get_string_map,
+    get_uid,
+)
+from countersign.kube.errors import CannotDecideError
 from countersign.webhook.dependencies import StoreUnwritableError
 
-_SECONDS: Final = 4.0
-_PAUSE: Final = 0.2
+_API_TIMEOUT: Final = 4.0
+_POLL_INTERVAL: Final = 0.2
 _WRITES: Final = (Operation.CREATE, Operation.UPDATE, Operation.DELETE)
-_READY: Final = (Outcome.APPROVED, Outcome.EXECUTED)
-# Writes after their answers; further updates wait for theirs, so memory stays flat.
-_MOST_BEHIND: Final = 16
-# Where no environment keeps anything; the record of a signed deletion may say more.
-_AT_LEAST: Final = timedelta(days=1)
+_READY_OUTCOMES: Final = (Outcome.APPROVED, Outcome.EXECUTED)
+# The most history writes that may continue after their review was answered. Beyond that, updates
+# wait for their write, which bounds memory use.
+_MAX_BACKGROUND_WRITES: Final = 16
+# The retention period if no environment sets one. The retention record of an approved deletion may
+# extend it.
+_FALLBACK_RETENTION: Final = timedelta(days=1)
 
 
-class Recorder:
-    """`contents`: whether those of Secrets are kept.
+class HistoryRecorder:
+    """Records changes in the history. `contents` says whether the contents of Secrets are recorded.
 
-    `road`: the refusal of an agent that was refused before (road.py).
+    `road` returns the follow-up denial for an agent that was denied before (road.py).
 
-    `is_decided`: whether we deny a request, or record it when we allow it (foresight.py).
+    `is_denied_or_approved` says whether the deciding webhook will deny a request, or record it
+    itself when it allows it (foresight.py).
     """
 
     def __init__(
         self,
         api: Api,
-        state: State,
+        state: CachedState,
         clock: Clock,
         registry: CollectorRegistry,
         *,
         namespace: str,
         is_decided: Callable[[Request], Awaitable[bool]],
-        road: Callable[[Request], Awaitable[Answer | None]],
-        contents: bool = True,
+        follow_up_denial: Callable[[Request], Awaitable[AdmissionAnswer | None]],
+        records_secret_contents: bool = True,
     ) -> None:
         self._api = api
         self._state = state
         self._clock = clock
-        self._ours = (namespace, store_of(namespace))
-        self._store = store_of(namespace)
+        self._own_namespaces = (namespace, get_history_namespace(namespace))
+        self._store = get_history_namespace(namespace)
         self._is_decided = is_decided
-        self._road = road
-        self._contents = contents
-        self._behind: set[asyncio.Task[Failure | None]] = set()
-        self._writer = EntryWriter(api, registry, store=self._store)
+        self._follow_up_denial = follow_up_denial
+        self._records_secret_contents = records_secret_contents
+        self._background_writes: set[asyncio.Task[HistoryWriteFailure | None]] = set()
+        self._writer = HistoryEntryWriter(api, registry, store=self._store)
 
-    async def answer(self, body: bytes) -> Reply:
-        """Raises ReviewRefused.
+    async def handle_review(self, body: bytes) -> HttpReply:
+        """Record the change and answer the review.
 
-        The API server then lets ordinary work pass, and controllers try again.
+        If this raises ReviewRefused, the API server allows ordinary work anyway, and controllers
+        retry.
         """
-        request = decode(body)
+        request = decode_admission_review(body)
         try:
-            # People can sign for it, so the road must not stay closed to it.
-            has_own_rule = not self._contents and UNKEPT_SECRET.meets(request)
-            if not has_own_rule and (refused := await self._road(request)):
-                return Reply(HTTPStatus.OK, encode(request.uid, refused))
-            is_eviction = request.subresource == "eviction"  # it contains no pod to record
-            lost = "" if request.dry_run or is_eviction else await self._record(request)
-        except UnableError as error:
-            raise ReviewRefused(
+            # Reviewers can approve this request through its own agent rule, so it must not get a
+            # follow-up denial.
+            has_own_rule = (
+                not self._records_secret_contents
+                and UNRECORDED_SECRET_RULE.matches_request(request)
+            )
+            if not has_own_rule and (refused := await self._follow_up_denial(request)):
+                return HttpReply(HTTPStatus.OK, encode_admission_response(request.uid, refused))
+            # an Eviction does not contain the pod, so there is nothing to record
+            is_eviction = request.subresource == "eviction"
+            lost = (
+                "" if request.dry_run or is_eviction else await self._record_unless_decided(request)
+            )
+        except CannotDecideError as error:
+            raise InvalidReviewError(
                 f"Countersign cannot record this change for undo now: {error}",
                 HTTPStatus.SERVICE_UNAVAILABLE,
             ) from error
         warnings = (f"countersign: this change cannot be undone: {lost}",) if lost else ()
-        return Reply(
+        return HttpReply(
             HTTPStatus.OK,
-            encode(request.uid, Answer(allowed=True, reason=Reason.NOT_GUARDED, warnings=warnings)),
+            encode_admission_response(
+                request.uid,
+                AdmissionAnswer(allowed=True, reason=Reason.NOT_GUARDED, warnings=warnings),
+            ),
         )
 
-    def path(self) -> str:
-        """Where the API server posts; "" while that is unknown."""
+    def get_webhook_path(self) -> str:
+        """Return the URL path to which the API server posts history reviews, or "" while it is
+        unknown.
+        """
         try:
-            return path_for(self._state.snapshot(), self._ours[0])
-        except UnableError:
+            return build_history_path(self._state.snapshot(), self._own_namespaces[0])
+        except CannotDecideError:
             return ""
 
-    async def _record(self, request: Request) -> str:
-        """Returns why the change is not recorded, if the requester should hear of that."""
+    async def _record_unless_decided(self, request: Request) -> str:
+        """Record the change unless the deciding webhook handles it. Return why it was not recorded
+        if the requester should be warned, or "".
+        """
         if _gains_owner(request) or request.operation is Operation.DELETE:
-            return "" if await self._is_decided(request) else await self._keep_all(request)
-        return await self._keep(request, unless=self._is_decided)
+            return (
+                ""
+                if await self._is_decided(request)
+                else await self._record_with_implied_deletion(request)
+            )
+        return await self._record_change(request, unless=self._is_decided)
 
-    async def _keep_all(self, request: Request) -> str:
+    async def _record_with_implied_deletion(self, request: Request) -> str:
         if _gains_owner(request):
-            # The garbage collector may now delete it unseen. This entry counts only once the
-            # object is gone.
-            await self._keep(replace(request, operation=Operation.DELETE, object=None))
-        return await self._keep(request)
+            # With a new owner, the garbage collector may delete the object without the history
+            # seeing it. So record a deletion now, which only counts once the object is gone.
+            await self._record_change(replace(request, operation=Operation.DELETE, object=None))
+        return await self._record_change(request)
 
-    async def keep_allowed(self, request: Request) -> None:
-        """Record a write that /validate or /rules has allowed. A failure does not stop it."""
+    async def record_allowed_write(self, request: Request) -> None:
+        """Record a write that /validate or /rules has allowed. A failure to record does not block
+        the write.
+        """
         if (
             not request.dry_run
             and request.operation in _WRITES
             and request.subresource in ("", "scale")
         ):
-            with suppress(UnableError):
-                await self._keep_all(request)
+            with suppress(CannotDecideError):
+                await self._record_with_implied_deletion(request)
 
-    async def waited(self, request: Request, signed: ChangeRequest | None, seconds: float) -> bool:
-        """Wait until `keep_signed` would work, for `seconds` at most. False if it would at once."""
-        if not _is_made(signed, request) or await self._follows(request, signed):
+    async def wait_for_history_coverage(
+        self, request: Request, approved: ChangeRequest | None, seconds: float
+    ) -> bool:
+        """Wait up to `seconds` until `record_approved_deletion` would succeed. Return False if no
+        wait was needed.
+        """
+        if not _is_real_approved_deletion(approved, request) or await self._check_cascade_covered(
+            request, approved
+        ):
             return False
         with suppress(TimeoutError):
             async with asyncio.timeout(seconds):
-                while not await self._follows(request, signed):  # noqa: ASYNC110  # another process writes it
-                    await asyncio.sleep(_PAUSE)
+                while not await self._check_cascade_covered(request, approved):  # noqa: ASYNC110  # polling is needed, since the operator writes the status from another process
+                    await asyncio.sleep(_POLL_INTERVAL)
         return True
 
-    async def keep_signed(self, request: Request, signed: ChangeRequest | None) -> bool:
-        """Keep a deletion that /validate is about to allow.
+    async def record_approved_deletion(
+        self, request: Request, approved: ChangeRequest | None
+    ) -> bool:
+        """Record a deletion that /validate is about to allow.
 
-        False if the API servers would not show us yet what goes with it. Raises
-        StoreUnwritableError if reviewers were promised a history that cannot be written now.
+        Return False if the API servers do not yet send the cascading deletions to the history
+        webhook. Raises StoreUnwritableError if reviewers were promised a history that cannot be
+        written now.
         """
-        if not _is_made(signed, request):
+        if not _is_real_approved_deletion(approved, request):
             return True
-        status = await self._status(signed)
-        if not _is_followed(request, status):
+        status = await self._fetch_request_status(approved)
+        if not _is_cascade_covered(request, status):
             return False
-        is_promised = _is_promised(status)
-        # What goes with it may be Secrets, although its own entry is only a ConfigMap.
+        is_promised = _was_restore_promised(status)
+        # The cascade may include Secrets, so test that those can be written too, although the
+        # target's own entry is only a ConfigMap.
         if (
             is_promised
-            and takes_others_along(request.kind)
+            and has_cascading_deletions(request.kind)
             and (
-                fault := await trial_write(
-                    self._api, self._store, self._clock.now(), timeout=_SECONDS / 2
+                fault := await probe_history_store(
+                    self._api, self._store, self._clock.now(), timeout=_API_TIMEOUT / 2
                 )
             )
         ):
             raise StoreUnwritableError(fault)
-        await self._keep(request, signed=True, promised=is_promised)
+        await self._record_change(request, is_approved=True, promised=is_promised)
         return True
 
-    async def _follows(self, request: Request, signed: ChangeRequest) -> bool:
-        return not takes_others_along(request.kind) or _is_followed(
-            request, await self._status(signed)
+    async def _check_cascade_covered(self, request: Request, approved: ChangeRequest) -> bool:
+        return not has_cascading_deletions(request.kind) or _is_cascade_covered(
+            request, await self._fetch_request_status(approved)
         )
 
-    async def _status(self, signed: ChangeRequest) -> JsonObject:
-        path = f"/apis/{API_VERSION}/changerequests/{signed.meta.name}"
+    async def _fetch_request_status(self, approved: ChangeRequest) -> JsonObject:
+        path = f"/apis/{API_VERSION}/changerequests/{approved.meta.name}"
         try:
-            return mapping(await self._api.get(path, timeout=_SECONDS), "status")
+            return get_mapping(await self._api.get(path, timeout=_API_TIMEOUT), "status")
         except ApiError:
             return {}
 
-    async def _is_terminating(self, request: Request, snapshot: Snapshot) -> bool:
+    async def _is_in_terminating_namespace(self, request: Request, snapshot: Snapshot) -> bool:
         """Whether this is a deletion in a namespace that is being deleted."""
         namespace = snapshot.namespaces.get(request.namespace)
         if request.operation is not Operation.DELETE or not namespace or request.kind == NAMESPACES:
             return False
-        if namespace.meta.deleting or isinstance(snapshot.directory.identify(request.user), Agent):
+        if namespace.meta.deleting or isinstance(
+            snapshot.directory.identify_user(request.user), Agent
+        ):
             return namespace.meta.deleting
-        # A controller such as Flux may be quicker than our watch.
+        # Read the namespace live, since a controller such as Flux may react faster than the watch
+        # cache.
         try:
-            live = await self._api.get(f"/api/v1/namespaces/{request.namespace}", timeout=_SECONDS)
+            live = await self._api.get(
+                f"/api/v1/namespaces/{request.namespace}", timeout=_API_TIMEOUT
+            )
         except ApiError:
             return False
-        return bool(text(live, "metadata", "deletionTimestamp"))
+        return bool(get_string(live, "metadata", "deletionTimestamp"))
 
-    async def _keep(
+    async def _record_change(
         self,
         request: Request,
         *,
-        signed: bool = False,
+        is_approved: bool = False,
         promised: bool = False,
         unless: Callable[[Request], Awaitable[bool]] | None = None,
     ) -> str:
-        """Returns why it is not kept, if the requester should hear of that. Raises UnableError.
+        """Write the history entry. Return why the change was not recorded if the requester should
+        be warned, or "". Raises UnableError.
 
-        `unless` is asked just before the write, so that an update does not wait for it.
+        `unless` is called just before the write, so that an update does not have to wait for it.
         """
         snapshot, subject = self._state.snapshot(), request.old_object or request.object or {}
         within = (
             "" if (request.group, request.resource) == ("", "namespaces") else request.namespace
         )
-        place = Place(request.group, request.version, request.resource, within, request.target_name)
+        place = ObjectLocation(
+            request.group, request.version, request.resource, within, request.target_name
+        )
         if (
-            place.home in self._ours
-            or is_passing(place, subject)
-            or text(subject, "metadata", "deletionTimestamp")
+            place.effective_namespace in self._own_namespaces
+            or is_ephemeral(place, subject)
+            or get_string(subject, "metadata", "deletionTimestamp")
         ):
             return ""
         is_controller = request.user.username in BUILTIN_CONTROLLERS
-        is_aside = LABEL_ASIDE in strings(request.object or subject, "metadata", "labels")
-        environments = _environments(place, snapshot)
+        is_aside = LABEL_ASIDE in get_string_map(request.object or subject, "metadata", "labels")
+        environments = _find_covering_environments(place, snapshot)
         span = max((each.keep_deleted for each in environments), default=timedelta())
-        is_terminating = not is_controller and await self._is_terminating(request, snapshot)
-        if not (span or signed or is_controller or is_aside):
+        is_terminating = not is_controller and await self._is_in_terminating_namespace(
+            request, snapshot
+        )
+        if not (span or is_approved or is_controller or is_aside):
             return ""
-        body = body_of(
+        body = build_entry_body(
             request.operation.value,
             place,
             request.old_object or {},
@@ -237,76 +302,86 @@ class Recorder:
         )
         if body is None:
             return ""
-        packed, lost = pack(body), ""
-        if place.kind == "secrets" and not self._contents:
+        packed, lost = compress_body(body), ""
+        if place.qualified_resource == "secrets" and not self._records_secret_contents:
             packed, lost = b"", "the contents of Secrets are not kept"
-        elif len(packed) > MOST_BYTES:
+        elif len(packed) > MAX_BODY_BYTES:
             packed, lost = b"", "it is too large to keep"
         who, now, namespace = (
-            snapshot.directory.identify(request.user),
+            snapshot.directory.identify_user(request.user),
             self._clock.now(),
             snapshot.namespaces.get(within),
         )
         created = (
-            uid_of(subject)
+            get_uid(subject)
             if request.operation is Operation.CREATE and isinstance(who, Agent)
             else ""
         )
-        entry = Entry(
-            name=name_of_creation(created, who.username)
+        entry = HistoryEntry(
+            name=build_creation_entry_name(created, who.username)
             if created
-            else deployer_suspensions.entry_name(request) or new_name(),
+            else deployer_suspensions.build_suspension_entry_name(request) or generate_entry_name(),
             at=now,
-            until=now + (span or _AT_LEAST),
+            until=now + (span or _FALLBACK_RETENTION),
             operation=request.operation.value,
             place=place,
-            uid=uid_of(subject),
+            uid=get_uid(subject),
             agents=who.identities if isinstance(who, Agent) else (),
             username=request.user.username,
-            based_on=text(request.old_object, "metadata", "resourceVersion"),
+            based_on=get_string(request.old_object, "metadata", "resourceVersion"),
             namespace_uid=namespace.meta.uid if namespace else "",
-            owners=_owners(subject),
+            owners=_list_owner_uids(subject),
             size=len(packed),
-            sealed=bool(packed) and is_sealed(place),
+            sealed=bool(packed) and needs_secret_storage(place),
             lost=lost,
             terminating=is_terminating,
         )
-        is_helms = HELM.items() <= strings(subject, "metadata", "labels").items()
+        is_helms = HELM_LABELS.items() <= get_string_map(subject, "metadata", "labels").items()
 
-        async def write() -> Failure | None:
+        async def write_unless_skipped() -> HistoryWriteFailure | None:
             if unless and await unless(request):
                 return None
             names = ",".join(each.meta.name for each in environments)
-            return await self._writer.write(entry, packed, names, HELM if is_helms else {})
+            return await self._writer.write_entry(
+                entry, packed, names, HELM_LABELS if is_helms else {}
+            )
 
-        # A task, so that it is also written if the API server stops waiting.
-        writing = asyncio.create_task(write())
-        self._behind.add(writing)
-        writing.add_done_callback(self._behind.discard)
+        # Use a task, so that the entry is written even if the API server stops waiting.
+        writing = asyncio.create_task(write_unless_skipped())
+        self._background_writes.add(writing)
+        writing.add_done_callback(self._background_writes.discard)
         waits = (
-            request.operation is Operation.DELETE or is_aside or len(self._behind) > _MOST_BEHIND
+            request.operation is Operation.DELETE
+            or is_aside
+            or len(self._background_writes) > _MAX_BACKGROUND_WRITES
         )
         if waits and (failure := await asyncio.shield(writing)):
-            # The operator ends the wait after an hour, by the entry's failurePolicy.
+            # Failing makes the controller retry. After an hour, the operator ends that by changing
+            # the webhook entry's failurePolicy.
             if promised or ((is_controller or is_terminating) and not failure.is_permanent):
                 raise StoreUnwritableError(str(failure))
             lost = "the history could not be written"
         if lost and is_aside:
-            raise UnableError(lost)
+            raise CannotDecideError(lost)
         return "" if request.operation is Operation.CREATE else lost
 
-    async def finish(self) -> None:
-        """Wait for what is written after its answer."""
-        await asyncio.gather(*self._behind)
+    async def drain_background_writes(self) -> None:
+        """Wait for the history writes that continue after their review was answered."""
+        await asyncio.gather(*self._background_writes)
 
 
-def _is_followed(request: Request, status: JsonObject) -> bool:
-    """The operator says `Approved` only once the API servers show us what goes."""
-    return not takes_others_along(request.kind) or read_progress(status).outcome in _READY
+def _is_cascade_covered(request: Request, status: JsonObject) -> bool:
+    """Whether the history webhook will see the cascading deletions. The operator only sets the
+    outcome `Approved` once it does.
+    """
+    return (
+        not has_cascading_deletions(request.kind)
+        or read_progress(status).outcome in _READY_OUTCOMES
+    )
 
 
-def _is_promised(status: JsonObject) -> bool:
-    """Whether reviewers could read that objects can be restored. True if the status is unknown."""
+def _was_restore_promised(status: JsonObject) -> bool:
+    """Whether reviewers were told that the objects can be restored. True if the status is unknown."""
     if condition := read_conditions(status).get(HISTORY_WRITABLE):
         return condition.reason != NEVER_PROMISED
     return not status or bool(read_retention(status).objects)
@@ -314,19 +389,25 @@ def _is_promised(status: JsonObject) -> bool:
 
 def _gains_owner(request: Request) -> bool:
     return request.operation is Operation.UPDATE and bool(
-        {*_owners(request.object)} - {*_owners(request.old_object)}
+        {*_list_owner_uids(request.object)} - {*_list_owner_uids(request.old_object)}
     )
 
 
-def _is_made(signed: ChangeRequest | None, request: Request) -> TypeGuard[ChangeRequest]:
-    return signed is not None and not request.dry_run and request.operation is Operation.DELETE
+def _is_real_approved_deletion(
+    approved: ChangeRequest | None, request: Request
+) -> TypeGuard[ChangeRequest]:
+    return approved is not None and not request.dry_run and request.operation is Operation.DELETE
 
 
-def _owners(document: JsonObject | None) -> tuple[str, ...]:
-    return tuple(text(each, "uid") for each in items(document, "metadata", "ownerReferences"))
+def _list_owner_uids(document: JsonObject | None) -> tuple[str, ...]:
+    return tuple(
+        get_string(each, "uid") for each in get_list(document, "metadata", "ownerReferences")
+    )
 
 
-def _environments(place: Place, snapshot: Snapshot) -> tuple[ProtectedEnvironment, ...]:
-    if namespace := snapshot.namespaces.get(place.home):
-        return snapshot.covering.of(place.home, namespace.labels)
-    return (snapshot.default,) if snapshot.default else ()
+def _find_covering_environments(
+    place: ObjectLocation, snapshot: Snapshot
+) -> tuple[ProtectedEnvironment, ...]:
+    if namespace := snapshot.namespaces.get(place.effective_namespace):
+        return snapshot.covering.find_for_namespace(place.effective_namespace, namespace.labels)
+    return (snapshot.default_environment,) if snapshot.default_environment else ()

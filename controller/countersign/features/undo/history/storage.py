@@ -1,4 +1,6 @@
-"""The ConfigMap and the Secret that hold an entry, and the trial write of both."""
+"""Builds the ConfigMap and the Secret that store a history entry, and tests with a dry run whether
+they can be written.
+"""
 
 import base64
 import secrets
@@ -8,81 +10,105 @@ from http import HTTPStatus
 from typing import Final
 
 from countersign.api.names import ANNOTATION_ENVIRONMENTS
-from countersign.features.undo.history.entry import BODY, DELETE, HEAD, Entry, Place, pack
+from countersign.features.undo.history.entry import (
+    BODY_KEY,
+    DELETE,
+    HEADER_KEY,
+    HistoryEntry,
+    ObjectLocation,
+    compress_body,
+)
 from countersign.kube.api import Api, ApiError
-from countersign.kube.document import Json, JsonObject, uid_of
+from countersign.kube.document import Json, JsonObject, get_uid
 
-NO_BACKUP: Final = {"velero.io/exclude-from-backup": "true"}
-"""A backup would hold on to discarded values, and its restore drops the Secrets' owners."""
-HELM: Final = {"owner": "helm"}
-"""Controllers that cache all Secrets skip Helm's large records by this label."""
-_SECONDS: Final = 1.0
-_FULL: Final = ("database space exceeded", "request is too large", "larger than max")
+NO_BACKUP_LABELS: Final = {"velero.io/exclude-from-backup": "true"}
+"""Excludes entries from Velero backups. A backup would retain discarded values, and restoring it
+drops the Secrets' ownerReferences.
+"""
+HELM_LABELS: Final = {"owner": "helm"}
+"""Controllers that cache all Secrets use this label to skip Helm's large release records."""
+_TIMEOUT_SECONDS: Final = 1.0
+_STORAGE_FULL_MESSAGES: Final = (
+    "database space exceeded",
+    "request is too large",
+    "larger than max",
+)
 
 
-def new_name() -> str:
+def generate_entry_name() -> str:
     return f"change-{secrets.token_hex(6)}"
 
 
-def config_map(entry: Entry, packed: bytes, environments: str, labels: Mapping[str, str]) -> Json:
+def build_entry_config_map(
+    entry: HistoryEntry, packed: bytes, environments: str, labels: Mapping[str, str]
+) -> Json:
     metadata = entry.metadata()
-    metadata["labels"] |= {**NO_BACKUP, **({} if entry.sealed else labels)}
+    metadata["labels"] |= {**NO_BACKUP_LABELS, **({} if entry.sealed else labels)}
     metadata["annotations"][ANNOTATION_ENVIRONMENTS] = environments
     return {
         "apiVersion": "v1",
         "kind": "ConfigMap",
         "metadata": metadata,
-        "binaryData": {} if entry.sealed else _data(packed),
+        "binaryData": {} if entry.sealed else _encode_body_data(packed),
     }
 
 
-def sealed_body(owner: JsonObject, packed: bytes, labels: Mapping[str, str]) -> Json:
-    """`owner`: the stored ConfigMap. The garbage collector deletes the Secret with it."""
+def build_body_secret(owner: JsonObject, packed: bytes, labels: Mapping[str, str]) -> Json:
+    """Build the Secret for a sealed body. `owner` is the entry's stored ConfigMap, so the garbage
+    collector deletes the Secret with it.
+    """
     name = owner["metadata"]["name"]
-    reference = {"apiVersion": "v1", "kind": "ConfigMap", "name": name, "uid": uid_of(owner)}
+    reference = {"apiVersion": "v1", "kind": "ConfigMap", "name": name, "uid": get_uid(owner)}
     return {
         "apiVersion": "v1",
         "kind": "Secret",
-        "type": HEAD,
+        "type": HEADER_KEY,
         "immutable": True,
         "metadata": {
             "name": name,
-            "labels": {HEAD: name, **NO_BACKUP, **labels},
+            "labels": {HEADER_KEY: name, **NO_BACKUP_LABELS, **labels},
             "ownerReferences": [reference],
         },
-        "data": _data(packed),
+        "data": _encode_body_data(packed),
     }
 
 
-def _data(packed: bytes) -> Json:
-    return {BODY: base64.b64encode(packed).decode("ascii")} if packed else {}
+def _encode_body_data(packed: bytes) -> Json:
+    return {BODY_KEY: base64.b64encode(packed).decode("ascii")} if packed else {}
 
 
-def is_permanent(error: ApiError) -> bool:
+def is_permanent_write_error(error: ApiError) -> bool:
     """Whether etcd is full or the object is too large. Waiting helps with neither, and a deletion
     may be what frees etcd.
     """
     return error.status == HTTPStatus.REQUEST_ENTITY_TOO_LARGE or any(
-        each in str(error) for each in _FULL
+        each in str(error) for each in _STORAGE_FULL_MESSAGES
     )
 
 
-async def trial_write(api: Api, store: str, now: datetime, *, timeout: float = _SECONDS) -> str:
-    """Why the namespace `store` takes no entry now; "" if it does.
+async def probe_history_store(
+    api: Api, store: str, now: datetime, *, timeout: float = _TIMEOUT_SECONDS
+) -> str:
+    """Dry-run the write of an entry to the namespace `store`. Return why it failed, or "" if it
+    succeeded.
 
-    A dry run meets permissions, quotas, admission policies and webhooks like a real write.
+    A dry run goes through RBAC, quotas, admission policies and webhooks like a real write.
     """
-    root, packed = f"/api/v1/namespaces/{store}", pack({})
-    place = Place("", "v1", "secrets", store, "trial")
-    entry = Entry(new_name(), now, now, DELETE, place, size=len(packed), sealed=True)
+    root, packed = f"/api/v1/namespaces/{store}", compress_body({})
+    place = ObjectLocation("", "v1", "secrets", store, "trial")
+    entry = HistoryEntry(
+        generate_entry_name(), now, now, DELETE, place, size=len(packed), sealed=True
+    )
     try:
         owner = await api.create(
-            f"{root}/configmaps?dryRun=All", config_map(entry, packed, "", {}), timeout=timeout
+            f"{root}/configmaps?dryRun=All",
+            build_entry_config_map(entry, packed, "", {}),
+            timeout=timeout,
         )
         await api.create(
-            f"{root}/secrets?dryRun=All", sealed_body(owner, packed, {}), timeout=timeout
+            f"{root}/secrets?dryRun=All", build_body_secret(owner, packed, {}), timeout=timeout
         )
     except ApiError as error:
-        # Without the random name, the same fault always reads the same.
+        # Remove the random name, so that the same failure always gives the same message.
         return " ".join(str(error).replace(entry.name, "trial").split())[:500]
     return ""

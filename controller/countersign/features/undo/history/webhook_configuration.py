@@ -1,8 +1,8 @@
-"""The webhook configuration `countersign-history`: which changes the API server shows to the
-history (docs/undo.md).
+"""Builds the webhook configuration `countersign-history`, which selects the changes that the API
+server sends to the history (docs/undo.md).
 
-Ordinary work passes while no webhook answers. Only what people have signed away waits for one: the
-exception to invariant 9.
+Ordinary work is allowed while the webhook is down. Only objects that are deleted under an approval
+wait for it, which is the exception to invariant 9.
 """
 
 from collections.abc import Collection, Sequence
@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from countersign.api import protection_levels
-from countersign.api.history import NAME, UNSEEN_GROUPS, store_of
+from countersign.api.history import NAME, UNSEEN_GROUPS, get_history_namespace
 from countersign.api.names import (
     ANNOTATION_DISCARD,
     ANNOTATION_ENVIRONMENTS,
@@ -22,216 +22,269 @@ from countersign.api.names import (
 )
 from countersign.api.types import ProtectFrom
 from countersign.decision.snapshot import Snapshot
-from countersign.features.undo.history.entry import HEAD, LABEL_ASIDE
-from countersign.features.undo.history.kinds import CORE, is_custom
-from countersign.features.undo.history.plan import MANAGER
-from countersign.kube.cel import every, literal, literals, negated, some
+from countersign.features.undo.history.entry import HEADER_KEY, LABEL_ASIDE
+from countersign.features.undo.history.kinds import (
+    RECORDED_CORE_RESOURCES,
+    is_custom_resource_group,
+)
+from countersign.features.undo.history.plan import UNDO_FIELD_MANAGER
+from countersign.kube.cel import (
+    join_with_and,
+    join_with_or,
+    negate,
+    quote_string,
+    quote_string_list,
+)
 from countersign.kube.document import Json
-from countersign.kube.owner import owner_reference
-from countersign.policies.matching import is_human, username_in
+from countersign.kube.owner import build_owner_reference
+from countersign.policies.matching import build_is_human_cel, build_username_in_cel
 from countersign.policies.objects import (
     GARBAGE_COLLECTORS,
-    Rule,
-    Site,
-    client,
-    condition,
-    configuration,
-    marked,
-    operation,
+    ClusterConfig,
+    ResourceRule,
+    build_client_config,
+    build_label_object_selector,
+    build_match_condition_entry,
+    build_operation_in_cel,
+    build_validating_configuration,
 )
-from countersign.policies.shards import Shard
+from countersign.policies.shards import AgentShard
 
 PATH: Final = "/history"
-_NAME: Final = "kubernetes.io/metadata.name"
-_LABELLED: Final = {
+_NAMESPACE_NAME_LABEL: Final = "kubernetes.io/metadata.name"
+_LABELLED_KINDS: Final = {
     "": ("persistentvolumeclaims", "pods", "services"),
     "apps": ("daemonsets", "deployments", "replicasets", "statefulsets"),
     "batch": ("cronjobs", "jobs"),
 }
-"""Busy kinds on which each write of an agent has its label.
+"""Frequently written kinds on which every write by an agent carries the agent label.
 
-A selector costs others next to nothing, unlike a condition.
+An objectSelector costs other requesters almost nothing, unlike a match condition.
 """
-_SCALES: Final = Rule(
+_SCALES: Final = ResourceRule(
     "apps", ["deployments/scale", "replicasets/scale", "statefulsets/scale"], ["UPDATE"]
 )
-_EVICTIONS: Final = Rule("", ["pods/eviction"], ["CREATE"])
-"""Not recorded, but denied while a request of the agent is pending (features/undo/history/follow_up.py)."""
+_EVICTIONS: Final = ResourceRule("", ["pods/eviction"], ["CREATE"])
+"""Evictions are not recorded, but denied while a change request of the agent is pending
+(features/undo/history/follow_up.py).
+"""
 _WRITES: Final = ("CREATE", "UPDATE")
 
 
 @dataclass(frozen=True, slots=True)
-class SignedAway:
-    """`namespaces`: names.
+class ApprovedDeletionTargets:
+    """The targets of approved deletions.
 
-    `owners`: the UIDs of other targets; `around`: their namespaces, "" for the cluster.
+    `namespaces` are names. `owners` are the UIDs of other targets, and `owner_namespaces` their
+    namespaces, with "" for cluster-scoped ones.
     """
 
     namespaces: frozenset[str] = frozenset()
     owners: frozenset[str] = frozenset()
-    around: frozenset[str] = frozenset()
+    owner_namespaces: frozenset[str] = frozenset()
 
-    def __or__(self, other: "SignedAway") -> "SignedAway":
-        return SignedAway(
+    def __or__(self, other: "ApprovedDeletionTargets") -> "ApprovedDeletionTargets":
+        return ApprovedDeletionTargets(
             self.namespaces | other.namespaces,
             self.owners | other.owners,
-            self.around | other.around,
+            self.owner_namespaces | other.owner_namespaces,
         )
 
 
-_NOTHING: Final = SignedAway()
+_NO_DELETIONS: Final = ApprovedDeletionTargets()
 
 
-def path_for(snapshot: Snapshot, own_namespace: str) -> str:
-    """It contains the UID of the store.
+def build_history_path(snapshot: Snapshot, own_namespace: str) -> str:
+    """The URL path of the history webhook. It contains the UID of the history's namespace.
 
-    So a pod without rights in the cluster cannot post made-up changes.
+    So a pod without permissions in the cluster cannot post forged changes.
     """
-    store = snapshot.namespaces.get(store_of(own_namespace))
+    store = snapshot.namespaces.get(get_history_namespace(own_namespace))
     return f"{PATH}/{store.meta.uid}" if store else ""
 
 
-def history_configuration(site: Site, owner_uid: str, entries: Sequence[Json]) -> Json:
-    """It has an owner of its own, so that it goes when people roll back to a chart without a
-    history.
+def build_history_configuration(
+    site: ClusterConfig, owner_uid: str, entries: Sequence[Json]
+) -> Json:
+    """Build the history's webhook configuration. It has an owner of its own, so that it is deleted
+    on a rollback to a chart without the history.
     """
-    made = configuration(site, entries).body
+    made = build_validating_configuration(site, entries).body
     return {
         **made,
         "metadata": {
             **made["metadata"],
             "name": NAME,
-            "ownerReferences": [{**owner_reference(owner_uid), "name": NAME}],
+            "ownerReferences": [{**build_owner_reference(owner_uid), "name": NAME}],
         },
     }
 
 
-def keeping_entries(
-    site: Site,
-    shards: Sequence[Shard],
-    served: Collection[str],
-    signed: SignedAway,
+def build_history_entries(
+    site: ClusterConfig,
+    shards: Sequence[AgentShard],
+    api_groups: Collection[str],
+    approved: ApprovedDeletionTargets,
     *,
     path: str,
-    holds_people: bool,
-    overdue: SignedAway = _NOTHING,
+    protects_from_people: bool,
+    overdue: ApprovedDeletionTargets = _NO_DELETIONS,
 ) -> list[Json]:
-    """`served`: the cluster's API groups. The deletions of `signed` wait until they are recorded;
-    those of `overdue` go on if that fails.
+    """Build the webhook entries that send changes to the history.
 
-    A rule for all groups would make every Lease, Event and access review pay for our conditions.
+    The deletions in `approved` wait until they are recorded; those in `overdue` proceed if
+    recording fails.
+
+    The rules list `api_groups`, since a wildcard would make the API server evaluate our conditions
+    for every Lease, Event and access review.
     """
-    groups = sorted({*served} - UNSEEN_GROUPS)
-    # /validate gets each deletion of a namespace by an agent anyway, and records those that it
-    # allows. So an agent that repeats a denied one costs one call.
-    deleted = _rules([each for each in CORE if each != "namespaces"], groups, ["DELETE"])
-    plain = _rules(
-        [each for each in CORE if each not in _LABELLED[""]],
-        [each for each in groups if each not in _LABELLED],
+    groups = sorted({*api_groups} - UNSEEN_GROUPS)
+    # Namespaces are left out: /validate already gets each namespace deletion by an agent, and
+    # records those that it allows. So an agent that repeats a denied one costs only one call.
+    deleted = _build_rules(
+        [each for each in RECORDED_CORE_RESOURCES if each != "namespaces"], groups, ["DELETE"]
+    )
+    plain = _build_rules(
+        [each for each in RECORDED_CORE_RESOURCES if each not in _LABELLED_KINDS[""]],
+        [each for each in groups if each not in _LABELLED_KINDS],
         _WRITES,
     )
-    labelled = [Rule(group, resources, _WRITES).body() for group, resources in _LABELLED.items()]
-    scales = [_SCALES.body(), *_custom_scales(groups)]
+    labelled = [
+        ResourceRule(group, resources, _WRITES).render()
+        for group, resources in _LABELLED_KINDS.items()
+    ]
+    scales = [_SCALES.render(), *_build_custom_scale_rules(groups)]
     entries = []
     for index, shard in enumerate(shards):
         entries.append(
-            _entry(
-                site, f"agents-{index}", [*deleted, *plain, *scales, _EVICTIONS.body()], shard.only
+            _build_webhook_entry(
+                site,
+                f"agents-{index}",
+                [*deleted, *plain, *scales, _EVICTIONS.render()],
+                shard.match_except_controllers_cel,
             )
         )
         entries.append(
-            _entry(site, f"labelled-{index}", labelled, shard.only, objectSelector=marked(site))
+            _build_webhook_entry(
+                site,
+                f"labelled-{index}",
+                labelled,
+                shard.match_except_controllers_cel,
+                objectSelector=build_label_object_selector(site),
+            )
         )
-    no_agent = [negated(shards[0].matches)] if len(shards) == 1 else []
-    if holds_people:
-        held = _among(
-            LABEL_PROTECTED, protection_levels.enforced((ProtectFrom.PEOPLE, ProtectFrom.EVERYONE))
+    no_agent = [negate(shards[0].match_cel)] if len(shards) == 1 else []
+    if protects_from_people:
+        held = _build_label_selector(
+            LABEL_PROTECTED,
+            protection_levels.list_enforced_label_values(
+                (ProtectFrom.PEOPLE, ProtectFrom.EVERYONE)
+            ),
         )
         entries.append(
-            _entry(
+            _build_webhook_entry(
                 site,
                 "people",
-                [*_rules(CORE, groups, [*_WRITES, "DELETE"]), *scales],
-                is_human(),
+                [*_build_rules(RECORDED_CORE_RESOURCES, groups, [*_WRITES, "DELETE"]), *scales],
+                build_is_human_cel(),
                 *no_agent,
                 namespaceSelector=held,
             )
         )
-    by_undo = some(
-        operation("DELETE"), f'request.?options.fieldManager.orValue("") == {literal(MANAGER)}'
+    by_undo = join_with_or(
+        build_operation_in_cel("DELETE"),
+        f'request.?options.fieldManager.orValue("") == {quote_string(UNDO_FIELD_MANAGER)}',
     )
     aside = {
-        "objectSelector": _among(LABEL_ASIDE, ["true"]),
-        "namespaceSelector": _among(_NAME, ["kube-system"], "NotIn"),
-        # Gardener lets no cluster sleep where a webhook could hold up the Services of `default`.
+        "objectSelector": _build_label_selector(LABEL_ASIDE, ["true"]),
+        "namespaceSelector": _build_label_selector(_NAMESPACE_NAME_LABEL, ["kube-system"], "NotIn"),
+        # Gardener does not hibernate a cluster in which a webhook could block the Services in
+        # `default`.
         "failurePolicy": "Ignore" if site.sleeps else "Fail",
     }
     entries.append(
-        _entry(
+        _build_webhook_entry(
             site,
             "aside",
-            _rules(CORE, groups, ["UPDATE", "DELETE"], "Namespaced"),
-            is_human(),
+            _build_rules(RECORDED_CORE_RESOURCES, groups, ["UPDATE", "DELETE"], "Namespaced"),
+            build_is_human_cel(),
             by_undo,
             **aside,
         )
     )
     return [
-        {**each, "clientConfig": client(site, path)}
+        {**each, "clientConfig": build_client_config(site, path)}
         for each in (
             *entries,
-            *_signed_away(site, groups, signed, waits=True),
-            *_signed_away(site, groups, overdue, waits=False),
+            *_build_approved_deletion_entries(site, groups, approved, waits=True),
+            *_build_approved_deletion_entries(site, groups, overdue, waits=False),
         )
     ]
 
 
-def _custom_scales(groups: Sequence[str]) -> list[Json]:
-    """`*` matches no subresource."""
-    custom = [each for each in groups if is_custom(each)]
-    return [{**Rule("", ["*/scale"], ["UPDATE"]).body(), "apiGroups": custom}] if custom else []
+def _build_custom_scale_rules(groups: Sequence[str]) -> list[Json]:
+    """Rules for the `scale` subresource of custom resources, since `*` matches no subresource."""
+    custom = [each for each in groups if is_custom_resource_group(each)]
+    return (
+        [{**ResourceRule("", ["*/scale"], ["UPDATE"]).render(), "apiGroups": custom}]
+        if custom
+        else []
+    )
 
 
-def _signed_away(
-    site: Site, groups: Sequence[str], signed: SignedAway, *, waits: bool
+def _build_approved_deletion_entries(
+    site: ClusterConfig, groups: Sequence[str], approved: ApprovedDeletionTargets, *, waits: bool
 ) -> list[Json]:
-    """In a namespace, every deleter is recorded: Flux prunes while Kubernetes empties it."""
-    ours, entries = {site.namespace, store_of(site.namespace)}, []
+    """Build the webhook entries for the objects that approved deletions remove.
+
+    In a namespace, deletions by every requester are recorded, since Flux prunes while Kubernetes
+    empties the namespace.
+    """
+    ours, entries = {site.namespace, get_history_namespace(site.namespace)}, []
     suffix = "" if waits else "-overdue"
     terms = {"failurePolicy": "Fail", "timeoutSeconds": 10} if waits else {}
     deleted, namespaces, uids = (
-        _rules(CORE, groups, ["DELETE"], "*" if "" in signed.around else "Namespaced"),
-        sorted(signed.namespaces - ours),
-        literals(sorted(signed.owners)),
+        _build_rules(
+            RECORDED_CORE_RESOURCES,
+            groups,
+            ["DELETE"],
+            "*" if "" in approved.owner_namespaces else "Namespaced",
+        ),
+        sorted(approved.namespaces - ours),
+        quote_string_list(sorted(approved.owners)),
     )
     owners = "oldObject.metadata.?ownerReferences.orValue([])"
-    lasting = negated(
-        every(
+    lasting = negate(
+        join_with_and(
             'request.resource.resource in ["pods", "replicasets"]',
             f"{owners}.exists(owner, owner.?controller.orValue(false))",
         )
     )
     if namespaces:
-        inside = _rules(CORE, groups, ["DELETE"], "Namespaced")
+        inside = _build_rules(RECORDED_CORE_RESOURCES, groups, ["DELETE"], "Namespaced")
         entries.append(
-            _entry(
+            _build_webhook_entry(
                 site,
                 f"namespaces{suffix}",
                 inside,
                 lasting,
-                namespaceSelector=_among(_NAME, namespaces),
+                namespaceSelector=_build_label_selector(_NAMESPACE_NAME_LABEL, namespaces),
                 **terms,
             )
         )
-    if around := signed.around - ours:
-        where = _among(_NAME, ours, "NotIn") if "" in around else _among(_NAME, around)
+    if around := approved.owner_namespaces - ours:
+        where = (
+            _build_label_selector(_NAMESPACE_NAME_LABEL, ours, "NotIn")
+            if "" in around
+            else _build_label_selector(_NAMESPACE_NAME_LABEL, around)
+        )
         owned = f"{owners}.exists(owner, owner.uid in {uids})"
         entries.append(
-            _entry(
+            _build_webhook_entry(
                 site,
                 f"dependents{suffix}",
                 deleted,
-                username_in(GARBAGE_COLLECTORS),
+                build_username_in_cel(GARBAGE_COLLECTORS),
                 owned,
                 lasting,
                 namespaceSelector=where,
@@ -241,31 +294,35 @@ def _signed_away(
     return entries
 
 
-def discarding_entry(site: Site) -> Json:
-    """Where people are held back, ending what is kept needs the same signatures as a deletion
-    (decision/coverage.py).
+def build_discard_entry(site: ClusterConfig) -> Json:
+    """Build the webhook entry for discarding retained data. Where people need approval for a
+    deletion, they need the same for discarding its data (decision/coverage.py).
     """
-    is_kept = some(
+    is_kept = join_with_or(
         *(
-            f"{literal(label)} in oldObject.metadata.?labels.orValue({{}})"
+            f"{quote_string(label)} in oldObject.metadata.?labels.orValue({{}})"
             for label in (LABEL_KEPT, LABEL_HISTORY)
         )
     )
     notes = (
-        f"metadata.?annotations[{literal(note)}]"
-        for note in (ANNOTATION_DISCARD, ANNOTATION_ENVIRONMENTS, HEAD, ANNOTATION_UNUSED)
+        f"metadata.?annotations[{quote_string(note)}]"
+        for note in (ANNOTATION_DISCARD, ANNOTATION_ENVIRONMENTS, HEADER_KEY, ANNOTATION_UNUSED)
     )
     parts = ("?data", "?binaryData", "metadata.?labels", "metadata.?ownerReferences", *notes)
-    ends = some(operation("DELETE"), *(f"object.{part} != oldObject.{part}" for part in parts))
-    rules, ours = (
-        [Rule("", ["configmaps"], ["UPDATE", "DELETE"]).body()],
-        _among(_NAME, [site.namespace, store_of(site.namespace)]),
+    ends = join_with_or(
+        build_operation_in_cel("DELETE"), *(f"object.{part} != oldObject.{part}" for part in parts)
     )
-    return _entry(
+    rules, ours = (
+        [ResourceRule("", ["configmaps"], ["UPDATE", "DELETE"]).render()],
+        _build_label_selector(
+            _NAMESPACE_NAME_LABEL, [site.namespace, get_history_namespace(site.namespace)]
+        ),
+    )
+    return _build_webhook_entry(
         site,
         "discard",
         rules,
-        is_human(),
+        build_is_human_cel(),
         is_kept,
         ends,
         namespaceSelector=ours,
@@ -274,25 +331,28 @@ def discarding_entry(site: Site) -> Json:
     )
 
 
-def _rules(
-    core: Sequence[str], groups: Sequence[str], operations: Sequence[str], scope: str = "*"
+def _build_rules(
+    core_resources: Sequence[str],
+    groups: Sequence[str],
+    operations: Sequence[str],
+    scope: str = "*",
 ) -> list[Json]:
     return [
-        Rule("", core, operations, scope).body(),
-        {**Rule("", ["*"], operations, scope).body(), "apiGroups": list(groups)},
+        ResourceRule("", core_resources, operations, scope).render(),
+        {**ResourceRule("", ["*"], operations, scope).render(), "apiGroups": list(groups)},
     ]
 
 
-def _among(label: str, values: Collection[str], operator: str = "In") -> Json:
+def _build_label_selector(label: str, values: Collection[str], operator: str = "In") -> Json:
     return {"matchExpressions": [{"key": label, "operator": operator, "values": sorted(values)}]}
 
 
-def _entry(
-    site: Site, name: str, rules: Sequence[Json], *conditions: str, **otherwise: object
+def _build_webhook_entry(
+    site: ClusterConfig, name: str, rules: Sequence[Json], *conditions: str, **overrides: object
 ) -> Json:
     return {
         "name": f"{name}.history.{GROUP}",
-        "clientConfig": client(site),
+        "clientConfig": build_client_config(site),
         "rules": list(rules),
         "failurePolicy": "Ignore",
         "matchPolicy": "Exact",  # the rules name all versions
@@ -302,7 +362,8 @@ def _entry(
         "timeoutSeconds": 2,
         "admissionReviewVersions": ["v1"],
         "matchConditions": [
-            condition(f"condition-{number}", each) for number, each in enumerate(conditions, 1)
+            build_match_condition_entry(f"condition-{number}", each)
+            for number, each in enumerate(conditions, 1)
         ],
-        **otherwise,
+        **overrides,
     }

@@ -1,5 +1,5 @@
-"""Maintains the webhook configuration of the history, and knows which signed deletions the API
-servers show to it.
+"""Maintains the history's webhook configuration, and tracks which approved deletions that webhook
+already covers.
 """
 
 from collections.abc import Callable
@@ -7,40 +7,52 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Final
 
-from countersign.api.history import NAME, store_of
+from countersign.api.history import NAME, get_history_namespace
 from countersign.api.protected_kinds import NAMESPACES
 from countersign.api.types import GroupResource, Mode, ProtectFrom
 from countersign.cache.views import Watches
 from countersign.decision.snapshot import Snapshot
-from countersign.decision.undo_window import takes_others_along
-from countersign.features.undo.history.approved_deletions import signed_in
+from countersign.decision.undo_window import has_cascading_deletions
+from countersign.features.undo.history.approved_deletions import parse_deletion_scope
 from countersign.features.undo.history.webhook_configuration import (
-    SignedAway,
-    discarding_entry,
-    history_configuration,
-    keeping_entries,
-    path_for,
+    ApprovedDeletionTargets,
+    build_discard_entry,
+    build_history_configuration,
+    build_history_entries,
+    build_history_path,
 )
-from countersign.features.undo.volumes.store import KeptObjects
+from countersign.features.undo.volumes.store import RetentionStore
 from countersign.kube.api import Api, ApiError, Clock, NotFoundError
-from countersign.kube.document import Json, JsonObject, items, mapping, name_of, text, uid_of
-from countersign.kube.errors import UnableError
+from countersign.kube.document import (
+    Json,
+    JsonObject,
+    get_list,
+    get_mapping,
+    get_name,
+    get_string,
+    get_uid,
+)
+from countersign.kube.errors import CannotDecideError
 from countersign.kube.owner import ChartRole
-from countersign.policies.objects import Site, root_of
-from countersign.policies.shards import Shard, deal
+from countersign.policies.objects import ClusterConfig, get_collection_path
+from countersign.policies.shards import AgentShard, assign_to_shards
 
-_ROOT: Final = root_of("ValidatingWebhookConfiguration")
-_LEARNING: Final = 2.0  # seconds until every API server has heard of a new configuration
-_LOOK_EVERY: Final = timedelta(seconds=4)  # for new API groups
-# After the signatures' end, for an owner's finalizers and the garbage collector.
-_COLLECTING: Final = timedelta(hours=1)
-_MOST_WAITING: Final = timedelta(hours=1)  # of a deletion that has begun, for the history
+_ROOT: Final = get_collection_path("ValidatingWebhookConfiguration")
+# seconds until every API server has loaded a new webhook configuration
+_PROPAGATION_DELAY: Final = 2.0
+_DISCOVERY_INTERVAL: Final = timedelta(seconds=4)  # how often to look for new API groups
+# Extra time after the approval expires, for an owner's finalizers and the garbage collector.
+_GARBAGE_COLLECTION_GRACE: Final = timedelta(hours=1)
+# the longest that a deletion in progress waits for the history
+_MAX_WAIT_FOR_HISTORY: Final = timedelta(hours=1)
 
 
-class Shown:
-    """`site`: None until the guards were compiled. `keeps`: whether the history is switched on.
+class HistoryWebhookReconciler:
+    """Writes the history's webhook configuration.
 
-    `deleted_at`: when the deletion of the object with this UID began, if the history knows that.
+    `site` returns None until the admission objects have been compiled. `keeps` says whether the
+    history is on. `get_deletion_time` returns when the deletion of the object with a given UID
+    began, if the history knows that.
     """
 
     def __init__(
@@ -48,156 +60,173 @@ class Shown:
         api: Api,
         clock: Clock,
         watches: Watches,
-        objects: KeptObjects,
+        objects: RetentionStore,
         *,
-        site: Callable[[], Site | None],
+        site: Callable[[], ClusterConfig | None],
         wake: Callable[[], object],
         deleted_at: Callable[[str], datetime | None],
-        keeps: bool = True,
+        enabled: bool = True,
     ) -> None:
         self._api = api
         self._clock = clock
         self._objects = objects
         self._site = site
         self._wake = wake
-        self._keeps = keeps
+        self._enabled = enabled
         self._deleted_at = deleted_at
         self._written: JsonObject = {}
-        self._since: dict[str, float] = {}  # by record
+        self._covered_since: dict[str, float] = {}  # by the name of the deletion record
         self._fault = ""
         self._groups: tuple[datetime, list[str]] | None = None
-        self._dealt: tuple[object, tuple[Shard, ...]] = (None, ())
-        watches.follow(_ROOT, self._hear)
+        self._cached_shards: tuple[object, tuple[AgentShard, ...]] = (None, ())
+        watches.add_listener(_ROOT, self._handle_configuration_event)
 
-    def follows(self, record: str) -> bool:
-        """Whether the API servers show what goes with this deletion.
+    def is_deletion_covered(self, record: str) -> bool:
+        """Whether the API servers now send the history webhook the objects that are deleted under
+        this record.
 
-        Raises UnableError if the configuration cannot be written.
+        Raises CannotDecideError if the webhook configuration cannot be written.
         """
-        if self._keeps and self._fault and record not in self._since:
-            raise UnableError(self._fault)
-        return not self._keeps or (
-            record in self._since and self._clock.monotonic() >= self._since[record] + _LEARNING
+        if self._enabled and self._fault and record not in self._covered_since:
+            raise CannotDecideError(self._fault)
+        return not self._enabled or (
+            record in self._covered_since
+            and self._clock.monotonic() >= self._covered_since[record] + _PROPAGATION_DELAY
         )
 
-    def _hear(self, event: str, document: JsonObject) -> None:
-        if name_of(document) == NAME and (
-            event == "DELETED" or list(items(document, "webhooks")) != self._written.get("webhooks")
+    def _handle_configuration_event(self, event: str, document: JsonObject) -> None:
+        if get_name(document) == NAME and (
+            event == "DELETED"
+            or list(get_list(document, "webhooks")) != self._written.get("webhooks")
         ):
             self._written = {}
             self._wake()
 
     async def reconcile(self, snapshot: Snapshot) -> datetime | None:
-        """Raises CountersignError."""
+        """Update the history's webhook configuration for the current agents and approved deletions.
+        Raises CountersignError.
+        """
         self._objects.check()
         site, now = self._site(), self._clock.now()
         if site is None:
             return now + timedelta(seconds=0.5)
-        records, waiting, overdue = self._signed_away(snapshot, now)
+        records, waiting, overdue = self._classify_approved_deletions(snapshot, now)
         holds_people = any(
             each.mode is Mode.ENFORCE and each.protect_from is not ProtectFrom.AGENTS
             for each in snapshot.environments.values()
         )
         if (
             self._groups is None
-            or now - self._groups[0] >= _LOOK_EVERY
-            or not records <= self._since.keys()
+            or now - self._groups[0] >= _DISCOVERY_INTERVAL
+            or not records <= self._covered_since.keys()
         ):
             self._groups = (
                 now,
-                [text(each, "name") for each in items(await self._api.get("/apis"), "groups")],
+                [
+                    get_string(each, "name")
+                    for each in get_list(await self._api.get("/apis"), "groups")
+                ],
             )
-        if self._dealt[0] != (agents := (tuple(snapshot.identities.values()), site.agents_only)):
-            self._dealt = (agents, deal(agents[0], agents_only=site.agents_only).shards)
-        if not (path := path_for(snapshot, site.namespace)):
-            self._fault, self._since = (
-                f"the namespace {store_of(site.namespace)} is missing: `helm upgrade` creates it",
+        if self._cached_shards[0] != (
+            agents := (tuple(snapshot.identities.values()), site.agents_only)
+        ):
+            self._cached_shards = (
+                agents,
+                assign_to_shards(agents[0], agents_only=site.agents_only).shards,
+            )
+        if not (path := build_history_path(snapshot, site.namespace)):
+            self._fault, self._covered_since = (
+                f"the namespace {get_history_namespace(site.namespace)} is missing: `helm upgrade` creates it",
                 {},
             )
-            raise UnableError(self._fault)
+            raise CannotDecideError(self._fault)
         entries = (
-            keeping_entries(
+            build_history_entries(
                 site,
-                self._dealt[1],
+                self._cached_shards[1],
                 self._groups[1],
                 waiting,
                 overdue=overdue,
                 path=path,
-                holds_people=holds_people,
+                protects_from_people=holds_people,
             )
-            if self._keeps
+            if self._enabled
             else []
         )
-        entries += [discarding_entry(site)] if holds_people else []
+        entries += [build_discard_entry(site)] if holds_people else []
         if entries != self._written.get("webhooks"):
             try:
-                await self._write(site, entries)
+                await self._write_webhook_configuration(site, entries)
             except ApiError as error:
                 self._fault = f"the webhook configuration {NAME} cannot be written: {error}"
                 raise
-        self._fault, self._since = (
+        self._fault, self._covered_since = (
             "",
-            {name: self._since.get(name, self._clock.monotonic()) for name in records},
+            {name: self._covered_since.get(name, self._clock.monotonic()) for name in records},
         )
         return None
 
-    async def _write(self, site: Site, entries: list[Json]) -> None:
-        # The configuration goes with its ClusterRole, and that one with the operator's, like every
-        # guard.
-        owned = {"metadata": {"ownerReferences": await ChartRole(self._api).references()}}
+    async def _write_webhook_configuration(self, site: ClusterConfig, entries: list[Json]) -> None:
+        # The configuration is owned by the history's ClusterRole, and that by the operator's. So
+        # uninstalling removes it, like our other admission objects.
+        owned = {
+            "metadata": {"ownerReferences": await ChartRole(self._api).fetch_owner_references()}
+        }
         owner = await self._api.patch(
             f"/apis/rbac.authorization.k8s.io/v1/clusterroles/{NAME}", owned
         )
-        wanted = history_configuration(site, uid_of(owner), entries)
+        wanted = build_history_configuration(site, get_uid(owner), entries)
         try:
             answer = await self._api.patch(f"{_ROOT}/{NAME}", wanted)
         except NotFoundError:
             answer = await self._api.create(_ROOT, wanted)
-        if list(items(answer, "webhooks")) != entries:
-            self._since = {}
+        if list(get_list(answer, "webhooks")) != entries:
+            self._covered_since = {}
             raise ApiError(
                 0,
                 f"A mutating policy changes the webhook configuration {NAME}. Remove that policy.",
             )
         self._written = wanted
 
-    def _signed_away(
+    def _classify_approved_deletions(
         self, snapshot: Snapshot, now: datetime
-    ) -> tuple[set[str], SignedAway, SignedAway]:
-        """The records whose deletions may begin; the deletions that wait for the history, and those
-        that are recorded without waiting.
+    ) -> tuple[set[str], ApprovedDeletionTargets, ApprovedDeletionTargets]:
+        """Return the records whose deletions may begin, the deletions that must wait for the
+        history, and those that are recorded without waiting.
         """
-        records, waiting, overdue = set[str](), SignedAway(), SignedAway()
+        records, waiting, overdue = set[str](), ApprovedDeletionTargets(), ApprovedDeletionTargets()
         by_uid = (
             {each.meta.uid: each.meta for each in snapshot.namespaces.values()}
             if self._objects.records
             else {}
         )
         for name, record in self._objects.records.items():
-            if (signed := signed_in(record.told, unused=record.unused)) is None:
+            if (signed := parse_deletion_scope(record.details, unused=record.unused)) is None:
                 continue
             may_begin = (
                 not (record.unused or record.revoked or record.undo) and now <= signed.usable
             )
-            deleted = SignedAway(
+            deleted = ApprovedDeletionTargets(
                 frozenset(
                     by_uid[uid].name
                     for uid in signed.uids
                     if uid in by_uid and (may_begin or (by_uid[uid].deleting and not record.unused))
                 )
             )
-            target = mapping(record.told, "target")
+            target = get_mapping(record.details, "target")
             kind, uid = (
-                GroupResource(text(target, "group"), text(target, "resource")),
-                text(target, "uid"),
+                GroupResource(get_string(target, "group"), get_string(target, "resource")),
+                get_string(target, "uid"),
             )
             if (
-                now <= signed.usable + _COLLECTING
+                now <= signed.usable + _GARBAGE_COLLECTION_GRACE
                 and kind != NAMESPACES
-                and takes_others_along(kind)
+                and has_cascading_deletions(kind)
             ):
                 deleted = replace(
-                    deleted, owners=frozenset({uid}), around=frozenset({text(target, "namespace")})
+                    deleted,
+                    owners=frozenset({uid}),
+                    owner_namespaces=frozenset({get_string(target, "namespace")}),
                 )
             recorded = self._deleted_at(uid)
             began = (
@@ -205,7 +234,7 @@ class Shown:
                 if recorded and signed.since <= recorded <= signed.usable
                 else signed.usable
             )
-            if signed.promised and now < began + _MOST_WAITING:
+            if signed.promised and now < began + _MAX_WAIT_FOR_HISTORY:
                 waiting |= deleted
             else:
                 overdue |= deleted

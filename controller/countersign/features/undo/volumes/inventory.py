@@ -1,4 +1,6 @@
-"""Lists what an approved deletion will delete, and afterwards what the history lacks of it."""
+"""Lists the objects that an approved deletion will delete, and afterwards reports those that the
+history did not record.
+"""
 
 import logging
 from collections.abc import Awaitable, Callable, Sequence
@@ -6,25 +8,29 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from countersign.api.protected_kinds import NAMESPACES
-from countersign.api.retained_volumes import KeptRecord
+from countersign.api.retained_volumes import RetentionRecord
 from countersign.api.status import read_retention, write_retention
 from countersign.api.types import Target
-from countersign.cache.views import LiveLook
+from countersign.cache.views import LiveReader
 from countersign.decision.snapshot import Snapshot
-from countersign.features.undo.history.approved_deletions import signed_in
-from countersign.features.undo.history.entry import DELETE, Entry, Place
-from countersign.features.undo.history.inventory import Seen, as_seen, missing
-from countersign.features.undo.history.kinds import CLAIMS, is_passing
-from countersign.features.undo.volumes.store import KeptObjects
+from countersign.features.undo.history.approved_deletions import parse_deletion_scope
+from countersign.features.undo.history.entry import DELETE, HistoryEntry, ObjectLocation
+from countersign.features.undo.history.inventory import (
+    InventoryItem,
+    build_inventory_item,
+    find_unrecorded_objects,
+)
+from countersign.features.undo.history.kinds import CLAIMS, is_ephemeral
+from countersign.features.undo.volumes.store import RetentionStore
 from countersign.kube.api import Api, Clock
-from countersign.kube.document import name_of, text, uid_of
-from countersign.kube.errors import UnableError
-from countersign.operator.reports import Report
-from countersign.operator.status import StatusBoard
+from countersign.kube.document import get_name, get_string, get_uid
+from countersign.kube.errors import CannotDecideError
+from countersign.operator.reports import StatusReport
+from countersign.operator.status import StatusWriter
 
 _log: Final = logging.getLogger(__name__)
 
-_LISTED: Final = (
+_INVENTORY_KINDS: Final = (
     ("apps", "daemonsets"),
     ("apps", "deployments"),
     ("apps", "statefulsets"),
@@ -36,57 +42,67 @@ _LISTED: Final = (
     ("", "services"),
     ("", "configmaps"),
 )
-"""What the operator may list. Never Secrets: to list them is to read them."""
-_MOST_BYTES: Final = 512 * 1024  # a record is one ConfigMap, and has claims too
-_BYTES_EACH: Final = 240  # besides the name and the namespace
-_SECONDS: Final = 10.0
-_LAST_DELETIONS: Final = timedelta(seconds=10)  # before a namespace is gone
-_MOST_RECORDED: Final = 1000
-_MOST_NAMED: Final = 5
-_UNLISTED: Final = "perhaps Secrets and other objects, since the history missed deletions (the webhook's log may name them)"
+"""The kinds that the operator may list. Never Secrets, since listing them returns their contents.
+"""
+# a deletion record is one ConfigMap, which also holds the PVC manifests
+_MAX_INVENTORY_BYTES: Final = 512 * 1024
+_BYTES_PER_ITEM: Final = 240  # the size of an inventory item, besides its name and namespace
+_TIMEOUT_SECONDS: Final = 10.0
+# the time in which the last objects are deleted before a namespace is gone
+_FINAL_DELETIONS_WINDOW: Final = timedelta(seconds=10)
+_MAX_LOSSES_IN_RECORD: Final = 1000
+_MAX_LOSSES_IN_STATUS: Final = 5
+_UNKNOWN_LOSSES_MESSAGE: Final = "perhaps Secrets and other objects, since the history missed deletions (the webhook's log may name them)"
 
 
-async def take_inventory(api: Api, live: LiveLook, target: Target) -> list[Seen]:
-    """Without claims, of which the record has copies. Raises ApiError."""
-    place = Place(target.group, target.version, target.resource, target.namespace, target.name)
+async def take_inventory(api: Api, live: LiveReader, target: Target) -> list[InventoryItem]:
+    """List the target and the objects in it. PVCs are left out, since the deletion record has
+    copies of them. Raises ApiError.
+    """
+    place = ObjectLocation(
+        target.group, target.version, target.resource, target.namespace, target.name
+    )
     found = []
-    if place.kind not in ("secrets", CLAIMS):
+    if place.qualified_resource not in ("secrets", CLAIMS):
         try:
-            document = await live.target(target, timeout=_SECONDS)
-        except UnableError:
-            document = None  # the operator may not read every kind
-        if document and uid_of(document) == target.uid and not is_passing(place, document):
-            found.append(as_seen(place, document))
+            document = await live.read_target(target, timeout=_TIMEOUT_SECONDS)
+        except CannotDecideError:
+            document = None  # the operator lacks permission to read some kinds
+        if document and get_uid(document) == target.uid and not is_ephemeral(place, document):
+            found.append(build_inventory_item(place, document))
     size = 0
-    for group, resource in _LISTED if target.kind == NAMESPACES else ():
-        kind = Place(group, "v1", resource, target.name, "")
-        async for part in api.parts(kind.collection, timeout=_SECONDS):
+    for group, resource in _INVENTORY_KINDS if target.kind == NAMESPACES else ():
+        kind = ObjectLocation(group, "v1", resource, target.name, "")
+        async for part in api.list_pages(kind.collection_path, timeout=_TIMEOUT_SECONDS):
             for document in part.objects:
-                place = kind._replace(name=name_of(document))
-                if is_passing(place, document) or text(document, "metadata", "deletionTimestamp"):
+                place = kind._replace(name=get_name(document))
+                if is_ephemeral(place, document) or get_string(
+                    document, "metadata", "deletionTimestamp"
+                ):
                     continue
-                size += _BYTES_EACH + len(place.called)
-                if size > _MOST_BYTES:
+                size += _BYTES_PER_ITEM + len(place.namespaced_name)
+                if size > _MAX_INVENTORY_BYTES:
                     _log.warning("the record of %s lists only %d objects", target.name, len(found))
                     return found
-                found.append(as_seen(place, document))
+                found.append(build_inventory_item(place, document))
     return found
 
 
 class LossReporter:
-    """Once an approved deletion of a namespace has ended, names what the history lacks of it: in
-    the record, and in the status of the change request.
+    """After an approved namespace deletion has finished, reports the objects that the history did
+    not record: in the deletion record, and in the change request's status.
 
-    `entries`: those of a namespace. `failed_at`: when a trial write last failed.
+    `entries` returns the history entries of a namespace. `failed_at` returns when a dry-run write
+    to the history last failed.
     """
 
     def __init__(
         self,
         clock: Clock,
-        statuses: StatusBoard,
-        objects: KeptObjects,
+        statuses: StatusWriter,
+        objects: RetentionStore,
         *,
-        entries: Callable[[str], Awaitable[Sequence[Entry]]],
+        entries: Callable[[str], Awaitable[Sequence[HistoryEntry]]],
         failed_at: Callable[[], datetime | None],
     ) -> None:
         self._clock = clock
@@ -96,46 +112,63 @@ class LossReporter:
         self._failed_at = failed_at
 
     async def reconcile(self, snapshot: Snapshot) -> None:
-        """Raises CountersignError."""
+        """Report the unrecorded objects of each namespace whose deletion has finished. Raises
+        CountersignError.
+        """
         self._objects.check()
-        for record in list(filter(_is_unchecked, self._objects.records.values())):
-            namespace = snapshot.namespaces.get(text(record.told, "target", "name"))
-            if namespace is None or namespace.meta.uid != text(record.told, "target", "uid"):
-                await self._report(record, snapshot)
+        for record in list(filter(_needs_loss_check, self._objects.records.values())):
+            namespace = snapshot.namespaces.get(get_string(record.details, "target", "name"))
+            if namespace is None or namespace.meta.uid != get_string(
+                record.details, "target", "uid"
+            ):
+                await self._report_unrecorded_objects(record, snapshot)
 
-    async def _report(self, record: KeptRecord, snapshot: Snapshot) -> None:
-        signed = signed_in(record.told, unused=record.unused)
-        found = await self._entries(text(record.told, "target", "name"))
-        entries = [each for each in found if signed and signed.touches(each)]
+    async def _report_unrecorded_objects(self, record: RetentionRecord, snapshot: Snapshot) -> None:
+        signed = parse_deletion_scope(record.details, unused=record.unused)
+        found = await self._entries(get_string(record.details, "target", "name"))
+        entries = [each for each in found if signed and signed.involves_target(each)]
         whole = {each.uid for each in entries if each.operation == DELETE and not each.lost}
-        absent = missing(await self._objects.inventory(record), entries)
+        absent = find_unrecorded_objects(await self._objects.fetch_inventory(record), entries)
         emptied = [
-            each for each in entries if signed and signed.has(each) and each.uid not in whole
+            each
+            for each in entries
+            if signed and signed.includes_entry(each) and each.uid not in whole
         ]
         places = [*(each.place for each in absent), *(each.place for each in emptied)]
-        lost = list(dict.fromkeys(each.words for each in places))
-        # While the deletion waits, a failing history loses nothing. So only its end counts.
+        lost = list(dict.fromkeys(each.display_name for each in places))
+        # While the deletion waits for the history, a failing history loses nothing. So only a
+        # failure at the end of the deletion counts.
         failed_at = self._failed_at()
-        is_disturbed = absent or (failed_at and failed_at >= self._clock.now() - _LAST_DELETIONS)
-        unlisted = [_UNLISTED] if is_disturbed else []
+        is_disturbed = absent or (
+            failed_at and failed_at >= self._clock.now() - _FINAL_DELETIONS_WINDOW
+        )
+        unlisted = [_UNKNOWN_LOSSES_MESSAGE] if is_disturbed else []
         request = snapshot.requests.get(record.name)
         if request and (lost or unlisted):
-            status = self._statuses.current("changerequests", record.name, request.meta.uid)
+            status = self._statuses.get_cached_status(
+                "changerequests", record.name, request.meta.uid
+            )
             before = read_retention(status)
-            named = dict.fromkeys((*before.lost, *_first(lost, _MOST_NAMED), *unlisted))
+            named = dict.fromkeys(
+                (*before.lost, *_truncate_names(lost, _MAX_LOSSES_IN_STATUS), *unlisted)
+            )
             fields = write_retention(before._replace(lost=tuple(named)))
-            await self._statuses.report(Report("changerequests", request.meta, (), fields))
-        await self._objects.note_lost(record, [*_first(lost, _MOST_RECORDED), *unlisted])
+            await self._statuses.write_status(
+                StatusReport("changerequests", request.meta, (), fields)
+            )
+        await self._objects.write_lost_objects(
+            record, [*_truncate_names(lost, _MAX_LOSSES_IN_RECORD), *unlisted]
+        )
 
 
-def _is_unchecked(record: KeptRecord) -> bool:
+def _needs_loss_check(record: RetentionRecord) -> bool:
     return (
         record.awaits_check
         and not (record.unused or record.discard)
-        and text(record.told, "target", "resource") == NAMESPACES.resource
+        and get_string(record.details, "target", "resource") == NAMESPACES.resource
     )
 
 
-def _first(names: Sequence[str], most: int) -> list[str]:
-    more = [f"and {len(names) - most} more objects"] if len(names) > most else []
-    return [*names[:most], *more]
+def _truncate_names(names: Sequence[str], limit: int) -> list[str]:
+    more = [f"and {len(names) - limit} more objects"] if len(names) > limit else []
+    return [*names[:limit], *more]

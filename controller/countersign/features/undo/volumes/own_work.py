@@ -1,7 +1,8 @@
-"""Keeps the volumes that their maker may delete without a signature (docs/undo.md, Volumes).
+"""Retains the volumes that their creator may delete without approval, as own work (docs/undo.md,
+Volumes).
 
-Such a deletion passes at once, and a disk is gone seconds later. So the operator keeps the volume
-from the moment that it is bound.
+Such a deletion is allowed at once, and the disk is gone seconds later. So the operator retains the
+volume from the moment that it is bound.
 """
 
 from collections import defaultdict
@@ -9,103 +10,122 @@ from collections.abc import Callable
 from datetime import datetime
 from typing import Final
 
-from countersign.api.names import OWN_WORK, PERSON
-from countersign.api.retained_volumes import RETAIN, KeptRecord, Volume, as_listed
-from countersign.cache.views import LiveLook, Question
+from countersign.api.names import OWN_WORK_PREFIX, PERSON_PREFIX
+from countersign.api.retained_volumes import RETAIN, RetentionRecord, Volume, build_volume_entry
+from countersign.cache.views import LiveReader, LiveReadQuery
 from countersign.decision.snapshot import Snapshot
-from countersign.decision.undo_window import own_work_times
-from countersign.features.undo.volumes.store import KeptObjects
+from countersign.decision.undo_window import get_own_work_periods
+from countersign.features.undo.volumes.store import RetentionStore
 from countersign.kube.api import Clock
-from countersign.kube.document import text
+from countersign.kube.document import get_string
 from countersign.kube.times import render_time
 
-_MOST: Final = 50  # disks of deleted claims for one maker: clouds limit the number of disks
-_AT_ONCE: Final = 1.0  # the most seconds in one call; then the other reconcilers run
-_SECONDS: Final = 5.0
+# retained disks of deleted PVCs: cloud providers limit the number of disks
+_MAX_DISKS_PER_CREATOR: Final = 50
+# the most seconds for one call, so that the other reconcilers get their turn
+_TIME_BUDGET: Final = 1.0
+_TIMEOUT_SECONDS: Final = 5.0
 
 
-class OwnVolumes:
-    def __init__(self, clock: Clock, live: LiveLook, objects: KeptObjects) -> None:
+class OwnWorkRetainer:
+    def __init__(self, clock: Clock, live: LiveReader, objects: RetentionStore) -> None:
         self._clock = clock
         self._live = live
         self._objects = objects
-        self._of_nobody: set[Volume] = set()  # asked about, and not changed since
+        self._not_own_work: set[Volume] = set()  # already checked; skipped until the volume changes
 
-    async def keep(self, snapshot: Snapshot, is_paused: Callable[[str], bool]) -> None:
-        """`is_paused`: whether people have just discarded a record. Raises CountersignError."""
+    async def retain_own_work_volumes(
+        self, snapshot: Snapshot, is_paused: Callable[[str], bool]
+    ) -> None:
+        """Retain each bound volume that is somebody's own work.
+
+        `is_paused` says whether a record was just discarded. Raises CountersignError.
+        """
         now, began = self._clock.now(), self._clock.monotonic()
         bound = [
             each
             for each in self._objects.volumes.values()
             if each.has_claim and each.policy != RETAIN
         ]
-        self._of_nobody &= set(bound)
+        self._not_own_work &= set(bound)
         for volume in reversed(bound):
             namespace, name = (
                 snapshot.namespaces.get(volume.namespace),
-                OWN_WORK + volume.uid_of_claim,
+                OWN_WORK_PREFIX + volume.claim_uid,
             )
             if (
                 namespace is None
                 or volume.created is None
-                or volume in self._of_nobody
+                or volume in self._not_own_work
                 or is_paused(name)
             ):
                 continue
-            covering = snapshot.covering.of(volume.namespace, namespace.labels)
-            free, span = own_work_times(covering)
-            if span and now <= volume.created + free and self._clock.monotonic() - began < _AT_ONCE:
-                await self._keep(
+            covering = snapshot.covering.find_for_namespace(volume.namespace, namespace.labels)
+            free, span = get_own_work_periods(covering)
+            if (
+                span
+                and now <= volume.created + free
+                and self._clock.monotonic() - began < _TIME_BUDGET
+            ):
+                await self._retain_if_own_work(
                     volume,
                     name,
                     volume.created + free + span,
                     [each.meta.name for each in covering],
                 )
-        await self._make_room()
+        await self._release_excess_volumes()
 
-    async def _keep(
+    async def _retain_if_own_work(
         self, volume: Volume, name: str, until: datetime, environments: list[str]
     ) -> None:
-        target = volume.claimed_by
-        claim = await self._live.target(target, timeout=_SECONDS)
-        if claim and not text(claim, "spec", "volumeName"):
-            return  # Kubernetes is binding them
-        look = await self._live.look(Question(losses=(target,), makers=True), timeout=_SECONDS)
-        maker = min(look.losses[target].makers or {""})
-        if not (claim and maker):
-            self._of_nobody.add(volume)
+        target = volume.claim_target
+        claim = await self._live.read_target(target, timeout=_TIMEOUT_SECONDS)
+        if claim and not get_string(claim, "spec", "volumeName"):
+            return  # Kubernetes is still binding the PVC to the volume
+        look = await self._live.read_live(
+            LiveReadQuery(losses=(target,), with_creators=True), timeout=_TIMEOUT_SECONDS
+        )
+        creator = min(look.losses[target].creators or {""})
+        if not (claim and creator):
+            self._not_own_work.add(volume)
             return
-        said = {
+        contents = {
             "target": {
                 member: getattr(target, member)
                 for member in ("group", "resource", "namespace", "name", "uid")
             },
-            "requester": maker.removeprefix(PERSON),
+            "requester": creator.removeprefix(PERSON_PREFIX),
             "signers": [],
             "approved": render_time(self._clock.now()),
             "until": render_time(until),
-            "volumes": [as_listed(volume)],
+            "volumes": [build_volume_entry(volume)],
         }
-        await self._objects.write(name, said, [claim], environments)
-        await self._objects.take(self._objects.volumes.get(volume.name, volume), name, until, maker)
+        await self._objects.write_record(name, contents, [claim], environments)
+        await self._objects.retain_volume(
+            self._objects.volumes.get(volume.name, volume), name, until, creator
+        )
 
-    async def _make_room(self) -> None:
-        released: defaultdict[str, list[tuple[KeptRecord, Volume, str]]] = defaultdict(list)
+    async def _release_excess_volumes(self) -> None:
+        released: defaultdict[str, list[tuple[RetentionRecord, Volume, str]]] = defaultdict(list)
         for volume in self._objects.volumes.values():
-            record = self._objects.records.get(volume.mark.record) if volume.mark else None
+            record = (
+                self._objects.records.get(volume.retention.record) if volume.retention else None
+            )
             if (
-                volume.mark
+                volume.retention
                 and record
                 and record.is_own_work
                 and not record.undo
                 and volume.phase == "Released"
             ):
-                released[text(record.told, "requester")].append(
-                    (record, volume, volume.mark.policy)
+                released[get_string(record.details, "requester")].append(
+                    (record, volume, volume.retention.policy)
                 )
         for kept in released.values():
-            for record, volume, policy in sorted(kept, key=lambda each: each[0].approved)[:-_MOST]:
-                await self._objects.patch(
+            for record, volume, policy in sorted(kept, key=lambda each: each[0].approved)[
+                :-_MAX_DISKS_PER_CREATOR
+            ]:
+                await self._objects.patch_volume(
                     volume, {"persistentVolumeReclaimPolicy": policy}, None, version=volume.version
                 )
-                await self._objects.forget(record)
+                await self._objects.delete_record(record)

@@ -1,7 +1,9 @@
-"""Keeps the data of signed deletions, so that people can undo them (docs/rules.md, What is kept).
+"""Retains the data of approved deletions, so that people can undo them (docs/rules.md, What is
+kept).
 
-Before a deletion counts as approved, the operator sets its volumes to Retain, writes a record, and
-has the history follow the deletion. Only then does the webhook allow the deletion.
+Before a deletion counts as approved, the operator sets its volumes to Retain, writes a deletion
+record, and extends the history webhook to cover the deletion. Only then does the admission webhook
+allow the deletion.
 """
 
 from collections.abc import Awaitable, Callable, Sequence
@@ -9,143 +11,167 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Final
 
-from countersign.api.protected_kinds import CLAIMS, NAMESPACES, fixed_losses
-from countersign.api.retained_volumes import RETAIN, KeptRecord, ListedVolume, Volume, as_listed
+from countersign.api.protected_kinds import NAMESPACES, PVCS, get_static_losses
+from countersign.api.retained_volumes import (
+    RETAIN,
+    ListedVolume,
+    RetentionRecord,
+    Volume,
+    build_volume_entry,
+)
 from countersign.api.retention import Retention
 from countersign.api.status_types import LossList
 from countersign.api.types import ChangeRequest, Target
-from countersign.cache.owners import is_scratch
-from countersign.cache.views import LiveLook
+from countersign.cache.owners import is_ephemeral_pvc
+from countersign.cache.views import LiveReader
 from countersign.decision.snapshot import Snapshot
-from countersign.decision.undo_window import kept_for, takes_others_along
+from countersign.decision.undo_window import get_retention_period, has_cascading_deletions
 from countersign.features.undo.volumes.inventory import take_inventory
-from countersign.features.undo.volumes.own_work import OwnVolumes
-from countersign.features.undo.volumes.release import IN_FLIGHT, Release
+from countersign.features.undo.volumes.own_work import OwnWorkRetainer
+from countersign.features.undo.volumes.release import IN_FLIGHT, VolumeReleaseReconciler
 from countersign.features.undo.volumes.status import (
-    balancers,
     count_volumes,
-    in_history,
-    not_in_history,
-    unkept,
-    unwritable,
+    describe_recorded_objects,
+    describe_unrestorable_objects,
+    describe_unretainable_data,
+    describe_unwritable_history_loss,
+    select_load_balancer_losses,
 )
-from countersign.features.undo.volumes.store import KeptObjects, for_each
+from countersign.features.undo.volumes.store import RetentionStore, run_in_batches
 from countersign.kube.api import Api, Clock
-from countersign.kube.document import Json, mapping, uid_of
+from countersign.kube.document import Json, get_mapping, get_uid
 from countersign.kube.durations import render_duration
 from countersign.kube.times import render_time
-from countersign.operator.status import StatusBoard
+from countersign.operator.status import StatusWriter
 
-_SECONDS: Final = 10.0
-_OWNERS_EVERY: Final = timedelta(seconds=10)  # how often to read which claims an owner has
+_TIMEOUT_SECONDS: Final = 10.0
+_OWNED_PVC_REFRESH: Final = timedelta(seconds=10)  # how often to re-read which PVCs an owner has
 
 
 @dataclass(frozen=True, slots=True)
-class History:
-    keeps: bool
+class HistoryHooks:
+    enabled: bool
     """Whether the history is switched on."""
     secrets: bool
-    """Whether it keeps the contents of Secrets."""
-    follows: Callable[[str], bool]
-    """Whether it will see all that goes with the deletion of this change request."""
-    erase: Callable[[KeptRecord], Awaitable[None]]
-    """Deletes what it has of a record."""
+    """Whether the history records the contents of Secrets."""
+    covers_deletion: Callable[[str], bool]
+    """Whether the history webhook will see every object that is deleted under this change request.
+    """
+    erase: Callable[[RetentionRecord], Awaitable[None]]
+    """Deletes the history entries that belong to a deletion record."""
     fault: Callable[[], Awaitable[str]]
-    """Why it cannot be written, by a recent trial write; "" if it can."""
+    """Why the history cannot be written, according to a recent dry-run write; "" if it can."""
 
 
-class KeptDeletions:
+class RetentionReconciler:
     def __init__(
         self,
         api: Api,
         clock: Clock,
-        live: LiveLook,
-        statuses: StatusBoard,
-        objects: KeptObjects,
-        history: History,
+        live: LiveReader,
+        statuses: StatusWriter,
+        objects: RetentionStore,
+        history: HistoryHooks,
     ) -> None:
         self._api = api
         self._clock = clock
         self._live = live
         self._objects = objects
         self._history = history
-        # By change request: the claims that would be deleted with an owner.
+        # By change request: the PVCs that would be deleted with its target, and when they were
+        # read.
         self._owned: dict[str, tuple[datetime, frozenset[str]]] = {}
-        self._own = OwnVolumes(clock, live, objects)
-        self._release = Release(api, clock, live, statuses, objects, history.erase)
+        self._own_work = OwnWorkRetainer(clock, live, objects)
+        self._release = VolumeReleaseReconciler(api, clock, live, statuses, objects, history.erase)
 
-    async def planned(
+    async def plan_retention(
         self, request: ChangeRequest, snapshot: Snapshot, losses: LossList
     ) -> Retention:
-        """What would be kept if the history can be written. Raises CountersignError."""
+        """What would be retained and what would be lost, assuming that the history can be written.
+        Raises CountersignError.
+        """
         self._objects.check()
-        span, target = kept_for(request, snapshot), request.target
-        if self._objects.is_ours(target):
+        span, target = get_retention_period(request, snapshot), request.target
+        if self._objects.is_retention_storage(target):
             return Retention(
                 lost=("all that Countersign keeps under this name. Nobody can undo it then",)
             )
-        lost = [*balancers(losses), *await unkept(self._api, self._objects.volumes, target)]
+        lost = [
+            *select_load_balancer_losses(losses),
+            *await describe_unretainable_data(self._api, self._objects.volumes, target),
+        ]
         if span:
-            lost += await not_in_history(
-                self._api, target, keeps=self._history.keeps, secrets=self._history.secrets
+            lost += await describe_unrestorable_objects(
+                self._api,
+                target,
+                history_enabled=self._history.enabled,
+                secrets=self._history.secrets,
             )
-        volumes = count_volumes(await self._going(request))
+        volumes = count_volumes(await self._find_affected_volumes(request))
         if not span:
             return volumes._replace(lost=(*filter(None, [volumes.volumes]), *lost))
         return volumes._replace(
             span=render_duration(span),
-            objects=self._in_history(target),
+            objects=self._describe_recorded_objects(target),
             lost=tuple(lost),
             covers_all_objects=self._covers_all_objects(target),
         )
 
-    async def store_fault(self) -> str:
+    async def get_history_write_error(self) -> str:
         return await self._history.fault()
 
-    def needs_store(self, request: ChangeRequest, snapshot: Snapshot) -> bool:
+    def needs_history(self, request: ChangeRequest, snapshot: Snapshot) -> bool:
         """Whether the history is meant to record the objects of this deletion."""
         return bool(
-            self._in_history(request.target)
-            and not self._objects.is_ours(request.target)
-            and kept_for(request, snapshot)
+            self._describe_recorded_objects(request.target)
+            and not self._objects.is_retention_storage(request.target)
+            and get_retention_period(request, snapshot)
         )
 
-    def revised(
+    def adjust_for_history_health(
         self, request: ChangeRequest, snapshot: Snapshot, retention: Retention, *, writable: bool
     ) -> Retention:
-        """Promise the objects only while the history can be written."""
-        warning = unwritable(request.target)
+        """Update the retention so that it promises to restore objects only while the history can be
+        written.
+        """
+        warning = describe_unwritable_history_loss(request.target)
         lost = tuple(each for each in retention.lost if each != warning)
         if not writable:
             return retention._replace(objects="", lost=(warning, *lost), covers_all_objects=True)
         if lost == retention.lost:
             return retention
-        span = "" if retention.until else render_duration(kept_for(request, snapshot))
+        span = "" if retention.until else render_duration(get_retention_period(request, snapshot))
         return retention._replace(
             span=span,
-            objects=self._in_history(request.target),
+            objects=self._describe_recorded_objects(request.target),
             lost=lost,
             covers_all_objects=self._covers_all_objects(request.target),
         )
 
-    def _in_history(self, target: Target) -> str:
-        return in_history(target, secrets=self._history.secrets) if self._history.keeps else ""
-
-    def _covers_all_objects(self, target: Target) -> bool:
-        """Whether `in_history` or `not_in_history` accounts for all that the target takes along."""
-        return target.kind == NAMESPACES or (
-            bool(self._in_history(target)) and takes_others_along(target.kind)
+    def _describe_recorded_objects(self, target: Target) -> str:
+        return (
+            describe_recorded_objects(target, secrets=self._history.secrets)
+            if self._history.enabled
+            else ""
         )
 
-    def is_ready(self, request: ChangeRequest, snapshot: Snapshot) -> bool:
-        """Whether the deletion may begin, once `keep` has returned. Raises UnableError."""
-        if not self.needs_store(request, snapshot):
+    def _covers_all_objects(self, target: Target) -> bool:
+        """Whether `describe_recorded_objects` or `describe_unrestorable_objects` accounts for all that the target takes along."""
+        return target.kind == NAMESPACES or (
+            bool(self._describe_recorded_objects(target)) and has_cascading_deletions(target.kind)
+        )
+
+    def is_ready_for_deletion(self, request: ChangeRequest, snapshot: Snapshot) -> bool:
+        """Whether the deletion may begin, once `retain_data` has returned. Raises
+        CannotDecideError.
+        """
+        if not self.needs_history(request, snapshot):
             return True
-        return not takes_others_along(request.target.kind) or self._history.follows(
+        return not has_cascading_deletions(request.target.kind) or self._history.covers_deletion(
             request.meta.name
         )
 
-    async def keep(
+    async def retain_data(
         self,
         request: ChangeRequest,
         signers: Sequence[str],
@@ -155,20 +181,25 @@ class KeptDeletions:
         *,
         promised: bool,
     ) -> Retention:
-        """Keep the data of an approved deletion.
+        """Retain the data of an approved deletion.
 
-        Call it again for data that was added since. `promised`: whether reviewers were told that
-        its objects can be restored. Raises CountersignError.
+        Call it again to cover data that was added since. `promised` says whether reviewers were
+        told that its objects can be restored. Raises CountersignError.
         """
         self._objects.check()
-        name, span = request.meta.name, kept_for(request, snapshot)
-        if not span or self._objects.is_ours(request.target) or self._release.is_paused(name):
+        name, span = request.meta.name, get_retention_period(request, snapshot)
+        if (
+            not span
+            or self._objects.is_retention_storage(request.target)
+            or self._release.was_recently_discarded(name)
+        ):
             return planned
         record = self._objects.records.get(name)
         if record and record.undo:
-            return planned  # people are undoing the deletion, and new claims have the volumes
-        going = await self._going(request)
-        if not going and not self._in_history(request.target):
+            # somebody is undoing the deletion, and new PVCs are bound to the volumes
+            return planned
+        affected_volumes = await self._find_affected_volumes(request)
+        if not affected_volumes and not self._describe_recorded_objects(request.target):
             return planned
         until = max(record.until, usable_until + span) if record else usable_until + span
         listed = {each.name for each in record.volumes} if record else set()
@@ -176,16 +207,16 @@ class KeptDeletions:
             record is None
             or record.until < until
             or record.unused
-            or "history" not in record.told
-            or mapping(record.told, "history").get("promised", True) != promised
-            or not {each.name for each in going} <= listed
+            or "history" not in record.details
+            or get_mapping(record.details, "history").get("promised", True) != promised
+            or not {each.name for each in affected_volumes} <= listed
         ):
             owned = [
                 each.meta.uid
                 for each in snapshot.namespaces.values()
                 if request.target.uid in each.owners
             ]
-            # Clocks differ, too.
+            # Widen the time window at both ends, also to allow for clock skew.
             since, usable = (
                 (request.meta.created or self._clock.now()) - IN_FLIGHT,
                 usable_until + IN_FLIGHT,
@@ -196,31 +227,31 @@ class KeptDeletions:
                 "usable": render_time(usable),
                 **({} if promised else {"promised": False}),
             }
-            await self._write(
+            await self._write_deletion_record(
                 request,
                 {"signers": list(signers), "until": render_time(until), "history": history},
                 record,
-                going,
+                affected_volumes,
             )
-        await for_each(
-            [each for each in going if self._must_take(each, name, until)],
-            lambda volume: self._objects.take(volume, name, until),
+        await run_in_batches(
+            [each for each in affected_volumes if self._needs_retaining(each, name, until)],
+            lambda volume: self._objects.retain_volume(volume, name, until),
         )
         kept = [
             each
             for each in self._objects.volumes.values()
-            if each in going or (each.mark and each.mark.record == name)
+            if each in affected_volumes or (each.retention and each.retention.record == name)
         ]
         return count_volumes(kept)._replace(
             until=until.date(),
-            objects=self._in_history(request.target),
+            objects=self._describe_recorded_objects(request.target),
             lost=planned.lost,
             covers_all_objects=self._covers_all_objects(request.target),
         )
 
-    def has(self, request: ChangeRequest) -> bool:
-        """Whether the data of a deletion is kept now: there is a record, and all its volumes are on
-        Retain. Raises UnableError.
+    def is_data_retained(self, request: ChangeRequest) -> bool:
+        """Whether a deletion's data is retained now: there is a deletion record, and all its
+        volumes are on Retain. Raises CannotDecideError.
         """
         self._objects.check()
         record = self._objects.records.get(request.meta.name)
@@ -231,52 +262,56 @@ class KeptDeletions:
             volume is not None and volume.policy == RETAIN for volume in volumes
         )
 
-    async def _going(self, request: ChangeRequest) -> list[Volume]:
-        """The volumes whose claims would be deleted with the target. Raises CountersignError."""
+    async def _find_affected_volumes(self, request: ChangeRequest) -> list[Volume]:
+        """The volumes whose PVCs would be deleted with the target. Raises CountersignError."""
         target, bound = (
             request.target,
             [each for each in self._objects.volumes.values() if each.has_claim],
         )
         if target.kind == NAMESPACES:
             return [each for each in bound if each.namespace == target.name]
-        if target.kind == CLAIMS:
-            return [each for each in bound if each.uid_of_claim == target.uid]
-        if fixed_losses(target) is not None:
+        if target.kind == PVCS:
+            return [each for each in bound if each.claim_uid == target.uid]
+        if get_static_losses(target) is not None:
             return []
         now = self._clock.now()
-        looked, claims = self._owned.get(request.meta.name, (now - _OWNERS_EVERY, frozenset[str]()))
-        if now - looked >= _OWNERS_EVERY:
-            found = (await self._live.losses(target, timeout=_SECONDS)).claims
+        read_at, claims = self._owned.get(
+            request.meta.name, (now - _OWNED_PVC_REFRESH, frozenset[str]())
+        )
+        if now - read_at >= _OWNED_PVC_REFRESH:
+            found = (await self._live.count_losses(target, timeout=_TIMEOUT_SECONDS)).claims
             claims = frozenset(
                 f"{target.namespace}/{claim}" if target.namespace else claim for claim in found
             )
             self._owned[request.meta.name] = (now, claims)
-        return [each for each in bound if each.user in claims]
+        return [each for each in bound if each.qualified_claim_name in claims]
 
-    async def _write(
+    async def _write_deletion_record(
         self,
         request: ChangeRequest,
-        terms: Json,
-        record: KeptRecord | None,
-        going: Sequence[Volume],
+        extra_fields: Json,
+        record: RetentionRecord | None,
+        affected_volumes: Sequence[Volume],
     ) -> None:
-        """Write the record, or add to it."""
+        """Write the deletion record, or add to the existing one."""
         name, target, uids = (
             request.meta.name,
             request.target,
-            {each.uid_of_claim for each in going},
+            {each.claim_uid for each in affected_volumes},
         )
         claims = [
             claim
-            for namespace in sorted({each.namespace for each in going})
-            async for part in self._api.parts(
-                f"/api/v1/namespaces/{namespace}/{CLAIMS.resource}", timeout=_SECONDS
+            for namespace in sorted({each.namespace for each in affected_volumes})
+            async for part in self._api.list_pages(
+                f"/api/v1/namespaces/{namespace}/{PVCS.resource}", timeout=_TIMEOUT_SECONDS
             )
             for claim in part.objects
-            if uid_of(claim) in uids and (target.kind == CLAIMS or not is_scratch(claim))
+            if get_uid(claim) in uids and (target.kind == PVCS or not is_ephemeral_pvc(claim))
         ]
-        listed = {each.name: _as_json(each) for each in (record.volumes if record else ())}
-        said = {
+        listed = {
+            each.name: _render_listed_volume(each) for each in (record.volumes if record else ())
+        }
+        contents = {
             "request": name,
             "target": {
                 member: getattr(target, member)
@@ -284,33 +319,41 @@ class KeptDeletions:
             },
             "requester": request.requester.username,
             "approved": render_time(self._clock.now()),
-            "volumes": list((listed | {each.name: as_listed(each) for each in going}).values()),
-            # Only an older plugin shows it.
+            "volumes": list(
+                (
+                    listed | {each.name: build_volume_entry(each) for each in affected_volumes}
+                ).values()
+            ),
+            # Only older versions of the kubectl plugin show this field.
             "notCopied": [
                 "everything but claims: a newer kubectl countersign brings the rest back"
             ],
-            **terms,
+            **extra_fields,
         }
-        # Taken once: a later one could miss what the deletion has already removed.
+        # Take the inventory only once: a later one could miss what the deletion has already
+        # removed.
         inventory = (
             await take_inventory(self._api, self._live, target)
-            if (record is None or record.unused) and self._in_history(target)
+            if (record is None or record.unused) and self._describe_recorded_objects(target)
             else []
         )
-        await self._objects.write(name, said, claims, request.environments, inventory)
+        await self._objects.write_record(name, contents, claims, request.environments, inventory)
 
-    def _must_take(self, volume: Volume, record: str, until: datetime) -> bool:
-        """Whether the volume is not kept for this record yet.
+    def _needs_retaining(self, volume: Volume, record: str, until: datetime) -> bool:
+        """Whether the volume must still be retained for this record.
 
-        Of several deletions, such as that of the claim alone, the last approved one has it.
+        If several deletions cover it, such as those of its namespace and of its PVC alone, it
+        belongs to the one that was approved last.
         """
         if volume.policy != RETAIN:
             return True
-        if volume.mark is None:
+        if volume.retention is None:
             return False
-        if volume.mark.record == record:
-            return volume.mark.until < until
-        ours, other = (self._objects.records.get(name) for name in (record, volume.mark.record))
+        if volume.retention.record == record:
+            return volume.retention.until < until
+        ours, other = (
+            self._objects.records.get(name) for name in (record, volume.retention.record)
+        )
         return (
             ours is None
             or other is None
@@ -319,16 +362,18 @@ class KeptDeletions:
         )
 
     async def reconcile(self, snapshot: Snapshot) -> None:
-        """Process all records and kept volumes. Raises CountersignError."""
+        """Process all deletion records and retained volumes. Raises CountersignError."""
         self._objects.check()
         self._owned = {
             name: owned for name, owned in self._owned.items() if name in snapshot.requests
         }
         try:
-            await self._own.keep(snapshot, self._release.is_paused)
+            await self._own_work.retain_own_work_volumes(
+                snapshot, self._release.was_recently_discarded
+            )
         finally:
             await self._release.reconcile(snapshot)
 
 
-def _as_json(volume: ListedVolume) -> Json:
+def _render_listed_volume(volume: ListedVolume) -> Json:
     return {member: getattr(volume, member) for member in ListedVolume.__slots__}

@@ -1,44 +1,46 @@
-"""Says to reviewers what is kept of a deletion, and what is lost for good: `status.kept` of a
-change request.
+"""Describes for reviewers what is retained after a deletion, and what is permanently lost. The text
+goes into `status.kept` of a change request.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import Final
 
-from countersign.api.data_owners import data_of
+from countersign.api.data_owners import describe_owned_data
 from countersign.api.history import UNSEEN_GROUPS
 from countersign.api.protected_kinds import (
-    DEFINITIONS,
+    CRDS,
     NAMESPACES,
-    RUNNING,
-    SHARED,
-    fixed_losses,
+    RUNNING_KINDS,
+    SHARED_INFRASTRUCTURE_KINDS,
+    get_static_losses,
 )
-from countersign.api.quantity import bytes_in
+from countersign.api.quantity import parse_quantity_bytes
 from countersign.api.retained_volumes import RETAIN, Volume
 from countersign.api.retention import Retention
 from countersign.api.status_types import LossKind, LossList
 from countersign.api.types import GroupResource, Target
-from countersign.cache.creators import roots
-from countersign.decision.undo_window import UNKEPT, takes_others_along
+from countersign.cache.creators import discover_api_paths
+from countersign.decision.undo_window import UNRETAINABLE_KINDS, has_cascading_deletions
 from countersign.features.undo.history.kinds import RUN_ONCE
 from countersign.kube.api import METADATA_ONLY, Api, NotFoundError
-from countersign.kube.document import items, mapping, name_of, text
+from countersign.kube.document import get_list, get_mapping, get_name, get_string
 
 _VOLUME: Final = GroupResource("", "persistentvolumes")
 _SECRETS: Final = GroupResource("", "secrets")
-_SECONDS: Final = 10.0
-_MOST_NAMED: Final = 5
+_TIMEOUT_SECONDS: Final = 10.0
+_MAX_LISTED_NAMES: Final = 5
 
 
 def count_volumes(volumes: Sequence[Volume]) -> Retention:
     """A retention that has only the number and the total size of these volumes."""
-    return Retention(volume_count=len(volumes), volume_size=_size(volumes) if volumes else "")
+    return Retention(
+        volume_count=len(volumes), volume_size=_format_total_size(volumes) if volumes else ""
+    )
 
 
-def unwritable(target: Target) -> str:
-    """What is lost while the history cannot be written."""
+def describe_unwritable_history_loss(target: Target) -> str:
+    """Describe what is lost if the target is deleted while the history cannot be written."""
     what = (
         "every object in it, including Secrets"
         if target.kind == NAMESPACES
@@ -47,9 +49,9 @@ def unwritable(target: Target) -> str:
     return f"{what}, because the history cannot be written"
 
 
-def in_history(target: Target, *, secrets: bool) -> str:
-    """What the history keeps of a deletion, in words; "" if that is nothing, or goes without
-    saying.
+def describe_recorded_objects(target: Target, *, secrets: bool) -> str:
+    """Describe what the history records of a deletion. Return "" if it records nothing, or if that
+    is obvious.
     """
     if target.kind == NAMESPACES:
         return (
@@ -62,43 +64,53 @@ def in_history(target: Target, *, secrets: bool) -> str:
         or str(target.kind) in RUN_ONCE
         or target.group in UNSEEN_GROUPS
     )
-    if is_lost or (fixed_losses(target) is not None and target.kind not in SHARED):
+    if is_lost or (
+        get_static_losses(target) is not None and target.kind not in SHARED_INFRASTRUCTURE_KINDS
+    ):
         return ""
-    return "the object and what it owns" if takes_others_along(target.kind) else "a copy of it"
+    return "the object and what it owns" if has_cascading_deletions(target.kind) else "a copy of it"
 
 
-async def not_in_history(api: Api, target: Target, *, keeps: bool, secrets: bool) -> list[str]:
-    """The objects that do not come back. Raises CountersignError."""
-    if fixed_losses(target) is not None:
+async def describe_unrestorable_objects(
+    api: Api, target: Target, *, history_enabled: bool, secrets: bool
+) -> list[str]:
+    """Describe the objects that `undo` cannot restore after this deletion. Raises CountersignError."""
+    if get_static_losses(target) is not None:
         return []
-    if not keeps or not in_history(target, secrets=secrets):
+    if not history_enabled or not describe_recorded_objects(target, secrets=secrets):
         return ["every object in it, with Secrets" if target.kind == NAMESPACES else "the object"]
-    lost = [] if secrets or target.kind in RUNNING else ["the contents of Secrets"]
+    lost = [] if secrets or target.kind in RUNNING_KINDS else ["the contents of Secrets"]
     if target.kind != NAMESPACES:
         return lost
     pods = [
-        f"Pod {name_of(pod)}, which has no controller"
-        async for part in api.parts(
-            f"/api/v1/namespaces/{target.name}/pods", accept=METADATA_ONLY, timeout=_SECONDS
+        f"Pod {get_name(pod)}, which has no controller"
+        async for part in api.list_pages(
+            f"/api/v1/namespaces/{target.name}/pods", accept=METADATA_ONLY, timeout=_TIMEOUT_SECONDS
         )
         for pod in part.objects
-        if not any(owner.get("controller") for owner in items(pod, "metadata", "ownerReferences"))
+        if not any(
+            owner.get("controller") for owner in get_list(pod, "metadata", "ownerReferences")
+        )
     ]
-    more = [f"and {len(pods) - _MOST_NAMED} more such Pods"] if len(pods) > _MOST_NAMED else []
-    lost += [*pods[:_MOST_NAMED], *more]
+    more = (
+        [f"and {len(pods) - _MAX_LISTED_NAMES} more such Pods"]
+        if len(pods) > _MAX_LISTED_NAMES
+        else []
+    )
+    lost += [*pods[:_MAX_LISTED_NAMES], *more]
     served = {
-        text(each, "name"): items(each, "versions")[0]
-        for each in items(await api.get("/apis"), "groups")
-        if items(each, "versions")
+        get_string(each, "name"): get_list(each, "versions")[0]
+        for each in get_list(await api.get("/apis"), "groups")
+        if get_list(each, "versions")
     }
     for kind, words in RUN_ONCE.items():
         resource, _, group = kind.partition(".")
         if group in served:
             with suppress(NotFoundError):
-                path = f"/apis/{text(served[group], 'groupVersion')}/namespaces/{target.name}/{resource}"
+                path = f"/apis/{get_string(served[group], 'groupVersion')}/namespaces/{target.name}/{resource}"
                 lost += (
                     [f"its {words}"]
-                    if items(
+                    if get_list(
                         await api.get(path, query={"limit": "1"}, accept=METADATA_ONLY), "items"
                     )
                     else []
@@ -106,13 +118,13 @@ async def not_in_history(api: Api, target: Target, *, keeps: bool, secrets: bool
     return list(dict.fromkeys(lost))
 
 
-def _size(volumes: Iterable[Volume]) -> str:
-    total = sum(bytes_in(each.size) for each in volumes)
+def _format_total_size(volumes: Iterable[Volume]) -> str:
+    total = sum(parse_quantity_bytes(each.size) for each in volumes)
     power = next((power for power in (4, 3, 2, 1) if total >= 1024**power), 0)
     return f"{total / 1024**power:.4g} {('bytes', 'KiB', 'MiB', 'GiB', 'TiB')[power]}"
 
 
-def balancers(losses: LossList) -> list[str]:
+def select_load_balancer_losses(losses: LossList) -> list[str]:
     """The load balancers among the losses. Their addresses cannot be restored."""
     more = losses.more_load_balancers
     return [
@@ -125,23 +137,25 @@ def balancers(losses: LossList) -> list[str]:
     ]
 
 
-async def unkept(api: Api, volumes: Mapping[str, Volume], target: Target) -> tuple[str, ...]:
-    """The data of a target that cannot be kept, by name. Raises ApiError."""
-    if target.kind in UNKEPT:
-        return (data_of(target.kind, target.name),)
+async def describe_unretainable_data(
+    api: Api, volumes: Mapping[str, Volume], target: Target
+) -> tuple[str, ...]:
+    """Name the target's data that cannot be retained. Raises ApiError."""
+    if target.kind in UNRETAINABLE_KINDS:
+        return (describe_owned_data(target.kind, target.name),)
     if target.kind == _VOLUME:
         volume = volumes.get(target.name)
         return () if volume is None or volume.policy == RETAIN else (f"volume {target.name}",)
-    if target.kind == DEFINITIONS:
+    if target.kind == CRDS:
         return ("all objects of this kind, and what they own",)
     if target.kind != NAMESPACES:
         return ()
-    served = await roots(api, timeout=_SECONDS)
+    served = await discover_api_paths(api, timeout=_TIMEOUT_SECONDS)
     found = []
-    for kind in sorted(UNKEPT & served.keys(), key=str):
+    for kind in sorted(UNRETAINABLE_KINDS & served.keys(), key=str):
         path = f"{served[kind]}/namespaces/{target.name}/{kind.resource}"
-        page = await api.get(path, query={"limit": str(_MOST_NAMED)}, accept=METADATA_ONLY)
-        found += [data_of(kind, name_of(each)) for each in items(page, "items")]
-        if more := mapping(page, "metadata").get("remainingItemCount"):
+        page = await api.get(path, query={"limit": str(_MAX_LISTED_NAMES)}, accept=METADATA_ONLY)
+        found += [describe_owned_data(kind, get_name(each)) for each in get_list(page, "items")]
+        if more := get_mapping(page, "metadata").get("remainingItemCount"):
             found.append(f"and {more} more {kind.resource}")
     return tuple(found)

@@ -1,4 +1,4 @@
-"""The volumes and the records of kept deletions: as the watches show them, and each write to
+"""Caches the PersistentVolumes and the deletion records from watches, and makes every write to
 them.
 """
 
@@ -10,7 +10,7 @@ from collections.abc import Awaitable, Callable, Iterable, Sequence
 from datetime import datetime
 from typing import Final, TypeVar
 
-from countersign.api.history import store_of
+from countersign.api.history import get_history_namespace
 from countersign.api.names import (
     ANNOTATION_ENVIRONMENTS,
     ANNOTATION_KEPT,
@@ -18,33 +18,37 @@ from countersign.api.names import (
     LABEL_KEPT,
 )
 from countersign.api.retained_volumes import (
-    INVENTORY,
-    LOST,
-    OBJECTS,
+    INVENTORY_KEY,
+    LOST_KEY,
+    OBJECTS_KEY,
     RETAIN,
-    KeptMark,
-    KeptRecord,
+    RetentionAnnotation,
+    RetentionRecord,
     Volume,
-    parse_record,
+    parse_retention_record,
     parse_volume,
 )
 from countersign.api.types import Target
-from countersign.cache.informer import version_number
+from countersign.cache.informer import parse_resource_version
 from countersign.cache.views import Watches
-from countersign.features.undo.history.entry import Place, pack
-from countersign.features.undo.history.fields import APPLIED
-from countersign.features.undo.history.inventory import Seen, parse_inventory, render_inventory
+from countersign.features.undo.history.entry import ObjectLocation, compress_body
+from countersign.features.undo.history.fields import LAST_APPLIED_ANNOTATION
+from countersign.features.undo.history.inventory import (
+    InventoryItem,
+    parse_inventory,
+    render_inventory,
+)
 from countersign.features.undo.history.kinds import CLAIMS
-from countersign.features.undo.history.manifests import manifest
+from countersign.features.undo.history.manifests import build_restore_manifest
 from countersign.kube.api import Api, ConflictError, NotFoundError
 from countersign.kube.document import (
     Json,
     JsonObject,
-    canonical,
-    name_of,
-    namespace_of,
-    parse,
-    text,
+    get_name,
+    get_namespace,
+    get_string,
+    parse_json,
+    render_canonical_json,
 )
 from countersign.kube.times import render_time
 
@@ -52,19 +56,21 @@ _log = logging.getLogger(__name__)
 
 T = TypeVar("T")
 
-_AT_ONCE: Final = 50  # objects that are written at the same time
-_VOLUMES: Final = "/api/v1/persistentvolumes"
+_MAX_CONCURRENT_WRITES: Final = 50  # objects that are written at the same time
+_VOLUMES_PATH: Final = "/api/v1/persistentvolumes"
 
 
-class KeptObjects:
-    """`volumes` has all of the cluster, `records` only ours, each by name."""
+class RetentionStore:
+    """`volumes` has all PersistentVolumes of the cluster, and `records` has our deletion records.
+    Both are keyed by name.
+    """
 
     def __init__(
         self, api: Api, watches: Watches, *, namespace: str, wake: Callable[[], object]
     ) -> None:
-        """`namespace`: Countersign's own, which has the records.
+        """`namespace` is Countersign's own, which holds the deletion records.
 
-        `wake` is called when a record or a kept volume changes.
+        `wake` is called when a record or a retained volume changes.
         """
         self._api = api
         self._watches = watches
@@ -72,25 +78,25 @@ class KeptObjects:
         self._namespace = namespace
         self._path = f"/api/v1/namespaces/{namespace}/configmaps"
         self.volumes: dict[str, Volume] = {}
-        self.records: dict[str, KeptRecord] = {}
-        watches.follow(_VOLUMES, self._hear_volume)
-        watches.follow(self._path, self._hear_record)
+        self.records: dict[str, RetentionRecord] = {}
+        watches.add_listener(_VOLUMES_PATH, self._handle_volume_event)
+        watches.add_listener(self._path, self._handle_record_event)
 
     def check(self) -> None:
-        """Raises UnableError while the watches do not show everything."""
-        self._watches.check((_VOLUMES, self._path))
+        """Raise CannotDecideError while the watches on volumes and records are not synced."""
+        self._watches.check((_VOLUMES_PATH, self._path))
 
-    def is_ours(self, target: Target) -> bool:
-        """Whether the target is itself something that is kept: a record, an entry of the history,
-        or all of these.
+    def is_retention_storage(self, target: Target) -> bool:
+        """Whether the target itself stores retained data: a deletion record, a history entry, or
+        the namespace of either.
         """
-        ours = (self._namespace, store_of(self._namespace))
+        ours = (self._namespace, get_history_namespace(self._namespace))
         return (target.resource == "configmaps" and target.namespace in ours) or (
             target.resource == "namespaces" and target.name in ours
         )
 
-    def _hear_volume(self, event: str, document: JsonObject) -> None:
-        name = name_of(document)
+    def _handle_volume_event(self, event: str, document: JsonObject) -> None:
+        name = get_name(document)
         before = self.volumes.get(name)
         if event == "DELETED":
             self.volumes.pop(name, None)
@@ -99,17 +105,17 @@ class KeptObjects:
             if (
                 before is not None
                 and before.uid == volume.uid
-                and version_number(before.version) > version_number(volume.version)
+                and parse_resource_version(before.version) > parse_resource_version(volume.version)
             ):
-                return  # the watch is behind the answer to our own write
+                return  # a stale event: we already have a newer version from our own write
             self.volumes[name] = volume
             if volume.has_claim and volume != before:
-                self._wake()  # it may be somebody's own work
-        if before is not None and before.mark:
+                self._wake()  # it may be somebody's own work, which must be retained at once
+        if before is not None and before.retention:
             self._wake()
 
-    def _hear_record(self, event: str, document: JsonObject) -> None:
-        name, record = name_of(document), parse_record(document)
+    def _handle_record_event(self, event: str, document: JsonObject) -> None:
+        name, record = get_name(document), parse_retention_record(document)
         if event == "DELETED" or record is None:
             if self.records.pop(name, None) is None:
                 return
@@ -117,72 +123,88 @@ class KeptObjects:
             self.records[name] = record
         self._wake()
 
-    async def patch(
-        self, volume: Volume, spec: Json, mark: KeptMark | None, *, version: str = ""
+    async def patch_volume(
+        self,
+        volume: Volume,
+        spec: Json,
+        retention_mark: RetentionAnnotation | None,
+        *,
+        version: str = "",
     ) -> None:
-        """Change the spec and the mark of a volume.
+        """Patch a volume's spec, and its retention label and annotation.
 
-        `mark`: the new mark; None removes it. Raises ApiError.
+        A `retention_mark` of None removes both. Raises ApiError.
         """
         metadata = {
             "uid": volume.uid,
-            "labels": {LABEL_KEPT: "true" if mark else None},
-            "annotations": {ANNOTATION_KEPT: mark.written() if mark else None},
+            "labels": {LABEL_KEPT: "true" if retention_mark else None},
+            "annotations": {
+                ANNOTATION_KEPT: retention_mark.serialize() if retention_mark else None
+            },
             **({"resourceVersion": version} if version else {}),
         }
         try:
             answer = await self._api.patch(
-                f"{_VOLUMES}/{volume.name}",
+                f"{_VOLUMES_PATH}/{volume.name}",
                 {"metadata": metadata, **({"spec": spec} if spec else {})},
             )
         except NotFoundError:
             self.volumes.pop(volume.name, None)
             return
-        self._hear_volume("MODIFIED", answer)
+        self._handle_volume_event("MODIFIED", answer)
 
-    async def take(self, volume: Volume, record: str, until: datetime, maker: str = "") -> None:
-        """Set the volume to Retain, and mark it.
+    async def retain_volume(
+        self, volume: Volume, record: str, until: datetime, creator: str = ""
+    ) -> None:
+        """Set the volume to Retain, and save its previous reclaim policy in an annotation.
 
-        The patch fails if the volume has changed, since the mark could then have a wrong policy.
+        The patch fails if the volume has changed meanwhile, since the saved policy could then be
+        wrong.
         """
         policy = volume.policy
-        if volume.mark:
-            policy, until = volume.mark.policy, max(until, volume.mark.until)
-        mark = KeptMark(
-            volume.namespace, volume.claim, volume.uid_of_claim, policy, record, until, maker
+        if volume.retention:
+            policy, until = volume.retention.policy, max(until, volume.retention.until)
+        mark = RetentionAnnotation(
+            volume.namespace, volume.claim, volume.claim_uid, policy, record, until, creator
         )
-        await self.patch(
+        await self.patch_volume(
             volume, {"persistentVolumeReclaimPolicy": RETAIN}, mark, version=volume.version
         )
 
-    async def write(
+    async def write_record(
         self,
         name: str,
-        said: Json,
+        contents: Json,
         claims: Iterable[JsonObject],
         environments: Iterable[str],
-        inventory: Sequence[Seen] = (),
+        inventory: Sequence[InventoryItem] = (),
     ) -> None:
-        """Write a record. The manifests that it has stay, since their objects may no longer exist.
+        """Create or update a deletion record. Manifests that it already has are preserved, since
+        their objects may no longer exist.
+
+        `claims` are the PVCs as stored; `undo` recreates them to get the volumes back. Without an
+        `inventory`, the record keeps its current one.
 
         Raises ApiError.
-
-        `claims`: as they are stored. `undo` creates them again, to get the volumes back.
-        Without an `inventory`, the record keeps the one that it has.
         """
         before = (
-            text(await self._api.get(f"{self._path}/{name}"), "binaryData", OBJECTS)
+            get_string(await self._api.get(f"{self._path}/{name}"), "binaryData", OBJECTS_KEY)
             if name in self.records
             else ""
         )
         manifests = [
-            *(parse(gzip.decompress(base64.b64decode(before))) if before else ()),
-            *map(_manifest, claims),
+            *(parse_json(gzip.decompress(base64.b64decode(before))) if before else ()),
+            *map(_build_pvc_manifest, claims),
         ]
-        copies = pack(
-            list({(text(each, "kind"), *_place(each)): each for each in manifests}.values())
+        copies = compress_body(
+            list(
+                {
+                    (get_string(each, "kind"), *_build_pvc_location(each)): each
+                    for each in manifests
+                }.values()
+            )
         )
-        notes = {ANNOTATION_ENVIRONMENTS: ",".join(environments)}
+        annotations = {ANNOTATION_ENVIRONMENTS: ",".join(environments)}
         body = {
             "apiVersion": "v1",
             "kind": "ConfigMap",
@@ -190,46 +212,53 @@ class KeptObjects:
                 "name": name,
                 "namespace": self._namespace,
                 "labels": {LABEL_KEPT: "true"},
-                "annotations": notes,
+                "annotations": annotations,
             },
             "data": {
-                "record": canonical(said),
-                **({INVENTORY: render_inventory(inventory)} if inventory else {}),
+                "record": render_canonical_json(contents),
+                **({INVENTORY_KEY: render_inventory(inventory)} if inventory else {}),
             },
-            "binaryData": {OBJECTS: base64.b64encode(copies).decode("ascii")},
+            "binaryData": {OBJECTS_KEY: base64.b64encode(copies).decode("ascii")},
         }
         try:
             answer = await self._api.create(self._path, body)
         except ConflictError:
             answer = await self._api.patch(
                 f"{self._path}/{name}",
-                {**body, "metadata": {"annotations": {**notes, ANNOTATION_UNUSED: None}}},
+                {**body, "metadata": {"annotations": {**annotations, ANNOTATION_UNUSED: None}}},
             )
-        self._hear_record("MODIFIED", answer)
+        self._handle_record_event("MODIFIED", answer)
 
-    async def note(self, record: KeptRecord, annotation: str, at: datetime) -> None:
-        """Raises ApiError."""
+    async def annotate_record_with_time(
+        self, record: RetentionRecord, annotation: str, at: datetime
+    ) -> None:
+        """Delete a deletion record, unless it is already gone. Raises ApiError."""
         note = {annotation: render_time(at)}
         answer = await self._api.patch(
             f"{self._path}/{record.name}", {"metadata": {"uid": record.uid, "annotations": note}}
         )
-        self._hear_record("MODIFIED", answer)
+        self._handle_record_event("MODIFIED", answer)
 
-    async def inventory(self, record: KeptRecord) -> list[Seen]:
-        """A live read, since inventories are too large to remember. Raises ApiError."""
+    async def fetch_inventory(self, record: RetentionRecord) -> list[InventoryItem]:
+        """Read a record's inventory from the API server, since inventories are too large to cache.
+        Raises ApiError.
+        """
         live = await self._api.get(f"{self._path}/{record.name}")
-        return parse_inventory(text(live, "data", INVENTORY))
+        return parse_inventory(get_string(live, "data", INVENTORY_KEY))
 
-    async def note_lost(self, record: KeptRecord, lost: Sequence[str]) -> None:
-        """Raises ApiError."""
+    async def write_lost_objects(self, record: RetentionRecord, lost: Sequence[str]) -> None:
+        """Delete a deletion record, unless it is already gone. Raises ApiError."""
         answer = await self._api.patch(
             f"{self._path}/{record.name}",
-            {"metadata": {"uid": record.uid}, "data": {LOST: canonical(list(lost))}},
+            {
+                "metadata": {"uid": record.uid},
+                "data": {LOST_KEY: render_canonical_json(list(lost))},
+            },
         )
-        self._hear_record("MODIFIED", answer)
+        self._handle_record_event("MODIFIED", answer)
 
-    async def forget(self, record: KeptRecord) -> None:
-        """Raises ApiError."""
+    async def delete_record(self, record: RetentionRecord) -> None:
+        """Delete a deletion record, unless it is already gone. Raises ApiError."""
         try:
             await self._api.delete(f"{self._path}/{record.name}", uid=record.uid)
         except (NotFoundError, ConflictError):
@@ -237,17 +266,20 @@ class KeptObjects:
         self.records.pop(record.name, None)
 
 
-def _place(claim: JsonObject) -> Place:
-    return Place("", "v1", CLAIMS, namespace_of(claim), name_of(claim))
+def _build_pvc_location(claim: JsonObject) -> ObjectLocation:
+    return ObjectLocation("", "v1", CLAIMS, get_namespace(claim), get_name(claim))
 
 
-def _manifest(claim: JsonObject) -> Json:
-    made = manifest(_place(claim), {**claim, "apiVersion": "v1", "kind": "PersistentVolumeClaim"})
-    # An older plugin's `kubectl create` would write the whole claim into it.
-    made["metadata"].get("annotations", {}).pop(APPLIED, None)
+def _build_pvc_manifest(claim: JsonObject) -> Json:
+    made = build_restore_manifest(
+        _build_pvc_location(claim), {**claim, "apiVersion": "v1", "kind": "PersistentVolumeClaim"}
+    )
+    # Drop the last-applied annotation: an older plugin's `kubectl create` would write the whole PVC
+    # into it.
+    made["metadata"].get("annotations", {}).pop(LAST_APPLIED_ANNOTATION, None)
     return made
 
 
-async def for_each(things: Sequence[T], step: Callable[[T], Awaitable[None]]) -> None:
-    for start in range(0, len(things), _AT_ONCE):
-        await asyncio.gather(*map(step, things[start : start + _AT_ONCE]))
+async def run_in_batches(values: Sequence[T], action: Callable[[T], Awaitable[None]]) -> None:
+    for start in range(0, len(values), _MAX_CONCURRENT_WRITES):
+        await asyncio.gather(*map(action, values[start : start + _MAX_CONCURRENT_WRITES]))
