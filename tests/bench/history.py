@@ -117,7 +117,7 @@ def day(cluster):
         sizes[
             choose_pool(entry, "")
             + (" of Helm's releases" if entry.place.name == "release" else "")
-        ] += compute_entry_cost(entry)
+        ] += compute_entry_cost(entry, 128 * 2**20)
     print(
         f"times {AGENTS}: {AGENTS * len(found)} entries;",
         ", ".join(f"{pool} {AGENTS * size / 2**20:.1f} MiB" for pool, size in sizes.items()),

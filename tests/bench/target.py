@@ -34,7 +34,7 @@ async def deny_everything_app(scope: Any, receive: Any, send: Any) -> None:
     while more:
         message = await receive()
         body, more = body + message.get("body", b""), message.get("more_body")
-        scope["state"]["connection"].heard()
+        scope["state"]["connection"].record_activity()
     uid = _UID.search(body)
     answer = _REFUSED % (uid[0] if uid else b"")
     headers = [(b"content-type", b"application/json"), (b"content-length", b"%d" % len(answer))]

@@ -60,7 +60,7 @@ def build_services(size: InstallationSize) -> WebhookServices:
     memory = FreezableCache(world)
     for document in _generate_change_requests(size, clock.now()):
         # Bypass the World, which would also store these objects.
-        memory._store.apply("changerequests", "ADDED", document)
+        memory._store.apply_watch_event("changerequests", "ADDED", document)
     log = StreamDecisionLog(replica="bench", version="bench", clock=clock)
     api = MemoryApi(world=world)
     adapters = WebhookAdapters(

@@ -57,7 +57,7 @@ class Stage:
         return name
 
     def list_requests(self) -> Sequence[Json]:
-        return self.world.listed("changerequests")
+        return self.world.list_objects("changerequests")
 
     def _reconcile(self) -> None:
         self._operator.watches.deliver_pending_events()

@@ -19,10 +19,10 @@ OPENAI_API_KEY CLAUDE_CODE_OAUTH_TOKEN
 """
 HANGING_UP = """\
 import os, signal, sys
-from countersign.cli import child_process as child
-child.end_in_order()
+from countersign.cli import child_process
+child_process.install_exit_handlers()
 os.kill(os.getpid(), signal.SIGHUP)
-sys.exit(child.run(["/bin/sh", "-c", "kill -HUP $PPID; kill -INT $PPID; sleep 0.2; exit 3"], {}, lambda: 60, 60))
+sys.exit(child_process.run_child_process(["/bin/sh", "-c", "kill -HUP $PPID; kill -INT $PPID; sleep 0.2; exit 3"], {}, lambda: 60, 60))
 """
 
 COUNTING = """\
@@ -35,10 +35,10 @@ print("\\nheard", *heard)
 """
 STARTING = """\
 import os, subprocess, sys, time
-from countersign.cli import child_process as child
+from countersign.cli import child_process
 send = subprocess.Popen.send_signal
 subprocess.Popen.send_signal = lambda *to: (time.sleep(0.1), send(*to))  # or the system could make one signal of two
-sys.exit(child.run([sys.executable, "-uc", sys.argv[1]], os.environ, lambda: 60, 60))
+sys.exit(child_process.run_child_process([sys.executable, "-uc", sys.argv[1]], os.environ, lambda: 60, 60))
 """
 
 

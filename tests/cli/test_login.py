@@ -26,10 +26,10 @@ fi
 echo '{{}}'
 """
 THREE_CALLS = """\
-from countersign.cli.kubectl import Kubectl, at_once
+from countersign.cli.kubectl import Kubectl, run_concurrently
 kubectl = Kubectl()
-kubectl.read("config", "view")
-print(at_once(*[lambda: kubectl.read("get", "something")] * 3))
+kubectl.run_json("config", "view")
+print(run_concurrently(*[lambda: kubectl.run_json("get", "something")] * 3))
 """
 
 
@@ -91,7 +91,7 @@ def test_api_server_error_does_not_count_as_a_failed_login(home):
 
 
 def test_credential_plugin_may_read_stdin_unless_running_unattended(home):
-    script = "from countersign.cli.kubectl import Kubectl\nprint([each.text('ask') for each in (Kubectl().unattended(), Kubectl())])"
+    script = "from countersign.cli.kubectl import Kubectl\nprint([each.run_text('ask') for each in (Kubectl().without_stdin(), Kubectl())])"
     (home / "in").touch()
     done = subprocess.run(
         [sys.executable, "-c", script], input="123456\n", capture_output=True, text=True, check=True

@@ -11,9 +11,9 @@ from tests.docs.pages import load_page
 
 [_ROW] = [block.text for block in load_page("CONTRIBUTING.md").blocks("python")]
 _ASK = """
-from countersign.operator.protection.compile import guards
+from countersign.operator.protection.compile import build_admission_objects
 from tests.policies._cluster import DEFAULT, IDENTITIES, SITE
-[configuration] = [each for each in guards(SITE, IDENTITIES, (DEFAULT,)) if each.kind == "ValidatingWebhookConfiguration"]
+[configuration] = [each for each in build_admission_objects(SITE, IDENTITIES, (DEFAULT,)) if each.kind == "ValidatingWebhookConfiguration"]
 print(sorted({kind for webhook in configuration.body["webhooks"] for rule in webhook["rules"] if "DELETE" in rule["operations"] for kind in rule["resources"]}))
 """
 

@@ -392,7 +392,7 @@ class ClusterScenario(ApprovalStateMachine):
         self.ask(request, self.healthy)
 
     @rule(
-        broken=st.sampled_from(["look", "losses", "target", "unsynced"]),
+        broken=st.sampled_from(["read_live", "count_losses", "read_target", "unsynced"]),
         who=st.sampled_from(sorted(USERS)),
         space=st.sampled_from(SPACES),
     )
@@ -405,7 +405,9 @@ class ClusterScenario(ApprovalStateMachine):
         request = self.deletion(USERS[who], "namespace", space)
         assert request is not None
         answer = self.ask(request, replica)
-        assert not answer.allowed or broken not in ("look", "unsynced"), "allowed without a look"
+        assert not answer.allowed or broken not in ("read_live", "unsynced"), (
+            "allowed without a look"
+        )
 
     @rule(incident=st.sampled_from(["one", "two", "", "", ""]))
     def tamper(self, incident: str) -> None:
@@ -487,7 +489,7 @@ class ClusterScenario(ApprovalStateMachine):
             return
         name = data.draw(st.sampled_from(old))["metadata"]["name"]
         self.world.delete("changerequests", name)
-        for approval in [] if orphans else self.world.listed("approvals"):
+        for approval in [] if orphans else self.world.list_objects("approvals"):
             if approval["spec"]["changeRequest"] == name:
                 self.world.delete("approvals", approval["metadata"]["name"])
 

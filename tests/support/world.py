@@ -328,7 +328,7 @@ class MemoryApi:
     ) -> AsyncGenerator[ListPage, None]:
         page = await self.get(path, accept=accept, timeout=timeout)
         if cached and self.cache:
-            page = self._build_list_page(self.cache.within(path), {}, accept)
+            page = self._build_list_page(self.cache.list_collection(path), {}, accept)
         yield ListPage(parse_complete_list(page), page["metadata"]["resourceVersion"])
 
     async def create(self, path: str, body: JsonObject, *, timeout: float = 10) -> JsonObject:

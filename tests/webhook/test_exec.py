@@ -73,7 +73,7 @@ def test_forbidden_exec_only_warns_while_all_environments_are_in_audit_mode(stor
 
 
 def test_exec_is_denied_when_the_pod_cannot_be_read(story):
-    story.main.live.broken = "target"
+    story.main.live.broken = "read_target"
     answer = story.main.ask(
         replace(
             story.world.build_admission_request(

@@ -34,7 +34,7 @@ def test_recent_approval_below_the_quorum_causes_a_live_read_only_for_a_second(s
     request_and_approve_deletion(story)
     story.main.live.asked.clear()
     assert story.delete().reason is Reason.PENDING
-    assert [name for name, _ in story.main.live.asked] == ["look"]
+    assert [name for name, _ in story.main.live.asked] == ["read_live"]
     story.wait(SECOND)
     story.main.live.asked.clear()
     assert story.delete().reason is Reason.PENDING

@@ -229,7 +229,7 @@ def request_pvc_deletions(story, replica, count, *, first=0):
 
 def take_target_reads(replica):
     """Returns the names of the targets that the replica has read since the last call."""
-    names = [about.name for port, about in replica.live.asked if port == "target"]
+    names = [about.name for port, about in replica.live.asked if port == "read_target"]
     replica.live.asked.clear()
     return names
 
@@ -259,7 +259,7 @@ def test_target_checks_at_the_limit_are_rate_limited(story):
     many = story.add_replica(max_open_requests=30)
     request_pvc_deletions(story, many, 30)
     take_target_reads(many)
-    many.live.broken = "target"
+    many.live.broken = "read_target"
     seen = [
         sorted(take_target_reads(many))
         for _ in range(4)

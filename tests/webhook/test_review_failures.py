@@ -24,7 +24,7 @@ def test_unsynced_replica_denies_as_unable_and_is_not_ready(story):
 
 def test_nothing_is_allowed_when_the_live_read_fails(story):
     request_and_approve_deletion(story)
-    story.main.live.broken = "look"
+    story.main.live.broken = "read_live"
     for answer in (
         story.delete(),
         story.write("protectedenvironments", "new", {"protectFrom": "Agents"}, by=ADMIN),
@@ -36,8 +36,8 @@ def test_nothing_is_allowed_when_the_live_read_fails(story):
 @pytest.mark.parametrize(
     ("what", "of"),
     [
-        ("target", ("persistentvolumeclaims", "data-0", "shop")),
-        ("losses", ("namespaces", "shop", "")),
+        ("read_target", ("persistentvolumeclaims", "data-0", "shop")),
+        ("count_losses", ("namespaces", "shop", "")),
     ],
 )
 def test_failed_loss_count_or_target_read_denies_and_opens_no_request(story, what, of):
@@ -110,7 +110,7 @@ def test_request_is_denied_if_the_decision_cannot_be_logged(story):
 
 
 @pytest.mark.parametrize(
-    "where", ["state.snapshot", "live.look", "clock.now", "requests.create", "log.append"]
+    "where", ["state.snapshot", "live.read_live", "clock.now", "requests.create", "log.append"]
 )
 def test_unexpected_exception_in_any_adapter_denies_as_unable(story, monkeypatch, where):
     port, _, method = where.partition(".")
@@ -145,7 +145,7 @@ def test_unrecognised_requests_are_denied_as_unknown(story):
 
 def test_first_denial_of_a_namespace_deletion_reads_only_its_losses(story):
     story.delete()
-    assert [name for name, _ in story.main.live.asked] == ["losses"]
+    assert [name for name, _ in story.main.live.asked] == ["count_losses"]
 
 
 def test_denial_from_the_cache_makes_no_live_read(story):
@@ -162,7 +162,7 @@ def test_approved_request_needs_one_live_read_of_its_current_and_next_round(stor
     story.main.live.asked.clear()
     assert story.delete().allowed
     [(name, asked)] = story.main.live.asked
-    assert (name, asked.requests[0]) == ("look", request)
+    assert (name, asked.requests[0]) == ("read_live", request)
     assert len(asked.requests) == 2, "and the next round"
     assert asked.namespace == "payments"
     assert [target.name for target in asked.losses] == ["payments"]
@@ -171,7 +171,7 @@ def test_approved_request_needs_one_live_read_of_its_current_and_next_round(stor
 
 def test_undecidable_request_is_logged_with_its_requester(story):
     request_and_approve_deletion(story)
-    story.main.live.broken = "look"
+    story.main.live.broken = "read_live"
     answer = story.delete()
     assert answer.audit == {
         "decision": "refuse",

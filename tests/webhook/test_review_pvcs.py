@@ -105,7 +105,7 @@ def test_statefulset_denial_names_the_request_and_the_field_to_change(story):
 
 
 def test_statefulset_creation_is_denied_when_pvcs_cannot_be_listed(story):
-    story.main.live.broken = "claims"
+    story.main.live.broken = "list_pvc_names"
     assert story.main.ask(build_create_request(story, DELETE)).reason is Reason.UNABLE
 
 

@@ -248,7 +248,7 @@ def test_change_just_before_the_live_read_is_taken_into_account(story, undo):
     done = []
 
     def change_before_live_read(what):
-        if what == "look" and not done:
+        if what == "read_live" and not done:
             done.append(what)
             undo(story, request)
 
@@ -270,7 +270,7 @@ def test_covering_namespace_approval_counts_only_after_it_was_read_live(story, b
     whole = request_and_approve_deletion(story)
 
     def change_during_live_read(what):
-        if what == "look" and len(behind.live.asked) == 1:
+        if what == "read_live" and len(behind.live.asked) == 1:
             behind.state.thaw()
             behind.state.freeze()
             for request in (whole, own):
@@ -285,7 +285,7 @@ def test_review_gives_up_as_unable_if_every_live_read_finds_a_new_round(story):
     request_and_approve_deletion(story)
 
     def open_another_round(what):
-        if what == "look":
+        if what == "read_live":
             story.wait(24 * HOUR)
             story.delete(at=story.add_replica())
 

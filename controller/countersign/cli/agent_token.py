@@ -20,7 +20,7 @@ from countersign.kube.document import Json, JsonObject, get_string
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import parse_time
 
-TOKEN_DURATION: Final = "1h"
+TOKEN_DURATION: Final = "1h"  # noqa: S105  # a duration, not a secret
 """The lifetime that the CLI requests for a token. Some API servers grant less, down to ten minutes.
 """
 _SOONEST, LATEST = 60.0, 20 * 60.0

@@ -27,7 +27,7 @@ _Acted = TypeVar("_Acted")
 
 
 class NoKeyError(CountersignError):
-    """This machine has none of the reviewer's registered keys, so no request can be signed."""
+    """None of the reviewer's registered keys is on this machine, so no request can be signed."""
 
 
 def find_change_requests(

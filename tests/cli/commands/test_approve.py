@@ -89,12 +89,12 @@ def test_approving_a_crd_deletion_requires_typing_its_name():
 _PROGRAM = """
 import sys
 from countersign.__main__ import main
-from countersign.cli.commands import approve as verdict
-from tests.support.objects import change_request
-from tests.support.signing_desk import Desk
+from countersign.cli.commands import approve
+from tests.support.objects import build_change_request
+from tests.support.signing_desk import FakeReviewKubectl
 
-desk = Desk(change_request())
-verdict.kubectl_of = lambda _: desk
+desk = FakeReviewKubectl(build_change_request())
+approve.build_kubectl = lambda _: desk
 status = main(["approve", "payments"])
 print("Approvals:", len(desk.written))
 sys.exit(status)

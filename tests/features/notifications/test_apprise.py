@@ -138,7 +138,7 @@ def test_percent_encoded_mail_credentials_are_decoded_correctly():
 
 
 def test_apprise_is_not_imported_until_it_is_used():
-    script = "import sys, countersign.app.operator; from countersign.features.notifications.apprise import ApprisePost; ApprisePost()"
+    script = "import sys, countersign.app.operator; from countersign.features.notifications.apprise import AppriseSender; AppriseSender()"
     subprocess.run(
         [sys.executable, "-c", f"{script}; assert 'apprise' not in sys.modules"], check=True
     )
