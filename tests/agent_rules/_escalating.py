@@ -38,7 +38,7 @@ WITHOUT_THE_DOOR = [
     compile_admission_objects(
         replace(SITE, **{why: True}), IDENTITIES, (DEFAULT,), strength=STRENGTH
     )
-    for why in ("older_webhooks", "sleeps")
+    for why in ("older_webhooks", "may_hibernate")
 ]
 
 

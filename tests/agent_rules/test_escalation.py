@@ -524,7 +524,7 @@ KNOWN = RuleFilterInputs(BASELINE_PRIVILEGED_ACCOUNTS, (), (), MAX_CHARACTERS)
 
 
 class TestManyNames:
-    def test_too_many_account_names_make_the_condition_match_more_never_less(self):
+    def test_match_condition_errs_towards_matching_if_there_are_too_many_accounts(self):
         def is_matched(names, home, name):
             return bool(
                 evaluate(

@@ -57,7 +57,7 @@ class OperatorProcessHarness:
             SimpleNamespace(
                 settings=SimpleNamespace(listen_host="127.0.0.1", listen_port=0),
                 lease=self.lease,
-                guards=SimpleNamespace(let_go=lambda: self.told.append("let go")),
+                admission_writer=SimpleNamespace(stop_restoring=lambda: self.told.append("let go")),
                 metrics=OperatorMetrics(version="1"),
                 watches=IdleComponent(),
                 events=IdleComponent(),
@@ -65,7 +65,7 @@ class OperatorProcessHarness:
                 loops=(self.upkeep,),
                 extensions=(OperatorExtension(task=IdleComponent().run),),
                 outage=IdleComponent(),
-                farewell=IdleComponent(),
+                uninstall_handler=IdleComponent(),
             ),
         )
         self.stop = asyncio.Event()

@@ -36,7 +36,7 @@ def review_paths(story, app):
 async def post_invalid_body(app, paths, *, client_name):
     """The HTTP status by path."""
     connection = SimpleNamespace(
-        client_name=client_name, heard=lambda: None, web=SimpleNamespace(leaving=False)
+        client_name=client_name, record_activity=lambda: None, web=SimpleNamespace(draining=False)
     )
 
     async def serve(scope, receive, send):

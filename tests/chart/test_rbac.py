@@ -370,7 +370,7 @@ def test_agent_role_has_no_direct_bypass_and_cannot_read_secrets(chart: Chart) -
     held = {
         (right.group, resource, verb)
         for bypass in refused
-        for right in (*bypass.rights, *bypass.extra_permissions)
+        for right in (*bypass.permissions, *bypass.extra_permissions)
         for resource in right.resources
         for verb in right.verbs
         if find_permission_scopes(

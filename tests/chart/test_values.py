@@ -182,7 +182,7 @@ def test_conflicting_values_are_rejected_with_one_message_each(
     assert said.count("\n- ") == len(sentences), "and nothing else"
 
 
-def test_null_value_counts_as_empty_or_is_rejected_by_name(chart: Chart) -> None:
+def test_null_value_renders_as_empty_or_fails_with_an_error_that_names_it(chart: Chart) -> None:
     """A value is null if everything under its key is commented out.
 
     Helm then removes the default.

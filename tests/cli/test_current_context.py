@@ -31,7 +31,7 @@ def _pod(tmp_path, monkeypatch):
 
 
 @pytest.mark.usefixtures("_pod")
-def test_in_a_pod_it_is_the_pods_cluster():
+def test_current_context_in_a_pod_is_the_pods_cluster():
     found = load_current_context(KUBECTL_WITHOUT_CONTEXT)
     cluster = {
         "server": "https://[fd00::1]:443",
@@ -43,7 +43,7 @@ def test_in_a_pod_it_is_the_pods_cluster():
 
 
 @pytest.mark.usefixtures("_pod")
-def test_a_kubeconfig_counts_more():
+def test_kubeconfig_takes_precedence_over_the_in_cluster_context():
     assert load_current_context(FakeKubectl()) == {"current-context": "prod-eu-1"}
 
 

@@ -85,7 +85,7 @@ def test_git_signing_key_that_is_not_a_file_is_ignored(home, key):
 
 
 @pytest.mark.usefixtures("home")
-def test_nobody_has_to_have_keys_git_or_an_agent(monkeypatch):
+def test_without_openssh_no_keys_are_found_and_signing_says_to_install_it(monkeypatch):
     monkeypatch.setenv("PATH", "")
     assert find_local_keys() == ([], [])
     with pytest.raises(CountersignError, match="Install OpenSSH"):
@@ -217,7 +217,7 @@ def test_signing_without_a_usable_temp_folder_suggests_setting_tmpdir(home, monk
 
 @pytest.mark.usefixtures("home")
 @pytest.mark.parametrize("file", ["", "/", "~nobody1/key", "id_ed25519"])
-def test_no_key_file(file):
+def test_missing_key_file_raises_a_clear_error(file):
     with pytest.raises(CountersignError, match="There is no key file"):
         load_local_key(Path(file))
 

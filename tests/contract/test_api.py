@@ -60,7 +60,7 @@ async def test_truncated_error_response_raises_api_error(api, server):
 
 
 @pytest.mark.usefixtures("strict")
-async def test_the_authority_of_an_older_cluster_is_accepted(server):
+async def test_ca_certificate_of_an_older_cluster_is_accepted(server):
     with socket.create_connection(("127.0.0.1", urlsplit(server.url).port or 0)) as plain:
         context = ssl.create_default_context(cafile=server.ca_file)
         with pytest.raises(ssl.SSLCertVerificationError, match="Missing"):
@@ -119,7 +119,9 @@ async def test_api_error_carries_the_servers_status_and_message(api, server, cod
 @pytest.mark.parametrize(
     "body", [b"404 page not found\n", b"{}", b"[]", b"\xff", b"", b'{"kind":"Status","code":500}']
 )
-async def test_a_404_of_somebody_else_is_no_absence(api, server, body):
+async def test_404_that_is_not_from_the_api_server_does_not_mean_the_object_is_absent(
+    api, server, body
+):
     server.queue_response("/payments", 404, body)
     with pytest.raises(ApiError) as error:
         await api.get(f"{NAMESPACES}/payments")

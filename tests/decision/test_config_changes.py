@@ -75,7 +75,7 @@ def evaluate_change(old, new, who, world, *, kind="", operation=None):
 
 
 def get_environment_names(result):
-    return {each.meta.name for each in result.hold.environments}
+    return {each.meta.name for each in result.applicable.environments}
 
 
 @pytest.mark.parametrize(
@@ -226,7 +226,7 @@ ADDITIONS = [
 @pytest.mark.parametrize(("old", "new"), ADDITIONS)
 def test_adding_reviewers_needs_no_approval_while_registration_is_open(old, new):
     for who in (HUMAN, DEPLOYER):
-        assert evaluate_change(old, new, who, OPEN_WORLD).hold.environments == ()
+        assert evaluate_change(old, new, who, OPEN_WORLD).applicable.environments == ()
 
 
 @pytest.mark.parametrize(("old", "new"), ADDITIONS)
@@ -246,7 +246,7 @@ def test_default_environments_exceptions_may_add_reviewers_without_approval():
     result = evaluate_change(
         None, ERIN, DEPLOYER, build_snapshot(excepted, build_environment("other"))
     )
-    assert (result.hold.environments, result.hold.excepted) == ((), (excepted,))
+    assert (result.applicable.environments, result.applicable.excepted) == ((), (excepted,))
     assert get_environment_names(evaluate_change(None, ERIN, HUMAN, build_snapshot(excepted))) == {
         "default"
     }
@@ -314,7 +314,7 @@ def test_adding_a_confirming_key_needs_approval_wherever_people_confirm():
     )
     result = evaluate_change(build_person("bob"), confirming, HUMAN, world)
     assert get_environment_names(result) == {"default", "prod"}
-    assert {each.mode for each in result.hold.environments} == {Mode.ENFORCE}, (
+    assert {each.mode for each in result.applicable.environments} == {Mode.ENFORCE}, (
         "the key stays when the trial ends"
     )
 

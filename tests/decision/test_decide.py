@@ -63,7 +63,7 @@ CLAIM = Deletion(
 
 def build_facts(change=NAMESPACE, *objects, **fields):
     world = build_snapshot(*objects)
-    held = fields.pop("hold", ApplicableEnvironments(tuple(world.environments.values()), ()))
+    held = fields.pop("applicable", ApplicableEnvironments(tuple(world.environments.values()), ()))
     plain = DecisionFacts(
         who=AGENT,
         user=build_user_info(KIRO),
@@ -71,7 +71,7 @@ def build_facts(change=NAMESPACE, *objects, **fields):
         snapshot=world,
         now=LATER,
         cool_off=HOUR,
-        hold=held,
+        applicable=held,
         namespace=HOME if isinstance(change, Deletion) and change.target.namespace else None,
         losses={REQUEST.target: Losses(2, 1)},
     )
@@ -110,7 +110,9 @@ def test_agents_cannot_write_our_resources_even_with_approval():
     ):
         assert (
             assert_denied(
-                decide_admission(build_facts(SETTING, signed, build_approval(signed), hold=held))
+                decide_admission(
+                    build_facts(SETTING, signed, build_approval(signed), applicable=held)
+                )
             ).reason
             is Reason.FORBIDDEN
         )
@@ -118,17 +120,21 @@ def test_agents_cannot_write_our_resources_even_with_approval():
 
 def test_change_is_allowed_if_no_environment_requires_approval():
     assert (
-        assert_allowed(decide_admission(build_facts(hold=ApplicableEnvironments((), ()))))
+        assert_allowed(decide_admission(build_facts(applicable=ApplicableEnvironments((), ()))))
         is Reason.NOT_HELD
     )
     assert (
-        assert_allowed(decide_admission(build_facts(hold=ApplicableEnvironments((), (DEFAULT,)))))
+        assert_allowed(
+            decide_admission(build_facts(applicable=ApplicableEnvironments((), (DEFAULT,))))
+        )
         is Reason.EXCEPTED
     )
     assert (
         assert_denied(
             decide_admission(
-                build_facts(hold=ApplicableEnvironments((DEFAULT,), (build_environment("x"),)))
+                build_facts(
+                    applicable=ApplicableEnvironments((DEFAULT,), (build_environment("x"),))
+                )
             )
         ).reason
         is Reason.PENDING
@@ -172,10 +178,10 @@ NOTHING = {"losses": {REQUEST.target: Losses(0, 5, creators=frozenset())}}
         ({"created": None}, False),
         ({"user": build_user_info("system:serviceaccount:agents:rogue")}, False),
         ({"change": NAMESPACE}, False),
-        ({"hold": ApplicableEnvironments((FRESH, build_environment("strict")), ())}, False),
+        ({"applicable": ApplicableEnvironments((FRESH, build_environment("strict")), ())}, False),
         (
             {
-                "hold": ApplicableEnvironments(
+                "applicable": ApplicableEnvironments(
                     (FRESH, build_environment("also", own_work=2 * HOUR)), ()
                 )
             },
@@ -183,7 +189,7 @@ NOTHING = {"losses": {REQUEST.target: Losses(0, 5, creators=frozenset())}}
         ),
         (
             {
-                "hold": ApplicableEnvironments(
+                "applicable": ApplicableEnvironments(
                     (FRESH, build_environment("audit", mode=Mode.AUDIT)), ()
                 )
             },
@@ -216,7 +222,7 @@ OTHERS = [
     ("expired", {"now": REQUEST.expires_at}),
     ("more volumes to lose", build_losses_field(3, 1)),
     ("more load balancers to lose", build_losses_field(2, 2)),
-    ("an environment more that nobody signed enough for", {"hold": ApplicableEnvironments((DEFAULT, build_environment("strict", required=2)), ())}),
+    ("an environment more that nobody signed enough for", {"applicable": ApplicableEnvironments((DEFAULT, build_environment("strict", required=2)), ())}),
     ("the signer sponsors the agent now", {"who": replace(AGENT, sponsors=("alice", "bob"))}),
 ]  # fmt: skip
 
@@ -296,7 +302,7 @@ NOT_COVERED = [
     ("the signer sponsors the agent now", {"who": replace(AGENT, sponsors=("alice", "bob"))}),
     ("after a rejection", {"snapshot": build_snapshot(REQUEST, build_approval(REQUEST), build_approval(REQUEST, "carol", verdict=ReviewerVerdict.REJECT))}),
     ("more to lose in the namespace", build_losses_field(3, 1)),
-    ("an environment more that nobody signed enough for", {"hold": ApplicableEnvironments((DEFAULT, build_environment("strict", required=2)), ())}),
+    ("an environment more that nobody signed enough for", {"applicable": ApplicableEnvironments((DEFAULT, build_environment("strict", required=2)), ())}),
     ("an update inside", {"change": NamespaceRelabel(CLAIM.target, CLAIM.change, {}, {})}),
 ]  # fmt: skip
 
@@ -327,14 +333,14 @@ AUDIT = build_environment("audit", mode=Mode.AUDIT, required=5)
 
 
 def test_change_covered_only_by_an_audit_environment_is_allowed():
-    found = decide_admission(build_facts(hold=ApplicableEnvironments((AUDIT,), ())))
+    found = decide_admission(build_facts(applicable=ApplicableEnvironments((AUDIT,), ())))
     assert isinstance(found, AllowVerdict)
     assert (found.reason, found.environments) == (Reason.AUDIT, (AUDIT,))
 
 
 def test_audit_environment_does_not_affect_enforcing_environments():
     waiting = assert_denied(
-        decide_admission(build_facts(hold=ApplicableEnvironments((AUDIT, DEFAULT), ())))
+        decide_admission(build_facts(applicable=ApplicableEnvironments((AUDIT, DEFAULT), ())))
     )
     assert waiting.environments == (DEFAULT,)
     assert (
@@ -344,7 +350,7 @@ def test_audit_environment_does_not_affect_enforcing_environments():
                     NAMESPACE,
                     REQUEST,
                     build_approval(REQUEST),
-                    hold=ApplicableEnvironments((AUDIT, DEFAULT), ()),
+                    applicable=ApplicableEnvironments((AUDIT, DEFAULT), ()),
                 )
             )
         )
@@ -426,7 +432,9 @@ def test_creation_with_generate_name_cannot_be_approved():
         assert_allowed(
             decide_admission(
                 build_facts(
-                    replace(SETTING, generated=True), who=human, hold=ApplicableEnvironments((), ())
+                    replace(SETTING, generated=True),
+                    who=human,
+                    applicable=ApplicableEnvironments((), ()),
                 )
             )
         )

@@ -56,7 +56,7 @@ def certified(cluster, tmp_path):
 @pytest.mark.local_only(reason="the API server's own flags are changed")
 @pytest.mark.usefixtures("certified")
 @pytest.mark.nightly(reason="an API server that is started anew, twice")
-def test_nobody_but_the_api_server_is_answered(cluster):
+def test_webhook_answers_only_the_api_server(cluster):
     name, _ = cluster.create_approved_deletion()
     review, url = (
         build_deletion_review(cluster.api.get(path("namespaces", name))),

@@ -94,7 +94,7 @@ class TestClosedRegistration:
         cluster.approve(request)
         try_register_reviewer(cluster, body, "alice").passed()
 
-    def test_deleting_default_and_writing_it_anew_opens_nothing(self, cluster):
+    def test_recreating_the_default_environment_does_not_reopen_registration(self, cluster):
         """Under `protectFrom: Agents` a human may delete and recreate it without approval, but
         registration stays closed.
         """
@@ -133,7 +133,7 @@ class TestClosedRegistration:
             cluster.api.apply(DEFAULT, silent, fieldManager="helm")
         check_registering_requires_approval(cluster)
 
-    def test_who_default_excepts_registers_on(self, cluster):
+    def test_account_exempted_in_default_can_still_register_reviewers(self, cluster):
         """For example, a GitOps account that the platform team has exempted."""
         account = cluster.new_service_account("gitops", "cluster-admin", namespace="flux-system")
         before = cluster.api.get(DEFAULT)["spec"].get("except", [])

@@ -79,7 +79,7 @@ async def test_first_candidate_acquires_the_lease(api, one):
 
 
 @pytest.mark.usefixtures("one")
-async def test_the_second_waits_for_the_duration_of_its_own_time(time, api):
+async def test_second_replica_waits_out_the_lease_duration_by_its_own_clock(time, api):
     # The holder's clock is years behind.
     api.objects[PATH]["spec"]["renewTime"] = "2019-01-01T00:00:00.000000Z"
     before = time.now()

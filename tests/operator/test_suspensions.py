@@ -32,8 +32,8 @@ class SuspensionHarness:
             operator.clock,
             statuses=operator.statuses,
             log=operator.log,
-            notices=operator.notices,
-            meter=operator.metrics,
+            event_recorder=operator.notices,
+            metrics=operator.metrics,
             notify=self.notifications.__setitem__,
         )
 

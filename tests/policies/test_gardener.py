@@ -56,7 +56,7 @@ def find_problematic_webhooks(*environments):
     return {
         hook["name"].partition(".")[0]
         for hook in find_webhook_configuration(
-            compile_admission_objects(replace(SITE, sleeps=True), IDENTITIES, environments)
+            compile_admission_objects(replace(SITE, may_hibernate=True), IDENTITIES, environments)
         ).body["webhooks"]
         if hook["failurePolicy"] == "Fail"
         and not hook["namespaceSelector"]
@@ -86,7 +86,7 @@ def test_history_webhook_fails_open_for_writes_on_clusters_that_hibernate(sleeps
     signed = ApprovedDeletionTargets(
         frozenset({"shop"}), frozenset({"uid"}), frozenset({"default"})
     )
-    site, shards = replace(SITE, sleeps=sleeps), assign_to_shards(IDENTITIES).shards
+    site, shards = replace(SITE, may_hibernate=sleeps), assign_to_shards(IDENTITIES).shards
     assert [
         hook["name"].partition(".")[0]
         for hook in build_history_entries(

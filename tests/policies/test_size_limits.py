@@ -44,7 +44,7 @@ from tests.support.agent_rules import compile_admission_objects
 from tests.support.objects import build_account_subject, build_identity
 
 
-def test_match_condition_for_many_environments_matches_more_never_less():
+def test_match_condition_errs_towards_matching_with_many_environments():
     """The API server would reject the exact condition, or take seconds to compile it.
 
     Matching more is safe, because the webhook evaluates each request itself.

@@ -16,7 +16,7 @@ from countersign.signatures.statement import format_change_lines
         ({"k: 1 -> 2": 3}, {"k: 1 -> 2": 4}, ('spec."k: 1 -> 2"', "3", "4")),
     ],
 )
-def test_no_key_or_value_moves_the_split(old, new, expected):
+def test_change_line_is_split_correctly_whatever_its_key_or_value_contains(old, new, expected):
     [line] = format_change_lines({"spec": old}, {"spec": new})
     assert split_change_line(line) == expected
 

@@ -140,7 +140,7 @@ def test_a_request_with_a_warning_is_not_routine_even_if_it_needs_no_name():
     assert (is_routine(harmless, NOW), is_routine(warned, NOW)) == (True, False)
 
 
-def test_a_deletion_that_was_not_counted_promises_nothing():
+def test_deletion_with_uncounted_contents_is_not_called_restorable():
     assert read_facts(make_deletion({}))["Deletes"] == (
         "2 volumes. Not checked yet: assume that it cannot be restored. Permanently lost: 1 load balancer."
     )
@@ -198,7 +198,7 @@ def test_undo_is_offered_only_while_the_deletion_can_be_restored(outcome, kept, 
     assert ("Undo" in facts) == offered
 
 
-def test_the_most_severe_comes_first_and_only_the_harmless_needs_no_name():
+def test_requests_sort_by_severity_and_only_harmless_ones_need_no_typed_name():
     statuses = [
         build_reviewed_status(protectedFromPeople=True),
         build_reviewed_status(labels={"env": "prod"}),

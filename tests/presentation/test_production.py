@@ -32,7 +32,7 @@ PRODUCTION = {"env": "production"}
         "canon-prod",
     ],
 )
-def test_the_word_is_found_in_any_spelling(text):
+def test_production_is_recognised_in_any_spelling(text):
     assert looks_like_production(text)
 
 
@@ -49,7 +49,7 @@ def test_the_word_is_found_in_any_spelling(text):
         "pre-prod",
     ],
 )
-def test_other_words_do_not_match(text):
+def test_similar_words_are_not_taken_for_production(text):
     assert not looks_like_production(text)
 
 
@@ -92,7 +92,7 @@ def test_ordinary_labels_raise_no_warning():
         ({"request": DEPLOYMENT, "deployment_labels": PRODUCTION}, "label env=production"),
     ],
 )
-def test_production_needs_its_name_and_is_never_batched(arguments, sign):
+def test_production_target_needs_its_name_typed_and_is_never_batched(arguments, sign):
     assert review(**arguments) == ([f"Looks like production: {sign}"], True, False)
 
 

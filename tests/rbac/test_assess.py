@@ -99,7 +99,7 @@ def test_cluster_admin_has_every_bypass_ordered_by_severity():
     assert list_bypass_names(posture) == [
         bypass.name
         for bypass in BYPASSES
-        if bypass.rights and bypass.blocked_by is not BlockedBy.ALWAYS
+        if bypass.permissions and bypass.blocked_by is not BlockedBy.ALWAYS
     ]
     assert posture.worst_direct_bypass is posture.open[0]
 

@@ -15,7 +15,7 @@ from countersign.decision.snapshot import Snapshot
 from countersign.features.undo.history.health import HistoryHealthReconciler
 from countersign.features.undo.history.pruner import HistoryPruneReconciler
 from countersign.features.undo.history.webhook_reconciler import HistoryWebhookReconciler
-from countersign.features.undo.volumes.inventory import LossReporter
+from countersign.features.undo.volumes.inventory import LossReportReconciler
 from countersign.features.undo.volumes.reconciler import RetentionReconciler
 from countersign.kube.api import ApiError
 from countersign.kube.document import JsonObject
@@ -128,7 +128,7 @@ class OperatorHarness:
             log=self.log,
         )
         self.metrics, self.statuses = context.metrics, context.statuses
-        self.notices, self.rights = context.notices, context.rbac
+        self.notices, self.rights = context.event_recorder, context.rbac
         self._told = len(world.events)
         for plural in OURS:
             for document in world.list_objects(plural):
@@ -151,7 +151,7 @@ class OperatorHarness:
             by_type[RetentionReconciler],
         )
         self.room, self.health = by_type[HistoryPruneReconciler], by_type[HistoryHealthReconciler]
-        self.losses, self.shown = by_type[LossReporter], by_type[HistoryWebhookReconciler]
+        self.losses, self.shown = by_type[LossReportReconciler], by_type[HistoryWebhookReconciler]
         self.tampering, self.outage = by_type[LockdownReconciler], parts.outage
         incidents = count()
         self.tampering._new_incident_id = lambda: f"incident-{next(incidents)}"

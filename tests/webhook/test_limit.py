@@ -189,7 +189,7 @@ def test_failed_create_does_not_free_the_slot_of_a_concurrent_successful_one(sto
     assert list_reasons(answers) == [Reason.PENDING] * 3 + [Reason.LIMITED]
 
 
-def test_failed_read_at_the_limit_is_denied_as_unable_not_as_limited(story, small):
+def test_failed_read_at_the_request_limit_is_reported_as_an_internal_error(story, small):
     request_namespace_deletions(story, small, 3)
     small.requests.broken = "get"
     assert list_reasons(request_namespace_deletions(story, small, 1, first=9)) == [Reason.UNABLE]

@@ -95,16 +95,16 @@ def evaluate_token_secret(context: RuleContext) -> Finding:
 
 
 def evaluate_pod_exec(context: RuleContext) -> Finding:
-    if context.read is None:
+    if context.related_object is None:
         return "There is no such pod. List the pods again to find its current name."
     namespace = context.request.namespace
     instead = f"Read the pod's logs, or ask the person you work for to run: kubectl -n {namespace} exec -it {context.request.name} -- sh"
-    if _POD_HAS_NODE_ACCESS.evaluate({"pod": get_mapping(context.read, "spec")}):
+    if _POD_HAS_NODE_ACCESS.evaluate({"pod": get_mapping(context.related_object, "spec")}):
         return f"Agents may not exec into pods that have host access, because the node holds the credentials of all its pods. {instead}"
     if closed := explain_unapprovable_access(context, "exec into pods of"):
         return f"{closed} {instead}"
-    if not context.strength.cross_namespace.isdisjoint({namespace, "*"}):
-        if acts.pod_uses_secrets(get_mapping(context.read, "spec")):
+    if not context.privileged_accounts.cross_namespace.isdisjoint({namespace, "*"}):
+        if acts.pod_uses_secrets(get_mapping(context.related_object, "spec")):
             return f"Agents may not exec into pods that use Secrets, in a namespace with a ServiceAccount that {PRIVILEGED_DESCRIPTION}. {instead}"
         return acts.build_exec_access(context)
     return acts.build_exec_access(context) if is_privileged_account(context) else None
@@ -113,7 +113,7 @@ def evaluate_pod_exec(context: RuleContext) -> Finding:
 def is_privileged_account(context: RuleContext) -> bool:
     user = build_service_account_user(context.request.namespace, context.account)
     return (
-        context.strength.is_privileged(context.request.namespace, context.account)
+        context.privileged_accounts.is_privileged(context.request.namespace, context.account)
         and identify_agent(user, context.snapshot) is None
     )
 
@@ -131,7 +131,7 @@ def explain_unapprovable_access(context: RuleContext, action: str) -> str:
     if not is_privileged_account(context):
         return ""
     further = {
-        *context.strength.unapprovable_namespaces,
+        *context.privileged_accounts.unapprovable_namespaces,
         *(place for place, _ in list_agent_service_accounts(context.snapshot.identities.values())),
     }
     return (
@@ -156,7 +156,7 @@ def build_privileged_account_filter(
         home = NAMESPACE.cel
         ways = [
             inputs.render_namespaced_match_cel(
-                {*inputs.strength.accounts, *inputs.agents} - BUILT_IN_ACCOUNTS, "name"
+                {*inputs.privileged_accounts.accounts, *inputs.agents} - BUILT_IN_ACCOUNTS, "name"
             )
         ]
         # Matching the suffix is shorter than listing all names. The webhook then checks which of

@@ -41,7 +41,7 @@ def build_exec_access(context: RuleContext) -> AccessRequest:
     """Return the access to approve for a pod. `exec` and `attach` are the same act, whatever the
     command.
     """
-    uid = get_uid(context.read)
+    uid = get_uid(context.related_object)
     sentence = f"For up to an hour, the agent could run any command in this pod, read or change its data, and act as {_describe_service_account(context)}."
     return build_access(
         context, "exec", build_access_change("exec", {"pod": uid}, (sentence,)), uid
@@ -98,10 +98,10 @@ def extract_signed_workload_fields(context: RuleContext) -> tuple[Json, tuple[st
         "volumes": volumes,
         "privileges": get_mapping(pod, "securityContext"),
     }
-    shown = [pair for each in containers for pair in each.items()] + [
+    fields = [pair for each in containers for pair in each.items()] + [
         ("volume", part) for each in volumes for part in _list_volume_sources(each)
     ]
-    shown += [("securityContext", bound["privileges"])] if bound["privileges"] else []
+    fields += [("securityContext", bound["privileges"])] if bound["privileges"] else []
     mounts = [
         [
             [_drop_name_field(mount), sources.get(get_string(mount, "name"))]
@@ -111,7 +111,7 @@ def extract_signed_workload_fields(context: RuleContext) -> tuple[Json, tuple[st
     ]
     if any(mounts):  # a volume mount can replace the approved program with another one
         bound["mounts"] = mounts
-        shown += [
+        fields += [
             ("mounts", [get_string(mount, "mountPath") for mount, _ in each])
             for each in mounts
             if each
@@ -120,7 +120,7 @@ def extract_signed_workload_fields(context: RuleContext) -> tuple[Json, tuple[st
         [*get_list(each, "env"), *get_list(each, "envFrom")] for each in _iter_containers(pod)
     ]
     # Show only the names of environment variables, since their values may be secret.
-    shown += [
+    fields += [
         ("env", [each.get("name", each) for each in given])
         for given in bound["environment"]
         if given
@@ -131,8 +131,8 @@ def extract_signed_workload_fields(context: RuleContext) -> tuple[Json, tuple[st
         if key != RESTARTED_AT
     }:
         bound["annotations"] = notes
-        shown += [("annotation", {key: notes[key]}) for key in sorted(notes)]
-    return bound, format_value_lines(shown)
+        fields += [("annotation", {key: notes[key]}) for key in sorted(notes)]
+    return bound, format_value_lines(fields)
 
 
 def pod_uses_secrets(pod: JsonObject) -> bool:
@@ -180,7 +180,7 @@ def _describe_service_account(context: RuleContext) -> str:
     right = next(
         (
             each.permission
-            for each in context.strength.reasons
+            for each in context.privileged_accounts.reasons
             if each.account in ((home, context.account), (home, "*"))
         ),
         None,

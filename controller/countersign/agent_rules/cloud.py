@@ -134,9 +134,9 @@ def evaluate_workload(context: RuleContext) -> Finding:
 
 
 def evaluate_pod_exec(context: RuleContext) -> Finding:
-    if context.read is None:
+    if context.related_object is None:
         return accounts.evaluate_pod_exec(context)
-    uid = get_uid(context.read)
+    uid = get_uid(context.related_object)
     sentence = f"Any command in this pod could do all that {_describe_cloud_role(_find_cloud_accounts(context))} may. Its tokens and programs outlast the signature."
     return _build_cloud_access(context, "exec", {"pod": uid}, (sentence,), uid)
 

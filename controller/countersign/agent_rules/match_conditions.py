@@ -86,43 +86,47 @@ class CompiledAgentRules:
 
 
 def compile_agent_rules(
-    site: ClusterConfig,
-    strength: PrivilegedAccounts,
+    cluster_config: ClusterConfig,
+    privileged_accounts: PrivilegedAccounts,
     identities: Sequence[AgentIdentity],
     shards: Sequence[AgentShard],
     environments: Sequence[ProtectedEnvironment],
 ) -> CompiledAgentRules:
-    people = list(_build_cloud_entries_for_people(site, strength, shards, environments))
+    people = list(
+        _build_cloud_entries_for_people(cluster_config, privileged_accounts, shards, environments)
+    )
     if not shards:
         return CompiledAgentRules(people)
     agents = {
-        each for each in list_agent_service_accounts(identities) if each[0] not in site.agents_only
-    } | {(each, "*") for each in site.agents_only}
+        each
+        for each in list_agent_service_accounts(identities)
+        if each[0] not in cluster_config.agents_only
+    } | {(each, "*") for each in cluster_config.agents_only}
     known = RuleFilterInputs(
-        strength,
+        privileged_accounts,
         agents,
         [kind for each in environments for kind in each.resources],
         _MAX_LIST_LENGTH_IN_ENTRY,
         _list_protected_cloud_accounts(environments),
     )
     clouds = {place for place, _ in known.cloud}
-    placed = _assign_rules_to_entries(site, environments)
+    placed = _assign_rules_to_entries(cluster_config, environments)
     entering = placed.pop(_PODS_ENTRY)
     # Only the webhook can read the pod, so it receives every `exec`. Older webhook versions
     # evaluate it at their own URL path, and leave some checks to an admission policy.
     entries = [
         build_webhook_entry(
-            site, _PODS_ENTRY, _build_resource_rules(entering), match_agents(shards)
+            cluster_config, _PODS_ENTRY, _build_resource_rules(entering), match_agents(shards)
         )
-        | ({} if site.older_webhooks else _build_client_config(site))
+        | ({} if cluster_config.older_webhooks else _build_client_config(cluster_config))
     ]
-    if site.older_webhooks:
+    if cluster_config.older_webhooks:
         placed[_CREDENTIALS_ENTRY] += [
             (
                 replace(
                     row,
                     narrow=lambda known: known.render_in_list_cel(
-                        known.strength.cross_namespace | clouds
+                        known.privileged_accounts.cross_namespace | clouds
                     ),
                 ),
                 asks,
@@ -131,7 +135,7 @@ def compile_agent_rules(
             if not row.cloud
         ]
     can_ask = (
-        not site.older_webhooks
+        not cluster_config.older_webhooks
         and len(shards) == 1
         and len(shards[0].match_cel) <= _MAX_AGENT_CEL_LENGTH
     )
@@ -139,29 +143,33 @@ def compile_agent_rules(
     policies: list[AdmissionObject] = []
     for name, rows in placed.items():
         selectors = {
-            "objectSelector": build_label_object_selector(site)
+            "objectSelector": build_label_object_selector(cluster_config)
             if name == _ESCALATION_ENTRY
             else {},
             "namespaceSelector": build_namespace_name_selector(
-                {*strength.namespaces, *clouds, *(place for place, _ in agents)}
+                {*privileged_accounts.namespaces, *clouds, *(place for place, _ in agents)}
             )
             if name == _CREDENTIALS_ENTRY
             else {},
         }
-        asked, refused = (
+        asked, policy_rules = (
             ([], rows)
             if not can_ask
             else _split_rules_for_gardener(rows)
-            if site.sleeps
+            if cluster_config.may_hibernate
             else (rows, [])
         )
         if asked:
-            entries.append(_build_webhook_entry(site, name, asked, selectors, shards[0], known))
-        if refused := [(row, asks) for row, asks in refused if enforced or row.denies_in_audit]:
+            entries.append(
+                _build_webhook_entry(cluster_config, name, asked, selectors, shards[0], known)
+            )
+        if policy_rules := [
+            (row, asks) for row, asks in policy_rules if enforced or row.denies_in_audit
+        ]:
             policies += _build_fallback_policy(
-                site,
+                cluster_config,
                 name,
-                refused,
+                policy_rules,
                 selectors,
                 shards,
                 replace(known, max_list_length=_MAX_LIST_LENGTH_IN_POLICY),
@@ -180,8 +188,8 @@ def _list_protected_cloud_accounts(
 
 
 def _build_cloud_entries_for_people(
-    site: ClusterConfig,
-    strength: PrivilegedAccounts,
+    cluster_config: ClusterConfig,
+    privileged_accounts: PrivilegedAccounts,
     shards: Sequence[AgentShard],
     environments: Sequence[ProtectedEnvironment],
 ) -> Iterator[Json]:
@@ -216,7 +224,7 @@ def _build_cloud_entries_for_people(
     ):
         if accounts:
             known, places = (
-                RuleFilterInputs(strength, (), (), _MAX_LIST_LENGTH_IN_ENTRY, accounts),
+                RuleFilterInputs(privileged_accounts, (), (), _MAX_LIST_LENGTH_IN_ENTRY, accounts),
                 {place for place, _ in accounts},
             )
             meets = " || ".join(
@@ -227,7 +235,7 @@ def _build_cloud_entries_for_people(
                 f"{build_is_human_cel()} && {known.render_in_list_cel(places)} && [{_RESOURCE_CEL}].exists(kind, {meets})",
             )
             made = build_webhook_entry(
-                site,
+                cluster_config,
                 name,
                 _build_resource_rules(rows),
                 [uses, *others],
@@ -235,13 +243,13 @@ def _build_cloud_entries_for_people(
             )
             yield (
                 made
-                | _build_client_config(site)
+                | _build_client_config(cluster_config)
                 | {"namespaceSelector": build_namespace_name_selector(places)}
             )
 
 
 def _assign_rules_to_entries(
-    site: ClusterConfig, environments: Sequence[ProtectedEnvironment]
+    cluster_config: ClusterConfig, environments: Sequence[ProtectedEnvironment]
 ) -> dict[str, list[tuple[AgentRule, frozenset[_ResourceOperation]]]]:
     """Return the agent rules of each webhook entry.
 
@@ -250,7 +258,7 @@ def _assign_rules_to_entries(
 
     Kinds that hold data are written rarely, so their protection does not depend on a label.
     """
-    kinds = list_labelled_kinds(site, environments)
+    kinds = list_labelled_kinds(cluster_config, environments)
     listed = [
         kind
         for each in environments
@@ -258,8 +266,12 @@ def _assign_rules_to_entries(
         if "." not in kind.group or kind.group.endswith(".k8s.io")
     ]
     # Leave out Nodes, since each kubelet updates its Node's status constantly.
-    held = [row.resource for row in DELETIONS if row.resource not in SHARED_INFRASTRUCTURE_KINDS]
-    statuses = [GroupResource(kind.group, f"{kind.resource}/status") for kind in (*held, *listed)]
+    protected_kinds = [
+        row.resource for row in DELETIONS if row.resource not in SHARED_INFRASTRUCTURE_KINDS
+    ]
+    statuses = [
+        GroupResource(kind.group, f"{kind.resource}/status") for kind in (*protected_kinds, *listed)
+    ]
     labelled = set(kinds) - set(DATA)
 
     def assign_operations(
@@ -282,7 +294,7 @@ def _assign_rules_to_entries(
     has_cloud = bool(_list_protected_cloud_accounts(environments))
     for row in RULES:
         if (row.cloud and not has_cloud) or (
-            row.only_unrecorded_secrets and not site.history_omits_secrets
+            row.only_unrecorded_secrets and not cluster_config.history_omits_secrets
         ):
             continue
         found = [
@@ -315,12 +327,14 @@ def _split_rules_for_gardener(
     ]
 
 
-def _build_client_config(site: ClusterConfig) -> Json:
-    return {"clientConfig": build_client_config(site, AGENT_RULES_PATH + OUTAGE_HINT_PATH)}
+def _build_client_config(cluster_config: ClusterConfig) -> Json:
+    return {
+        "clientConfig": build_client_config(cluster_config, AGENT_RULES_PATH + OUTAGE_HINT_PATH)
+    }
 
 
 def _build_webhook_entry(
-    site: ClusterConfig,
+    cluster_config: ClusterConfig,
     name: str,
     agent_rules: _RulesWithOperations,
     selectors: Mapping[str, Json],
@@ -340,26 +354,26 @@ def _build_webhook_entry(
         )
     ]
     made = (
-        build_webhook_entry(site, name, (), conditions)
-        | _build_client_config(site)
+        build_webhook_entry(cluster_config, name, (), conditions)
+        | _build_client_config(cluster_config)
         | {
             **selectors,
             "rules": build_match_constraints(*_build_resource_rules(agent_rules))["resourceRules"],
         }
     )
-    if site.sleeps:
-        outside = build_namespace_name_selector({KUBE_SYSTEM}, "NotIn")["matchExpressions"]
+    if cluster_config.may_hibernate:
+        not_kube_system = build_namespace_name_selector({KUBE_SYSTEM}, "NotIn")["matchExpressions"]
         made["namespaceSelector"] = {
             "matchExpressions": [
                 *selectors["namespaceSelector"].get("matchExpressions", ()),
-                *outside,
+                *not_kube_system,
             ]
         }
     return made
 
 
 def _build_fallback_policy(
-    site: ClusterConfig,
+    cluster_config: ClusterConfig,
     name: str,
     agent_rules: _RulesWithOperations,
     selectors: Mapping[str, Json],
@@ -379,7 +393,7 @@ def _build_fallback_policy(
         for row, asks in agent_rules
     ]
     return build_validating_policy(
-        site,
+        cluster_config,
         f"countersign-{name}",
         build_agent_policy_spec(
             shards,

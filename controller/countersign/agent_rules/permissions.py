@@ -57,17 +57,17 @@ GAINS_SUBJECT: Final = NEW.get_field("subjects", []).exists(
 def evaluate_role(context: RuleContext) -> Finding:
     _, rules = parse_role(context.request.object or {})
     impersonates = any(verb.startswith("impersonate") for rule in rules for verb in rule.verbs)
-    rights = (
+    permissions = (
         *_list_dangerous_permissions(context),
         *(TAKEOVER_PERMISSIONS if _reaches_privileged_account(context) else ()),
     )
-    return ROLE_DENIAL if impersonates or classify_role(rules, rights) else None
+    return ROLE_DENIAL if impersonates or classify_role(rules, permissions) else None
 
 
 def evaluate_role_binding(context: RuleContext) -> Finding:
     request = context.request
     gives = classify_role(
-        parse_role(context.read or {})[1],
+        parse_role(context.related_object or {})[1],
         (*_list_dangerous_permissions(context), *TAKEOVER_PERMISSIONS),
     )
     if gives is None or not (gives.in_any_namespace or _reaches_privileged_account(context)):
@@ -114,7 +114,7 @@ def _reaches_privileged_account(context: RuleContext) -> bool:
     """Whether the granted permissions would apply cluster-wide or in a namespace that has a
     privileged ServiceAccount.
     """
-    return not context.request.namespace or not context.strength.namespaces.isdisjoint(
+    return not context.request.namespace or not context.privileged_accounts.namespaces.isdisjoint(
         {context.request.namespace, "*"}
     )
 
@@ -129,13 +129,13 @@ def render_privileged_binding_cel(inputs: RuleFilterInputs) -> str:
     """Return CEL that checks whether the binding refers to a role that may grant dangerous
     permissions.
     """
-    name, strength = "object.roleRef.name", inputs.strength
-    wide = f"{inputs.render_in_list_cel(strength.any_namespace_roles, name)} || {_render_privileged_namespace_cel(inputs)} && {inputs.render_in_list_cel(strength.cluster_wide_roles - strength.any_namespace_roles, name)}"
-    return f'(object.roleRef.kind == "ClusterRole" ? {wide} : {inputs.render_namespaced_match_cel(strength.roles, name)})'
+    name, privileged_accounts = "object.roleRef.name", inputs.privileged_accounts
+    wide = f"{inputs.render_in_list_cel(privileged_accounts.any_namespace_roles, name)} || {_render_privileged_namespace_cel(inputs)} && {inputs.render_in_list_cel(privileged_accounts.cluster_wide_roles - privileged_accounts.any_namespace_roles, name)}"
+    return f'(object.roleRef.kind == "ClusterRole" ? {wide} : {inputs.render_namespaced_match_cel(privileged_accounts.roles, name)})'
 
 
 def _render_privileged_namespace_cel(inputs: RuleFilterInputs) -> str:
-    return inputs.render_in_list_cel({"", *inputs.strength.namespaces})
+    return inputs.render_in_list_cel({"", *inputs.privileged_accounts.namespaces})
 
 
 def _render_grants_any_cel(permissions: Iterable[RbacPermission]) -> str:

@@ -28,8 +28,8 @@ class RuleContext:
     request: Request
     who: Agent | Human
     snapshot: Snapshot
-    strength: PrivilegedAccounts
-    read: JsonObject | None = None
+    privileged_accounts: PrivilegedAccounts
+    related_object: JsonObject | None = None
     """The object that `AgentRule.reads` names, or None if it does not exist."""
     account: str = ""
     """The ServiceAccount that `AgentRule.account` names."""
@@ -62,7 +62,7 @@ class RuleFilterInputs:
     condition matches more requests instead.
     """
 
-    strength: PrivilegedAccounts
+    privileged_accounts: PrivilegedAccounts
     agents: Collection[NamespacedName]
     """The ServiceAccounts of agents."""
     listed_kinds: Sequence[GroupResource]
@@ -96,7 +96,7 @@ class RuleFilterInputs:
 class AgentRule:
     """One agent rule. It applies to a request if `on` and `when` match.
 
-    The request is then denied with `denial_message`, unless the rule has a `judge` function, which
+    The request is then denied with `denial_message`, unless the rule has a `evaluator` function, which
     decides instead.
     """
 
@@ -105,14 +105,14 @@ class AgentRule:
     on: Sequence[ResourceRule]
     denial_message: str
     when: CelTerm = ALWAYS
-    judge: Callable[[RuleContext], Finding] | None = None
+    evaluator: Callable[[RuleContext], Finding] | None = None
     narrow: Callable[[RuleFilterInputs], str] | None = None
-    """Builds a CEL prefilter that must be true for every request that `judge` would not allow."""
+    """Builds a CEL prefilter that must be true for every request that `evaluator` would not allow."""
     reads: Callable[[Request], Target] | None = None
     account: CelTerm | None = None
     """The ServiceAccount whose permissions the agent would gain.
 
-    In this expression, the variable `read` is the object that `reads` names.
+    In this expression, the variable `related_object` is the object that `reads` names.
     """
     denies_in_audit: bool = False
     """Whether the rule also denies while all environments are in Audit mode.
@@ -133,7 +133,7 @@ class AgentRule:
         """Evaluate a request that matches this rule. Return a denial message, an access to approve,
         or None to allow it.
         """
-        if self.judge is None:
+        if self.evaluator is None:
             return self.denial_message
         if self.account and not context.account:
             return None
@@ -141,7 +141,7 @@ class AgentRule:
             context.request.namespace, context.snapshot, context.account
         ):
             return None
-        return self.judge(context)
+        return self.evaluator(context)
 
     def matches_request(self, request: Request) -> bool:
         part = f"/{request.subresource}" if request.subresource else ""
@@ -155,7 +155,7 @@ class AgentRule:
         return is_named and bool(self.when.evaluate(build_expression_variables(request)))
 
 
-def build_expression_variables(request: Request, read: JsonObject | None = None) -> Json:
+def build_expression_variables(request: Request, related_object: JsonObject | None = None) -> Json:
     """Return the request as the variables against which a `CelTerm` is evaluated."""
     asked = {
         "name": request.name,
@@ -166,5 +166,5 @@ def build_expression_variables(request: Request, read: JsonObject | None = None)
         "object": request.object,
         "oldObject": request.old_object,
         "request": asked,
-        "read": read,
+        "read": related_object,
     }

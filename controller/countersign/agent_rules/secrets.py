@@ -46,14 +46,14 @@ def evaluate_secret_erasure(context: RuleContext) -> Finding:
     a digest of the data could reveal the values.
     """
     request = context.request
-    marks = (
+    metadata_checks = (
         get_string_map(request.old_object, "metadata", each) for each in ("labels", "annotations")
     )
     namespace = context.snapshot.namespaces.get(request.namespace)
     is_open = namespace and not context.snapshot.covering.find_for_namespace(
         request.namespace, namespace.labels
     )
-    if is_open or get_creator(*marks) == request.user.username:
+    if is_open or get_creator(*metadata_checks) == request.user.username:
         return None
     uid = request.target_uid
     return acts.build_access(

@@ -291,7 +291,7 @@ _AGENT_RULES: Final = (
         deployers.evaluate_sync_resume,
         lookup=RuleLookup.SUSPENSION,
     ),
-    # These rules have a `judge`, like all rules about ServiceAccounts, because `undo` restores the
+    # These rules have a `evaluator`, like all rules about ServiceAccounts, because `undo` restores the
     # objects that such rules cover after an approved deletion.
     AgentRule(
         "FluxAsAdmin",
@@ -340,7 +340,7 @@ _AGENT_RULES: Final = (
         "Token",
         [_TOKENS],
         f"Agents may not get tokens of {_OTHER_ACCOUNT} {_ASK_SPONSOR}",
-        judge=accounts.evaluate_token_request,
+        evaluator=accounts.evaluate_token_request,
         narrow=accounts.build_privileged_account_filter(NAME),
         account=NAME,
     ),
@@ -368,7 +368,7 @@ _AGENT_RULES: Final = (
         "Exec",
         [ResourceRule("", ["pods/attach", "pods/exec"], _CONNECT)],
         f"Agents may not exec into pods in a namespace with a ServiceAccount that {PRIVILEGED_DESCRIPTION}. {_ASK_SPONSOR}",
-        judge=accounts.evaluate_pod_exec,
+        evaluator=accounts.evaluate_pod_exec,
         reads=lambda request: Target("", "v1", "pods", request.name, request.namespace),
         account=make_variable_term("read").get_field("spec.serviceAccountName", "default"),
     ),
@@ -377,7 +377,7 @@ _AGENT_RULES: Final = (
 _CLOUD_DENIAL: Final = f"{cloud.CLOUD_TRUST_NOTE}, so using it requires approval, which Countersign cannot request now. {_ASK_SPONSOR}"
 
 
-def _derive_cloud_rule(name: str, judge: Callable[[RuleContext], Finding]) -> AgentRule:
+def _derive_cloud_rule(name: str, evaluator: Callable[[RuleContext], Finding]) -> AgentRule:
     """Return a cloud-account rule that matches the same requests as the agent rule `name`."""
     [row] = (each for each in _AGENT_RULES if each.name == name)
     narrow = (
@@ -387,7 +387,7 @@ def _derive_cloud_rule(name: str, judge: Callable[[RuleContext], Finding]) -> Ag
         row,
         name=f"Cloud{name}",
         denial_message=_CLOUD_DENIAL,
-        judge=judge,
+        evaluator=evaluator,
         narrow=narrow,
         cloud=True,
     )

@@ -1,7 +1,7 @@
 """The CRDs, generated from the models of api/v1alpha1; tests/chart/manifests.py writes them
 into the chart.
 
-They are structural and closed: the API server drops unknown fields, or refuses them under strict
+They are structural and closed: the API server drops unknown fields, or rejects them under strict
 field validation.
 """
 

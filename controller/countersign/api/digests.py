@@ -53,15 +53,15 @@ def compute_write_digest(new: JsonObject, *, generation: bool = False) -> str:
         for key, value in get_mapping(new, "metadata").items()
         if key not in _SERVER_SET_METADATA
     }
-    for marks in ("labels", "annotations"):
-        kept = {
+    for metadata_key in ("labels", "annotations"):
+        remaining = {
             key: value
-            for key, value in get_mapping(metadata, marks).items()
+            for key, value in get_mapping(metadata, metadata_key).items()
             if not _has_countersign_prefix(key)
         }
-        metadata.pop(marks, None)
-        if kept:
-            metadata[marks] = kept
+        metadata.pop(metadata_key, None)
+        if remaining:
+            metadata[metadata_key] = remaining
     bound = {key: value for key, value in new.items() if key not in ("status", "metadata")} | {
         "metadata": metadata
     }

@@ -112,7 +112,7 @@ def read_retention(status: JsonObject) -> Retention:
         restored_at=get_string(fields, "restoredAt"),
         released_at=get_string(fields, "releasedAt"),
     )
-    is_current = _agrees(sentences.render_retention(retention), sentence)
+    is_current = _matches_stored_sentence(sentences.render_retention(retention), sentence)
     return retention if is_current else sentences.parse_retention(sentence)
 
 
@@ -191,7 +191,7 @@ def read_bypasses(status: JsonObject) -> list[ReportedBypass]:
     return bypasses if is_current else list(map(sentences.parse_bypass, lines))
 
 
-def _agrees(rendered: str, stored: str) -> bool:
+def _matches_stored_sentence(rendered: str, stored: str) -> bool:
     """The operator truncates a sentence that is too long for its field."""
     return rendered == stored or (stored.endswith(_TRUNCATED) and rendered.startswith(stored[:-1]))
 

@@ -62,13 +62,13 @@ async def _lead_until_stopped(stop: asyncio.Event, operator: OperatorComponents)
         "watches": operator.watches.run(),
         "events": operator.events.run(),
         "upkeep": _run_reconcile_loops(operator),
-        "farewell": operator.farewell.run(),
+        "farewell": operator.uninstall_handler.run(),
     }
     working = [asyncio.create_task(part, name=name) for name, part in parallel.items()]
     done, _ = await asyncio.wait([stopping, *working], return_when=asyncio.FIRST_COMPLETED)
     for task in done - {stopping}:
         _log.critical("%s ended: stopping the operator", task.get_name(), exc_info=task.exception())
-    operator.guards.let_go()
+    operator.admission_writer.stop_restoring()
     await _cancel_and_wait(stopping, *working)
     return 0 if done == {stopping} else 1
 

@@ -63,14 +63,14 @@ class OperatorComponents:
     settings: Settings
     api: KubernetesApi
     lease: LeaderElector
-    guards: AdmissionObjectWriter
+    admission_writer: AdmissionObjectWriter
     metrics: OperatorMetrics
     watches: Informer
     events: KopfWatcher
     owners: DataOwnerTracker
     loops: tuple[ReconcileLoop, ...]
     outage: WebhookHealthReconciler
-    farewell: UninstallHandler
+    uninstall_handler: UninstallHandler
     extensions: tuple[OperatorExtension, ...]
 
 
@@ -105,50 +105,50 @@ def build_operator(
     """`features`: the hooks `operator` of app/features.py."""
     settings = context.settings
     owners = _build_data_owner_tracker(context)
-    strengths = _privileged_accounts(context)
+    account_tracker = _build_account_tracker(context)
     tampering, writer = _build_tampering_handlers(context)
     outage = WebhookHealthReconciler(
         context.api,
         context.clock,
-        context.notices,
+        context.event_recorder,
         context.metrics,
         namespace=settings.namespace,
         wake=context.urgent.set,
     )
     certificate = _build_certificate_rotation(context)
-    guards = _build_admission_compiler(context, writer, strengths, owners)
-    extensions = tuple(extend(context, guards) for extend in features)
+    compiler = _build_admission_compiler(context, writer, account_tracker, owners)
+    extensions = tuple(extend(context, compiler) for extend in features)
     [retainer] = [each.retainer for each in extensions if each.retainer]
     label_history = next((each.label_history for each in extensions if each.label_history), None)
     authorizer = next((each.authorizer_files for each in extensions if each.authorizer_files), None)
 
-    def notify(topic: str, news: Notification) -> None:
+    def notify(topic: str, notification: Notification) -> None:
         for extension in extensions:
             if extension.notify:
-                extension.notify(topic, news)
+                extension.notify(topic, notification)
 
-    protection = _build_protection_reconciler(context, guards, certificate, outage, authorizer)
+    protection = _build_protection_reconciler(context, compiler, certificate, outage, authorizer)
     bulletin = InstallationStatusReconciler(
         context.statuses,
         build_lockdown_condition,
         lambda default: build_break_glass_condition(default, context.clock.now()),
         certificate.get_condition,
         owners.build_owners_known_condition,
-        fields=lambda: {"strongerAccounts": strengths.format_status_lines()},
+        fields=lambda: {"strongerAccounts": account_tracker.format_status_lines()},
     )
     # Handle tampering before protection, so that a restored admission object counts towards the
     # current lockdown.
-    holding = (outage, tampering, protection)
-    telling = (
+    enforcing = (outage, tampering, protection)
+    reporting = (
         bulletin,
         *(reconciler for each in extensions for reconciler in each.before_requests),
         _build_change_request_reconcilers(context, retainer, label_history),
         *(reconciler for each in extensions for reconciler in each.after_requests),
-        ProtectionDriftReconciler(context.api, context.notices, context.metrics),
+        ProtectionDriftReconciler(context.api, context.event_recorder, context.metrics),
         BreakGlassReconciler(
             context.clock,
             context.records,
-            context.notices,
+            context.event_recorder,
             context.metrics,
             partial(notify, "glass"),
         ),
@@ -158,7 +158,7 @@ def build_operator(
         settings=settings,
         api=context.api,
         lease=_build_leader_elector(context),
-        guards=writer,
+        admission_writer=writer,
         metrics=context.metrics,
         watches=context.watches,
         events=_build_kopf_watcher(context),
@@ -167,19 +167,19 @@ def build_operator(
             ReconcileLoop(
                 "guards",
                 context.state,
-                holding,
+                enforcing,
                 context.clock,
                 context.metrics,
                 context.urgent,
                 definitions=definitions,
             ),
             ReconcileLoop(
-                "records", context.state, telling, context.clock, context.metrics, context.woken
+                "records", context.state, reporting, context.clock, context.metrics, context.woken
             ),
             _build_suspension_loop(context, notify),
         ),
         outage=outage,
-        farewell=_build_uninstall_handler(context),
+        uninstall_handler=_build_uninstall_handler(context),
         extensions=extensions,
     )
 
@@ -194,8 +194,8 @@ def _build_change_request_reconcilers(
         context.live,
         statuses=context.statuses,
         impact=ImpactAnalyzer(context.api, context.live, label_history),
-        kept=retention,
-        notices=context.notices,
+        retainer=retention,
+        event_recorder=context.event_recorder,
         cleanup=CleanupSettings(cool_off=settings.cool_off, keep_ended=settings.keep_ended),
     )
     for kind in CONFIG_KINDS:
@@ -221,8 +221,8 @@ def _build_suspension_loop(
         context.clock,
         statuses=context.statuses,
         log=context.records,
-        notices=context.notices,
-        meter=context.metrics,
+        event_recorder=context.event_recorder,
+        metrics=context.metrics,
         notify=notify,
     )
     return ReconcileLoop(
@@ -263,7 +263,7 @@ def _build_admission_compiler(
         split_webhooks=settings.split_webhooks,
         unkept_secrets=not settings.history_secrets,
         observed=lambda: owners.observed,
-        strength=privileged_accounts.get_current,
+        privileged_accounts=privileged_accounts.get_current,
     )
 
 
@@ -278,16 +278,16 @@ def _build_protection_reconciler(
         context.api,
         context.clock,
         certificates=certificate,
-        guards=compiler,
+        applier=compiler,
         statuses=context.statuses,
-        notices=context.notices,
-        meter=context.metrics,
+        event_recorder=context.event_recorder,
+        metrics=context.metrics,
         in_force=lambda: webhook_health.condition,
         authorizer=authorizer,
     )
 
 
-def _privileged_accounts(context: OperatorContext) -> PrivilegedAccountTracker:
+def _build_account_tracker(context: OperatorContext) -> PrivilegedAccountTracker:
     # The chart's ClusterRole owns the admission policies.
     context.watches.add_listener(rbac_path("clusterroles"), lambda *_: context.urgent.set())
     return PrivilegedAccountTracker(context.rbac, context.settings.namespace, context.urgent.set)
@@ -300,8 +300,8 @@ def _build_tampering_handlers(
         context.api,
         context.clock,
         log=context.records,
-        notices=context.notices,
-        meter=context.metrics,
+        event_recorder=context.event_recorder,
+        metrics=context.metrics,
         new_incident_id=lambda: uuid4().hex[:8],
         lockdown=context.settings.lockdown_after_tampering,
     )

@@ -176,10 +176,10 @@ class SelfTest:
             return SelfTestResult(passed=False, lines=(_describe_uncovered_namespace(labels),))
         objects = self._build_test_objects(labels)
         try:
-            passed, said = await self._wait_for_denial(default, objects)
+            passed, message = await self._wait_for_denial(default, objects)
         finally:
             left = [await self._delete_test_object(*each) for each in reversed(objects)]
-        return SelfTestResult(passed, (said, *filter(None, left)))
+        return SelfTestResult(passed, (message, *filter(None, left)))
 
     def _build_test_objects(self, labels: Mapping[str, str]) -> tuple[tuple[str, JsonObject], ...]:
         """The objects that the test creates, each with the API path of its collection."""
@@ -251,10 +251,10 @@ class SelfTest:
             }
             token = get_string(await self.api.create(path, wanted), "status", "token")
         except ApiError as error:
-            refused = DeletionAttempt(error.status, str(error))
-            if refused.outcome not in (AttemptOutcome.UNANSWERED, AttemptOutcome.UNDECIDED):
+            denied_attempt = DeletionAttempt(error.status, str(error))
+            if denied_attempt.outcome not in (AttemptOutcome.UNANSWERED, AttemptOutcome.UNDECIDED):
                 raise
-            return refused
+            return denied_attempt
         return await self.dry_run_delete(token, f"{_NAMESPACES_PATH}/{NAME}")
 
     async def _has_webhook_configuration(self) -> bool:
@@ -286,8 +286,8 @@ def build_matching_labels(selector: Selector) -> dict[str, str]:
 
 
 def _describe_uncovered_namespace(labels: Mapping[str, str]) -> str:
-    shown = ", ".join(f"{key}={value}" for key, value in labels.items())
+    label_text = ", ".join(f"{key}={value}" for key, value in labels.items())
     return (
-        f"NOT TESTED: the ProtectedEnvironment default does not cover the test's own namespace {NAME} ({shown}). "
+        f"NOT TESTED: the ProtectedEnvironment default does not cover the test's own namespace {NAME} ({label_text}). "
         "To test with one of your namespaces, run: kubectl countersign doctor"
     )

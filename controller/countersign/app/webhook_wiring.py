@@ -60,11 +60,11 @@ class WebhookServices:
 
 def build_webhook_services(settings: Settings, adapters: WebhookAdapters) -> WebhookServices:
     api, clock, state, log = adapters.api, adapters.clock, adapters.state, adapters.log
-    outside = WebhookDependencies(
+    dependencies = WebhookDependencies(
         state, adapters.live, clock, log, adapters.metrics, SchemaResourceParsers()
     )
-    judge = ChangeEvaluator(
-        outside.parsers,
+    evaluator = ChangeEvaluator(
+        dependencies.parsers,
         DecisionSettings(
             cool_off=settings.cool_off,
             own_namespace=settings.namespace,
@@ -89,9 +89,9 @@ def build_webhook_services(settings: Settings, adapters: WebhookAdapters) -> Web
     context = WebhookContext(
         settings,
         api,
-        outside,
-        judge,
-        AdmissionPipeline(outside, judge, opening, agent_rules),
+        dependencies,
+        evaluator,
+        AdmissionPipeline(dependencies, evaluator, opening, agent_rules),
         adapters.metrics,
         attempts.record_attempt,
     )
@@ -99,7 +99,9 @@ def build_webhook_services(settings: Settings, adapters: WebhookAdapters) -> Web
     recorder = next((each.recorder for each in extensions if each.recorder), None)
     return WebhookServices(
         context=context,
-        review=AdmissionPipeline(replace(outside, history=recorder), judge, opening, agent_rules),
+        review=AdmissionPipeline(
+            replace(dependencies, history=recorder), evaluator, opening, agent_rules
+        ),
         labeller=Labeller(
             api,
             state,

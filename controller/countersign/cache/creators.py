@@ -74,13 +74,13 @@ class CreatorFinder:
         if marked:
             return marked
         above = await self._ancestry.find_owners(document)
-        makers = {
+        creators = {
             _get_recorded_creator(owner)
             if kind in CREATOR_TRACKED_KINDS and _is_not_older_than(document, owner)
             else ""
             for kind, owner in above.top_owners
         }
-        return makers.pop() if len(makers) == 1 and not above.unreadable else ""
+        return creators.pop() if len(creators) == 1 and not above.unreadable else ""
 
     async def _find_pvc_creator(self, pvc: JsonObject) -> str:
         name = get_string(pvc, "spec", "volumeName")
@@ -104,11 +104,11 @@ class CreatorFinder:
         if above and not _get_recorded_creator(pvc):
             # Several StatefulSets can match one PVC name. Then all of them must have the same
             # creator.
-            makers = {
+            creators = {
                 _get_recorded_creator(each) if _is_not_older_than(pvc, each) else ""
                 for each in above
             }
-            return makers.pop() if len(makers) == 1 else ""
+            return creators.pop() if len(creators) == 1 else ""
         return await self._find_object_creator(pvc)
 
 

@@ -127,7 +127,10 @@ class Informer:
         Resources that were never fully listed are missing.
         """
         now = self._clock.monotonic()
-        return {_plural_from_path(path): now - heard for path, heard in self._last_contact.items()}
+        return {
+            _plural_from_path(path): now - contact_time
+            for path, contact_time in self._last_contact.items()
+        }
 
     def check(self, paths: Collection[str]) -> None:
         """Raises UnableError if one of the collections is not synced yet, or its watch was silent
@@ -143,14 +146,14 @@ class Informer:
             )
 
     async def _list_and_watch(self, path: str) -> None:
-        pause, told = _INITIAL_BACKOFF, ""
+        pause, logged_fault = _INITIAL_BACKOFF, ""
         while True:
             try:
                 if path not in self._versions:
                     await self._list_collection(path)
                 await self._watch_collection(path)
                 self.faults.pop(path, None)
-                pause, told = _INITIAL_BACKOFF, ""
+                pause, logged_fault = _INITIAL_BACKOFF, ""
             except Exception as error:  # noqa: BLE001  # One bad object must not crash the process
                 is_bug = not isinstance(error, ApiError | MalformedObjectError)
                 if is_bug:
@@ -160,9 +163,11 @@ class Informer:
                 if is_bug or isinstance(error, GoneError):
                     self._versions.pop(path, None)
                 self.faults[path] = str(error) or repr(error)
-                if self.faults[path] != told:
-                    told = self.faults[path]
-                    _log.warning("watching %s: %s", _plural_from_path(path), told, exc_info=is_bug)
+                if self.faults[path] != logged_fault:
+                    logged_fault = self.faults[path]
+                    _log.warning(
+                        "watching %s: %s", _plural_from_path(path), logged_fault, exc_info=is_bug
+                    )
                 await asyncio.sleep(pause)
                 pause = min(pause * 2, _MAX_BACKOFF)
 

@@ -182,7 +182,7 @@ def trim_to_ownership_fields(document: JsonObject) -> JsonObject:
     The other parts may be very large.
     """
     metadata = get_mapping(document, "metadata")
-    kept = {
+    remaining = {
         key: metadata[key]
         for key in ("name", "namespace", "uid", "ownerReferences", "creationTimestamp")
         if key in metadata
@@ -191,7 +191,7 @@ def trim_to_ownership_fields(document: JsonObject) -> JsonObject:
     volume = get_string(document, "spec", "volumeName")
     return {
         "metadata": {
-            **kept,
+            **remaining,
             **{
                 member: {key: found[key] for key in _RELEVANT_METADATA_KEYS if key in found}
                 for member, found in texts.items()

@@ -241,7 +241,9 @@ class ApiTargetReader:
             contents = await self._list_namespace_contents(
                 path, {*CREATOR_TRACKED_KINDS, *listed_kinds} - {PVCS}, timeout
             )
-            if name := await self._find_own_work_blocker(contents, claims, listed_kinds, timeout):
+            if name := await self._find_object_never_own_work(
+                contents, claims, listed_kinds, timeout
+            ):
                 nobody = frozenset({""})
                 return replace(
                     lost, creators=nobody, data_creators=nobody, examples=((NEVER_OWN, name),)
@@ -255,14 +257,14 @@ class ApiTargetReader:
             )
 
         found = CreatorFinder(self._create_owner_resolver(timeout), read_volume, sets)
-        makers = await found.find_creators(
+        creators = await found.find_creators(
             inside, [claim for claim in claims if get_name(claim) in going]
         )
         return replace(
             lost,
-            creators=frozenset(makers),
+            creators=frozenset(creators),
             data_creators=frozenset(await found.find_creators(owning, [])),
-            examples=tuple(makers.items()),
+            examples=tuple(creators.items()),
         )
 
     async def _list_namespace_contents(
@@ -290,7 +292,7 @@ class ApiTargetReader:
         found = await asyncio.gather(*(list_kind(kind, root) for kind, root in served.items()))
         return dict(zip(served, found, strict=True))
 
-    async def _find_own_work_blocker(
+    async def _find_object_never_own_work(
         self,
         contents: Mapping[GroupResource, Sequence[JsonObject]],
         pvcs: Sequence[JsonObject],

@@ -76,14 +76,14 @@ class ServingCertificate:
         self._next: tuple[TlsKeyPair, float] | None = None
         self._fault = "it was not read yet"
         self._client_authorities = client_authorities
-        stand_in = issue_certificate(
+        temporary_certificate = issue_certificate(
             "countersign-webhook has no certificate yet",
             ec.generate_private_key(ec.SECP256R1()),
             None,
             clock.now(),
             timedelta(days=1),
         )
-        self._serving = _build_tls_context(stand_in, client_authorities)
+        self._serving = _build_tls_context(temporary_certificate, client_authorities)
         self.context = _build_base_tls_context(client_authorities)
         self.context.sni_callback = self._select_tls_context
 

@@ -30,7 +30,7 @@ class AgentContext:
     """A context in the agent's kubeconfig."""
 
     name: str
-    place: JsonObject
+    cluster_entry: JsonObject
     """A `clusters` entry from the user's kubeconfig."""
     namespace: str
     user: JsonObject
@@ -41,15 +41,20 @@ def build_agent_kubeconfig(agent: str, contexts: Sequence[AgentContext]) -> Json
     """Build a kubeconfig whose first context is the current one. Contexts of the same cluster share
     one user entry.
     """
-    places = {get_string(each.place, "name"): each for each in reversed(contexts)}
+    contexts_by_cluster = {
+        get_string(each.cluster_entry, "name"): each for each in reversed(contexts)
+    }
     return {
         "apiVersion": "v1",
         "kind": "Config",
         "clusters": [
-            {"name": name, "cluster": get_mapping(each.place, "cluster")}
-            for name, each in places.items()
+            {"name": name, "cluster": get_mapping(each.cluster_entry, "cluster")}
+            for name, each in contexts_by_cluster.items()
         ],
-        "users": [{"name": f"{agent}@{name}", "user": each.user} for name, each in places.items()],
+        "users": [
+            {"name": f"{agent}@{name}", "user": each.user}
+            for name, each in contexts_by_cluster.items()
+        ],
         "contexts": [
             {"name": each.name, "context": _build_context_entry(agent, each)} for each in contexts
         ],
@@ -58,8 +63,8 @@ def build_agent_kubeconfig(agent: str, contexts: Sequence[AgentContext]) -> Json
 
 
 def _build_context_entry(agent: str, context: AgentContext) -> Json:
-    place = get_string(context.place, "name")
-    return {"cluster": place, "user": f"{agent}@{place}"} | (
+    cluster_entry = get_string(context.cluster_entry, "name")
+    return {"cluster": cluster_entry, "user": f"{agent}@{cluster_entry}"} | (
         {"namespace": context.namespace} if context.namespace else {}
     )
 
@@ -146,11 +151,11 @@ def build_token_kubeconfig(
         )
     token, ends = request_agent_token(cluster, agent, account, duration)
     own = load_current_context(cluster)
-    place = get_list(own, "clusters")[0]
+    cluster_entry = get_list(own, "clusters")[0]
     # Give the context a distinct name, since users merge such files with their own kubeconfig.
     context = AgentContext(
-        f"{agent}@{get_string(place, 'name')}",
-        place,
+        f"{agent}@{get_string(cluster_entry, 'name')}",
+        cluster_entry,
         namespace or _get_context_namespace(own),
         {"token": token},
     )
@@ -201,10 +206,10 @@ class AgentCredentialFiles:
             user = self.tokens[-1].build_user_entry()
         else:
             user = dict(get_mapping((get_list(own, "users") or [{}])[0], "user"))
-        place = get_list(own, "clusters")[0]
+        cluster_entry = get_list(own, "clusters")[0]
         context = AgentContext(
             get_string(get_list(own, "contexts")[0], "name"),
-            place,
+            cluster_entry,
             namespace or _get_context_namespace(own),
             user,
         )
@@ -228,7 +233,10 @@ class AgentCredentialFiles:
             cluster.run_json("config", "view", "--raw"), context.name
         ):
             self._others[get_string(each, "name")] = AgentContext(
-                get_string(each, "name"), place, get_string(each, "context", "namespace"), user
+                get_string(each, "name"),
+                cluster_entry,
+                get_string(each, "context", "namespace"),
+                user,
             )
         write_private_json(self.kubeconfig, build_agent_kubeconfig(self._agent, self.contexts))
         return username
@@ -256,11 +264,13 @@ def _find_same_cluster_contexts(config: JsonObject, name: str) -> list[JsonObjec
     )
 
     def identify_cluster(context: JsonObject) -> object:
-        place = get_mapping(clusters.get(get_string(context, "context", "cluster")), "cluster")
+        cluster_entry = get_mapping(
+            clusters.get(get_string(context, "context", "cluster")), "cluster"
+        )
         login = get_list(users.get(get_string(context, "context", "user")), "user", "exec", "args")
         # Behind Teleport, all clusters share one address, and an argument of the exec plugin
         # selects the cluster.
-        return {**place, "extensions": None}, [
+        return {**cluster_entry, "extensions": None}, [
             each for each in login if each.startswith("--kube-cluster=")
         ]
 

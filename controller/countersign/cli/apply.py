@@ -224,10 +224,10 @@ def _merge_with_existing(old: JsonObject, document: JsonObject, *, replace: bool
 
     Return {} if the object needs no change.
     """
-    kept = {key: old[key] for key in document if key in old and key != "metadata"}
+    preserved = {key: old[key] for key in document if key in old and key != "metadata"}
     new = {key: value for key, value in document.items() if key != "metadata"}
-    wanted = new if replace else _merge_values(kept, new)
-    return {} if wanted == kept else {**document, **wanted}
+    wanted = new if replace else _merge_values(preserved, new)
+    return {} if wanted == preserved else {**document, **wanted}
 
 
 def _print_diff(terminal: Terminal, old: JsonObject, new: JsonObject) -> None:
@@ -279,8 +279,8 @@ def merge_key_lists(old: Sequence[Any], new: Sequence[Any]) -> list[Any]:
     For a public key that is in both, the new entry wins, since its expiry may have been extended.
     """
     renewed = {key: each for each in new if (key := get_string(each, "publicKey"))}
-    kept = [renewed.get(get_string(each, "publicKey"), each) for each in old]
-    return [*kept, *(each for each in new if each not in kept)]
+    preserved = [renewed.get(get_string(each, "publicKey"), each) for each in old]
+    return [*preserved, *(each for each in new if each not in preserved)]
 
 
 def _get_context_name(cluster: KubectlClient) -> str:

@@ -195,10 +195,10 @@ def choose_dry_run_deletion(
 
 
 def _parse_failed_attempt(error: KubectlError) -> DeletionAttempt:
-    _, refused, why = error.answer.partition(_SERVER_ERROR_PREFIX)
+    _, separator, why = error.answer.partition(_SERVER_ERROR_PREFIX)
     warnings = tuple(line for line in error.answer.splitlines() if line.startswith("Warning: "))
-    if warnings and not refused:
+    if warnings and not separator:
         return DeletionAttempt(HTTPStatus.OK, warnings=warnings)
     return DeletionAttempt(
-        HTTPStatus.FORBIDDEN if error.is_forbidden else 0, refused + why or error.answer
+        HTTPStatus.FORBIDDEN if error.is_forbidden else 0, separator + why or error.answer
     )

@@ -28,8 +28,12 @@ def describe_agent_bypass(cluster: KubectlClient, identity: JsonObject, namespac
                 return f"This agent can bypass Countersign: its credentials may impersonate other users (kubectl --as), who are not treated as agents. {remedy}"
         except KubectlError as error:
             return f"Could not check whether the agent's credentials may impersonate other users, which would bypass Countersign. Check it with `kubectl auth can-i impersonate users`. Error: {error}"
-    held = read_agent(identity).conditions.get("Held")
-    return f"This agent can bypass Countersign: {held.message}" if held.status == "False" else ""
+    held_condition = read_agent(identity).conditions.get("Held")
+    return (
+        f"This agent can bypass Countersign: {held_condition.message}"
+        if held_condition.status == "False"
+        else ""
+    )
 
 
 def _may_impersonate(cluster: KubectlClient, namespace: str) -> bool:

@@ -141,10 +141,10 @@ class Kubectl:
         return _parse_json_output(self.run_text(*arguments, "-o", "json"))
 
     def send_manifest(self, verb: str, document: JsonObject, *arguments: str) -> Any:
-        answer, said = self._run_after_first_login(
+        answer, stderr = self._run_after_first_login(
             (verb, "-f", "-", *arguments, "-o", "json"), json.dumps(document)
         )
-        _show_warnings(said)
+        _show_warnings(stderr)
         return _parse_json_output(answer)
 
     def send_raw_request(self, verb: str, path: str, document: JsonObject | None = None) -> Any:
@@ -267,7 +267,7 @@ class Kubectl:
                 raise
         if kubectl.returncode != 0:
             raise _build_kubectl_error(stderr_reader.read_all().strip())
-        return answer, stderr_reader.read_all()[stderr_reader.shown :]
+        return answer, stderr_reader.read_all()[stderr_reader.printed_length :]
 
 
 class _PipeReader(Thread):
@@ -277,7 +277,7 @@ class _PipeReader(Thread):
         super().__init__(daemon=True)
         self._pipe = cast("BufferedReader", pipe)
         self._read = bytearray()
-        self.shown = 0
+        self.printed_length = 0
         """How many characters have already been shown to the user."""
         self.start()
 
@@ -298,9 +298,9 @@ class _PipeReader(Thread):
         waiting = ""
         while self.is_alive():
             self.join(_PROMPT_DELAY)
-            if self.is_alive() and len(waiting) > self.shown:
-                sys.stderr.write(sanitize_for_display(waiting[self.shown :]))
-                self.shown = len(waiting)
+            if self.is_alive() and len(waiting) > self.printed_length:
+                sys.stderr.write(sanitize_for_display(waiting[self.printed_length :]))
+                self.printed_length = len(waiting)
             waiting = self._read.decode("utf-8", "replace")
 
 
@@ -442,8 +442,8 @@ def _find_error_hint(stderr: str) -> str:
 def _build_kubectl_error(stderr: str) -> KubectlError:
     answer = _KLOG_LINE.sub("", stderr)
     # Countersign's denial message already says what to do
-    if refusal := _COUNTERSIGN_DENIAL.search(answer):
-        return KubectlError(answer[refusal.end() :], answer)
+    if denial := _COUNTERSIGN_DENIAL.search(answer):
+        return KubectlError(answer[denial.end() :], answer)
     if remedy := _find_error_hint(answer):
         return KubectlError(remedy, answer)
     if KubectlError("", answer).is_rbac_denial:

@@ -29,9 +29,9 @@ def print_truncated(terminal: Terminal, text: str, indent: int = 0) -> None:
 
 def print_facts(terminal: Terminal, facts: Iterable[Fact], indent: int = 0) -> None:
     """Lines wrap inside their column, so that the requester's text cannot pass for another fact."""
-    shown = [fact for fact in facts if fact.lines]
-    column = max((len(fact.title) for fact in shown), default=0) + _GAP
-    for fact in shown:
+    visible_facts = [fact for fact in facts if fact.lines]
+    column = max((len(fact.title) for fact in visible_facts), default=0) + _GAP
+    for fact in visible_facts:
         lines = [each for line in fact.lines for each in _wrap(terminal, line, indent + column)]
         for place, line in enumerate(lines):
             title = fact.title if place == 0 else ""
@@ -51,10 +51,12 @@ def print_table(
     ]
     widths = [max(_measure("".join(row[place])) for row in table) for place in range(len(titles))]
     if terminal.is_tty:
-        room = terminal.width - sum(widths) + widths[flexible] - _COLUMN_GAP * (len(titles) - 1)
-        if room < min(widths[flexible], _MIN_FLEXIBLE_WIDTH):
+        available_width = (
+            terminal.width - sum(widths) + widths[flexible] - _COLUMN_GAP * (len(titles) - 1)
+        )
+        if available_width < min(widths[flexible], _MIN_FLEXIBLE_WIDTH):
             return False
-        widths[flexible] = min(widths[flexible], room)
+        widths[flexible] = min(widths[flexible], available_width)
     for row in table:
         parts: list[Part] = []
         for cell, width in zip(row, widths, strict=True):
@@ -86,7 +88,7 @@ def _measure(text: str) -> int:
     return sum(1 + (unicodedata.east_asian_width(character) in "WF") for character in text)
 
 
-def _take(text: str, width: int) -> str:
+def _take_prefix(text: str, width: int) -> str:
     taken = text[:width]
     while _measure(taken) > width:
         taken = taken[:-1]
@@ -94,7 +96,7 @@ def _take(text: str, width: int) -> str:
 
 
 def _cut(text: str, width: int) -> str:
-    return _take(text, width - len(_ELLIPSIS)) + _ELLIPSIS
+    return _take_prefix(text, width - len(_ELLIPSIS)) + _ELLIPSIS
 
 
 def _wrap(terminal: Terminal, parts: Line, indent: int) -> Iterator[Line]:
@@ -104,7 +106,7 @@ def _wrap(terminal: Terminal, parts: Line, indent: int) -> Iterator[Line]:
     width = max(terminal.width - indent, _MIN_TEXT_WIDTH) if terminal.is_tty else _measure(text)
     start = 0
     while start < len(text):
-        end = start + len(_take(text[start:], width))
+        end = start + len(_take_prefix(text[start:], width))
         if end < len(text) and (space := text.rfind(" ", start + 1, end + 1)) > 0:
             end = space
         yield _slice(cleaned, start, end)

@@ -126,8 +126,8 @@ def partition_registered_keys(
 ) -> tuple[list[JsonObject], list[JsonObject]]:
     """Split a Reviewer's spec.keys into the entries that are among `source_keys`, and the others."""
     data = {b64encode(key.blob).decode("ascii") for _, key in source_keys}
-    kept = [each for each in registered if get_string(each, "publicKey").split()[1] in data]
-    return kept, [each for each in registered if each not in kept]
+    remaining = [each for each in registered if get_string(each, "publicKey").split()[1] in data]
+    return remaining, [each for each in registered if each not in remaining]
 
 
 def list_passkeys(keys: Sequence[JsonObject]) -> list[JsonObject]:

@@ -10,7 +10,7 @@ from countersign.cli.program_name import get_program_name
 from countersign.cli.terminal import NoTerminalError, print_error
 from countersign.kube.document import JsonObject, get_list, get_name
 from countersign.kube.errors import CountersignError
-from countersign.presentation.change_requests import select_latest_rounds
+from countersign.presentation.change_requests import drop_superseded_requests
 from countersign.presentation.request_view import RequestView, identify_act, read_request
 
 CHANGE_REQUESTS: Final = f"changerequests.{GROUP}"
@@ -43,7 +43,8 @@ def find_change_requests(
     open_ones = get_list(cluster.run_json(*GET_OPEN_REQUESTS), "items")
     by_name = {get_name(each): each for each in open_ones}
     latest = {
-        each.act: by_name[each.name] for each in select_latest_rounds(map(read_request, open_ones))
+        each.act: by_name[each.name]
+        for each in drop_superseded_requests(map(read_request, open_ones))
     }
     every: Sequence[JsonObject] = ()
     found = set()
@@ -118,5 +119,5 @@ def format_command(
     `flags`: kubectl's own, with which this person has found them.
     """
     names = [request.name for request in requests]
-    shown = names if len(names) == 1 else [name.rpartition("-")[2] for name in names]
-    return " ".join([get_program_name(), verb, *shown, *map(quote, flags)])
+    short_names = names if len(names) == 1 else [name.rpartition("-")[2] for name in names]
+    return " ".join([get_program_name(), verb, *short_names, *map(quote, flags)])

@@ -76,13 +76,15 @@ def check_suspensions(identities: Sequence[JsonObject]) -> Iterator[Finding]:
             get_name(each)
         )
     for (suspension, in_force), names in groups.items():
-        said = f"agent {format_truncated_list(names, MAX_NAMES_LISTED)}: Suspended {describe_suspension(suspension)}."
+        message = f"agent {format_truncated_list(names, MAX_NAMES_LISTED)}: Suspended {describe_suspension(suspension)}."
         if in_force:
             remedy = f"to allow it to write again, run: {get_program_name()} resume {names[0]}"
-            yield Finding(FindingState.CHECK, said, remedy)
+            yield Finding(FindingState.CHECK, message, remedy)
         else:
             remedy = f"to see why, and which role bindings to delete, run: {get_program_name()} suspend {names[0]}"
-            yield Finding(FindingState.FAILED, f"{said} NOT IN FORCE: it may still write.", remedy)
+            yield Finding(
+                FindingState.FAILED, f"{message} NOT IN FORCE: it may still write.", remedy
+            )
 
 
 def build_active_agent_warnings(cluster: KubectlClient, by: str) -> list[str]:

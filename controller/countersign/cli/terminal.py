@@ -127,8 +127,8 @@ class Terminal:
         for title, lines in given:
             for part in lines:
                 for line in self._wrap_to_width(_get_plain_text(part), indent):
-                    shown = StyledText(line, part.code) if isinstance(part, StyledText) else line
-                    self.print_line(style_dim(title.ljust(indent)), shown)
+                    styled = StyledText(line, part.code) if isinstance(part, StyledText) else line
+                    self.print_line(style_dim(title.ljust(indent)), styled)
                     title = ""  # noqa: PLW2901  # show the title only next to the first line
 
     def _wrap_to_width(self, text: str, indent: int) -> list[str]:

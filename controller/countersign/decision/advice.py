@@ -38,7 +38,7 @@ _APPLIED_FILE_HINT: Final = "If your command has already deleted other objects, 
 
 @dataclass(frozen=True, slots=True)
 class DenialAdvice:
-    """`is_repeat`: the same command has just been refused for another object.
+    """`is_repeat`: the same command has just been denied for another object.
 
     `helm`: warnings, since Helm shows nothing else.
 
@@ -62,7 +62,7 @@ def build_denial_advice(
 ) -> DenialAdvice:
     change = facts.change
     by_touch = change.target.group != GROUP and all(
-        each.people_confirm for each in facts.hold.environments if each.mode is Mode.ENFORCE
+        each.people_confirm for each in facts.applicable.environments if each.mode is Mode.ENFORCE
     )
     if not isinstance(change, Deletion):
         return DenialAdvice(can_confirm=by_touch)

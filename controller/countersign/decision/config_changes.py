@@ -35,7 +35,7 @@ from countersign.signatures.ssh_key import InvalidKeyError, parse_public_key
 
 @dataclass(frozen=True, slots=True)
 class ConfigApprovalRequirement:
-    hold: ApplicableEnvironments
+    applicable: ApplicableEnvironments
     weakenings: tuple[str, ...] = ()
     """One phrase for each protection that the change removes."""
     unapprovable: bool = False
@@ -81,19 +81,19 @@ def assess_config_change(
                 )
             if not weaker:
                 return _NO_APPROVAL_NEEDED
-            held = select_applicable_environments(
+            applicable = select_applicable_environments(
                 _list_all_environments(snapshot)
                 if _adds_default_exception(before, after)
                 else (before,),
                 actor,
                 user,
             )
-            if not held.environments:
+            if not applicable.environments:
                 others = weakening.find_namespaces_covered_elsewhere(
                     before, after, snapshot.environments.values(), snapshot.namespaces
                 )
                 weaker = weakening.list_environment_weakenings(before, after, others)
-            return ConfigApprovalRequirement(held, weaker)
+            return ConfigApprovalRequirement(applicable, weaker)
         case (None, ProtectedEnvironment() as after) if (
             change.operation is Operation.CREATE and _adds_default_exception(None, after)
         ):

@@ -59,12 +59,12 @@ def find_eligible_confirmer(
     """The requester's Reviewer, if their own confirmation would currently allow a change to this
     target; otherwise None.
     """
-    held = tuple(environments)
+    applicable = tuple(environments)
     if (
         not isinstance(actor, Human)
         or target.group == GROUP
-        or not held
-        or not all(each.people_confirm for each in held)
+        or not applicable
+        or not all(each.people_confirm for each in applicable)
     ):
         return None
     reviewer = snapshot.reviewers.get(actor.reviewer)
@@ -72,7 +72,8 @@ def find_eligible_confirmer(
         reviewer
         if reviewer is not None
         and any(
-            _is_valid_confirming_key(key, held, snapshot, now) for key in reviewer.confirming_keys
+            _is_valid_confirming_key(key, applicable, snapshot, now)
+            for key in reviewer.confirming_keys
         )
         else None
     )
@@ -114,7 +115,7 @@ def find_valid_confirmation(
     """The earliest valid confirmation, or None."""
     if reviewer is None:
         return None
-    votes, held = [], tuple(environments)
+    votes, applicable = [], tuple(environments)
     for approval in snapshot.approvals.get(request.meta.name, ()):
         created = approval.meta.created
         if (
@@ -129,7 +130,9 @@ def find_valid_confirmation(
             )
         except ApprovalRefused:
             continue
-        if created <= request.expires_at and is_key_type_accepted(held, hardware=public.hardware):
+        if created <= request.expires_at and is_key_type_accepted(
+            applicable, hardware=public.hardware
+        ):
             votes.append(
                 Vote(approval.meta.name, reviewer.meta.name, key.name, public.hardware, created)
             )

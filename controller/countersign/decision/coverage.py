@@ -60,9 +60,14 @@ def find_environments_for_deletion(
         and not deletion.labels.keys().isdisjoint((LABEL_KEPT, LABEL_HISTORY))
     ):
         # `discard` deletes such ConfigMaps
-        kept_for = deletion.annotations.get(ANNOTATION_ENVIRONMENTS, "").split(",")
+        retaining_environments = deletion.annotations.get(ANNOTATION_ENVIRONMENTS, "").split(",")
         return _add_default_environment(
-            tuple(e for e in everything if e.meta.name in kept_for or kind in e.resources), snapshot
+            tuple(
+                e
+                for e in everything
+                if e.meta.name in retaining_environments or kind in e.resources
+            ),
+            snapshot,
         )
     takes_data = kind in DATA_KINDS or (losses is not None and losses.volumes != 0)
     runs = kind in RUNNING_KINDS or (

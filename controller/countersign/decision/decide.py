@@ -60,7 +60,7 @@ class DecisionFacts:
     snapshot: Snapshot
     now: datetime
     cool_off: timedelta
-    hold: ApplicableEnvironments
+    applicable: ApplicableEnvironments
     namespace: Namespace | None = None
     created: datetime | None = None
     losses: Mapping[Target, Losses] = field(default_factory=dict)
@@ -171,25 +171,28 @@ def decide_admission(facts: DecisionFacts) -> Verdict:
     # Rule 1: agents never write our custom resources
     if isinstance(facts.change, ConfigResourceWrite) and isinstance(facts.who, Agent):
         return DenyVerdict(Reason.FORBIDDEN, sentence=_AGENT_ON_SETTINGS)
-    if not facts.hold.environments:  # Rule 2: no environment requires approval
+    if not facts.applicable.environments:  # Rule 2: no environment requires approval
         return AllowVerdict(
-            Reason.EXCEPTED if facts.hold.excepted else Reason.NOT_HELD, facts.hold.excepted
+            Reason.EXCEPTED if facts.applicable.excepted else Reason.NOT_HELD,
+            facts.applicable.excepted,
         )
     enforcing = tuple(
-        environment for environment in facts.hold.environments if environment.mode is Mode.ENFORCE
+        environment
+        for environment in facts.applicable.environments
+        if environment.mode is Mode.ENFORCE
     )
     # Rule 3: lockdown and break-glass
     if enforcing and isinstance(facts.who, Agent) and get_active_lockdown(facts.snapshot):
         return DenyVerdict(Reason.LOCKED, enforcing)
     if isinstance(facts.who, Human) and is_break_glass_active(facts.snapshot, facts.now):
-        return AllowVerdict(Reason.GLASS_BROKEN, facts.hold.environments)
+        return AllowVerdict(Reason.GLASS_BROKEN, facts.applicable.environments)
     remaining = tuple(
         environment
-        for environment in facts.hold.environments
+        for environment in facts.applicable.environments
         if not _is_own_work(environment, facts)
     )
     if not remaining:  # Rule 4: the requester's own work
-        return AllowVerdict(Reason.OWN_WORK, facts.hold.environments)
+        return AllowVerdict(Reason.OWN_WORK, facts.applicable.environments)
     enforced = tuple(environment for environment in remaining if environment.mode is Mode.ENFORCE)
     current = find_current_round(facts.act.digest, facts.snapshot)
     state = _evaluate_own_request(current, facts, enforced) if current else None
@@ -298,7 +301,7 @@ def may_be_own_work(facts: DecisionFacts) -> bool:
 
     A live read must confirm that, even if the change is allowed for another reason.
     """
-    return any(_is_own_work(environment, facts) for environment in facts.hold.environments)
+    return any(_is_own_work(environment, facts) for environment in facts.applicable.environments)
 
 
 def _is_own_work(environment: ProtectedEnvironment, facts: DecisionFacts) -> bool:

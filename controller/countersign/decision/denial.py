@@ -286,10 +286,10 @@ def deny_too_many_requests(context: DenialContext, reached_limit: ReachedLimit) 
         (
             *_build_denial_causes("Limited", "", needs_human=True),
             ("waiting", str(len(reached_limit.waiting))),
-            ("limit", str(reached_limit.most)),
+            ("limit", str(reached_limit.max_requests)),
         ),
         f"TOO MANY OPEN CHANGE REQUESTS: {next_step}{context.not_done_message}. No change request was created for it.",
-        f"{len(reached_limit.waiting)} change requests of {reached_limit.scope} are pending, and the limit is {reached_limit.most}. {_NOT_A_PERMISSION_PROBLEM}, so do not try another identity or a workaround.",
+        f"{len(reached_limit.waiting)} change requests of {reached_limit.scope} are pending, and the limit is {reached_limit.max_requests}. {_NOT_A_PERMISSION_PROBLEM}, so do not try another identity or a workaround.",
         "Too many change requests are pending. Retry after reviewers have decided on some of them, or after the first has expired "
         f"({_format_time_to_minute(reached_limit.waiting[0].expires_at)}). Pending: {waiting}",
     )

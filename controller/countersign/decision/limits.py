@@ -52,7 +52,7 @@ class ReachedLimit:
 
     scope: str
     """Whose requests the limit counts. It completes the message "20 change requests of …"."""
-    most: int
+    max_requests: int
     waiting: tuple[ChangeRequest, ...]
     """The pending change requests, sorted by expiry."""
 
@@ -84,12 +84,12 @@ def find_reached_limit(
         ),
         ("all requesters together", limits.per_cluster, CLUSTER_QUEUE_KEY),
     )
-    for whose, most, queue in groups:
+    for whose, max_requests, queue in groups:
         opened = snapshot.queues.list_unexpired(queue, now) + [
             request for request, queues in more if queue in queues
         ]
         # The exact count verifies signatures, which is slow, so compute it only near the limit.
-        if len(opened) < most:
+        if len(opened) < max_requests:
             continue
         waiting = sorted(
             (request for request in opened if _is_pending(request, snapshot, now)),
@@ -104,7 +104,7 @@ def find_reached_limit(
                 or explain_approval_not_needed(request, snapshot)
             )
         ]
-        for bound, counted in ((most, there), (most * _OBSOLETE_FACTOR, waiting)):
+        for bound, counted in ((max_requests, there), (max_requests * _OBSOLETE_FACTOR, waiting)):
             if len(counted) >= bound:
                 return ReachedLimit(whose, bound, tuple(counted))
     return None

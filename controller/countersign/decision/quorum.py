@@ -184,13 +184,13 @@ def count_approvals(
     keys.
     """
     barred_people = _find_barred_approvers(request, snapshot, who)
-    judged = _collect_quorum_environments(request, snapshot, environments)
+    quorum_environments = _collect_quorum_environments(request, snapshot, environments)
     approvals = sorted(snapshot.approvals.get(request.meta.name, ()), key=_get_creation_sort_key)
     votes: dict[str, Vote] = {}
     # Keyed by normalized username, because one person may have two Reviewers
     signed: dict[str, str] = {}
     keys: set[bytes] = set()
-    refused: dict[str, str] = {}
+    invalid_approvals: dict[str, str] = {}
     rejection = next(
         (approval for approval in approvals if approval.verdict is ReviewerVerdict.REJECT), None
     )
@@ -199,18 +199,18 @@ def count_approvals(
             continue
         usernames = _get_reviewer_usernames(approval.reviewer, snapshot)
         if before := next((signed[username] for username in usernames if username in signed), ""):
-            refused[approval.meta.name] = (
+            invalid_approvals[approval.meta.name] = (
                 f"{before} has already approved, and each person counts once. Ask another reviewer."
             )
             continue
         try:
             vote, key = _verify_approval(approval, request, snapshot, barred_people, now)
-            _check_counts_for_any_environment(vote, judged, snapshot)
+            _check_counts_for_any_environment(vote, quorum_environments, snapshot)
         except ApprovalRefused as refusal:
-            refused[approval.meta.name] = str(refusal)
+            invalid_approvals[approval.meta.name] = str(refusal)
             continue
         if key in keys:
-            refused[approval.meta.name] = (
+            invalid_approvals[approval.meta.name] = (
                 f"The key {vote.key} of {vote.reviewer} was already used by another reviewer, and each key counts once. Use a key of your own."
             )
             continue
@@ -220,11 +220,11 @@ def count_approvals(
     more = _count_extra_approvals_required(request, snapshot, who)
     tallies = tuple(
         _count_environment_votes(environment, tuple(votes.values()), snapshot, more)
-        for environment in judged
+        for environment in quorum_environments
     )
     required = max([request.required, *(each.required for each in tallies)])
-    by = find_request_confirmer(request, judged, snapshot, now, who)
-    confirmation = find_valid_confirmation(request, by, judged, snapshot, now)
+    by = find_request_confirmer(request, quorum_environments, snapshot, now, who)
+    confirmation = find_valid_confirmation(request, by, quorum_environments, snapshot, now)
     quorum_at = _find_quorum_time(tuple(votes.values()), required, tallies)
     if confirmation and quorum_at and quorum_at > confirmation.at:
         # Use the later of confirmation and quorum, because it stays valid longer
@@ -247,9 +247,9 @@ def count_approvals(
         votes=tuple(votes.values()),
         required=required,
         environments=tallies,
-        invalid=refused,
+        invalid=invalid_approvals,
         rejection=rejection,
-        eligible=_list_eligible_reviewers(request, snapshot, barred_people, judged),
+        eligible=_list_eligible_reviewers(request, snapshot, barred_people, quorum_environments),
         quorum_at=quorum_at,
         usable_until=min(request.expires_at, quorum_at + window) if quorum_at else None,
         confirmer=by.meta.name if by else "",
@@ -281,14 +281,17 @@ def validate_new_approval(
     check_approval_creator(approval, creator, snapshot)
     # 3. The reviewer must be allowed to approve for this requester.
     reviewer = snapshot.reviewers.get(approval.reviewer)
-    confirms, now_holding = (
+    confirms, current_environments = (
         approval.verdict is ReviewerVerdict.CONFIRM,
         find_current_environments(request, snapshot),
     )
-    judged = _collect_quorum_environments(request, snapshot, now_holding)
+    quorum_environments = _collect_quorum_environments(request, snapshot, current_environments)
     if confirms:
         reviewer = check_confirmer(
-            approval.reviewer, find_request_confirmer(request, judged, snapshot, now), request, now
+            approval.reviewer,
+            find_request_confirmer(request, quorum_environments, snapshot, now),
+            request,
+            now,
         )
     else:
         check_reviewer_may_approve(
@@ -320,11 +323,11 @@ def validate_new_approval(
     vote = Vote(approval.meta.name, reviewer.meta.name, key.name, public.hardware, now)
     # 5. The approval must count for at least one environment.
     if not confirms:
-        _check_counts_for_any_environment(vote, judged, snapshot)
-    elif not is_key_type_accepted(judged, hardware=vote.hardware):
+        _check_counts_for_any_environment(vote, quorum_environments, snapshot)
+    elif not is_key_type_accepted(quorum_environments, hardware=vote.hardware):
         raise _build_hardware_key_error(vote)
     # 6. The round must still be open.
-    state = evaluate_change_request(request, snapshot, now, environments=now_holding)
+    state = evaluate_change_request(request, snapshot, now, environments=current_environments)
     if state.phase in (RequestPhase.REJECTED, RequestPhase.ENDED):
         raise ApprovalRefused(
             ApprovalFault.ENDED,

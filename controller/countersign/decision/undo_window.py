@@ -75,7 +75,7 @@ def get_own_work_periods(
         if each.own_work and each.mode is Mode.ENFORCE and each.protect is Protect.EVERYTHING
     ]
     return max((free for free, _ in times), default=timedelta()), max(
-        (kept for _, kept in times), default=timedelta()
+        (retention for _, retention in times), default=timedelta()
     )
 
 

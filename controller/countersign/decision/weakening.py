@@ -211,13 +211,13 @@ def list_dropped_sponsorships(
     """
     if old is None or not new.keys:
         return ()
-    gone, kept = old.known_as - new.known_as, {new.meta.name, *new.known_as}
+    gone, remaining = old.known_as - new.known_as, {new.meta.name, *new.known_as}
     return tuple(
         f"a sponsor of {identity.meta.name} is no longer known by that name"
         for identity in identities
         if (
             gone & (sponsors := set(map(casefold_username, identity.sponsors)))
-            and not kept & sponsors
+            and not remaining & sponsors
         )
         or (
             identity.sponsor_from_username

@@ -287,7 +287,7 @@ def _replace_misleading_phrases(text: str) -> str:
 
 def _sanitize_warnings(warnings: Iterable[str]) -> list[str]:
     """Make each warning a single line, drop duplicates, and stay within the API server's limits."""
-    kept: list[str] = []
+    selected: list[str] = []
     remaining = MAX_WARNINGS
     lines = (_replace_misleading_phrases(_CONTROL.sub(" ", text).strip()) for text in warnings)
     for line in dict.fromkeys(
@@ -295,5 +295,5 @@ def _sanitize_warnings(warnings: Iterable[str]) -> list[str]:
     ):
         if line and len(line) <= remaining:
             remaining -= len(line)
-            kept.append(line)
-    return kept
+            selected.append(line)
+    return selected

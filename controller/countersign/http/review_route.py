@@ -100,7 +100,7 @@ class ReviewRoute(APIRoute):
                     counters.count_malformed_request(error.status)
                 message = str(error).encode("utf-8", "backslashreplace")
                 response = HttpReply(error.status, message, "text/plain", decided=False)
-            if _get_connection(request).web.leaving:
+            if _get_connection(request).web.draining:
                 response.headers["connection"] = "close"
             return response
 
@@ -172,7 +172,7 @@ async def _receive_body(request: Request, memory: _MemoryReservation) -> bytes:
     while True:
         # If the client has disconnected, the body ends here, and is not valid JSON.
         message = await request.receive()
-        connection.heard()
+        connection.record_activity()
         chunks.append(message.get("body", b""))
         memory.reserve(2 * len(chunks[-1]))  # once for the chunks, once for the joined body
         size += measure_text(chunks[-1])

@@ -35,7 +35,7 @@ SHUTDOWN_TIMEOUT: Final = 9
 """
 
 MAX_UNREAD_BYTES: Final = 128 * 1024
-"""The most received bytes that the application may leave unread. uvicorn stops reading a body at
+"""The limit on received bytes that the application leaves unread. uvicorn stops reading a body at
 half of this, so any more bytes are oversized headers, or were sent after the response.
 """
 
@@ -57,7 +57,7 @@ class HttpServer(uvicorn.Server):
         most: int = MAX_CONNECTIONS,
     ) -> None:
         self.context, self.drain, self.idle, self.most = context, drain, idle, most
-        self.leaving = False
+        self.draining = False
         self.open: set[Connection] = set()
         config = uvicorn.Config(
             app,
@@ -74,7 +74,7 @@ class HttpServer(uvicorn.Server):
         super().__init__(config)
 
     def handle_exit(self, sig: int, frame: FrameType | None) -> None:  # noqa: ARG002  (the signature of a signal handler)
-        self.leaving = True
+        self.draining = True
         loop = asyncio.get_running_loop()
         loop.call_soon_threadsafe(
             loop.call_later,
@@ -114,7 +114,7 @@ class Connection(HttpToolsProtocol):
         self._unread = 0
         self._idle_since = time.monotonic()
 
-    def heard(self) -> None:
+    def record_activity(self) -> None:
         self._unread = 0
         self._idle_since = time.monotonic()
 

@@ -32,7 +32,7 @@ from countersign.kube.document import JsonObject, get_string, parse_json
 from countersign.kube.trust import allow_legacy_ca_certificates
 
 MAX_PAGE_OBJECTS: Final = 250
-"""The most objects in one page of a list."""
+"""The maximum number of objects in one page of a list."""
 
 # The size limit of a page with more than one object. Parsed JSON takes twelve times as much memory.
 _MAX_PAGE_BYTES: Final = 2_000_000

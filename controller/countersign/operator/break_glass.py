@@ -41,8 +41,8 @@ class BreakGlassReconciler:
         self,
         clock: Clock,
         log: DecisionLog,
-        notices: ApiEventRecorder,
-        meter: OperatorMetrics,
+        event_recorder: ApiEventRecorder,
+        metrics: OperatorMetrics,
         notify_all: Callable[[Notification], object],
     ) -> None:
         """`notify_all` sends a notification to all addresses, since people have only minutes to
@@ -50,8 +50,8 @@ class BreakGlassReconciler:
         """
         self._clock = clock
         self._records = log
-        self._notices = notices
-        self._meter = meter
+        self._event_recorder = event_recorder
+        self._metrics = metrics
         self._notify_all = notify_all
         self._announced: BreakGlass | None = None
         self._is_broken = False
@@ -60,7 +60,7 @@ class BreakGlassReconciler:
         default, now = snapshot.default_environment, self._clock.now()
         glass = default.glass if default is not None else None
         is_broken = is_break_glass_active(snapshot, now)
-        self._meter.set_break_glass(is_broken)
+        self._metrics.set_break_glass(is_broken)
         is_ahead = glass is not None and now < glass.since
         if default is not None and glass is not None and is_ahead and glass != self._announced:
             await self._report_break_glass(
@@ -99,7 +99,7 @@ class BreakGlassReconciler:
                 "\n".join([escape_markup(message), *command]),
             )
         )
-        await self._notices.record_event(
+        await self._event_recorder.record_event(
             build_environment_event(DEFAULT_ENVIRONMENT, default.meta.uid, reason, sentence)
         )
 

@@ -23,7 +23,8 @@ from countersign.rbac.cache import RbacCache
 class OperatorContext:
     """What most reconcilers need, those of features too.
 
-    `urgent` wakes the loop that writes the guards. `woken` wakes the loop that informs people.
+    `urgent` wakes the loop that writes the admission policies and webhook configurations.
+    `woken` wakes the loop that writes statuses and sends notifications.
     """
 
     def __init__(
@@ -45,7 +46,7 @@ class OperatorContext:
         self.metrics = OperatorMetrics(version=VERSION)
         self.owner = ChartRole(self.api)
         self.statuses = StatusWriter(self.api, self.clock)
-        self.notices = ApiEventRecorder(self.api, self.clock)
+        self.event_recorder = ApiEventRecorder(self.api, self.clock)
         ours = [
             get_collection_path(plural)
             for plural in ClusterCache.list_cached_resources()

@@ -81,20 +81,20 @@ class CrdReconciler:
         Return False if the caller must check the CRD again.
         """
         owners = get_list(live, "metadata", "managedFields")
-        kept = [
+        remaining = [
             owner
             for owner in owners
             if get_string(owner, "operation") == "Apply" or get_string(owner, "subresource")
         ]
-        if len(kept) == len(owners):
+        if len(remaining) == len(owners):
             return True
-        if kept:  # the API server ignores an empty managedFields list
+        if remaining:  # the API server ignores an empty managedFields list
             try:
                 name = get_name(live)
                 await self._api.replace(
                     f"{_COLLECTION}/{name}",
-                    {**live, "metadata": {**live["metadata"], "managedFields": kept}},
+                    {**live, "metadata": {**live["metadata"], "managedFields": remaining}},
                 )
             except ConflictError:
                 return False
-        return bool(kept)
+        return bool(remaining)

@@ -199,13 +199,13 @@ class LeaderElector:
                 "leaseTransitions": transitions + 1 if isinstance(transitions, int) else 0,
             }
         spec |= {"holderIdentity": holder, "leaseDurationSeconds": seconds, "renewTime": now}
-        kept = get_mapping(lease, "metadata")
+        previous_metadata = get_mapping(lease, "metadata")
         metadata = {
             "name": self._name,
             **{
-                key: kept[key]
+                key: previous_metadata[key]
                 for key in ("labels", "ownerReferences", "resourceVersion")
-                if key in kept
+                if key in previous_metadata
             },
         }
         return {

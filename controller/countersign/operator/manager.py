@@ -53,7 +53,7 @@ class ReconcileLoop:
         state: CachedState,
         reconcilers: Sequence[Reconciler],
         clock: Clock,
-        meter: OperatorMetrics,
+        metrics: OperatorMetrics,
         woken: asyncio.Event,
         *,
         definitions: CrdUpdater | None = None,
@@ -66,7 +66,7 @@ class ReconcileLoop:
         self._definitions = definitions
         self._reconcilers = reconcilers
         self._clock = clock
-        self._meter = meter
+        self._metrics = metrics
         self._woken = woken
         self._failures = 0
         self.done_once = False
@@ -102,7 +102,7 @@ class ReconcileLoop:
         for message in errors:
             _log.warning("reconciling failed: %s", message)
         now = self._clock.now()
-        self._meter.count_reconcile(self._name, succeeded=not errors, timestamp=now.timestamp())
+        self._metrics.count_reconcile(self._name, succeeded=not errors, timestamp=now.timestamp())
         if errors:
             # Back off, but never longer than after a success: the failed pass may have left an
             # admission policy unrestored.

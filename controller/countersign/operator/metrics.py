@@ -64,7 +64,7 @@ class OperatorMetrics:
         )
         for kind in ("agentidentities", "protectedenvironments", "reviewers"):
             self._weakened.labels(kind)
-        self._held = gauge(
+        self._agent_no_bypass = gauge(
             "countersign_agent_held",
             "1 if the operator found no direct bypass. It cannot see the permissions of an agent that uses a person's credentials.",
             ["agent"],
@@ -103,8 +103,8 @@ class OperatorMetrics:
     def set_leader(self, is_leader: bool) -> None:
         self._leading.set(1 if is_leader else 0)
 
-    def count_repair(self, guard: str, change: str) -> None:
-        self._repairs.labels(guard, change).inc()
+    def count_repair(self, admission_object: str, change: str) -> None:
+        self._repairs.labels(admission_object, change).inc()
 
     def set_lockdown(self, is_locked: bool) -> None:
         self._locked.set(1 if is_locked else 0)
@@ -125,9 +125,9 @@ class OperatorMetrics:
         self._weakened.labels(kind).inc()
 
     def set_agent_postures(self, has_no_bypass: Mapping[str, bool]) -> None:
-        self._held.clear()
+        self._agent_no_bypass.clear()
         for agent, holds in has_no_bypass.items():
-            self._held.labels(agent).set(1 if holds else 0)
+            self._agent_no_bypass.labels(agent).set(1 if holds else 0)
 
     def set_suspended_agents(self, in_force: Mapping[str, bool]) -> None:
         self._suspended.clear()

@@ -91,7 +91,11 @@ class StatusWriter:
             )
             for condition in report.conditions
         }
-        stay = [now.pop(kind, kept) for kind, kept in before.items() if kind not in report.removed]
+        stay = [
+            now.pop(kind, previous)
+            for kind, previous in before.items()
+            if kind not in report.removed
+        ]
         return stay + list(now.values())
 
     def _render_condition(

@@ -62,16 +62,16 @@ class SuspensionReconciler:
         *,
         statuses: StatusWriter,
         log: DecisionLog,
-        notices: ApiEventRecorder,
-        meter: OperatorMetrics,
+        event_recorder: ApiEventRecorder,
+        metrics: OperatorMetrics,
         notify: Callable[[str, Notification], object],
     ) -> None:
         self._api = api
         self._clock = clock
         self._statuses = statuses
         self._records = log
-        self._notices = notices
-        self._meter = meter
+        self._event_recorder = event_recorder
+        self._metrics = metrics
         self._notify = notify
         self._waiting: dict[tuple[str, str], float] = {}
         """Since when an identity's suspension should have begun or ended (monotonic seconds)."""
@@ -110,7 +110,7 @@ class SuspensionReconciler:
                 await self._report_condition(
                     identity, _build_unenforced_condition(suspension), snapshot.cluster.name
                 )
-        self._meter.set_suspended_agents(in_force)
+        self._metrics.set_suspended_agents(in_force)
         if not concerned:
             self._announced.clear()
             self._latest.clear()
@@ -219,7 +219,7 @@ class SuspensionReconciler:
             _build_suspension_notification(state, names, message, cluster),
         )
         about = Target(GROUP, VERSION, _IDENTITIES, meta.name, uid=meta.uid)
-        await self._notices.record_event(
+        await self._event_recorder.record_event(
             KubernetesEvent("AgentIdentity", about, state, message, warning=state != "Resumed")
         )
 

@@ -44,9 +44,9 @@ def _truncate_to_schema(value: Any, schema: Mapping[str, Any]) -> Any:
             }
         case list() | tuple():
             most = schema.get("maxItems", len(value))
-            kept = [_truncate_to_schema(each, schema.get("items", {})) for each in value[:most]]
-            if len(value) > most and isinstance(kept[-1], str):
-                kept[-1] = f"and {len(value) - most + 1} more"
-            return kept
+            items = [_truncate_to_schema(each, schema.get("items", {})) for each in value[:most]]
+            if len(value) > most and isinstance(items[-1], str):
+                items[-1] = f"and {len(value) - most + 1} more"
+            return items
         case _:
             return value

@@ -60,16 +60,16 @@ class WebhookHealthReconciler:
         self,
         api: DryRunApi,
         clock: Clock,
-        notices: ApiEventRecorder,
-        meter: OperatorMetrics,
+        event_recorder: ApiEventRecorder,
+        metrics: OperatorMetrics,
         *,
         namespace: str,
         wake: Callable[[], None],
     ) -> None:
         self._api = api
         self._clock = clock
-        self._notices = notices
-        self._meter = meter
+        self._event_recorder = event_recorder
+        self._metrics = metrics
         self._pods = f"kubectl -n {namespace} get pods"
         self._wake = wake
         self._failures = 0
@@ -137,11 +137,11 @@ class WebhookHealthReconciler:
         restart does not count as a change.
         """
         now, default = self.condition, snapshot.default_environment
-        self._meter.set_webhook_unreachable(not now.holds)
+        self._metrics.set_webhook_unreachable(not now.holds)
         before, self._was_in_force = self._was_in_force, now.holds
         if default is not None and before is not None and now.holds != before:
             reason = "WebhookReachable" if now.holds else now.reason
-            await self._notices.record_event(
+            await self._event_recorder.record_event(
                 build_environment_event(
                     DEFAULT_ENVIRONMENT,
                     default.meta.uid,

@@ -90,24 +90,27 @@ _CANNOT_CARRY_LABEL: Final = (
 
 
 def list_labelled_kinds(
-    site: ClusterConfig, environments: Iterable[ProtectedEnvironment]
+    cluster_config: ClusterConfig, environments: Iterable[ProtectedEnvironment]
 ) -> list[GroupResource]:
     """The kinds whose objects get the label of the agent that writes them."""
     listed = [kind for environment in environments for kind in environment.resources]
-    owning = [*site.observed.kinds, *(kind for kind, _ in site.observed.objects)]
-    noted = metadata.list_creator_annotated_kinds(site) - CREATOR_TRACKED_KINDS
+    owning = [
+        *cluster_config.observed.kinds,
+        *(kind for kind, _ in cluster_config.observed.objects),
+    ]
+    noted = metadata.list_creator_annotated_kinds(cluster_config) - CREATOR_TRACKED_KINDS
     return [*POD_CREATING_KINDS, *_RBAC_KINDS, *_DATA_KINDS, *AUTOSCALERS, *owning, *listed, *noted]
 
 
 def build_label_policies(
-    site: ClusterConfig,
+    cluster_config: ClusterConfig,
     shards: Sequence[AgentShard],
     identities: Iterable[AgentIdentity],
     environments: Sequence[ProtectedEnvironment],
 ) -> list[AdmissionObject]:
     known = sorted(identities, key=lambda identity: identity.meta.name)
     kinds = (
-        list_labelled_kinds(site, environments)
+        list_labelled_kinds(cluster_config, environments)
         if shards or select_environments_labelling_humans(environments)
         else []
     )
@@ -116,17 +119,22 @@ def build_label_policies(
     variables = [
         *build_identity_variables("agents", shards),
         build_variable("agent", "variables.agents.size() > 0"),
-        *metadata.build_shared_variables(site),
+        *metadata.build_shared_variables(cluster_config),
     ]
-    made = _build_validating_policy(site, agent, variables, known, kinds, environments)
+    made = _build_validating_policy(cluster_config, agent, variables, known, kinds, environments)
     frame = build_match_constraints(
         *build_rules_for_kinds([*kinds, *(GroupResource("", each) for each in NAMESPACES)], _WRITES)
     )
-    if site.mutating:
-        return [*made, *_build_mutating_policy(site, agent, variables, frame, environments)]
+    if cluster_config.mutating:
+        return [
+            *made,
+            *_build_mutating_policy(cluster_config, agent, variables, frame, environments),
+        ]
     return [
         *made,
-        build_label_webhook_configuration(site, NAME, shards, frame["resourceRules"], environments),
+        build_label_webhook_configuration(
+            cluster_config, NAME, shards, frame["resourceRules"], environments
+        ),
     ]
 
 
@@ -163,7 +171,7 @@ def build_identity_variables(variable_name: str, shards: Sequence[AgentShard]) -
 
 
 def _build_validating_policy(
-    site: ClusterConfig,
+    cluster_config: ClusterConfig,
     is_agent_cel: str,
     variables: Sequence[Json],
     identities: Sequence[AgentIdentity],
@@ -204,9 +212,9 @@ def _build_validating_policy(
         "failurePolicy": "Fail",
         "matchConstraints": build_match_constraints(*rules),
         "matchConditions": [build_match_condition_entry("an-agent-or-a-mark", concerned)],
-        "variables": [*variables, *tables, metadata.build_new_owners_variable(site)],
+        "variables": [*variables, *tables, metadata.build_new_owners_variable(cluster_config)],
         "validations": metadata.build_metadata_validations(
-            site,
+            cluster_config,
             owners_restricted=metadata.are_namespace_owners_restricted(
                 environments, agents=is_agent_cel != FALSE
             ),
@@ -219,8 +227,8 @@ def _build_validating_policy(
             },
         ],
     }
-    if not site.mutating:
-        return build_validating_policy(site, NAME, spec)
+    if not cluster_config.mutating:
+        return build_validating_policy(cluster_config, NAME, spec)
     unlabelled = build_match_constraints(
         *always, ResourceRule("*", ["*"], ["DELETE"]), *_CANNOT_CARRY_LABEL
     )
@@ -229,10 +237,12 @@ def _build_validating_policy(
         "excludeResourceRules": unlabelled["resourceRules"][: len(always)],
     }
     labelled = [
-        {**written, "objectSelector": build_label_object_selector(site, label)}
+        {**written, "objectSelector": build_label_object_selector(cluster_config, label)}
         for label in (LABEL_AGENT, LABEL_PERSON)
     ]
-    return build_validating_policy(site, NAME, spec, binding_constraints=[unlabelled, *labelled])
+    return build_validating_policy(
+        cluster_config, NAME, spec, binding_constraints=[unlabelled, *labelled]
+    )
 
 
 def _build_sponsor_tables(identities: Iterable[AgentIdentity]) -> list[str]:
@@ -253,7 +263,7 @@ def _build_sponsor_tables(identities: Iterable[AgentIdentity]) -> list[str]:
 
 
 def _build_mutating_policy(
-    site: ClusterConfig,
+    cluster_config: ClusterConfig,
     is_agent_cel: str,
     variables: Sequence[Json],
     match_constraints: Json,
@@ -279,11 +289,11 @@ def _build_mutating_policy(
         "variables": [
             *variables,
             build_variable("writer", writer),
-            *metadata.build_desired_metadata_variables(site, environments),
+            *metadata.build_desired_metadata_variables(cluster_config, environments),
         ],
         "mutations": [{"patchType": "JSONPatch", "jsonPatch": {"expression": patch}}],
     }
-    return build_mutating_policy(site, NAME, spec)
+    return build_mutating_policy(cluster_config, NAME, spec)
 
 
 def _build_metadata_patch_cel(metadata_field: str) -> str:

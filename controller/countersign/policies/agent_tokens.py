@@ -63,7 +63,7 @@ _SECRETS_ACCOUNT_NAME: Final = (
 
 
 def build_agent_token_policies(
-    site: ClusterConfig,
+    cluster_config: ClusterConfig,
     identities: Sequence[AgentIdentity],
     environments: Sequence[ProtectedEnvironment],
     reviewers: Sequence[Reviewer],
@@ -116,7 +116,7 @@ def build_agent_token_policies(
             )
         ],
     }
-    made = build_validating_policy(site, NAME, spec)
+    made = build_validating_policy(cluster_config, NAME, spec)
     return (
         made
         if any(environment.mode is Mode.ENFORCE for environment in environments)

@@ -24,7 +24,7 @@ NAME: Final = "countersign-controllers"
 
 
 def build_controller_account_policies(
-    site: ClusterConfig, shards: Sequence[AgentShard]
+    cluster_config: ClusterConfig, shards: Sequence[AgentShard]
 ) -> list[AdmissionObject]:
     if not shards:
         return []
@@ -41,4 +41,4 @@ def build_controller_account_policies(
             ),
         ],
     }
-    return build_validating_policy(site, NAME, spec)
+    return build_validating_policy(cluster_config, NAME, spec)

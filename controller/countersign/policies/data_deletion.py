@@ -1,8 +1,8 @@
-"""Changes after which a controller deletes data: disks, snapshots, a StatefulSet's claims, and
+"""Changes after which a controller deletes data: disks, snapshots, a StatefulSet's PVCs, and
 objects with a new owner.
 
-Agents may not make them (agent_rules/table.py). People who are held back need signatures for some
-(policies/webhooks/).
+Agents may not make them (agent_rules/table.py). People whose changes are protected need
+approval for some (policies/webhooks/).
 """
 
 from typing import Final

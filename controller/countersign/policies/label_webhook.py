@@ -37,7 +37,7 @@ _MAX_SELECTOR_ENTRIES: Final = 8  # the API server evaluates each entry's select
 
 
 def build_label_webhook_configuration(
-    site: ClusterConfig,
+    cluster_config: ClusterConfig,
     name: str,
     shards: Sequence[AgentShard],
     rules: Sequence[Json],
@@ -52,32 +52,37 @@ def build_label_webhook_configuration(
     others = join_with_or(
         new_namespace if any(map(restricts_humans, environments)) else FALSE,
         join_with_and(
-            metadata.build_changes_our_metadata_cel(site), negate(build_is_builtin_controller_cel())
+            metadata.build_changes_our_metadata_cel(cluster_config),
+            negate(build_is_builtin_controller_cel()),
         ),
     )
     # Each entry slows down everybody's writes, so the first shard of agents shares its entry with
     # the other requesters.
     first, *rest = [shard.match_except_controllers_cel for shard in shards] or [FALSE]
     entries = [
-        _build_webhook_entry(site, f"agents-{index}", rules, asks)
+        _build_webhook_entry(cluster_config, f"agents-{index}", rules, asks)
         for index, asks in enumerate([join_with_or(first, others), *rest])
     ]
     created = [
         rule.render()
         for rule in build_rules_for_kinds(
-            sorted(metadata.list_creator_annotated_kinds(site), key=str), ["CREATE"], "Namespaced"
+            sorted(metadata.list_creator_annotated_kinds(cluster_config), key=str),
+            ["CREATE"],
+            "Namespaced",
         )
     ]
     entries += [
         {
-            **_build_webhook_entry(site, f"people-{index}", created, build_is_human_cel()),
+            **_build_webhook_entry(
+                cluster_config, f"people-{index}", created, build_is_human_cel()
+            ),
             "namespaceSelector": selector,
         }
         for index, selector in enumerate(
             _build_namespace_selectors(select_environments_labelling_humans(environments))
         )
     ]
-    return build_mutating_configuration(site, name, entries)
+    return build_mutating_configuration(cluster_config, name, entries)
 
 
 def _build_namespace_selectors(environments: Sequence[ProtectedEnvironment]) -> list[Json]:
@@ -85,10 +90,10 @@ def _build_namespace_selectors(environments: Sequence[ProtectedEnvironment]) -> 
     our `protected` label only a moment after its creation.
     """
     if len(environments) > _MAX_SELECTOR_ENTRIES:
-        held = (ProtectFrom.PEOPLE, ProtectFrom.EVERYONE)
+        levels = (ProtectFrom.PEOPLE, ProtectFrom.EVERYONE)
         values = [
-            *protection_levels.list_enforced_label_values(held),
-            *protection_levels.list_audit_label_values(held),
+            *protection_levels.list_enforced_label_values(levels),
+            *protection_levels.list_audit_label_values(levels),
         ]
         return [{"matchExpressions": [_build_selector_requirement(LABEL_PROTECTED, "In", values)]}]
     return [_build_namespace_selector(each) for each in environments]
@@ -119,11 +124,11 @@ def _build_selector_requirement(key: str, operator: str, values: Sequence[str]) 
 
 
 def _build_webhook_entry(
-    site: ClusterConfig, name: str, rules: Sequence[Json], expression: str
+    cluster_config: ClusterConfig, name: str, rules: Sequence[Json], expression: str
 ) -> Json:
     return {
         "name": f"{name}.label.{GROUP}",
-        "clientConfig": build_client_config(site, PATH),
+        "clientConfig": build_client_config(cluster_config, PATH),
         "rules": list(rules),
         "failurePolicy": "Ignore",
         "matchPolicy": "Equivalent",

@@ -88,7 +88,7 @@ _ACCOUNTS: Final = MetadataKey("labels", LABEL_ACCOUNTS)
 
 IS_NAMESPACE: Final = 'request.resource.resource == "namespaces" && request.resource.group == ""'
 _CREATES: Final = 'request.operation == "CREATE"'
-# The most characters that environments may add to an expression. Above this limit, people's objects
+# How many characters environments may add to an expression. Above this limit, people's objects
 # get the creator annotation in every namespace.
 _MAX_EXPRESSION_LENGTH: Final = 16_000
 _OWNER_DENIED_MESSAGE: Final = (
@@ -101,14 +101,14 @@ def _build_is_labelled_cel(tree: str) -> str:
     return f"{tree} != null && {quote_string_list((LABEL_AGENT, LABEL_PERSON))}.exists(key, key in {tree}.metadata.?labels.orValue({{}}))"
 
 
-def list_creator_annotated_kinds(site: ClusterConfig) -> frozenset[GroupResource]:
+def list_creator_annotated_kinds(cluster_config: ClusterConfig) -> frozenset[GroupResource]:
     """The kinds that get the creator annotation. A Secret's creator only matters if the history
     cannot restore it (agent_rules/secrets.py).
     """
-    return list_kinds_with_creator(secrets=site.history_omits_secrets)
+    return list_kinds_with_creator(secrets=cluster_config.history_omits_secrets)
 
 
-def build_shared_variables(site: ClusterConfig) -> list[Json]:
+def build_shared_variables(cluster_config: ClusterConfig) -> list[Json]:
     """The CEL variables that the mutating and the validating policy share. They depend on the
     variable `agent`.
     """
@@ -118,7 +118,7 @@ def build_shared_variables(site: ClusterConfig) -> list[Json]:
         build_variable(
             "isNoted",
             build_resource_in_cel(
-                sorted({kind.resource for kind in list_creator_annotated_kinds(site)})
+                sorted({kind.resource for kind in list_creator_annotated_kinds(cluster_config)})
             ),
         ),
         build_variable("wasLabelled", _build_is_labelled_cel("oldObject")),
@@ -143,16 +143,16 @@ def build_may_need_correction_cel(environments: Sequence[ProtectedEnvironment]) 
     return f"{IS_NAMESPACE} || ({_CREATES} ? {join_with_or(is_noted, build_is_human_cel()) if select_environments_labelling_humans(environments) else is_noted} : {differs})"
 
 
-def build_changes_our_metadata_cel(site: ClusterConfig) -> str:
+def build_changes_our_metadata_cel(cluster_config: ClusterConfig) -> str:
     """CEL: whether a write changes a label or annotation that `build_metadata_validations` checks."""
     creator_changes = f"{CREATOR.new_value} != {CREATOR.old_value}"
-    level_changes = f"{LEVEL.new_value} != {LEVEL.old_value} && {USERNAME} != {quote_string(site.operator_username)}"
+    level_changes = f"{LEVEL.new_value} != {LEVEL.old_value} && {USERNAME} != {quote_string(cluster_config.operator_username)}"
     labelled = join_with_or(_build_is_labelled_cel("object"), _build_is_labelled_cel("oldObject"))
     return f"({IS_NAMESPACE} ? {join_with_or(creator_changes, level_changes)} : {join_with_and(creator_changes, labelled)})"
 
 
 def build_desired_metadata_variables(
-    site: ClusterConfig, environments: Sequence[ProtectedEnvironment]
+    cluster_config: ClusterConfig, environments: Sequence[ProtectedEnvironment]
 ) -> list[Json]:
     """Build CEL variables, of which the last are `labels` and `annotations`: the value that each of
     our keys should have, or "" if it should be absent.
@@ -160,15 +160,15 @@ def build_desired_metadata_variables(
     They depend on the variable `writer`: the label value for the agent that changes the object, or
     "".
     """
-    held = join_with_or(
+    is_covered = join_with_or(
         *(
             build_environment_covers_cel(each, "namespaceObject")
             for each in select_environments_labelling_humans(environments)
         )
     )
-    in_held = f"variables.isNoted && namespaceObject != null && ({held if len(held) <= _MAX_EXPRESSION_LENGTH else TRUE})"
+    in_covered_namespace = f"variables.isNoted && namespaceObject != null && ({is_covered if len(is_covered) <= _MAX_EXPRESSION_LENGTH else TRUE})"
     anywhere = TRUE if any(map(restricts_humans, environments)) else FALSE
-    by_operator = f"{USERNAME} == {quote_string(site.operator_username)}"
+    by_operator = f"{USERNAME} == {quote_string(cluster_config.operator_username)}"
     # A client that sends a manifest sends no UID. Terraform edits the stored object instead, and
     # may remove the creator annotation, so that its plan is empty.
     stays = 'variables.isNamespace || variables.sent != "" || !has(object.metadata.uid) && variables.noted == variables.asker'
@@ -182,7 +182,7 @@ def build_desired_metadata_variables(
     return [
         build_variable(
             "person",
-            f"{_CREATES} && !variables.agent && {build_is_human_cel()} && (variables.isNamespace ? {anywhere} : {in_held})",
+            f"{_CREATES} && !variables.agent && {build_is_human_cel()} && (variables.isNamespace ? {anywhere} : {in_covered_namespace})",
         ),
         build_variable(
             "note",
@@ -220,7 +220,7 @@ def are_namespace_owners_restricted(
     )
 
 
-def build_new_owners_variable(site: ClusterConfig) -> Json:
+def build_new_owners_variable(cluster_config: ClusterConfig) -> Json:
     """Build the CEL variable `owners`: the ownerReferences that the request adds, and whose kinds
     are not allowed. It depends on the variable `agent`.
 
@@ -229,8 +229,10 @@ def build_new_owners_variable(site: ClusterConfig) -> Json:
     """
     kind = 'new.apiVersion + "/" + new.kind'
     listed = join_with_or(
-        join_with_and(_CREATES, f"{kind} in {quote_string_list(site.new_namespace_owners)}"),
-        f"{kind} in {quote_string_list(site.owners)}",
+        join_with_and(
+            _CREATES, f"{kind} in {quote_string_list(cluster_config.new_namespace_owners)}"
+        ),
+        f"{kind} in {quote_string_list(cluster_config.owners)}",
     )
     allowed = join_with_and(IS_NAMESPACE, "!variables.agent", listed)
     return build_variable(
@@ -257,7 +259,9 @@ def build_no_new_owners_validation(unless: str, message_prefix: str = "") -> Jso
     }
 
 
-def build_metadata_validations(site: ClusterConfig, *, owners_restricted: bool) -> list[Json]:
+def build_metadata_validations(
+    cluster_config: ClusterConfig, *, owners_restricted: bool
+) -> list[Json]:
     """Build the validations for our labels and annotations. They apply to everybody, since agents
     can make other requesters write for them.
 
@@ -266,7 +270,7 @@ def build_metadata_validations(site: ClusterConfig, *, owners_restricted: bool) 
     other = "object == null || !variables.isNamespace"
     same = "variables.sent == variables.noted"
     is_asker = "variables.sent == variables.asker"
-    if not site.mutating:
+    if not cluster_config.mutating:
         # The labelling webhook learns of a new agent a second before this policy does, so accept a
         # machine's plain username as creator. No person has such a username.
         is_asker = join_with_or(
@@ -275,7 +279,7 @@ def build_metadata_validations(site: ClusterConfig, *, owners_restricted: bool) 
     own = f"{_CREATES} && ({is_asker})"
     remedy = (
         "Another mutating policy or webhook wrote it: remove that policy or webhook."
-        if site.mutating
+        if cluster_config.mutating
         else "Remove it from the manifests of new namespaces, and change existing namespaces with kubectl apply, which keeps it. Countersign's webhook normally corrects it, but may be down."
     )
     return [
@@ -283,7 +287,7 @@ def build_metadata_validations(site: ClusterConfig, *, owners_restricted: bool) 
             f'request.resource.group != "{GROUP}" && ({other}{"" if owners_restricted else " || !variables.agent"})'
         ),
         build_validation(
-            f"{other} || {LEVEL.new_value} == {LEVEL.old_value} || {USERNAME} == {quote_string(site.operator_username)}",
+            f"{other} || {LEVEL.new_value} == {LEVEL.old_value} || {USERNAME} == {quote_string(cluster_config.operator_username)}",
             f"Only Countersign writes the label {LEVEL.key}, which it derives from the ProtectedEnvironments. {remedy}",
         ),
         build_validation(
@@ -299,7 +303,7 @@ def build_metadata_validations(site: ClusterConfig, *, owners_restricted: bool) 
             f"Only Countersign writes the annotation {CREATOR.key}, which says who created an object. Retry without setting or changing it. "
             + (
                 "If you did not write it, a mutating policy or webhook did: remove that policy or webhook."
-                if site.mutating
+                if cluster_config.mutating
                 else "If it comes from a backup, try again once Countersign's webhook answers: the webhook removes it."
             ),
         ),

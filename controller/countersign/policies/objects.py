@@ -108,7 +108,7 @@ class ClusterConfig:
     """Namespaces whose ServiceAccounts are all agents (policies/shards.py)."""
     older_webhooks: bool = False
     """Whether a webhook pod of an older version, without the agent rules, may still answer."""
-    sleeps: bool = False
+    may_hibernate: bool = False
     """Whether Gardener runs the cluster, and may hibernate it."""
     split_webhooks: bool = False
     """Whether our own namespace gets separate webhook entries (policies/webhook_split.py)."""
@@ -269,7 +269,7 @@ def build_agent_policy_spec(
 
 
 def build_validating_policy(
-    site: ClusterConfig,
+    cluster_config: ClusterConfig,
     name: str,
     spec: Json,
     *,
@@ -293,7 +293,7 @@ def build_validating_policy(
     frame = spec["matchConstraints"]
     selectors = {key: value for key, value in frame.items() if key not in _RULES}
     ruled = {**spec, "matchConstraints": {**frame, "namespaceSelector": {}, "objectSelector": {}}}
-    made = [AdmissionObject(_build_manifest(site, kind, name, spec=ruled))]
+    made = [AdmissionObject(_build_manifest(cluster_config, kind, name, spec=ruled))]
     for index, where in enumerate(binding_constraints or [selectors]):
         narrowed = (
             {"matchResources": where}
@@ -304,19 +304,26 @@ def build_validating_policy(
         made.append(
             AdmissionObject(
                 _build_manifest(
-                    site, f"{kind}Binding", f"{name}-{index}" if index else name, spec=bound
+                    cluster_config,
+                    f"{kind}Binding",
+                    f"{name}-{index}" if index else name,
+                    spec=bound,
                 )
             )
         )
     return made
 
 
-def build_mutating_policy(site: ClusterConfig, name: str, spec: Json) -> list[AdmissionObject]:
+def build_mutating_policy(
+    cluster_config: ClusterConfig, name: str, spec: Json
+) -> list[AdmissionObject]:
     """A MutatingAdmissionPolicy and its binding."""
     kind = "MutatingAdmissionPolicy"
     return [
-        AdmissionObject(_build_manifest(site, kind, name, spec=spec)),
-        AdmissionObject(_build_manifest(site, f"{kind}Binding", name, spec={"policyName": name})),
+        AdmissionObject(_build_manifest(cluster_config, kind, name, spec=spec)),
+        AdmissionObject(
+            _build_manifest(cluster_config, f"{kind}Binding", name, spec={"policyName": name})
+        ),
     ]
 
 
@@ -324,48 +331,57 @@ def switch_to_warn_and_audit(admission_objects: Sequence[AdmissionObject]) -> li
     """The same policies, but with a warning and an audit annotation instead of a denial."""
     warning = {"validationActions": ["Warn", "Audit"]}
     return [
-        AdmissionObject({**guard.body, "spec": {**guard.body["spec"], **warning}})
-        if guard.kind == "ValidatingAdmissionPolicyBinding"
-        else guard
-        for guard in admission_objects
+        AdmissionObject(
+            {**admission_object.body, "spec": {**admission_object.body["spec"], **warning}}
+        )
+        if admission_object.kind == "ValidatingAdmissionPolicyBinding"
+        else admission_object
+        for admission_object in admission_objects
     ]
 
 
 def build_validating_configuration(
-    site: ClusterConfig, webhooks: Sequence[Json]
+    cluster_config: ClusterConfig, webhooks: Sequence[Json]
 ) -> AdmissionObject:
     """The ValidatingWebhookConfiguration."""
     made = _build_manifest(
-        site, "ValidatingWebhookConfiguration", CONFIGURATION, webhooks=list(webhooks)
+        cluster_config, "ValidatingWebhookConfiguration", CONFIGURATION, webhooks=list(webhooks)
     )
     made["metadata"]["labels"] |= _PROVIDER_OPT_OUT_LABELS
     return AdmissionObject(made)
 
 
 def build_mutating_configuration(
-    site: ClusterConfig, name: str, webhooks: Sequence[Json]
+    cluster_config: ClusterConfig, name: str, webhooks: Sequence[Json]
 ) -> AdmissionObject:
     """A MutatingWebhookConfiguration."""
-    made = _build_manifest(site, "MutatingWebhookConfiguration", name, webhooks=list(webhooks))
+    made = _build_manifest(
+        cluster_config, "MutatingWebhookConfiguration", name, webhooks=list(webhooks)
+    )
     made["metadata"]["labels"] |= _PROVIDER_OPT_OUT_LABELS
     return AdmissionObject(made)
 
 
 def build_flow_control_object(
-    site: ClusterConfig, kind: str, name: str, spec: Json
+    cluster_config: ClusterConfig, kind: str, name: str, spec: Json
 ) -> AdmissionObject:
     """A PriorityLevelConfiguration or a FlowSchema."""
     return AdmissionObject(
-        {**_build_manifest(site, kind, name, spec=spec), "apiVersion": FLOW_CONTROL}
+        {**_build_manifest(cluster_config, kind, name, spec=spec), "apiVersion": FLOW_CONTROL}
     )
 
 
-def build_client_config(site: ClusterConfig, path: str = VALIDATE_PATH) -> Json:
+def build_client_config(cluster_config: ClusterConfig, path: str = VALIDATE_PATH) -> Json:
     """Build the `clientConfig` with which the API server reaches the webhook."""
-    bundle = base64.b64encode(site.ca_bundle).decode("ascii")
-    if site.webhook_url:
-        return {"url": urljoin(site.webhook_url, path), "caBundle": bundle}
-    service = {"namespace": site.namespace, "name": WEBHOOK_SERVICE, "path": path, "port": 443}
+    bundle = base64.b64encode(cluster_config.ca_bundle).decode("ascii")
+    if cluster_config.webhook_url:
+        return {"url": urljoin(cluster_config.webhook_url, path), "caBundle": bundle}
+    service = {
+        "namespace": cluster_config.namespace,
+        "name": WEBHOOK_SERVICE,
+        "path": path,
+        "port": 443,
+    }
     return {"service": service, "caBundle": bundle}
 
 
@@ -404,13 +420,17 @@ def _merge_custom_resource_rules(rules: Sequence[ResourceRule]) -> list[Json]:
     return list(shared.values())
 
 
-def build_label_object_selector(site: ClusterConfig, label: str = LABEL_AGENT) -> Json:
+def build_label_object_selector(cluster_config: ClusterConfig, label: str = LABEL_AGENT) -> Json:
     """The objectSelector for objects that agents have written, or that have another label of ours.
 
     For each policy or webhook that matches a request, the API server converts the whole object
     before it evaluates who the requester is. A selector avoids that cost.
     """
-    return {"matchExpressions": [{"key": label, "operator": "Exists"}]} if site.mutating else {}
+    return (
+        {"matchExpressions": [{"key": label, "operator": "Exists"}]}
+        if cluster_config.mutating
+        else {}
+    )
 
 
 def build_namespace_name_selector(names: Collection[str], operator: str = "In") -> Json:
@@ -447,7 +467,7 @@ def render_string_map(values: Mapping[str, str]) -> str:
     return render_map({key: quote_string(value) for key, value in values.items()})
 
 
-def _build_manifest(site: ClusterConfig, kind: str, name: str, **parts: Any) -> Json:
+def _build_manifest(cluster_config: ClusterConfig, kind: str, name: str, **parts: Any) -> Json:
     metadata = {
         "name": name,
         "labels": {
@@ -455,6 +475,6 @@ def _build_manifest(site: ClusterConfig, kind: str, name: str, **parts: Any) -> 
             "app.kubernetes.io/managed-by": OWNER_CLUSTER_ROLE,
             "app.kubernetes.io/part-of": GROUP,
         },
-        "ownerReferences": [build_owner_reference(site.owner_uid)],
+        "ownerReferences": [build_owner_reference(cluster_config.owner_uid)],
     }
     return {"apiVersion": API, "kind": kind, "metadata": metadata, **parts}

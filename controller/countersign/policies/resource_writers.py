@@ -43,11 +43,11 @@ VERB: Final = "break-glass"
 _REASON_LENGTH: Final = 500
 
 
-def build_record_policies(site: ClusterConfig) -> list[AdmissionObject]:
+def build_record_policies(cluster_config: ClusterConfig) -> list[AdmissionObject]:
     statuses = [f"{kind}/status" for kind in sorted([*OWN_KINDS, *RECORDS])]
     by_operator, by_webhook = (
-        f"{USERNAME} == {quote_string(site.operator_username)}",
-        f"{USERNAME} == {quote_string(site.webhook_username)}",
+        f"{USERNAME} == {quote_string(cluster_config.operator_username)}",
+        f"{USERNAME} == {quote_string(cluster_config.webhook_username)}",
     )
     request, approval, environment = (
         build_resource_in_cel([kind])
@@ -127,7 +127,7 @@ def build_record_policies(site: ClusterConfig) -> list[AdmissionObject]:
             ),
         ],
     }
-    return build_validating_policy(site, NAME, spec)
+    return build_validating_policy(cluster_config, NAME, spec)
 
 
 def _build_no_new_break_glass_cel() -> str:

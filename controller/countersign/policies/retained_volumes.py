@@ -50,9 +50,9 @@ _RETAINED_MESSAGE: Final = "Countersign retains this PersistentVolume so that it
 
 
 def build_retained_volume_policies(
-    site: ClusterConfig, shards: Sequence[AgentShard]
+    cluster_config: ClusterConfig, shards: Sequence[AgentShard]
 ) -> list[AdmissionObject]:
-    by_operator = f"{USERNAME} == {quote_string(site.operator_username)}"
+    by_operator = f"{USERNAME} == {quote_string(cluster_config.operator_username)}"
     unchanged = join_with_and(
         f"{_LABEL.new_value} == {_LABEL.old_value}",
         f"{_ANNOTATION.new_value} == {_ANNOTATION.old_value}",
@@ -116,7 +116,7 @@ def build_retained_volume_policies(
             ),
         ],
     }
-    return build_validating_policy(site, NAME, spec)
+    return build_validating_policy(cluster_config, NAME, spec)
 
 
 def _build_record_name_cel() -> str:

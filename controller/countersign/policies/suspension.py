@@ -59,7 +59,7 @@ policy would no longer match the agent.
 
 
 def build_suspension_policies(
-    site: ClusterConfig, identities: Iterable[AgentIdentity]
+    cluster_config: ClusterConfig, identities: Iterable[AgentIdentity]
 ) -> list[AdmissionObject]:
     suspended = [each for each in identities if each.suspension is not None]
     if not suspended:
@@ -81,7 +81,7 @@ def build_suspension_policies(
         if len(shards) == 1
         else [],
         "variables": [
-            build_variable("maintained", _build_operator_can_delete_policy_cel(site)),
+            build_variable("maintained", _build_operator_can_delete_policy_cel(cluster_config)),
             build_variable("renews", _build_lease_renewal_cel()),
         ],
         "validations": [
@@ -90,7 +90,7 @@ def build_suspension_policies(
             for validation in _build_suspension_validations(suspension, agents)
         ],
     }
-    return build_validating_policy(site, POLICY, spec)
+    return build_validating_policy(cluster_config, POLICY, spec)
 
 
 def _build_suspension_validations(
@@ -123,14 +123,14 @@ def _build_denial(when: str, message: str) -> Json:
     return build_validation(negate(join_with_and(when, "variables.maintained")), message)
 
 
-def _build_operator_can_delete_policy_cel(site: ClusterConfig) -> str:
+def _build_operator_can_delete_policy_cel(cluster_config: ClusterConfig) -> str:
     """CEL: whether the operator may delete this policy.
 
     After a rollback to a version without suspensions it may not, and nobody could resume an agent.
     So the policy then denies nothing.
     """
     check = (
-        f"authorizer.serviceAccount({quote_string(site.namespace)}, {quote_string(OWNER_CLUSTER_ROLE)})"
+        f"authorizer.serviceAccount({quote_string(cluster_config.namespace)}, {quote_string(OWNER_CLUSTER_ROLE)})"
         ".group('admissionregistration.k8s.io').resource('validatingadmissionpolicies')"
         f".name({quote_string(POLICY)}).check('delete')"
     )

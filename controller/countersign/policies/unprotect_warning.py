@@ -40,7 +40,7 @@ _MAX_EXPRESSION_LENGTH: Final = 8_000
 
 
 def build_unprotect_warning_policies(
-    site: ClusterConfig,
+    cluster_config: ClusterConfig,
     environments: Sequence[ProtectedEnvironment],
     reviewers: Sequence[Reviewer],
     *,
@@ -82,7 +82,7 @@ def build_unprotect_warning_policies(
             ),
             warnings,
             *(
-                [build_variable("agent", FALSE), metadata.build_new_owners_variable(site)]
+                [build_variable("agent", FALSE), metadata.build_new_owners_variable(cluster_config)]
                 if warns_about_owners
                 else []
             ),
@@ -107,7 +107,7 @@ def build_unprotect_warning_policies(
         ],
         "auditAnnotations": [{"key": "left", "valueExpression": 'variables.left.join(", ")'}],
     }
-    return build_validating_policy(site, NAME, spec, actions=["Warn", "Audit"])
+    return build_validating_policy(cluster_config, NAME, spec, actions=["Warn", "Audit"])
 
 
 def _build_warning_message_cel(verb: str) -> str:

@@ -28,7 +28,7 @@ from countersign.presentation.facts import (
 from countersign.presentation.production import find_production_signs
 from countersign.presentation.recoverability import assess_recoverability
 from countersign.presentation.request_view import RequestView
-from countersign.presentation.severity import get_use
+from countersign.presentation.severity import get_usage_state
 from countersign.presentation.summary import summarize_effect
 from countersign.presentation.text import Alert, Fact, Line, Muted, drop_empty, make_fact
 from countersign.presentation.titles import format_title
@@ -121,7 +121,7 @@ def describe_batch(requests: Sequence[RequestView], now: datetime) -> Batch:
             (f"Requested more than once, here as {request.name}.",) * (titles[title] > 1),
         ]
         rows.append(BatchRow(request, title, [line for line in lines if line]))
-    checked = [at for each in requests if get_use(each) and (at := each.review.at)]
+    checked = [at for each in requests if get_usage_state(each) and (at := each.review.at)]
     deletions: list[Line] = [
         (Alert("Permanently lost with each:"), f" {'; '.join(shared_losses)}.")
         * bool(shared_losses),
@@ -139,10 +139,10 @@ def describe_batch(requests: Sequence[RequestView], now: datetime) -> Batch:
 
 
 def _describe_effect(request: RequestView, now: datetime, shared: Sequence[str]) -> list[Line]:
-    if get_use(request) is None:
+    if get_usage_state(request) is None:
         return [(line,) for line in request.change_lines]
     effect = summarize_effect(request, now, shared)
-    if get_use(request) is UsageState.UNUSED:
+    if get_usage_state(request) is UsageState.UNUSED:
         return [("Idle. ", *effect)]
     [usage] = describe_usage(request, now).lines
     return [tuple(part for part in usage if not isinstance(part, Muted)), effect]

@@ -21,7 +21,7 @@ _CONFIRMING_KEY: Final = re.compile(
 _HALF_YEAR_DAYS: Final = 182
 
 
-def select_latest_rounds(requests: Iterable[RequestView]) -> list[RequestView]:
+def drop_superseded_requests(requests: Iterable[RequestView]) -> list[RequestView]:
     """The latest request for each act.
 
     If a deletion would now destroy more than its request says, there is a new request, and only

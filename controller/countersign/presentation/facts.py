@@ -19,7 +19,7 @@ from countersign.presentation.contents import (
 )
 from countersign.presentation.recoverability import Recoverability, assess_recoverability
 from countersign.presentation.request_view import RequestView
-from countersign.presentation.severity import get_use
+from countersign.presentation.severity import get_usage_state
 from countersign.presentation.text import Alert, Fact, Line, Muted, Strong, drop_empty, make_fact
 from countersign.presentation.warnings import list_warnings
 
@@ -64,7 +64,7 @@ def describe_environments(request: RequestView) -> Fact:
 def label_usage(request: RequestView) -> str:
     """A word or two; "" if usage does not apply to this request."""
     return {None: "", UsageState.UNUSED: "Idle", UsageState.UNKNOWN: Alert("Usage unknown")}.get(
-        get_use(request), Alert("In use")
+        get_usage_state(request), Alert("In use")
     )
 
 
@@ -93,46 +93,52 @@ def _describe_origin(request: RequestView, now: datetime) -> Fact:
 
 
 def describe_deletion(request: RequestView, now: datetime) -> Fact:
-    found = assess_recoverability(request, now)
-    if found is None:
+    recoverability = assess_recoverability(request, now)
+    if recoverability is None:
         return Fact(DELETES, [])
-    lines: list[Line] = [(found.ended,)] if found.ended else []
-    if found.data:
-        what = f"Access to {found.data}." if found.are_disks_retained else f"{found.data}."
-        lines.append((Strong(what), " ", *_describe_data_recovery(found)))
-    elif not found.is_known:
+    lines: list[Line] = [(recoverability.ended,)] if recoverability.ended else []
+    if recoverability.data:
+        what = (
+            f"Access to {recoverability.data}."
+            if recoverability.are_disks_retained
+            else f"{recoverability.data}."
+        )
+        lines.append((Strong(what), " ", *_describe_data_recovery(recoverability)))
+    elif not recoverability.is_known:
         lines.append((Alert("Not counted yet:"), " assume that it cannot be restored."))
-    if found.lost:
-        lines.append((PERMANENTLY_LOST, f" {'; '.join(found.lost)}."))
-    if found.is_known and request.is_deletion and not request.retention.is_restored:
-        lines += _describe_objects(request, found)
+    if recoverability.lost:
+        lines.append((PERMANENTLY_LOST, f" {'; '.join(recoverability.lost)}."))
+    if recoverability.is_known and request.is_deletion and not request.retention.is_restored:
+        lines += _describe_objects(request, recoverability)
     return Fact("Deleted" if request.outcome == Outcome.EXECUTED else DELETES, lines)
 
 
-def _describe_data_recovery(found: Recoverability) -> Line:
-    if not found.is_known:
+def _describe_data_recovery(recoverability: Recoverability) -> Line:
+    if not recoverability.is_known:
         return (Alert("Not checked yet:"), " assume that it cannot be restored.")
-    if found.are_disks_retained:
-        restorable = f" Restorable {found.deadline}." if found.is_data_restorable else ""
+    if recoverability.are_disks_retained:
+        restorable = (
+            f" Restorable {recoverability.deadline}." if recoverability.is_data_restorable else ""
+        )
         return (f"The data stays on its disk (reclaim policy Retain).{restorable}",)
-    if found.is_data_restorable:
-        return (f"Restorable {found.deadline}, then lost.",)
+    if recoverability.is_data_restorable:
+        return (f"Restorable {recoverability.deadline}, then lost.",)
     return (Alert("Permanently lost."),)
 
 
-def _describe_objects(request: RequestView, found: Recoverability) -> list[Line]:
+def _describe_objects(request: RequestView, recoverability: Recoverability) -> list[Line]:
     target = request.target
-    if target.kind in ("persistentvolumeclaims", "persistentvolumes") and found.data:
+    if target.kind in ("persistentvolumeclaims", "persistentvolumes") and recoverability.data:
         return []
-    objects = summarize_objects(request, skip_claims=bool(found.data))
+    objects = summarize_objects(request, skip_claims=bool(recoverability.data))
     restorable = (
         ""
-        if not found.are_objects_restorable
+        if not recoverability.are_objects_restorable
         else " Also restorable."
-        if found.is_data_restorable and not found.lost
-        else f" Restorable {found.deadline}, then lost."
+        if recoverability.is_data_restorable and not recoverability.lost
+        else f" Restorable {recoverability.deadline}, then lost."
     )
-    emphasis = str if found.data else Strong
+    emphasis = str if recoverability.data else Strong
     lines: list[Line] = [(emphasis(f"{objects or 'No workloads or Services'}."), restorable)]
     if target.kind == "services" and request.load_balancers:
         lines.append(
@@ -187,8 +193,8 @@ def describe_follow_ups(requests: list[RequestView]) -> Fact:
 
 def describe_undo(request: RequestView, now: datetime) -> list[str]:
     """Who can restore an executed deletion, and the command. Empty if nothing is restorable."""
-    found = assess_recoverability(request, now)
-    if found is None or not found.deadline or request.outcome != Outcome.EXECUTED:
+    recoverability = assess_recoverability(request, now)
+    if recoverability is None or not recoverability.deadline or request.outcome != Outcome.EXECUTED:
         return []
     return [
         "A cluster administrator can restore it. The ClusterRole countersign-undo allows a partial restore.",

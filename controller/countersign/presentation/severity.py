@@ -16,7 +16,7 @@ from countersign.presentation.warnings import list_warnings
 _USE_ORDER: Final = {use: place for place, use in enumerate(UsageState)}
 
 
-def get_use(request: RequestView) -> UsageState | None:
+def get_usage_state(request: RequestView) -> UsageState | None:
     """None unless the request deletes its target or scales it to zero."""
     return request.review.use if request.is_deletion or request.is_scale_to_zero else None
 
@@ -30,7 +30,7 @@ def requires_typed_name(request: RequestView, now: datetime) -> bool:
         request.review.is_protected_from_people
         or bool(find_production_signs(request))
         or bool(request.review.label_changes)
-        or get_use(request) not in (None, UsageState.UNUSED)
+        or get_usage_state(request) not in (None, UsageState.UNUSED)
         or bool(recoverability and recoverability.is_irreversible)
     )
 
@@ -54,7 +54,7 @@ def rank_severity(request: RequestView, now: datetime) -> tuple[int, ...]:
     return (
         not request.review.is_protected_from_people,
         not find_production_signs(request),
-        _USE_ORDER[get_use(request) or UsageState.UNUSED],
+        _USE_ORDER[get_usage_state(request) or UsageState.UNUSED],
         not (list_warnings(request, now) or requires_typed_name(request, now)),
         is_routine(request, now),
         -request.volumes - request.load_balancers,

@@ -67,7 +67,7 @@ class PostureContext:
 class OpenBypass:
     bypass: Bypass
     where: str
-    by: tuple[str, ...] = ()
+    bindings: tuple[str, ...] = ()
     """The bindings that grant the permission. Empty if an authorizer other than RBAC allows it."""
     access_requests: tuple[RbacRequest, ...] = ()
     """The SubjectAccessReview requests that decide whether the bypass is open."""
@@ -76,14 +76,14 @@ class OpenBypass:
 
     @property
     def report(self) -> ReportedBypass:
-        by = format_truncated_list(self.by, _MAX_LISTED_NAMES) or sentences.OTHER_AUTHORIZER
+        by = format_truncated_list(self.bindings, _MAX_LISTED_NAMES) or sentences.OTHER_AUTHORIZER
         return ReportedBypass(
             self.bypass.name,
             f"{self.bypass.name} {self.where}: it may {self.bypass.lets}. Granted by {by}.",
             f"{self.bypass.remedy}.",
             is_cluster_wide=self.where == sentences.EVERYWHERE,
             namespaces=self.namespaces,
-            is_granted_by_rbac=bool(self.by),
+            is_granted_by_rbac=bool(self.bindings),
         )
 
     @property
@@ -239,7 +239,7 @@ def _find_open_bypass(
 ) -> OpenBypass | None:
     found = [
         each
-        for right in (*bypass.rights, *bypass.extra_permissions)
+        for right in (*bypass.permissions, *bypass.extra_permissions)
         for each in _find_granted_scopes(right, grants)
         if not (
             _is_harmless_grant(*each, identity, context) or _binds_only_read_only_roles(*each, rbac)
@@ -264,7 +264,9 @@ def _list_probe_requests(bypass: Bypass) -> Iterable[RbacRequest]:
     """One request for each permission of the bypass, to test whether an authorizer other than RBAC,
     such as a cloud provider's, grants it.
     """
-    return (RbacRequest(right.verbs[0], right.group, right.resources[0]) for right in bypass.rights)
+    return (
+        RbacRequest(right.verbs[0], right.group, right.resources[0]) for right in bypass.permissions
+    )
 
 
 def _find_granted_scopes(

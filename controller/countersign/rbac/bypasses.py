@@ -91,7 +91,7 @@ class Bypass:
     lets: str
     """What the permissions allow, worded to complete the sentence "it may …"."""
     remedy: str
-    rights: tuple[RbacPermission, ...] = ()
+    permissions: tuple[RbacPermission, ...] = ()
     extra_permissions: tuple[RbacPermission, ...] = ()
     """Further permissions that open the same bypass. Few accounts have them without `permissions`.
     """
@@ -114,7 +114,7 @@ BYPASSES: Final = (
         "CanImpersonate",
         lets="act as somebody else (impersonate)",
         remedy="remove every verb that begins with impersonate",
-        rights=(
+        permissions=(
             RbacPermission("", ("users", "groups"), ("impersonate",)),
             RbacPermission("", ("serviceaccounts",), ("impersonate",), namespaced=True),
         ),
@@ -139,7 +139,7 @@ BYPASSES: Final = (
         "CanWritePolicies",
         lets="write admission policies and webhooks, which control everybody's requests",
         remedy=f"remove write access to {ADMISSION}",
-        rights=(
+        permissions=(
             RbacPermission(
                 ADMISSION,
                 ("mutatingadmissionpolicies", "mutatingwebhookconfigurations"),
@@ -170,7 +170,7 @@ BYPASSES: Final = (
         "CanGrantAnyRight",
         lets="grant permissions that it does not have (bind, escalate)",
         remedy="remove the verbs bind and escalate",
-        rights=(
+        permissions=(
             RbacPermission(RBAC, ("clusterroles", "roles"), ("bind", "escalate"), namespaced=True),
         ),
         direct=True,
@@ -182,7 +182,7 @@ BYPASSES: Final = (
         "CanIssueCertificates",
         lets="approve or sign certificates, which could authenticate as somebody else",
         remedy="remove the verbs approve and sign, and certificatesigningrequests/approval and /nodeclient",
-        rights=(
+        permissions=(
             RbacPermission(
                 CERTIFICATES, ("certificatesigningrequests/approval",), ("update", "patch")
             ),
@@ -214,7 +214,7 @@ BYPASSES: Final = (
         "CanMintTokens",
         lets="create tokens of other ServiceAccounts",
         remedy="remove create on serviceaccounts/token, or list those ServiceAccounts in the AgentIdentity",
-        rights=(RbacPermission("", ("serviceaccounts/token",), ("create",), namespaced=True),),
+        permissions=(RbacPermission("", ("serviceaccounts/token",), ("create",), namespaced=True),),
         direct=True,
         takes_over_accounts=True,
         blocked_by=BlockedBy.ENFORCED,
@@ -231,7 +231,7 @@ BYPASSES: Final = (
         "CanEnterNodes",
         lets="call kubelets (nodes/proxy), which run commands in any pod without admission control",
         remedy="remove nodes/proxy",
-        rights=(RbacPermission("", ("nodes/proxy",), ("create", "get")),),
+        permissions=(RbacPermission("", ("nodes/proxy",), ("create", "get")),),
         direct=True,
         deny_rules=(
             AuthorizerDenyRule(
@@ -245,7 +245,7 @@ BYPASSES: Final = (
         "CanReplaceApis",
         lets="write APIServices or flow control, which decide who serves an API and whose requests are throttled",
         remedy="remove write access to apiregistration.k8s.io and flowcontrol.apiserver.k8s.io",
-        rights=(RbacPermission("apiregistration.k8s.io", ("apiservices",), WRITE_VERBS),),
+        permissions=(RbacPermission("apiregistration.k8s.io", ("apiservices",), WRITE_VERBS),),
         direct=True,
         blocked_by=BlockedBy.ALWAYS,
         deny_rules=(
@@ -260,7 +260,7 @@ BYPASSES: Final = (
         "CanDeleteUnread",
         lets="delete objects that the API server cannot read, which no admission check sees",
         remedy="remove the verb unsafe-delete-ignore-read-errors",
-        rights=(
+        permissions=(
             RbacPermission(ANY, (ANY,), ("unsafe-delete-ignore-read-errors",), namespaced=True),
         ),
         makes_privileged=False,
@@ -274,7 +274,7 @@ BYPASSES: Final = (
         "CanRunAsOthers",
         lets="act as any ServiceAccount of the namespace, through a workload or a Secret with its token",
         remedy="grant access to workloads and Secrets only in the agent's own namespaces",
-        rights=(
+        permissions=(
             RbacPermission("", ("secrets",), ("create",), namespaced=True),
             RbacPermission("", ("pods",), WRITE_VERBS, namespaced=True),
             RbacPermission("apps", ("deployments",), WRITE_VERBS, namespaced=True),
@@ -294,7 +294,7 @@ BYPASSES: Final = (
         "CanEnterPods",
         lets="exec into pods and act as their ServiceAccounts, except other agents and those with permissions beyond their namespace",
         remedy="grant pods/exec, pods/attach and pods/ephemeralcontainers only in the agent's own namespaces",
-        rights=(RbacPermission("", ("pods/exec",), ("create", "get"), namespaced=True),),
+        permissions=(RbacPermission("", ("pods/exec",), ("create", "get"), namespaced=True),),
         extra_permissions=(
             RbacPermission("", ("pods/attach",), ("create", "get"), namespaced=True),
             RbacPermission("", ("pods/ephemeralcontainers",), ("update", "patch"), namespaced=True),
@@ -305,7 +305,7 @@ BYPASSES: Final = (
         "CanReadSecrets",
         lets="access Secrets",
         remedy="grant access to Secrets only in the agent's own namespaces",
-        rights=(RbacPermission("", ("secrets",), READ_VERBS, namespaced=True),),
+        permissions=(RbacPermission("", ("secrets",), READ_VERBS, namespaced=True),),
         makes_privileged=False,
         deny_rules=(
             AuthorizerDenyRule(
@@ -320,7 +320,7 @@ BYPASSES: Final = (
         "CanShareItsRights",
         lets="grant its own permissions to identities that are not agents",
         remedy="remove write access to roles and bindings",
-        rights=(
+        permissions=(
             RbacPermission(
                 RBAC,
                 ("clusterrolebindings", "rolebindings", "clusterroles", "roles"),
@@ -335,7 +335,7 @@ BYPASSES: Final = (
         "CanEmpty",
         lets="do damage without a deletion, by emptying workloads or changing CustomResourceDefinitions",
         remedy="set the chart's value profile=hardened",
-        rights=(
+        permissions=(
             RbacPermission("apps", ("statefulsets",), ("delete",), namespaced=True),
             RbacPermission(
                 "", ("pods", "replicationcontrollers"), ("deletecollection",), namespaced=True

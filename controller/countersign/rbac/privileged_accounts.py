@@ -83,7 +83,7 @@ TAKEOVER_PERMISSIONS: Final = tuple(
     right
     for bypass in _PRIVILEGED_BYPASSES
     if bypass.takes_over_accounts
-    for right in (*bypass.rights, *bypass.extra_permissions)
+    for right in (*bypass.permissions, *bypass.extra_permissions)
 )
 """Permissions to take over other ServiceAccounts of a namespace.
 
@@ -93,13 +93,13 @@ DIRECT_BYPASS_PERMISSIONS: Final = tuple(
     right
     for bypass in BYPASSES
     if bypass.direct
-    for right in (*bypass.rights, *bypass.extra_permissions)
+    for right in (*bypass.permissions, *bypass.extra_permissions)
     if right.namespaced
 )
 """The permissions for direct bypasses that a RoleBinding can grant."""
 COMMON_PRIVILEGED_PERMISSIONS: Final = (
     *_APPROVAL_PERMISSIONS,
-    *(right for bypass in _PRIVILEGED_BYPASSES for right in bypass.rights),
+    *(right for bypass in _PRIVILEGED_BYPASSES for right in bypass.permissions),
 )
 """Every ordinary role that makes a ServiceAccount privileged grants at least one of these
 permissions.
@@ -133,7 +133,7 @@ def list_privileged_permissions(
             right
             for bypass in _PRIVILEGED_BYPASSES
             if not bypass.takes_over_accounts
-            for right in (*bypass.rights, *bypass.extra_permissions)
+            for right in (*bypass.permissions, *bypass.extra_permissions)
         ),
     )
 
@@ -318,14 +318,14 @@ def find_privileged_accounts(
 
     `cloud_namespaces` are the namespaces with a cloud account, which others could take over.
     """
-    rights = (*list_privileged_permissions(listed_kinds), *TAKEOVER_PERMISSIONS)
+    permissions = (*list_privileged_permissions(listed_kinds), *TAKEOVER_PERMISSIONS)
     given = {
         ref: role
         for ref, rules in roles.items()
-        if (role := classify_role(tuple(rules), rights)) is not None
+        if (role := classify_role(tuple(rules), permissions)) is not None
     }
     search = _PrivilegedAccountSearch(
-        given, agents, {right: place for place, right in reversed(list(enumerate(rights)))}
+        given, agents, {right: place for place, right in reversed(list(enumerate(permissions)))}
     )
     search.namespaces.update(cloud_namespaces)
     relevant = [binding for binding in bindings if binding.role in given]

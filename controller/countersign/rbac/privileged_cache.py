@@ -81,9 +81,9 @@ class PrivilegedAccountTracker:
             for reason in (self._last.reasons if self._last else ())
             if reason.account[0] != self._our_namespace
         )
-        shown = [reason.description for reason in islice(found, MAX_STATUS_LINES)]
+        lines = [reason.description for reason in islice(found, MAX_STATUS_LINES)]
         more = sum(1 for _ in found)
-        return [*shown, *([f"and {more} more"] if more else [])]
+        return [*lines, *([f"and {more} more"] if more else [])]
 
 
 class LivePrivilegedAccounts:

@@ -46,7 +46,7 @@ _MAX_INVALIDATED: Final = 1000
 @dataclass(frozen=True, slots=True)
 class _IndexedRole:
     permissions: PrivilegedRole
-    bypasses: bool
+    has_direct_bypass: bool
     """Whether the role grants a direct bypass."""
 
 
@@ -55,7 +55,7 @@ class _NamespaceResult:
     """The privileged ServiceAccounts of one namespace."""
 
     reasons: Mapping[NamespacedName, PrivilegeReason] = field(default_factory=dict)
-    bypasses: bool = False
+    has_direct_bypass: bool = False
     """Whether one of these ServiceAccounts has a direct bypass."""
 
 
@@ -269,11 +269,13 @@ class PrivilegedAccountIndex:
             for account in list_bound_service_accounts(binding):
                 if account[0] != home:
                     continue
-                if role.bypasses:
+                if role.has_direct_bypass:
                     bypassing.add(account)
                 if right is not None:
                     reason = PrivilegeReason(account, right, binding.namespace, binding)
-                    best[account] = min(best.get(account, reason), reason, key=self._rank_reason)
+                    best[account] = min(
+                        best.get(account, reason), reason, key=self._rank_privilege_by_severity
+                    )
         reasons = {
             account: each for account, each in best.items() if self._can_be_privileged(account)
         }
@@ -288,7 +290,7 @@ class PrivilegedAccountIndex:
             self._agents.identify_user(build_service_account_user(*account)), Agent
         )
 
-    def _rank_reason(self, reason: PrivilegeReason) -> SeverityKey:
+    def _rank_privilege_by_severity(self, reason: PrivilegeReason) -> SeverityKey:
         return rank_by_severity(reason, self._order)
 
     def _store_namespace_result(self, home: str, new: _NamespaceResult) -> None:
@@ -301,17 +303,21 @@ class PrivilegedAccountIndex:
         for account, reason in old.reasons.items():
             if new.reasons.get(account) != reason:
                 del self._reasons[
-                    bisect_left(self._reasons, self._rank_reason(reason), key=self._rank_reason)
+                    bisect_left(
+                        self._reasons,
+                        self._rank_privilege_by_severity(reason),
+                        key=self._rank_privilege_by_severity,
+                    )
                 ]
                 self._accounts.remove(account)
         for account, reason in new.reasons.items():
             if old.reasons.get(account) != reason:
-                insort(self._reasons, reason, key=self._rank_reason)
+                insort(self._reasons, reason, key=self._rank_privilege_by_severity)
                 self._accounts.add(account)
         is_deep = any(reason.is_beyond_own_namespace for reason in new.reasons.values())
         for members, is_member in (
             (self._cross_namespace, is_deep),
-            (self._bypassing, new.bypasses),
+            (self._bypassing, new.has_direct_bypass),
         ):
             members.discard(home)
             if is_member:

@@ -150,10 +150,10 @@ def format_value_lines(values: Sequence[tuple[str, Any]]) -> tuple[str, ...]:
 
 
 def _limit_line_count(lines: Sequence[str]) -> tuple[str, ...]:
-    shown = list(lines[:MAX_LINES])
+    listed = list(lines[:MAX_LINES])
     if len(lines) > MAX_LINES:
-        shown.append(f"and {len(lines) - MAX_LINES} more lines")
-    return tuple(shown)
+        listed.append(f"and {len(lines) - MAX_LINES} more lines")
+    return tuple(listed)
 
 
 def render_statement(request: ChangeRequest) -> str:
@@ -236,15 +236,15 @@ def _select_displayed_fields(obj: JsonObject) -> dict[str, Any]:
         for key, value in get_mapping(obj, "metadata").items()
         if key in ("finalizers", "ownerReferences")
     }
-    for marks in ("labels", "annotations"):
-        hidden = _LAST_APPLIED_ANNOTATIONS if marks == "annotations" else ()
-        kept = {
+    for metadata_key in ("labels", "annotations"):
+        hidden = _LAST_APPLIED_ANNOTATIONS if metadata_key == "annotations" else ()
+        remaining = {
             key: value
-            for key, value in get_mapping(obj, "metadata", marks).items()
+            for key, value in get_mapping(obj, "metadata", metadata_key).items()
             if not _has_countersign_prefix(key) and key not in hidden
         }
-        if kept:
-            metadata[marks] = kept
+        if remaining:
+            metadata[metadata_key] = remaining
     return {
         key: value
         for key, value in obj.items()
@@ -351,10 +351,10 @@ def _join_and_truncate(left: str, separator: str, right: str) -> str:
     if len(line) <= MAX_LINE:
         return line
     end = f" (cut, {hashlib.sha256(line.encode()).hexdigest()[:8]})"
-    room = MAX_LINE - len(separator) - len(end)
-    kept = max(room // 2, room - len(right))
-    left = _truncate_with_ellipsis(left, kept)
-    return f"{left}{separator}{_truncate_with_ellipsis(right, room - len(left))}{end}"
+    available_length = MAX_LINE - len(separator) - len(end)
+    remaining = max(available_length // 2, available_length - len(right))
+    left = _truncate_with_ellipsis(left, remaining)
+    return f"{left}{separator}{_truncate_with_ellipsis(right, available_length - len(left))}{end}"
 
 
 def _truncate_with_ellipsis(value: str, length: int) -> str:

@@ -62,7 +62,7 @@ def deny_by_static_rule(request: Request, snapshot: Snapshot) -> AdmissionAnswer
         (
             row
             for row in RULES
-            if row.judge is None
+            if row.evaluator is None
             and row.matches_request(request)
             and _is_rule_enforced(row, snapshot)
         ),
@@ -75,7 +75,7 @@ class AgentRuleEvaluator:
     def __init__(
         self,
         live: LiveReader,
-        strengths: LivePrivilegedAccounts,
+        account_tracker: LivePrivilegedAccounts,
         clock: Clock,
         *,
         unkept: bool = False,
@@ -88,7 +88,7 @@ class AgentRuleEvaluator:
         self._rules = [row for row in RULES if unkept or not row.only_unrecorded_secrets]
         self._clock = clock
         self._live = live
-        self._strengths = strengths
+        self._account_tracker = account_tracker
 
     async def evaluate_rules(
         self, request: Request, *, timeout: float
@@ -97,11 +97,13 @@ class AgentRuleEvaluator:
         rows = [row for row in self._rules if row.matches_request(request)]
         try:
             async with asyncio.timeout(timeout):
-                look = await self._live.read_live(
+                live_read = await self._live.read_live(
                     LiveReadQuery(namespace=get_service_account_namespace(request.user)),
                     timeout=timeout,
                 )
-                return await self._evaluate_matching_rules(request, rows, look.snapshot, timeout)
+                return await self._evaluate_matching_rules(
+                    request, rows, live_read.snapshot, timeout
+                )
         except TimeoutError as error:
             raise CannotDecideError(
                 "reading the ServiceAccount's permissions took too long."
@@ -123,8 +125,8 @@ class AgentRuleEvaluator:
             return await self._evaluate_non_agent(
                 request, next((row for row in rules if row.cloud), None), snapshot, timeout
             )
-        if refused := deny_by_static_rule(request, snapshot):
-            return refused
+        if static_denial := deny_by_static_rule(request, snapshot):
+            return static_denial
         signable = None
         for row in rules:
             match await self._evaluate_rule(row, request, who, snapshot, timeout):
@@ -151,30 +153,30 @@ class AgentRuleEvaluator:
         Machines are allowed, since they only continue work that has already been admitted.
         """
         who = snapshot.directory.identify_user(request.user)
-        if rule is None or rule.judge is None or not isinstance(who, Human):
+        if rule is None or rule.evaluator is None or not isinstance(who, Human):
             return annotate_answer(request, snapshot, AllowVerdict(Reason.NOT_GUARDED))
         case = await self._build_rule_context(rule, request, who, snapshot, timeout)
         # The pod may be created after this check, so assume any ServiceAccount.
         account = "" if rule.reads and case.read is None else case.account
-        held = select_applicable_environments(
+        applicable = select_applicable_environments(
             find_environments_with_cloud_account(request.namespace, snapshot, account),
             who,
             request.user,
         )
-        finding = rule.judge(case) if held.environments else None
+        finding = rule.evaluator(case) if applicable.environments else None
         if finding is None:
-            permit = AllowVerdict(
-                Reason.EXCEPTED if held.excepted else Reason.NOT_GUARDED, held.excepted
+            verdict = AllowVerdict(
+                Reason.EXCEPTED if applicable.excepted else Reason.NOT_GUARDED, applicable.excepted
             )
-        elif all(each.mode is Mode.AUDIT for each in held.environments):
-            permit = AllowVerdict(Reason.AUDIT, held.environments)
+        elif all(each.mode is Mode.AUDIT for each in applicable.environments):
+            verdict = AllowVerdict(Reason.AUDIT, applicable.environments)
         elif isinstance(finding, AccessRequest):
             return ApprovableAccess(rule.name, finding, snapshot)
         elif is_break_glass_active(snapshot, self._clock.now()):
-            permit = AllowVerdict(Reason.GLASS_BROKEN, held.environments)
+            verdict = AllowVerdict(Reason.GLASS_BROKEN, applicable.environments)
         else:
             return _deny_or_warn(request, snapshot, rule, finding)
-        return annotate_answer(request, snapshot, permit)
+        return annotate_answer(request, snapshot, verdict)
 
     async def _build_rule_context(
         self,
@@ -210,14 +212,17 @@ class AgentRuleEvaluator:
         if rule.lookup is RuleLookup.CONSUMERS:
             return await self._evaluate_with_flux_consumers(rule, context, timeout)
         if (
-            rule.judge is None
+            rule.evaluator is None
             or rule.cloud
             or rule.only_unrecorded_secrets
             or (rule.account and not account)
         ):
             # these rules do not depend on any account's RBAC permissions
             return rule.evaluate_request(context)
-        context = replace(context, strength=await self._strengths.get_privileged_accounts(snapshot))
+        context = replace(
+            context,
+            privileged_accounts=await self._account_tracker.get_privileged_accounts(snapshot),
+        )
         finding = rule.evaluate_request(context)
         if (
             isinstance(finding, str)
@@ -228,8 +233,8 @@ class AgentRuleEvaluator:
         return rule.evaluate_request(
             replace(
                 context,
-                strength=await self._strengths.check_account_live(
-                    context.strength, request.namespace, account
+                privileged_accounts=await self._account_tracker.check_account_live(
+                    context.privileged_accounts, request.namespace, account
                 ),
             )
         )
@@ -257,16 +262,18 @@ class AgentRuleEvaluator:
         request = context.request
         source = FluxReference(request.kind, request.namespace, request.target_name)
         consumers = await self._live.list_flux_consumers(source, timeout=timeout)
-        strength = await self._strengths.get_privileged_accounts(context.snapshot)
-        context = replace(context, consumers=consumers, strength=strength)
+        privileged_accounts = await self._account_tracker.get_privileged_accounts(context.snapshot)
+        context = replace(context, consumers=consumers, privileged_accounts=privileged_accounts)
         if isinstance(finding := rule.evaluate_request(context), str):
             return finding
         for namespace, name in sorted(
             {(each.reference.namespace, each.account) for each in consumers}
         ):
             if not identify_agent(build_service_account_user(namespace, name), context.snapshot):
-                strength = await self._strengths.check_account_live(strength, namespace, name)
-        return rule.evaluate_request(replace(context, strength=strength))
+                privileged_accounts = await self._account_tracker.check_account_live(
+                    privileged_accounts, namespace, name
+                )
+        return rule.evaluate_request(replace(context, privileged_accounts=privileged_accounts))
 
 
 def _is_rule_enforced(rule: AgentRule, snapshot: Snapshot) -> bool:

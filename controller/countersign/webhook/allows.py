@@ -28,60 +28,64 @@ _FINAL_READ_SECONDS: Final = 1.0  # reserved for the live read that follows `wai
 
 
 async def wait_for_history(
-    outside: WebhookDependencies, request: Request, judged: Evaluation, deadline: float
+    dependencies: WebhookDependencies, request: Request, evaluation: Evaluation, deadline: float
 ) -> bool:
     """After an approval, wait until the operator has set up the history for this deletion.
 
     Returns False if there was no need to wait.
     """
-    seconds = deadline - outside.clock.monotonic() - _FINAL_READ_SECONDS
+    seconds = deadline - dependencies.clock.monotonic() - _FINAL_READ_SECONDS
     return (
-        outside.history is not None
-        and needs_retention(judged)
-        and await outside.history.wait_for_history_coverage(
-            request, judged.verdict.request, seconds
+        dependencies.history is not None
+        and needs_retention(evaluation)
+        and await dependencies.history.wait_for_history_coverage(
+            request, evaluation.verdict.request, seconds
         )
     )
 
 
 async def build_allow(
-    outside: WebhookDependencies,
+    dependencies: WebhookDependencies,
     request: Request,
-    judged: Evaluation,
+    evaluation: Evaluation,
     verdict: AllowVerdict,
     live_read: LiveReadResult,
     deadline: float,
 ) -> AdmissionAnswer:
     """Returns a denial instead if the object is invalid, or if data would be permanently lost."""
-    if judged.findings.errors:
-        return deny_invalid(request, judged)
+    if evaluation.findings.errors:
+        return deny_invalid(request, evaluation)
     if verdict.reason in _DESPITE_PROTECTION and (
-        response := await deny_if_scaling_deletes_pvcs(outside, request, judged, deadline)
+        response := await deny_if_scaling_deletes_pvcs(dependencies, request, evaluation, deadline)
     ):
         return response
-    if needs_retention(judged) and (
-        response := await _record_or_deny(outside, request, judged, verdict, live_read.disks)
+    if needs_retention(evaluation) and (
+        response := await _record_or_deny(
+            dependencies, request, evaluation, verdict, live_read.disks
+        )
     ):
         return response
-    answer = annotate_answer(request, judged.facts.snapshot, verdict, judged.findings.warnings)
+    answer = annotate_answer(
+        request, evaluation.facts.snapshot, verdict, evaluation.findings.warnings
+    )
     if answer.reason is Reason.AUDIT:
         return add_log_fields(
-            answer, {"losses": _serialize_losses(get_change_losses(judged.facts))}, {}
+            answer, {"losses": _serialize_losses(get_change_losses(evaluation.facts))}, {}
         )
     return answer
 
 
 async def _record_or_deny(
-    outside: WebhookDependencies,
+    dependencies: WebhookDependencies,
     request: Request,
-    judged: Evaluation,
+    evaluation: Evaluation,
     verdict: AllowVerdict,
     unretained_volumes: Sequence[str],
 ) -> AdmissionAnswer | None:
     """Record the deletion in the history. Returns a denial while it could not be undone
     (docs/rules.md, What is kept).
     """
-    context, history = build_denial_context(request, judged.facts), outside.history
+    context, history = build_denial_context(request, evaluation.facts), dependencies.history
     try:
         if not unretained_volumes and (
             history is None or await history.record_approved_deletion(request, verdict.request)
@@ -91,7 +95,7 @@ async def _record_or_deny(
     except StoreUnwritableError as error:
         response = denial.deny_history_unwritable(context, verdict.request, str(error))
     denied = DenyVerdict(Reason.NOT_KEPT, verdict.environments, verdict.request, verdict.standing)
-    return annotate_answer(request, judged.facts.snapshot, denied, answer=response)
+    return annotate_answer(request, evaluation.facts.snapshot, denied, answer=response)
 
 
 def _serialize_losses(losses: Losses | None) -> dict[str, int]:
@@ -101,10 +105,10 @@ def _serialize_losses(losses: Losses | None) -> dict[str, int]:
 
 
 async def record_in_history(
-    outside: WebhookDependencies, request: Request, answer: AdmissionAnswer, *, rules: bool
+    dependencies: WebhookDependencies, request: Request, answer: AdmissionAnswer, *, rules: bool
 ) -> None:
     """Record an allowed request that neither /history nor `build_allow` records."""
-    if outside.history is None or not answer.allowed:
+    if dependencies.history is None or not answer.allowed:
         return
     if answer.reason in BY_APPROVAL:
         is_unrecorded = rules or request.operation is not Operation.DELETE
@@ -115,4 +119,4 @@ async def record_in_history(
             and bool(answer.audit.get("agents"))
         )
     if is_unrecorded:
-        await outside.history.record_allowed_write(request)
+        await dependencies.history.record_allowed_write(request)

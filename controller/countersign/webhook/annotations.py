@@ -66,9 +66,9 @@ def _build_agent_warning(
         or answer.reason is Reason.PENDING
     ):
         return ()
-    held = f" ({AUDITED}: an environment is in Audit mode)" if would else ""
+    audit_note = f" ({AUDITED}: an environment is in Audit mode)" if would else ""
     return (
-        f"countersign: recognised as agent {', '.join(requester.identities)}, run by {', '.join(requester.sponsors)}{held}",
+        f"countersign: recognised as agent {', '.join(requester.identities)}, run by {', '.join(requester.sponsors)}{audit_note}",
     )
 
 

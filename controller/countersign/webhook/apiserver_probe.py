@@ -25,7 +25,7 @@ class ApiServerProbe:
     def __init__(self, api: Api, clock: Clock) -> None:
         self._api = api
         self._clock = clock
-        self._heard = clock.monotonic()
+        self._last_contact = clock.monotonic()
 
     async def run(self) -> None:
         while True:
@@ -39,13 +39,13 @@ class ApiServerProbe:
             if error.status == 0:
                 return
         # an HTTP error also shows that the API server is reachable
-        self._heard = self._clock.monotonic()
+        self._last_contact = self._clock.monotonic()
 
     def ready(self) -> str:
         """Return "" if the replica is ready, or otherwise a message that says how long the API
         server has not responded.
         """
-        silent = self._clock.monotonic() - self._heard
+        silent = self._clock.monotonic() - self._last_contact
         return (
             ""
             if silent <= MAX_SILENCE

@@ -49,7 +49,7 @@ def create_app(
 
     @app.get("/readyz")
     async def readyz(request: Request) -> Response:
-        draining = "shutting down" if request.state.connection.web.leaving else ""
+        draining = "shutting down" if request.state.connection.web.draining else ""
         reasons = [
             reason for reason in (draining, *(check() for check in readiness_checks)) if reason
         ]
@@ -69,7 +69,7 @@ def _reset_idle_timer(app: ASGIApp) -> ASGIApp:
     """Middleware: report each request to its connection, which the server would close as idle."""
 
     async def handle_request(scope: Scope, receive: Receive, send: Send) -> None:
-        scope["state"]["connection"].heard()
+        scope["state"]["connection"].record_activity()
         await app(scope, receive, send)
 
     return handle_request

@@ -45,38 +45,44 @@ class RecentApprovals:
 
 
 class ApprovalValidator:
-    def __init__(self, outside: WebhookDependencies, recent_approvals: RecentApprovals) -> None:
-        self._outside = outside
+    def __init__(
+        self, dependencies: WebhookDependencies, recent_approvals: RecentApprovals
+    ) -> None:
+        self._dependencies = dependencies
         self._recent_approvals = recent_approvals
 
     async def validate_approval(
         self, request: Request, approval: Approval, deadline: float
     ) -> AdmissionAnswer:
         asked = LiveReadQuery(requests=(approval.change_request,))
-        look = await self._outside.live.read_live(
-            asked, timeout=self._outside.compute_step_timeout(deadline, LIVE_READ_TIMEOUT)
+        live_read = await self._dependencies.live.read_live(
+            asked, timeout=self._dependencies.compute_step_timeout(deadline, LIVE_READ_TIMEOUT)
         )
-        change_request = look.snapshot.requests.get(approval.change_request)
+        change_request = live_read.snapshot.requests.get(approval.change_request)
         log_fields: dict[str, object] = {
             "changeRequest": approval.change_request,
             "verdict": approval.verdict.value,
         }
         try:
             vote = validate_new_approval(
-                approval, change_request, request.user, look.snapshot, self._outside.clock.now()
+                approval,
+                change_request,
+                request.user,
+                live_read.snapshot,
+                self._dependencies.clock.now(),
             )
             if change_request is not None and approval.verdict is not ReviewerVerdict.REJECT:
                 await self._check_target_unchanged(change_request, deadline)
         except ApprovalRefused as refused:
             answer = denial.deny_invalid_resource((str(refused),), refused.fault, refused.signature)
             answer = annotate_answer(
-                request, look.snapshot, DenyVerdict(Reason.INVALID), answer=answer
+                request, live_read.snapshot, DenyVerdict(Reason.INVALID), answer=answer
             )
             return add_log_fields(
                 answer, {**log_fields, "fault": refused.fault.value}, {"fault": refused.fault.value}
             )
         self._recent_approvals.add(approval.change_request)
-        answer = annotate_answer(request, look.snapshot, AllowVerdict(Reason.ACCEPTED))
+        answer = annotate_answer(request, live_read.snapshot, AllowVerdict(Reason.ACCEPTED))
         return add_log_fields(
             answer, {**log_fields, "reviewers": [vote.reviewer]}, {"reviewer": vote.reviewer}
         )
@@ -84,9 +90,9 @@ class ApprovalValidator:
     async def _check_target_unchanged(self, change_request: ChangeRequest, deadline: float) -> None:
         """Raises ApprovalRefused if the target has changed since its deletion was requested."""
         try:
-            live = await self._outside.live.read_target(
+            live = await self._dependencies.live.read_target(
                 change_request.target,
-                timeout=self._outside.compute_step_timeout(deadline, LIVE_READ_TIMEOUT),
+                timeout=self._dependencies.compute_step_timeout(deadline, LIVE_READ_TIMEOUT),
             )
         except CannotDecideError:
             return  # the webhook compares the target again when it decides on the deletion

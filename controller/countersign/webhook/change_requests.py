@@ -130,8 +130,8 @@ class ChangeRequestOpener:
             (target for target, at in last.items() if abs(facts.now - at) >= _TARGET_READ_INTERVAL),
             key=last.__getitem__,
         )[:_MAX_TARGET_READS]
-        # Update the timestamps before reading, so that concurrent reviews do not read the same
-        # targets.
+        # Mark the targets as read first, so that concurrent admission requests do not read the
+        # same targets.
         self._last_read_at |= dict.fromkeys((target.uid for target in due), facts.now)
         gone = await asyncio.gather(*(_is_target_deleted(target, live, timeout) for target in due))
         self._deleted_uids |= {

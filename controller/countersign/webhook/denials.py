@@ -30,26 +30,26 @@ _log = logging.getLogger(__name__)
 
 
 async def build_denial(
-    outside: WebhookDependencies,
-    opening: ChangeRequestOpener,
+    dependencies: WebhookDependencies,
+    opener: ChangeRequestOpener,
     request: Request,
-    judged: Evaluation,
+    evaluation: Evaluation,
     verdict: DenyVerdict,
     deadline: float,
 ) -> AdmissionAnswer | LiveReadQuery:
     """If another replica opened the change request first, this returns the query for one more live
     read instead of an answer. Raises UnableError.
     """
-    facts = judged.facts
+    facts = evaluation.facts
     if final := _describe_final_denial(request, facts, verdict):
         return annotate_answer(request, facts.snapshot, verdict, answer=final)
-    if response := await deny_if_scaling_deletes_pvcs(outside, request, judged, deadline):
+    if response := await deny_if_scaling_deletes_pvcs(dependencies, request, evaluation, deadline):
         return response
     if request.dry_run:
         return _answer_dry_run(request, facts, verdict)
     if verdict.request is not None and not verdict.next_round:
         return _deny_as_pending(request, facts, verdict, verdict.request)
-    return await _open_change_request(outside, opening, request, judged, verdict, deadline)
+    return await _open_change_request(dependencies, opener, request, evaluation, verdict, deadline)
 
 
 def _describe_final_denial(
@@ -102,65 +102,66 @@ def _deny_as_pending(
 
 
 async def _open_change_request(
-    outside: WebhookDependencies,
-    opening: ChangeRequestOpener,
+    dependencies: WebhookDependencies,
+    opener: ChangeRequestOpener,
     request: Request,
-    judged: Evaluation,
+    evaluation: Evaluation,
     verdict: DenyVerdict,
     deadline: float,
 ) -> AdmissionAnswer | LiveReadQuery:
-    facts, context = judged.facts, build_denial_context(request, judged.facts)
+    facts, context = evaluation.facts, build_denial_context(request, evaluation.facts)
 
     def get_timeout() -> float:
-        return outside.compute_step_timeout(deadline, API_CALL_SECONDS)
+        return dependencies.compute_step_timeout(deadline, API_CALL_SECONDS)
 
     def deny(response: AdmissionAnswer) -> AdmissionAnswer:
         return annotate_answer(request, facts.snapshot, verdict, answer=response)
 
-    if limit := opening.find_exceeded_limit(facts, verdict):
-        existing = await opening.find_next_round(facts, verdict, timeout=get_timeout())
+    if limit := opener.find_exceeded_limit(facts, verdict):
+        existing = await opener.find_next_round(facts, verdict, timeout=get_timeout())
         if existing is not None:
-            return _extend_query(judged, existing)
-        limit = await opening.recheck_limit(
-            limit, facts, verdict, outside.live, timeout=get_timeout()
+            return _extend_query(evaluation, existing)
+        limit = await opener.recheck_limit(
+            limit, facts, verdict, dependencies.live, timeout=get_timeout()
         )
     if limit:
         return deny(denial.deny_too_many_requests(context, limit))
     is_present, losses = await asyncio.gather(
-        is_target_present(outside, judged, deadline), count_losses(outside, judged, deadline)
+        is_target_present(dependencies, evaluation, deadline),
+        count_losses(dependencies, evaluation, deadline),
     )
     if not is_present:
         return deny(denial.deny_missing_target(context))
-    opened = await opening.open_next_round(facts, verdict, losses, timeout=get_timeout())
+    opened = await opener.open_next_round(facts, verdict, losses, timeout=get_timeout())
     if isinstance(opened, ReachedLimit):
         return deny(denial.deny_too_many_requests(context, opened))
     if not opened.created:
-        return _extend_query(judged, opened.request)
+        return _extend_query(evaluation, opened.request)
     # The denial names the reviewers who can approve.
     state = evaluate_change_request(opened.request, facts.snapshot, facts.now)
     pending = replace(verdict, request=opened.request, standing=state)
     return _deny_as_pending(request, facts, pending, opened.request)
 
 
-def _extend_query(judged: Evaluation, change_request: ChangeRequest) -> LiveReadQuery:
-    query = plan_live_read(judged)
+def _extend_query(evaluation: Evaluation, change_request: ChangeRequest) -> LiveReadQuery:
+    query = plan_live_read(evaluation)
     return replace(query, requests=(*query.requests, change_request.meta.name))
 
 
-def deny_invalid(request: Request, judged: Evaluation) -> AdmissionAnswer:
+def deny_invalid(request: Request, evaluation: Evaluation) -> AdmissionAnswer:
     """Deny one of our custom resources that failed validation."""
-    response = denial.deny_invalid_resource(judged.findings.errors)
+    response = denial.deny_invalid_resource(evaluation.findings.errors)
     return annotate_answer(
-        request, judged.facts.snapshot, DenyVerdict(Reason.INVALID), answer=response
+        request, evaluation.facts.snapshot, DenyVerdict(Reason.INVALID), answer=response
     )
 
 
 def deny_without_verdict(
-    outside: WebhookDependencies, request: Request, response: AdmissionAnswer
+    dependencies: WebhookDependencies, request: Request, response: AdmissionAnswer
 ) -> AdmissionAnswer:
     """Deny after an error. The record names the requester, if the cache can identify them."""
     try:
-        snapshot = outside.state.snapshot()
+        snapshot = dependencies.state.snapshot()
         return annotate_answer(request, snapshot, DenyVerdict(response.reason), answer=response)
     except CannotDecideError:
         pass  # the cache is not synced, which is usually the reason for this denial

@@ -167,17 +167,17 @@ class ChangeEvaluator:
         # Agents may never change Countersign's custom resources, so their requests need no parsing.
         if isinstance(change, ConfigResourceWrite) and not isinstance(who, Agent):
             setting = self._evaluate_config_change(request, change, who, snapshot, now)
-            hold, findings, closed_for_good = (
-                setting.result.hold,
+            applicable, findings, closed_for_good = (
+                setting.result.applicable,
                 setting.findings,
                 setting.result.unapprovable,
             )
         elif isinstance(change, ConfigResourceWrite):
-            hold, closed_for_good = ApplicableEnvironments((), ()), False
+            applicable, closed_for_good = ApplicableEnvironments((), ()), False
         else:
             # Scaling to zero deletes no PVCs.
             counted = None if is_only_scale_to_zero(request) else losses.get(change.target)
-            hold, closed_for_good = (
+            applicable, closed_for_good = (
                 find_environments_requiring_approval(
                     change, who, request.user, snapshot, self._settings.profile, counted
                 ),
@@ -190,7 +190,7 @@ class ChangeEvaluator:
             snapshot=snapshot,
             now=now,
             cool_off=self._settings.cool_off,
-            hold=hold,
+            applicable=applicable,
             namespace=snapshot.namespaces.get(change.target.namespace)
             if change.target.namespace
             else None,
@@ -216,14 +216,15 @@ class ChangeEvaluator:
                 )
             )
         if setting is not None:
-            told = build_config_change_warnings(
+            warnings = build_config_change_warnings(
                 setting.old,
                 setting.new,
                 setting.result.weakenings,
                 is_allowed=isinstance(verdict, AllowVerdict) and not request.dry_run,
             )
             findings = replace(
-                findings, warnings=(*findings.warnings, *(f"countersign: {note}" for note in told))
+                findings,
+                warnings=(*findings.warnings, *(f"countersign: {note}" for note in warnings)),
             )
         return Evaluation(facts, verdict, findings)
 

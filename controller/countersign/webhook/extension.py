@@ -20,8 +20,8 @@ class WebhookContext:
 
     settings: Settings
     api: Api
-    outside: WebhookDependencies
-    judge: ChangeEvaluator
+    dependencies: WebhookDependencies
+    evaluator: ChangeEvaluator
     review: AdmissionPipeline
     """Decides as /validate does, without any feature."""
     metrics: PrometheusMetrics

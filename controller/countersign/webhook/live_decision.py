@@ -23,57 +23,59 @@ API_CALL_SECONDS: Final = 3.0
 
 
 async def decide_from_live_read(
-    outside: WebhookDependencies,
-    judge: ChangeEvaluator,
+    dependencies: WebhookDependencies,
+    evaluator: ChangeEvaluator,
     request: Request,
-    judged: Evaluation,
+    evaluation: Evaluation,
     query: LiveReadQuery,
     deadline: float,
 ) -> tuple[Evaluation, LiveReadResult]:
     """Read and decide again, until the verdict depends on nothing unread. Raises UnableError."""
     for _ in range(MAX_LIVE_READS):
-        live_read = await outside.live.read_live(
-            query, timeout=outside.compute_step_timeout(deadline, LIVE_READ_TIMEOUT)
+        live_read = await dependencies.live.read_live(
+            query, timeout=dependencies.compute_step_timeout(deadline, LIVE_READ_TIMEOUT)
         )
-        now = outside.clock.now()
-        judged = judge.evaluate_change(
-            request, judged.facts.change, live_read.snapshot, now, live_read.losses
+        now = dependencies.clock.now()
+        evaluation = evaluator.evaluate_change(
+            request, evaluation.facts.change, live_read.snapshot, now, live_read.losses
         )
-        needed = plan_live_read(judged)
+        needed = plan_live_read(evaluation)
         if query.is_superset_of(needed):
-            return judged, live_read
+            return evaluation, live_read
         query = query.merge_with(needed)
     raise CannotDecideError(CONTENDED)
 
 
-async def count_losses(outside: WebhookDependencies, judged: Evaluation, deadline: float) -> Losses:
+async def count_losses(
+    dependencies: WebhookDependencies, evaluation: Evaluation, deadline: float
+) -> Losses:
     """The volumes and load balancers that the change would delete. Raises UnableError."""
-    target = judged.facts.change.target
-    if not isinstance(judged.facts.change, Deletion):
+    target = evaluation.facts.change.target
+    if not isinstance(evaluation.facts.change, Deletion):
         return Losses()
-    if target in judged.facts.losses:
-        return judged.facts.losses[target]
-    return await outside.live.count_losses(
-        target, timeout=outside.compute_step_timeout(deadline, API_CALL_SECONDS)
+    if target in evaluation.facts.losses:
+        return evaluation.facts.losses[target]
+    return await dependencies.live.count_losses(
+        target, timeout=dependencies.compute_step_timeout(deadline, API_CALL_SECONDS)
     )
 
 
 async def is_target_present(
-    outside: WebhookDependencies, judged: Evaluation, deadline: float
+    dependencies: WebhookDependencies, evaluation: Evaluation, deadline: float
 ) -> bool:
     """Whether the target exists. Anybody can post a forged review for an invented object.
 
     Raises UnableError.
     """
-    facts, target = judged.facts, judged.facts.change.target
+    facts, target = evaluation.facts, evaluation.facts.change.target
     cached = facts.snapshot.namespaces.get(target.name) if target.kind == NAMESPACES else None
     if get_change_operation(facts.change) == "CREATE" or (
         cached is not None and cached.meta.uid == target.uid
     ):
         return True
     try:
-        live = await outside.live.read_target(
-            target, timeout=outside.compute_step_timeout(deadline, API_CALL_SECONDS)
+        live = await dependencies.live.read_target(
+            target, timeout=dependencies.compute_step_timeout(deadline, API_CALL_SECONDS)
         )
     except CannotDecideError:
         losses = facts.losses.get(target)

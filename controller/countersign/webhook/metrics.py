@@ -59,7 +59,7 @@ class PrometheusMetrics:
             "Requests denied because the decision log could not be written.",
             registry=self._registry,
         )
-        self._would_refuse = Counter(
+        self._would_deny = Counter(
             "countersign_would_refuse_total",
             "Changes allowed only because an environment is in Audit mode, by environment. Without dry runs.",
             ["environment"],
@@ -112,7 +112,7 @@ class PrometheusMetrics:
 
     def count_audit_mode_allow(self, environments: Iterable[str]) -> None:
         for environment in environments:
-            self._would_refuse.labels(environment).inc()
+            self._would_deny.labels(environment).inc()
 
     def count_request(self) -> None:
         self._received.inc()

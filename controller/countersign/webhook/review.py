@@ -61,22 +61,22 @@ class AdmissionPipeline:
 
     def __init__(
         self,
-        outside: WebhookDependencies,
+        dependencies: WebhookDependencies,
         evaluator: ChangeEvaluator,
         opener: ChangeRequestOpener,
         agent_rules: AgentRuleEvaluator,
     ) -> None:
         self._agent_rules = agent_rules
-        self._outside = outside
+        self._dependencies = dependencies
         self._evaluator = evaluator
         self._opener = opener
-        self._recent_approvals = RecentApprovals(outside.clock)
-        self._approvals = ApprovalValidator(outside, self._recent_approvals)
+        self._recent_approvals = RecentApprovals(dependencies.clock)
+        self._approvals = ApprovalValidator(dependencies, self._recent_approvals)
 
     def ready(self) -> str:
         """Return why the service cannot answer reviews now, or "" if it is ready."""
         try:
-            self._outside.state.snapshot()
+            self._dependencies.state.snapshot()
         except CannotDecideError as error:
             return str(error)
         return ""
@@ -88,7 +88,7 @@ class AdmissionPipeline:
 
         `rules`: the API server sent the request because it matches an agent rule.
         """
-        started = self._outside.clock.monotonic()
+        started = self._dependencies.clock.monotonic()
         answer = await self._decide_or_deny(request, deadline, rules=rules)  # 1 to 4
         return await self._record_decision(request, answer, started, rules=rules)  # 5
 
@@ -110,7 +110,7 @@ class AdmissionPipeline:
         except Exception:  # noqa: BLE001  # invariant 1: every error is a denial
             _log.exception("review %s failed", request.uid)
             response = denial.deny_on_internal_error("an internal error; see the webhook's log.")
-        return deny_without_verdict(self._outside, request, response)
+        return deny_without_verdict(self._dependencies, request, response)
 
     async def _decide(self, request: Request, deadline: float, *, rules: bool) -> AdmissionAnswer:
         # step 1: classify the request
@@ -118,20 +118,22 @@ class AdmissionPipeline:
         if isinstance(protected, AdmissionAnswer):
             return protected
         request = protected.request
-        judged = await self._decide_from_cache(protected, deadline)  # step 2: decide from the cache
-        if judged.findings.errors and not is_forbidden(judged):
-            return deny_invalid(request, judged)
+        evaluation = await self._decide_from_cache(
+            protected, deadline
+        )  # step 2: decide from the cache
+        if evaluation.findings.errors and not is_forbidden(evaluation):
+            return deny_invalid(request, evaluation)
         # step 3: do a live read before any allow
-        judged, live_read = await self._confirm_with_live_read(request, judged, deadline)
+        evaluation, live_read = await self._confirm_with_live_read(request, evaluation, deadline)
         # step 4: deny, and create the change request
-        answer = await self._build_answer(request, judged, live_read, deadline)
+        answer = await self._build_answer(request, evaluation, live_read, deadline)
         return add_rule_name(answer, protected.rule) if protected.rule else answer
 
     async def _classify_request(
         self, request: Request, deadline: float, *, rules: bool
     ) -> ProtectedRequest | AdmissionAnswer:
         """Step 1. Returns the answer at once if no approval could change it."""
-        snapshot = self._outside.state.snapshot()
+        snapshot = self._dependencies.state.snapshot()
         # Checked at /validate too, so that nobody is asked to approve what a rule forbids.
         if response := deny_by_static_rule(request, snapshot):
             return response
@@ -141,10 +143,12 @@ class AdmissionPipeline:
             case (Deletion() | NamespaceRelabel() | ConfigResourceWrite()) as change:
                 return ProtectedRequest(request, change, snapshot)
             case StatefulSetShrink() as change:
-                return await classify_scale_down(self._outside, request, change, snapshot, deadline)
+                return await classify_scale_down(
+                    self._dependencies, request, change, snapshot, deadline
+                )
             case ScaleToZero(target=target):
                 return await classify_scale_to_zero(
-                    self._outside, request, target, snapshot, deadline
+                    self._dependencies, request, target, snapshot, deadline
                 )
             case PodExec():
                 return await self._apply_agent_rules(request, deadline)
@@ -163,7 +167,7 @@ class AdmissionPipeline:
     async def _apply_agent_rules(
         self, request: Request, deadline: float
     ) -> ProtectedRequest | AdmissionAnswer:
-        timeout = self._outside.compute_step_timeout(deadline, LIVE_READ_TIMEOUT)
+        timeout = self._dependencies.compute_step_timeout(deadline, LIVE_READ_TIMEOUT)
         result = await self._agent_rules.evaluate_rules(request, timeout=timeout)
         if isinstance(result, AdmissionAnswer):
             return result
@@ -174,39 +178,41 @@ class AdmissionPipeline:
             response = denial.deny_unrecognized_request(
                 "The Approval is missing from the review. Report this to your platform team."
             )
-            return deny_without_verdict(self._outside, request, response)
-        approval = self._outside.parsers.parse_approval(request.object)
+            return deny_without_verdict(self._dependencies, request, response)
+        approval = self._dependencies.parsers.parse_approval(request.object)
         return await self._approvals.validate_approval(request, approval, deadline)
 
     async def _decide_from_cache(self, protected: ProtectedRequest, deadline: float) -> Evaluation:
         """Step 2. For a new change request, the PVCs that would be lost determine which
         environments apply, so they are counted first.
         """
-        request, change, clock = protected.request, protected.change, self._outside.clock
-        judged = self._evaluator.evaluate_change(
+        request, change, clock = protected.request, protected.change, self._dependencies.clock
+        evaluation = self._evaluator.evaluate_change(
             request, change, protected.snapshot, clock.now(), {}
         )
-        if not needs_loss_count(judged):
-            return judged
-        losses = {change.target: await count_losses(self._outside, judged, deadline)}
-        snapshot = self._outside.state.snapshot()
+        if not needs_loss_count(evaluation):
+            return evaluation
+        losses = {change.target: await count_losses(self._dependencies, evaluation, deadline)}
+        snapshot = self._dependencies.state.snapshot()
         return self._evaluator.evaluate_change(request, change, snapshot, clock.now(), losses)
 
     async def _confirm_with_live_read(
-        self, request: Request, judged: Evaluation, deadline: float
+        self, request: Request, evaluation: Evaluation, deadline: float
     ) -> tuple[Evaluation, LiveReadResult | None]:
         """Step 3. A denial needs no live read, unless the cache may lack a new Approval."""
-        if isinstance(judged.verdict, DenyVerdict) and not self._has_new_approval(judged.verdict):
-            return judged, None
-        outside, judge = self._outside, self._evaluator
-        judged, live_read = await decide_from_live_read(
-            outside, judge, request, judged, plan_live_read(judged), deadline
+        if isinstance(evaluation.verdict, DenyVerdict) and not self._has_new_approval(
+            evaluation.verdict
+        ):
+            return evaluation, None
+        dependencies, evaluator = self._dependencies, self._evaluator
+        evaluation, live_read = await decide_from_live_read(
+            dependencies, evaluator, request, evaluation, plan_live_read(evaluation), deadline
         )
-        if not await wait_for_history(outside, request, judged, deadline):
-            return judged, live_read
+        if not await wait_for_history(dependencies, request, evaluation, deadline):
+            return evaluation, live_read
         # A reviewer may have rejected the change request while we waited.
         return await decide_from_live_read(
-            outside, judge, request, judged, plan_live_read(judged), deadline
+            dependencies, evaluator, request, evaluation, plan_live_read(evaluation), deadline
         )
 
     def _has_new_approval(self, verdict: DenyVerdict) -> bool:
@@ -219,23 +225,27 @@ class AdmissionPipeline:
     async def _build_answer(
         self,
         request: Request,
-        judged: Evaluation,
+        evaluation: Evaluation,
         live_read: LiveReadResult | None,
         deadline: float,
     ) -> AdmissionAnswer:
         """Step 4. If another replica opened the change request first, decide again with it."""
-        outside = self._outside
+        dependencies = self._dependencies
         for _ in range(MAX_LIVE_READS):
-            verdict = judged.verdict
+            verdict = evaluation.verdict
             if isinstance(verdict, AllowVerdict):
                 if live_read is None:
                     raise CannotDecideError("an allow without a live look")
-                return await build_allow(outside, request, judged, verdict, live_read, deadline)
-            result = await build_denial(outside, self._opener, request, judged, verdict, deadline)
+                return await build_allow(
+                    dependencies, request, evaluation, verdict, live_read, deadline
+                )
+            result = await build_denial(
+                dependencies, self._opener, request, evaluation, verdict, deadline
+            )
             if isinstance(result, AdmissionAnswer):
-                return replace(result, warnings=(*result.warnings, *judged.findings.warnings))
-            judged, live_read = await decide_from_live_read(
-                outside, self._evaluator, request, judged, result, deadline
+                return replace(result, warnings=(*result.warnings, *evaluation.findings.warnings))
+            evaluation, live_read = await decide_from_live_read(
+                dependencies, self._evaluator, request, evaluation, result, deadline
             )
         raise CannotDecideError(CONTENDED)
 
@@ -243,12 +253,14 @@ class AdmissionPipeline:
         self, request: Request, answer: AdmissionAnswer, started: float, *, rules: bool
     ) -> AdmissionAnswer:
         """Step 5. If the decision log cannot be written, the request is denied."""
-        outside, metrics = self._outside, self._outside.metrics
-        seconds = outside.clock.monotonic() - started
-        answer = outside.record_decision(request, answer, seconds) or deny_without_verdict(
-            outside, request, denial.deny_on_internal_error("the decision could not be recorded.")
+        dependencies, metrics = self._dependencies, self._dependencies.metrics
+        seconds = dependencies.clock.monotonic() - started
+        answer = dependencies.record_decision(request, answer, seconds) or deny_without_verdict(
+            dependencies,
+            request,
+            denial.deny_on_internal_error("the decision could not be recorded."),
         )
-        await record_in_history(outside, request, answer, rules=rules)
+        await record_in_history(dependencies, request, answer, rules=rules)
         metrics.observe_decision(
             allowed=answer.allowed, reason=answer.reason.value, seconds=seconds
         )

@@ -32,7 +32,7 @@ from countersign.webhook.evaluate import Evaluation, ProtectedRequest
 
 
 async def classify_scale_down(
-    outside: WebhookDependencies,
+    dependencies: WebhookDependencies,
     request: Request,
     change: StatefulSetShrink,
     snapshot: Snapshot,
@@ -44,36 +44,38 @@ async def classify_scale_down(
     """
     # The cache may lack a new AgentIdentity, so only a live read shows that this is no agent.
     if not isinstance(snapshot.directory.identify_user(request.user), Agent):
-        timeout = outside.compute_step_timeout(deadline, LIVE_READ_TIMEOUT)
-        snapshot = (await outside.live.read_live(LiveReadQuery(), timeout=timeout)).snapshot
+        timeout = dependencies.compute_step_timeout(deadline, LIVE_READ_TIMEOUT)
+        snapshot = (await dependencies.live.read_live(LiveReadQuery(), timeout=timeout)).snapshot
     is_agent = isinstance(snapshot.directory.identify_user(request.user), Agent)
-    if is_agent and (lost := await _find_deleted_pvcs(outside, change, deadline)):
+    if is_agent and (lost := await _find_deleted_pvcs(dependencies, change, deadline)):
         return _deny_pvc_deletion(request, snapshot, change.target, change.stateful_set, lost)
     if change.owned is not None:
         return ProtectedRequest(request, change.owned, snapshot)
     if change.scales_to_zero:
-        return await classify_scale_to_zero(outside, request, change.target, snapshot, deadline)
+        return await classify_scale_to_zero(
+            dependencies, request, change.target, snapshot, deadline
+        )
     reason = Reason.NOT_GUARDED if is_agent else Reason.NOT_HELD
     return annotate_answer(request, snapshot, AllowVerdict(reason))
 
 
 async def _find_deleted_pvcs(
-    outside: WebhookDependencies, change: StatefulSetShrink, deadline: float
+    dependencies: WebhookDependencies, change: StatefulSetShrink, deadline: float
 ) -> Sequence[str]:
     owner = change.stateful_set
-    stateful_set = change.new or await outside.live.read_target(
-        owner, timeout=outside.compute_step_timeout(deadline, LIVE_READ_TIMEOUT)
+    stateful_set = change.new or await dependencies.live.read_target(
+        owner, timeout=dependencies.compute_step_timeout(deadline, LIVE_READ_TIMEOUT)
     )
     if not stateful_set:
         return ()
-    pvcs = await outside.live.list_pvc_names(
-        owner.namespace, timeout=outside.compute_step_timeout(deadline, LIVE_READ_TIMEOUT)
+    pvcs = await dependencies.live.list_pvc_names(
+        owner.namespace, timeout=dependencies.compute_step_timeout(deadline, LIVE_READ_TIMEOUT)
     )
     return find_auto_deleted_pvcs(stateful_set, pvcs, new=change.new is not None)
 
 
 async def classify_scale_to_zero(
-    outside: WebhookDependencies,
+    dependencies: WebhookDependencies,
     request: Request,
     target: Target,
     snapshot: Snapshot,
@@ -83,8 +85,8 @@ async def classify_scale_to_zero(
 
     So one approval covers both ways to scale it to zero.
     """
-    workload = await outside.live.read_target(
-        target, timeout=outside.compute_step_timeout(deadline, LIVE_READ_TIMEOUT)
+    workload = await dependencies.live.read_target(
+        target, timeout=dependencies.compute_step_timeout(deadline, LIVE_READ_TIMEOUT)
     )
     update = replace(request, old_object=workload)
     change = parse_deletion(update) if workload is not None else None
@@ -95,7 +97,7 @@ async def classify_scale_to_zero(
 
 
 async def deny_if_scaling_deletes_pvcs(
-    outside: WebhookDependencies, request: Request, judged: Evaluation, deadline: float
+    dependencies: WebhookDependencies, request: Request, evaluation: Evaluation, deadline: float
 ) -> AdmissionAnswer | None:
     """Deny a scale to zero that would delete PVCs, even with an approval: the change request does
     not list them as losses, and their volumes would not be retained.
@@ -107,14 +109,14 @@ async def deny_if_scaling_deletes_pvcs(
     )
     if old is None or not deletes_pvcs or not has_zero_replicas(request):
         return None
-    target = judged.facts.change.target
-    pvcs = await outside.live.list_pvc_names(
-        target.namespace, timeout=outside.compute_step_timeout(deadline, LIVE_READ_TIMEOUT)
+    target = evaluation.facts.change.target
+    pvcs = await dependencies.live.list_pvc_names(
+        target.namespace, timeout=dependencies.compute_step_timeout(deadline, LIVE_READ_TIMEOUT)
     )
     lost = select_stateful_set_pvcs(old, pvcs)
     if not lost:
         return None
-    return _deny_pvc_deletion(request, judged.facts.snapshot, target, target, lost)
+    return _deny_pvc_deletion(request, evaluation.facts.snapshot, target, target, lost)
 
 
 def _deny_pvc_deletion(

@@ -48,7 +48,7 @@ def kubectl(tmp_path, monkeypatch):
         (["approve", "--key", "~/"], [":0"]),
     ],
 )
-def test_what_is_offered(words, shown, monkeypatch, capsys):
+def test_completion_prints_the_expected_suggestions(words, shown, monkeypatch, capsys):
     monkeypatch.setattr(sys, "argv", ["kubectl_complete-countersign", *words])
     assert complete() == 0
     assert capsys.readouterr().out.splitlines() == shown

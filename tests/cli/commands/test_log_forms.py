@@ -260,7 +260,7 @@ def piece(request, monkeypatch):
 
 @pytest.mark.usefixtures("piece")
 @pytest.mark.parametrize("form", FORMS)
-def test_each_form_is_read_by_each_command(form, tmp_path, capsys):
+def test_each_command_reads_each_log_format(form, tmp_path, capsys):
     file = tmp_path / "log"
     file.write_bytes(FORMS[form](build_log_lines()))
     assert log_command(["verify", str(file)]) == 0, capsys.readouterr().err

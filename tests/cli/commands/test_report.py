@@ -60,7 +60,7 @@ def build_change_request(asked, outcome, *signatures):
 
 
 ROW = ReportRow(
-    "kiro", "default", held=4, audit=0, approved=2, rejected=1, median=900.0, longest=1200.0
+    "kiro", "default", requested=4, audit=0, approved=2, rejected=1, median=900.0, longest=1200.0
 )
 
 
@@ -109,7 +109,7 @@ def test_report_dates_a_change_by_its_first_request():
     since = datetime(2026, 11, 22, 10, tzinfo=UTC)
     for records in (log, log[::-1]):
         assert [case.requested_at.minute for case in read_changes_from_log(records, since)] == [1]
-        assert [row.held for row in build_report_rows(read_changes_from_log(records))] == [2]
+        assert [row.requested for row in build_report_rows(read_changes_from_log(records))] == [2]
 
 
 def test_approval_older_than_the_first_request_record_gives_no_wait_time():
@@ -159,7 +159,7 @@ def test_audit_mode_counts_each_change_once_and_humans_by_username():
     expected = ReportRow(
         "alice",
         "trial",
-        held=0,
+        requested=0,
         audit=1,
         approved=0,
         rejected=0,

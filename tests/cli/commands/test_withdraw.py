@@ -60,7 +60,7 @@ def test_a_unique_part_of_the_name_is_enough(cluster, capsys, typed):
     assert (cluster.annotated, capsys.readouterr().out) == ([(SHOP,)], f"{SHOP} is withdrawn.\n")
 
 
-def test_a_whole_name_does_not_select_a_later_round(cluster):
+def test_full_name_does_not_select_a_later_request_for_the_same_change(cluster):
     cluster.add("delete-namespace-shop-00000002", round_number=2)
     assert main(["withdraw", SHOP]) == 0
     assert cluster.annotated == [(SHOP,)]

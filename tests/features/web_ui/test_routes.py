@@ -97,7 +97,7 @@ def test_passkey_list_shows_each_reviewers_last_signature_with_any_key(site):
     assert shown.count("<td>dora<td>2026-11-22 12:01:00 UTC<td><bdi>phone-") == 2
 
 
-def test_strangers_do_not_learn_the_name_of_the_cluster(site):
+def test_cluster_name_is_hidden_from_visitors_who_are_not_signed_in(site):
     site.add_deletion_request("shop")
     waiting.until(lambda: site.book.cluster, "the cache was to see the request")
     assert "prod-eu-1" in httpx.get(f"http://127.0.0.1:{site.local}/passkeys").text

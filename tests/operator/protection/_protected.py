@@ -77,7 +77,7 @@ class ProtectedCluster:
             self.writer,
             namespace="countersign",
             webhook_url="https://127.0.0.1:1/validate",
-            strength=self._strength,
+            privileged_accounts=self._strength,
             profile=profile,
             owners=owners,
             observed=lambda: self.observed,

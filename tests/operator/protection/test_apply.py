@@ -279,7 +279,7 @@ class TestFallbackPolicies:
 
     async def test_no_fallback_policy_is_created_while_the_stored_webhook_is_complete(self, world):
         self.deny_webhook_writes(world)
-        world.writer.let_go()
+        world.writer.stop_restoring()
         world.api.objects[CONFIGURATION]["metadata"].pop("labels")
         with pytest.raises(ApiError, match="'silence'"):
             await world.maintain()
@@ -378,7 +378,7 @@ class TestUninstalling:
         assert owners == {"role-2"}
 
     async def test_former_leader_does_not_restore_admission_objects(self, world):
-        world.writer.let_go()
+        world.writer.stop_restoring()
         world.tamper(CONFIGURATION, remove_all_webhooks)
         await world.send_current_state(CONFIGURATION)
         assert world.api.calls == []

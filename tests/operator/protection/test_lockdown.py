@@ -195,7 +195,7 @@ def test_new_operator_process_adopts_an_existing_lockdown(story):
     assert "Incident before." in operator.take_new_events()[-1]["message"]
 
 
-def test_lifting_the_visible_incident_also_ends_a_second_unwritten_one(story, operator):
+def test_lifting_a_lockdown_also_ends_a_second_one_not_yet_in_the_status(story, operator):
     """Somebody tampered with a policy before the new operator process had seen the existing
     lockdown.
     """
@@ -213,7 +213,7 @@ def test_lifting_the_visible_incident_also_ends_a_second_unwritten_one(story, op
 # ── break-glass ───────────────────────────────────────────────────────────────────────────────────
 
 
-def test_break_glass_is_reported_when_announced_when_it_starts_and_when_it_ends(story, operator):
+def test_break_glass_announcement_start_and_end_are_each_reported(story, operator):
     story.world.update("protectedenvironments", "default", build_break_glass_update(story))
     told = []
     for step in (timedelta(0), 4 * MINUTE, MINUTE, 30 * MINUTE, 30 * MINUTE):

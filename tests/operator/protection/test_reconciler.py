@@ -271,7 +271,9 @@ class TestApplyingThePlan:
         )
         assert "An administrator must use break-glass (docs/breaking-glass.md)" in event["message"]
 
-    def test_agent_is_in_force_once_its_own_admission_policies_are_loaded(self, story, operator):
+    def test_agent_is_reported_as_restricted_once_its_admission_policies_are_loaded(
+        self, story, operator
+    ):
         """Later changes to the policies do not delay this."""
 
         def list_agents_in_force():

@@ -266,7 +266,7 @@ class TestDestructiveUpdates:
             zero, "zero", built=compile_admission_objects(SITE, IDENTITIES, (DEFAULT, strict))
         )
 
-    def test_with_many_environments_the_policy_denies_more_never_less(self):
+    def test_policy_errs_towards_denying_with_many_environments(self):
         many = [
             ProtectedEnvironment(
                 Meta(f"e{number}"),

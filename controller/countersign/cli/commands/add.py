@@ -233,7 +233,7 @@ def replace_reviewer_keys(
     _check_same_person(name, existing_reviewer)
     short = get_name(existing_reviewer)
     found = _load_public_keys(source, notes)
-    kept, removed = partition_registered_keys(read_reviewer(existing_reviewer).keys, found)
+    remaining, removed = partition_registered_keys(read_reviewer(existing_reviewer).keys, found)
     for key in removed:
         notes.print_line(
             style_yellow("Removes: "), f"{compute_key_fingerprint(key)} {get_string(key, 'name')}"
@@ -248,7 +248,7 @@ def replace_reviewer_keys(
         short,
         **{
             **get_mapping(existing_reviewer, "spec"),
-            "keys": merge_key_lists(kept, build_new_key_entries(found, kept, expiry)),
+            "keys": merge_key_lists(remaining, build_new_key_entries(found, remaining, expiry)),
         },
     )
 

@@ -86,7 +86,7 @@ def delete_with_confirmation(
     cluster: KubectlClient, arguments: Sequence[str], terminal: Terminal, clock: Clock
 ) -> int:
     """`arguments` are passed to `kubectl delete`. Raises CountersignError."""
-    confirmed, is_told, end = False, False, clock.monotonic()
+    confirmed, has_printed_notice, end = False, False, clock.monotonic()
     while True:
         try:
             cluster.run_streaming(
@@ -95,11 +95,11 @@ def delete_with_confirmation(
         except KubectlError as error:
             names = sentences.parse_confirmable_requests(error.answer)
             if confirmed and sentences.AWAITS_RETENTION in error.answer and clock.monotonic() < end:
-                if not is_told:
+                if not has_printed_notice:
                     terminal.print_line(
                         "Waiting until Countersign has retained the data, so that the deletion can be undone ..."
                     )
-                is_told = True
+                has_printed_notice = True
                 time.sleep(_POLL_SECONDS)
                 continue
             if confirmed or not names:

@@ -262,11 +262,13 @@ def _check_deletion_is_denied(
     agent, where = deletion.agent, deletion.environment.meta.name
     match attempt.outcome:
         case AttemptOutcome.HELD:
-            said = f"Protection is in force: agent {agent} may not delete the namespace {deletion.namespace} (verified by a dry run)."
-            return Finding(FindingState.OK, said)
+            message = f"Protection is in force: agent {agent} may not delete the namespace {deletion.namespace} (verified by a dry run)."
+            return Finding(FindingState.OK, message)
         case AttemptOutcome.RECORDED:
-            said = f"NOT IN FORCE: the environment {where} is in Audit mode. An agent's deletion is recorded, but not denied."
-            return Finding(FindingState.FAILED, said, f"set its mode to Enforce: {MANUAL}trying.md")
+            message = f"NOT IN FORCE: the environment {where} is in Audit mode. An agent's deletion is recorded, but not denied."
+            return Finding(
+                FindingState.FAILED, message, f"set its mode to Enforce: {MANUAL}trying.md"
+            )
         case AttemptOutcome.NOT_ALLOWED:
             return Finding(
                 FindingState.FAILED,
@@ -301,12 +303,12 @@ def _check_conditions(
 
     Objects with the same message share one finding.
     """
-    said: dict[Finding, list[str]] = {}
+    messages: dict[Finding, list[str]] = {}
     for each in objects:
         name = each.name
         if not _EXPECTED_CONDITIONS[kind_label] <= each.conditions.current.keys():
             unknown = "The operator has not checked it yet."
-            said.setdefault(
+            messages.setdefault(
                 Finding(FindingState.CHECK, unknown, _RETRY_REMEDY, bypass=True), []
             ).append(name)
         for kind, (status, reason, message, _) in each.conditions.by_type.items():
@@ -324,15 +326,15 @@ def _check_conditions(
                     remedy,
                     bypass=kind == "Held",
                 )
-            said.setdefault(finding, []).append(name)
+            messages.setdefault(finding, []).append(name)
         if isinstance(each, EnvironmentView) and each.is_audit:
             audit = Finding(
                 FindingState.CHECK,
                 "It is in Audit mode, so changes that would require approval are recorded and allowed.",
                 f"when your trial is over, set its spec.mode to Enforce: {MANUAL}trying.md",
             )
-            said.setdefault(audit, []).append(name)
-    for finding, names in said.items():
+            messages.setdefault(audit, []).append(name)
+    for finding, names in messages.items():
         if kind_label == "environment" or finding.state is not FindingState.OK:
             yield replace(
                 finding,
@@ -354,15 +356,15 @@ def _check_bypasses(identities: Sequence[AgentView]) -> Iterator[Finding]:
                 indirect[bypass.name] = None
             else:
                 direct.setdefault((bypass.description, bypass.remedy), []).append(identity.name)
-    for (said, remedy), names in direct.items():
+    for (message, remedy), names in direct.items():
         yield Finding(
             FindingState.CHECK,
-            f"agent {format_truncated_list(names, MAX_NAMES_LISTED)} can bypass Countersign: {said}",
+            f"agent {format_truncated_list(names, MAX_NAMES_LISTED)} can bypass Countersign: {message}",
             remedy,
             bypass=True,
         )
-    held = [identity.conditions.current.get("Held") for identity in identities]
-    if held and all(each and each.status == "True" for each in held):
+    held_conditions = [identity.conditions.current.get("Held") for identity in identities]
+    if held_conditions and all(each and each.status == "True" for each in held_conditions):
         more = (
             f" Permissions for everyday work allow these indirect ones: {', '.join(indirect)} ({MANUAL}posture.md#bypasses)."
             if indirect
@@ -375,7 +377,7 @@ def _check_bypasses(identities: Sequence[AgentView]) -> Iterator[Finding]:
 
 def _check_privileged_accounts(environments: Sequence[JsonObject]) -> Iterator[Finding]:
     default = next((each for each in environments if get_name(each) == DEFAULT_ENVIRONMENT), {})
-    if stronger := read_environment(default).privileged_accounts:
-        said = "These privileged ServiceAccounts are not registered as agents, and may do more than agents:"
+    if privileged_accounts := read_environment(default).privileged_accounts:
+        message = "These privileged ServiceAccounts are not registered as agents, and may do more than agents:"
         remedy = f"if an AI agent uses one of them, register it as an AgentIdentity: {MANUAL}profiles.md#a-stronger-account"
-        yield Finding(FindingState.CHECK, said, remedy, stronger)
+        yield Finding(FindingState.CHECK, message, remedy, privileged_accounts)

@@ -105,8 +105,8 @@ def check_unset_protect_field(environments: Iterable[JsonObject]) -> Iterator[Fi
                 f"{name}: {'upgrade the chart with --set default.protect=Data' if each.is_from_chart else patch}"
             )
     if lines:
-        said = "These environments have no spec.protect, so people also need approval to delete workloads or scale them to zero. If you want to protect only data, make this change (it requires approval):"
-        yield Finding(FindingState.OK, said, details=tuple(lines))
+        message = "These environments have no spec.protect, so people also need approval to delete workloads or scale them to zero. If you want to protect only data, make this change (it requires approval):"
+        yield Finding(FindingState.OK, message, details=tuple(lines))
 
 
 def check_namespace_owners(
@@ -146,8 +146,8 @@ def check_namespace_owners(
         remedy = f"{MANUAL}refused.md#owners-and-marks-of-a-namespace"
         if listable := {kind for kind in others if "/" in kind}:
             remedy = f"upgrade the chart with --set 'namespaceOwners={{{','.join(sorted(allowed | listable))}}}': {remedy}"
-        said = f"While protection is in force, only allowed kinds may own new namespaces. These kinds are not allowed, so their controllers cannot create namespaces: {', '.join(sorted(others))}. These kinds currently own namespaces:"
-        yield Finding(FindingState.CHECK, said, remedy, details)
+        message = f"While protection is in force, only allowed kinds may own new namespaces. These kinds are not allowed, so their controllers cannot create namespaces: {', '.join(sorted(others))}. These kinds currently own namespaces:"
+        yield Finding(FindingState.CHECK, message, remedy, details)
     elif owned:
         yield Finding(
             FindingState.OK, "These kinds own namespaces, and may create more:", details=details
@@ -207,10 +207,10 @@ def check_operator_running(
         get_string(own, "spec", "renewTime") if get_string(own, "spec", "holderIdentity") else ""
     )
     if not renewed or now - datetime.fromisoformat(renewed) > _LEASE_STALE_AFTER:
-        said = "No operator is running. Findings about environments and agents may be out of date, and changes to them have no effect yet."
+        message = "No operator is running. Findings about environments and agents may be out of date, and changes to them have no effect yet."
         yield Finding(
             FindingState.CHECK,
-            said,
+            message,
             f"check its pods with `kubectl -n {own_namespace} get pods`, and see {MANUAL}operations.md#countersignnoleader",
             bypass=True,  # Only the operator assesses the agents' permissions
         )

@@ -16,7 +16,7 @@ from countersign.cli.terminal import Terminal, style_yellow, write_utf8_output
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import get_list, get_name
 from countersign.presentation.batches import group_into_batches
-from countersign.presentation.change_requests import find_reviewer, select_latest_rounds
+from countersign.presentation.change_requests import drop_superseded_requests, find_reviewer
 from countersign.presentation.details import format_progress, format_time_left
 from countersign.presentation.facts import (
     DELETES,
@@ -81,7 +81,7 @@ def list_command(arguments: Sequence[str]) -> int:
 
 
 def _list_pending_requests(cluster: KubectlClient) -> Sequence[RequestView]:
-    return select_latest_rounds(
+    return drop_superseded_requests(
         map(read_request, get_list(cluster.run_json(*_GET_PENDING), "items"))
     )
 
@@ -91,18 +91,18 @@ def _poll_pending_requests(cluster: KubectlClient, terminal: Terminal) -> Sequen
 
     Keeps retrying during an outage. Raises KubectlError if retrying cannot help.
     """
-    told, refusals = "", 0
+    last_error, permanent_errors = "", 0
     while True:
         time.sleep(_POLL_SECONDS)
         try:
             return _list_pending_requests(cluster)
         except KubectlError as error:
-            refusals = 0 if error.is_retryable else refusals + 1
-            if refusals == _MAX_CONSECUTIVE_ERRORS:
+            permanent_errors = 0 if error.is_retryable else permanent_errors + 1
+            if permanent_errors == _MAX_CONSECUTIVE_ERRORS:
                 raise
-            if told != str(error):
-                told = str(error)
-                terminal.print_line(style_yellow(f"\nRetrying: {told}"))
+            if last_error != str(error):
+                last_error = str(error)
+                terminal.print_line(style_yellow(f"\nRetrying: {last_error}"))
 
 
 def _find_own_reviewer_name(cluster: KubectlClient) -> str:

@@ -83,7 +83,7 @@ class ReportRow:
 
     requester: str
     environments: str
-    held: int
+    requested: int
     audit: int
     approved: int
     rejected: int
@@ -114,7 +114,7 @@ class ReportRow:
         return cls(
             requester,
             environments,
-            held=len(changes) - len(tried),
+            requested=len(changes) - len(tried),
             audit=len(tried),
             approved=sum(case.approved for case in changes),
             rejected=sum(case.rejected for case in changes),
@@ -216,7 +216,7 @@ def build_report_rows(changes: Iterable[ReportedChange]) -> list[ReportRow]:
         found.setdefault((case.requester, case.environments), []).append(case)
     return sorted(
         (ReportRow.from_changes(*key, each) for key, each in found.items()),
-        key=lambda row: (-row.held, -row.audit, row.requester, row.environments),
+        key=lambda row: (-row.requested, -row.audit, row.requester, row.environments),
     )
 
 
@@ -361,25 +361,25 @@ def _format_table_cells(row: ReportRow) -> Sequence[str]:
     return (
         row.requester,
         row.environments,
-        *map(str, (row.held, row.audit, row.approved, row.rejected)),
+        *map(str, (row.requested, row.audit, row.approved, row.rejected)),
         *times,
     )
 
 
 def _describe_audit_mode_changes(row: ReportRow) -> str:
-    said = [f"{row.requester}: {row.audit} would have been denied by {row.environments}"]
+    parts = [f"{row.requester}: {row.audit} would have been denied by {row.environments}"]
     if row.losing:
-        said.append(f"{row.losing} of them with {format_losses(row.losses)}")
+        parts.append(f"{row.losing} of them with {format_losses(row.losses)}")
     if row.uncounted:
-        said.append(f"{row.uncounted} with unknown losses")
-    return ", ".join(said if len(said) > 1 else [*said, "none of them with a volume"])
+        parts.append(f"{row.uncounted} with unknown losses")
+    return ", ".join(parts if len(parts) > 1 else [*parts, "none of them with a volume"])
 
 
 def _build_json_row(row: ReportRow) -> dict[str, Any]:
     return {
         "requester": row.requester,
         "environments": row.environments.split(", ") if row.environments else [],
-        "held": row.held,
+        "held": row.requested,
         "audit": row.audit,
         "approved": row.approved,
         "rejected": row.rejected,

@@ -167,7 +167,9 @@ def run_agent(
     ]
     with create_private_temp_dir() as folder:
         own = AgentCredentialFiles(agent, Path(folder), left_out)
-        told: dict[Part, None] = {}  # An ordered set: several clusters may give the same message
+        messages: dict[
+            Part, None
+        ] = {}  # An ordered set: several clusters may give the same message
         for cluster in clusters:
             if new:
                 try:
@@ -178,11 +180,11 @@ def run_agent(
                         if error.is_rbac_denial
                         else error
                     ) from None
-            told |= dict.fromkeys(log_in_agent(own, cluster, agent, namespace))
+            messages |= dict.fromkeys(log_in_agent(own, cluster, agent, namespace))
         if child_process.may_delegate_execution(command[0]):
-            said = f"{command[0]} may hand its work to a process that is already running, or runs elsewhere. That process may act as you, not as {agent}."
+            warning = f"{command[0]} may hand its work to a process that is already running, or runs elsewhere. That process may act as you, not as {agent}."
             terminal.print_line(
-                style_yellow(said),
+                style_yellow(warning),
                 f" Start {command[0]} first, and run this in its terminal: {get_program_name()} run {agent} -- COMMAND",
             )
         elif overrides_kubeconfig(command[0]):
@@ -192,7 +194,7 @@ def run_agent(
                 )
             )
         else:
-            for sentence in told:
+            for sentence in messages:
                 terminal.print_line(sentence)
         _warn_of_reachable_credentials(terminal, agent, left_out)
 

@@ -44,7 +44,7 @@ from countersign.presentation.severity import (
 from countersign.presentation.text import Success
 
 _POLL_SECONDS: Final = 0.2
-_MAX_PARALLEL_SENDS: Final = 8  # Each one starts its own kubectl process
+_MAX_PARALLEL_SENDS: Final = 8  # Limited, because each Approval starts a kubectl process
 _FINAL_OUTCOMES: Final = {
     ReviewerVerdict.APPROVE: (Outcome.APPROVED, Outcome.EXECUTED),
     ReviewerVerdict.REJECT: (Outcome.REJECTED,),

@@ -224,7 +224,7 @@ def _wait_until_suspended(
             break
         waited = clock.monotonic() - began
         if waited >= _TIMEOUT_SECONDS:
-            said = next(
+            message = next(
                 (
                     f"{each}\n"
                     for each in errors
@@ -234,7 +234,7 @@ def _wait_until_suspended(
             )
             fault = (
                 f"The suspension is stored, but a dry run could not verify it within {_TIMEOUT_SECONDS:.0f} s.\n"
-                f"{said}To see why, run: kubectl -n {operator.namespace} logs deployment/countersign-operator"
+                f"{message}To see why, run: kubectl -n {operator.namespace} logs deployment/countersign-operator"
             )
         elif waited >= _EXPECTED_SECONDS and operator.is_down():
             fault = f"{_NO_OPERATOR} To see why, run: kubectl -n {operator.namespace} get pods"

@@ -164,11 +164,11 @@ def _wait_for_decision(
     Raises CountersignError.
     """
     names, uids = [each.name for each in requests], {each.uid for each in requests}
-    shown = ""
+    last_printed = ""
     while True:
         try:
             requests = _get_change_requests(cluster, names)
-            told = "\n".join(
+            message = "\n".join(
                 _format_progress(request) for request in requests if _is_pending(request)
             )
         except KubectlError as error:
@@ -178,7 +178,7 @@ def _wait_for_decision(
                 or not any(map(_is_pending, requests))
             ):
                 raise
-            told = f"The API server does not respond. Still waiting, and retrying automatically: {error}"
+            message = f"The API server does not respond. Still waiting, and retrying automatically: {error}"
         else:
             if other := next((each for each in requests if each.uid not in uids), None):
                 raise CountersignError(
@@ -186,15 +186,15 @@ def _wait_for_decision(
                 )
             if failed := [request for request in requests if _is_rejected_or_expired(request)]:
                 return failed
-            if not told:
+            if not message:
                 return requests
             if _is_expiry_overdue(requests, clock):
                 raise KubectlError(
                     "The change request has passed its expiry time, but Countersign's operator has not updated its status. Ask the platform team to check the operator."
                 )
-        if progress and told != shown:
-            terminal.print_line(told)
-            shown = told
+        if progress and message != last_printed:
+            terminal.print_line(message)
+            last_printed = message
         time.sleep(_POLL_SECONDS)
 
 

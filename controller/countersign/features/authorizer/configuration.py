@@ -69,30 +69,32 @@ class AuthorizerInstallation:
 
 
 def render_authorizer_files(
-    site: AuthorizerInstallation, identities: Iterable[AgentIdentity]
+    installation: AuthorizerInstallation, identities: Iterable[AgentIdentity]
 ) -> dict[str, str]:
     """The AuthorizationConfiguration and the kubeconfig, by file name."""
-    kubeconfig = _render_kubeconfig(site)
+    kubeconfig = _render_kubeconfig(installation)
     return {
         CONFIGURATION_FILE: _render_authorization_configuration(
-            site, assign_to_shards(tuple(identities), ACCESS_REVIEW_REQUESTER).shards, kubeconfig
+            installation,
+            assign_to_shards(tuple(identities), ACCESS_REVIEW_REQUESTER).shards,
+            kubeconfig,
         ),
         KUBECONFIG_FILE: kubeconfig,
     }
 
 
-def _render_kubeconfig(site: AuthorizerInstallation) -> str:
+def _render_kubeconfig(installation: AuthorizerInstallation) -> str:
     credentials = (
         {
-            "client-certificate": f"{site.folder}/client.crt",
-            "client-key": f"{site.folder}/client.key",
+            "client-certificate": f"{installation.folder}/client.crt",
+            "client-key": f"{installation.folder}/client.key",
         }
-        if site.shows_certificate
+        if installation.shows_certificate
         else {}
     )
     name = (
-        f"    tls-server-name: {json.dumps(site.endpoint.server_name)}\n"
-        if site.endpoint.server_name
+        f"    tls-server-name: {json.dumps(installation.endpoint.server_name)}\n"
+        if installation.endpoint.server_name
         else ""
     )
     return (
@@ -102,9 +104,9 @@ def _render_kubeconfig(site: AuthorizerInstallation) -> str:
         "clusters:\n"
         "- name: countersign\n"
         "  cluster:\n"
-        f"    server: {json.dumps(site.endpoint.url)}\n"
+        f"    server: {json.dumps(installation.endpoint.url)}\n"
         f"{name}"
-        f"    certificate-authority-data: {b64encode(site.ca_bundle).decode('ascii')}\n"
+        f"    certificate-authority-data: {b64encode(installation.ca_bundle).decode('ascii')}\n"
         "users:\n"
         f"- {{name: kube-apiserver, user: {json.dumps(credentials)}}}\n"
         "contexts:\n"
@@ -114,14 +116,16 @@ def _render_kubeconfig(site: AuthorizerInstallation) -> str:
 
 
 def _render_authorization_configuration(
-    site: AuthorizerInstallation, shards: Sequence[AgentShard], kubeconfig: str
+    installation: AuthorizerInstallation, shards: Sequence[AgentShard], kubeconfig: str
 ) -> str:
     """The Node authorizer comes first, as with kubeadm, since it answers the kubelets' many
     requests. Our webhook comes before RBAC, with one entry for each shard.
     """
     digest = hashlib.sha256(kubeconfig.encode()).hexdigest()
     webhooks = "".join(
-        _render_webhook_entry(site, _NAME if index == 0 else f"{_NAME}-{index}", shard, digest)
+        _render_webhook_entry(
+            installation, _NAME if index == 0 else f"{_NAME}-{index}", shard, digest
+        )
         for index, shard in enumerate(shards)
     )
     return (
@@ -136,7 +140,7 @@ def _render_authorization_configuration(
 
 
 def _render_webhook_entry(
-    site: AuthorizerInstallation, name: str, shard: AgentShard, digest: str
+    installation: AuthorizerInstallation, name: str, shard: AgentShard, digest: str
 ) -> str:
     """Render one entry of `authorizers`. Its last match condition is always true.
 
@@ -144,7 +148,7 @@ def _render_webhook_entry(
     kubeconfig when the AuthorizationConfiguration changes (reload.go).
     """
     conditions = (
-        build_match_condition(site.namespace),
+        build_match_condition(installation.namespace),
         shard.match_cel,
         f'{quote_string(digest)} != ""',
     )
@@ -160,7 +164,7 @@ def _render_webhook_entry(
         f"    unauthorizedTTL: {_CACHE_TTL}\n"
         "    connectionInfo:\n"
         "      type: KubeConfigFile\n"
-        f"      kubeConfigFile: {json.dumps(f'{site.folder}/{KUBECONFIG_FILE}')}\n"
+        f"      kubeConfigFile: {json.dumps(f'{installation.folder}/{KUBECONFIG_FILE}')}\n"
         "    matchConditions:\n"
         + "".join(f"    - expression: {json.dumps(condition)}\n" for condition in conditions)
     )

@@ -15,7 +15,7 @@ def extend_webhook(context: WebhookContext) -> WebhookExtension:
 
 
 def build_authorizer(context: WebhookContext, counters: AuthorizerMetrics) -> AuthorizationService:
-    outside, namespace = context.outside, context.settings.namespace
+    dependencies, namespace = context.dependencies, context.settings.namespace
     return AuthorizationService(
-        outside.state, outside.clock, outside.log, counters, our_namespace=namespace
+        dependencies.state, dependencies.clock, dependencies.log, counters, our_namespace=namespace
     )

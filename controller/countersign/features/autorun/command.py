@@ -215,12 +215,14 @@ def _enable_autorun(
         **{context.name: context for each in clusters for context in each},
         **chosen,
     }
-    record.servers = [get_string(each.place, "cluster", "server") for each in chosen.values()]
-    told = f"+ authenticates as {record.agent}, with the context {', '.join(contexts)}"
+    record.servers = [
+        get_string(each.cluster_entry, "cluster", "server") for each in chosen.values()
+    ]
+    summary = f"+ authenticates as {record.agent}, with the context {', '.join(contexts)}"
     plan.stage_write(
         get_autorun_dir() / KUBECONFIG,
         render_agent_kubeconfig(record.agent, list(contexts.values())),
-        [told],
+        [summary],
     )
     plan.stage_write(
         get_autorun_dir() / EXPORTS,
@@ -290,7 +292,7 @@ def _build_agent_contexts(
             get_plugin_path(),
             record.agent,
             chosen.name,
-            chosen.place,
+            chosen.cluster_entry,
             [f"--from={file}" for file in record.kubeconfigs],
         )
         contexts = [replace(each, user=user) for each in login.contexts]

@@ -66,9 +66,10 @@ def login_command(arguments: Sequence[str]) -> int:
         time,
     )
     if not is_repeated:
-        said = f"Authenticated as agent {got.agent}, because this shell was started by {detect_coding_tool(os.environ) or ANY_TOOL}."
+        message = f"Authenticated as agent {got.agent}, because this shell was started by {detect_coding_tool(os.environ) or ANY_TOOL}."
         Terminal(sys.stderr).print_line(
-            f"No login for {got.agent}. {got.failure}" if got.failure else said, f" {AUTORUN_DOCS}"
+            f"No login for {got.agent}. {got.failure}" if got.failure else message,
+            f" {AUTORUN_DOCS}",
         )
     if got.failure:
         return 1

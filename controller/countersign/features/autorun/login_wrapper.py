@@ -79,7 +79,7 @@ def build_wrapper_user(name: str, user: JsonObject, source: AgentContext, file: 
         str(file),
         name,
         source.name,
-        get_string(source.place, "cluster", "server"),
+        get_string(source.cluster_entry, "cluster", "server"),
     ]
     return {
         "exec": {**old, "command": "sh", "args": [*own, old["command"], *get_list(old, "args")]}
@@ -242,7 +242,7 @@ def _test_wrapper_identities(
             write_private_json(
                 config,
                 build_agent_kubeconfig(
-                    record.agent, [AgentContext(source.name, source.place, "", entry)]
+                    record.agent, [AgentContext(source.name, source.cluster_entry, "", entry)]
                 ),
             )
             try:

@@ -61,11 +61,11 @@ class ToolSettings:
         changed = ToolSettings(
             self.file, (_BOM if self.text.startswith(_BOM) else "") + text.replace("\n", end)
         )
-        is_rest_kept = reduce(_mask_key_path, values, changed.get(())) == reduce(
+        is_rest_unchanged = reduce(_mask_key_path, values, changed.get(())) == reduce(
             _mask_key_path, values, self.get(())
         )
         for keys, value in values.items():
-            if changed.get(keys) != value or not is_rest_kept:
+            if changed.get(keys) != value or not is_rest_unchanged:
                 raise self._build_format_error(
                     f"{'.'.join(keys)} is written twice, or in a form that cannot be changed safely"
                 )

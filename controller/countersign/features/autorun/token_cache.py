@@ -55,7 +55,7 @@ def get_cached_credential(
         with suppress(ValueError, TypeError):  # a newly created cache file is empty
             known = CachedCredential(**json.loads(file.read() if file else ""))
         askers = {each: at for each, at in known.askers.items() if now() - at < _RETRY_WINDOW}
-        told = known.failure
+        previous_failure = known.failure
         if not known.since <= now() < known.until or (
             caller_id in askers and now() - known.since > _RETRY_WINDOW
         ):
@@ -66,7 +66,7 @@ def get_cached_credential(
             with suppress(OSError):
                 file.truncate(0)
                 file.write(json.dumps(asdict(known)).encode())
-        return known, caller_id in askers and told == known.failure
+        return known, caller_id in askers and previous_failure == known.failure
 
 
 def clear_credential_cache() -> None:

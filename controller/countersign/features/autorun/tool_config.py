@@ -69,7 +69,7 @@ def remove_kubeconfig_from_tools(
             for keys, (value, earlier) in values.items()
             if settings.get(keys) == value
         }
-        told = [
+        diff_lines = [
             line
             for keys, earlier in back.items()
             for line in _format_setting_diff(keys, settings.get(keys), earlier)
@@ -77,7 +77,7 @@ def remove_kubeconfig_from_tools(
         plan.stage_write(
             file,
             edit.before if edit.digest == hash_content(text) else settings.with_values(back).text,
-            told,
+            diff_lines,
         )
 
 

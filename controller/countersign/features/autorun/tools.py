@@ -44,7 +44,7 @@ class CodingTool:
     """Describes when commands still use the user's credentials despite the variables, or returns ""
     if no such case is known.
     """
-    more: Callable[[ToolSettings, Path], Values] = lambda _settings, _folder: {}
+    extra_values: Callable[[ToolSettings, Path], Values] = lambda _settings, _folder: {}
     managed: Mapping[str, Path] = field(default_factory=dict)
     """The path of the company-managed settings, by `sys.platform`."""
     hides: Callable[[Path], Path | None] = lambda _file: None
@@ -55,7 +55,7 @@ class CodingTool:
 
     def build_required_values(self, settings: ToolSettings, folder: Path) -> Values:
         """Return the settings that make the tool use the agent's files in `folder`."""
-        return _build_kubeconfig_values(self.section, folder) | self.more(settings, folder)
+        return _build_kubeconfig_values(self.section, folder) | self.extra_values(settings, folder)
 
     def list_settings_files(self) -> list[Path]:
         """Return the tool's settings files, highest precedence first."""

@@ -63,13 +63,15 @@ def find_cloud_account_gaps(
         for each in parsed
         if each.protect_from is not ProtectFrom.AGENTS and each.mode is Mode.ENFORCE
     ]
-    held = {str(account) for each in strict for account in each.protected_cloud_accounts}
+    protected_accounts = {
+        str(account) for each in strict for account in each.protected_cloud_accounts
+    }
     labels = {get_name(each): get_string_map(each, "metadata", "labels") for each in namespaces}
     free = {
         account.namespace
         for each in parsed
         for account in each.protected_cloud_accounts
-        if str(account) not in held
+        if str(account) not in protected_accounts
     }
     for namespace in sorted(free):
         if any(each.covers_namespace(namespace, labels.get(namespace, {})) for each in strict):

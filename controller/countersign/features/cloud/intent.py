@@ -261,7 +261,7 @@ def _to_statement_line(value: str) -> str:
     whole = "".join(char if char.isprintable() else ascii(char)[1:-1] for char in value)
     if is_short_printable_line(whole):
         return whole
-    kept, mark = whole[:MAX_LINE_LENGTH], f"... (cut, {hash_canonical_json(whole)[:8]})"
-    while not is_short_printable_line(kept + mark):
-        kept = kept[:-1]
-    return kept + mark
+    prefix, mark = whole[:MAX_LINE_LENGTH], f"... (cut, {hash_canonical_json(whole)[:8]})"
+    while not is_short_printable_line(prefix + mark):
+        prefix = prefix[:-1]
+    return prefix + mark

@@ -40,8 +40,8 @@ class AddressChangeReconciler:
         post: NotificationSender,
         outbox: Outbox,
         known: KnownAddressStore,
-        notices: ApiEventRecorder,
-        meter: OperatorMetrics,
+        event_recorder: ApiEventRecorder,
+        metrics: OperatorMetrics,
         *,
         folder: Path,
     ) -> None:
@@ -50,8 +50,8 @@ class AddressChangeReconciler:
         self._post = post
         self._outbox = outbox
         self._secret = known
-        self._notices = notices
-        self._meter = meter
+        self._event_recorder = event_recorder
+        self._metrics = metrics
         self._folder = folder
         self._texts: Mapping[str, str] | None = None  # None until the address files were read
         self._known: frozenset[Address] | None = None
@@ -65,7 +65,7 @@ class AddressChangeReconciler:
         failing = self._outbox.failing_urls & {
             address.url for address in self.recipients.list_all_addresses()
         }
-        self._meter.set_failing_addresses(len(self.recipients.errors) + len(failing))
+        self._metrics.set_failing_addresses(len(self.recipients.errors) + len(failing))
         if self._known is None:
             self._known = await self._secret.load_addresses()
         changed = self._known ^ self.recipients.list_all_addresses()
@@ -112,6 +112,6 @@ class AddressChangeReconciler:
             return
         uid = snapshot.default_environment.meta.uid if snapshot.default_environment else ""
         sentence = f"A notification address of {address.name} was removed or is no longer valid. If that was not intended, restore it in Countersign's notification Secret."
-        await self._notices.record_event(
+        await self._event_recorder.record_event(
             build_environment_event(DEFAULT_ENVIRONMENT, uid, "AddressRemoved", sentence)
         )

@@ -97,8 +97,8 @@ def _has_unescaped_credentials(url: str, host: str | None) -> bool:
 
 def _redact_url_secrets(text: str, url: str, service: "NotifyBase") -> str:
     """Removes from the text every part of the URL that apprise itself masks."""
-    shown = service.url(privacy=True)  # type: ignore[no-untyped-call]  # apprise has no type annotation for this method
+    redacted_url = service.url(privacy=True)  # type: ignore[no-untyped-call]  # apprise has no type annotation for this method
     for part in re.findall(r"[^\s/:@?&=,]{4,}", url):
-        if part not in shown:
+        if part not in redacted_url:
             text = text.replace(part, "…").replace(unquote(part), "…")
     return text or "no reason given"

@@ -92,32 +92,32 @@ class RequestNotificationReconciler:
         """Queue and send the notifications that are due, and record who was notified. Raises
         ApiError.
         """
-        now, book = self._clock.now(), self._get_recipients()
+        now, recipients = self._clock.now(), self._get_recipients()
         changed = (
             snapshot.requests.keys()
-            if book != self._last_recipients
+            if recipients != self._last_recipients
             else self._changed & snapshot.requests.keys()
         )
-        self._last_recipients, self._changed = book, set()
-        if book.entries:
+        self._last_recipients, self._changed = recipients, set()
+        if recipients.entries:
             for request in sorted(
                 (snapshot.requests[name] for name in changed),
                 key=lambda request: request.meta.created or now,
             ):
-                self._queue_notification(request, snapshot, book, now)
+                self._queue_notification(request, snapshot, recipients, now)
         self._outbox.flush(now)
-        for name, telling in tuple(self._pending.items()):
+        for name, pending in tuple(self._pending.items()):
             if name in snapshot.requests and (
-                not telling.delivery.pending or now - telling.delivery.queued_at >= _OVERDUE
+                not pending.delivery.pending or now - pending.delivery.queued_at >= _OVERDUE
             ):
                 await self._statuses.write_status(
                     StatusReport(
                         "changerequests",
                         snapshot.requests[name].meta,
-                        (_build_told_condition(telling),),
+                        (_build_notification_condition(pending),),
                     )
                 )
-            if name not in snapshot.requests or not telling.delivery.pending:
+            if name not in snapshot.requests or not pending.delivery.pending:
                 del self._pending[name]
 
     def _queue_notification(
@@ -153,10 +153,10 @@ class RequestNotificationReconciler:
             # Send the newest text, since the agent may have added its reason.
             pending.delivery.notification = notification
             return
-        has_heard = bool(before) or (
+        was_notified = bool(before) or (
             pending is not None and not self._outbox.cancel_delivery(pending.delivery)
         )
-        if not (has_heard or _is_worth_notifying(status, now)):
+        if not (was_notified or _is_worth_notifying(status, now)):
             self._pending.pop(name, None)
             return
         addresses = {
@@ -224,7 +224,7 @@ def _get_notified_stage(status: JsonObject) -> str:
     return read_condition(status, CONDITION).reason
 
 
-def _build_told_condition(pending: _PendingNotification) -> Condition:
+def _build_notification_condition(pending: _PendingNotification) -> Condition:
     delivery = pending.delivery
     sentences = (
         ("Notified", _list_recipient_names(delivery.reached)),

@@ -39,12 +39,12 @@ def build_request_notification(
     what, link = escape_markup(_describe_request(request)), _format_ui_link(request, page)
     view = read_request({**render_change_request(request), "status": status})
     outcome = view.outcome
-    fate = _format_facts([describe_deletion(view, now)])
+    recoverability = _format_facts([describe_deletion(view, now)])
     if outcome == Outcome.EXECUTED and view.is_deletion:
         undo = describe_undo(view, now)
         return Notification(
             f"{_describe_executed_deletion(request)}: {what.partition(' ')[2]}",
-            "\n".join([escape_markup(view.message), *fate, *undo, *link]),
+            "\n".join([escape_markup(view.message), *recoverability, *undo, *link]),
         )
     if outcome != Outcome.PENDING:
         return Notification(f"{outcome}: {what}", "\n".join([escape_markup(view.message), *link]))
@@ -64,7 +64,7 @@ def build_request_notification(
             else [escape_markup(_describe_change(request))]
         ),
         escape_markup(f"{who}{sponsors} requested it."),
-        *fate,
+        *recoverability,
         f"Review it before {request.expires_at:%Y-%m-%d %H:%M} UTC:",
         *link,
         f"kubectl countersign approve {request.meta.name}",

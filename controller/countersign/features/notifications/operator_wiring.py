@@ -28,7 +28,7 @@ def extend_operator(context: OperatorContext, _: AdmissionCompiler) -> OperatorE
         post,
         outbox,
         known,
-        context.notices,
+        context.event_recorder,
         context.metrics,
         folder=context.settings.notifications,
     )
@@ -36,14 +36,16 @@ def extend_operator(context: OperatorContext, _: AdmissionCompiler) -> OperatorE
         context.clock, context.statuses, outbox, lambda: addresses.recipients
     )
     context.watches.add_listener(get_collection_path("approvals"), signatures.handle_approval_event)
-    told = RequestNotificationReconciler(
+    request_notifier = RequestNotificationReconciler(
         context.clock, context.statuses, outbox, lambda: addresses.recipients
     )
-    context.watches.add_listener(get_collection_path("changerequests"), told.handle_request_event)
+    context.watches.add_listener(
+        get_collection_path("changerequests"), request_notifier.handle_request_event
+    )
     return OperatorExtension(
-        after_requests=(addresses, signatures, told),
-        notify=lambda topic, news: outbox.enqueue(
-            topic, news, addresses.recipients.list_all_addresses(), context.clock.now()
+        after_requests=(addresses, signatures, request_notifier),
+        notify=lambda topic, notification: outbox.enqueue(
+            topic, notification, addresses.recipients.list_all_addresses(), context.clock.now()
         ),
         close=partial(senders.shutdown, wait=False, cancel_futures=True),
     )

@@ -69,10 +69,12 @@ class Outbox:
     The queue therefore never holds more notifications than there are change requests.
     """
 
-    def __init__(self, post: NotificationSender, threads: Executor, meter: OperatorMetrics) -> None:
+    def __init__(
+        self, post: NotificationSender, threads: Executor, metrics: OperatorMetrics
+    ) -> None:
         self._post = post
         self._threads = threads
-        self._meter = meter
+        self._metrics = metrics
         self._deliveries: dict[str, Delivery] = {}
         self._lines: dict[str, _UrlSendState] = {}
 
@@ -140,7 +142,7 @@ class Outbox:
         error = sending.exception()
         # Use only the exception's type, because its message might contain a password.
         fault = type(error).__name__ if error is not None else sending.result()
-        self._meter.count_notification(sent=not fault)
+        self._metrics.count_notification(sent=not fault)
         state.sending = None
         if not fault:
             state.failures, state.next_send_at = 0, now + MIN_SEND_INTERVAL

@@ -98,15 +98,17 @@ def posture_command(arguments: Sequence[str]) -> int:
                 f"There is no AgentIdentity {options.agent!a}. `kubectl get agentidentities` lists them."
             )
         postures = {options.agent: postures[options.agent]}
-    held = all(posture.has_no_direct_bypass for posture in postures.values())
+    has_no_bypass = all(posture.has_no_direct_bypass for posture in postures.values())
     if options.output in FORMATS:
         agents = [_format_as_json(name, posture) for name, posture in postures.items()]
-        print_document({"held": held, "authorizersAsked": False, "agents": agents}, options.output)
+        print_document(
+            {"held": has_no_bypass, "authorizersAsked": False, "agents": agents}, options.output
+        )
     elif options.output is None and sys.stdout.isatty():
         _show_formatted(postures, Terminal())
     else:
         Terminal().print_line(_format_as_markdown(postures).removesuffix("\n"))
-    return 0 if held else _EXIT_BYPASS_FOUND
+    return 0 if has_no_bypass else _EXIT_BYPASS_FOUND
 
 
 def assess_agent_postures(
@@ -184,7 +186,7 @@ def _format_as_json(name: str, posture: Posture) -> Mapping[str, object]:
             "direct": each.bypass.direct,
             "what": each.bypass.lets,
             "where": each.where,
-            "by": each.by,
+            "by": each.bindings,
             "remedy": each.bypass.remedy,
         }
         for each in posture.open
@@ -228,7 +230,7 @@ def _show_formatted(postures: Mapping[str, Posture], terminal: Terminal) -> None
                 [
                     ("    It may", [each.bypass.lets]),
                     ("    Where", [each.where]),
-                    ("    Granted by", [format_truncated_list(each.by, _NAMED)]),
+                    ("    Granted by", [format_truncated_list(each.bindings, _NAMED)]),
                     ("    Remedy", [each.bypass.remedy]),
                 ]
             )

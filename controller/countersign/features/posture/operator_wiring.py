@@ -31,7 +31,7 @@ def extend_operator(context: OperatorContext, _: AdmissionCompiler) -> OperatorE
         context.state,
         context.rbac,
         AccessReviewClient(context.api),
-        PostureOutputs(context.statuses, context.notices, context.metrics),
+        PostureOutputs(context.statuses, context.event_recorder, context.metrics),
         context.clock,
         terms,
     )

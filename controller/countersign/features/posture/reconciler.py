@@ -59,7 +59,7 @@ class PostureOutputs:
     """Where the posture is reported: the AgentIdentity's status, Events and metrics."""
 
     statuses: StatusWriter
-    notices: ApiEventRecorder
+    event_recorder: ApiEventRecorder
     metrics: OperatorMetrics
 
 
@@ -70,7 +70,7 @@ class _AccessReviewResults:
     rbac_posture: Posture
     """The agent's posture according to RBAC alone, at the time of the reviews."""
     answers: Mapping[RbacRequest, bool]
-    at: float
+    checked_at: float
     """Monotonic seconds."""
     rechecked: bool
     """Whether the reviews were repeated. Right after an RBAC change, the authorizers' answers may
@@ -152,7 +152,7 @@ class PostureReconciler:
 
     def _get_last_check_time(self, identity: AgentIdentity) -> float:
         asked = self._review_results.get(identity.meta.name)
-        return asked.at if asked else 0.0
+        return asked.checked_at if asked else 0.0
 
     async def _get_agent_rbac(self, identities: Sequence[AgentIdentity]) -> Rbac | None:
         index = await self._view.get_index(
@@ -171,7 +171,7 @@ class PostureReconciler:
         known = asked is not None and asked.rbac_posture == by_rbac
         is_due = (
             asked is not None
-            and (not asked.rechecked or now - asked.at >= PERIOD - 1)
+            and (not asked.rechecked or now - asked.checked_at >= PERIOD - 1)
             and self._recheck_budget > 0
         )
         if asked is None or not known or is_due:
@@ -255,7 +255,7 @@ class PostureReconciler:
         if condition.holds is False and before != "False":
             _log.warning("Agent %s is not held: %s", identity.meta.name, condition.message)
             about = Target(GROUP, VERSION, _PLURAL, identity.meta.name, uid=identity.meta.uid)
-            await self._outputs.notices.record_event(
+            await self._outputs.event_recorder.record_event(
                 KubernetesEvent("AgentIdentity", about, "NotHeld", condition.message, warning=True)
             )
         return True

@@ -4,7 +4,7 @@ from countersign.features.undo.history.health import HistoryHealthReconciler
 from countersign.features.undo.history.label_writes import RecordedLabelWrites
 from countersign.features.undo.history.pruner import HistoryPruneReconciler
 from countersign.features.undo.history.webhook_reconciler import HistoryWebhookReconciler
-from countersign.features.undo.volumes.inventory import LossReporter
+from countersign.features.undo.volumes.inventory import LossReportReconciler
 from countersign.features.undo.volumes.reconciler import HistoryHooks, RetentionReconciler
 from countersign.features.undo.volumes.store import RetentionStore
 from countersign.operator.context import OperatorContext
@@ -17,7 +17,7 @@ def extend_operator(context: OperatorContext, policies: AdmissionCompiler) -> Op
     objects = RetentionStore(
         context.api, context.watches, namespace=settings.namespace, wake=context.woken.set
     )
-    room = HistoryPruneReconciler(
+    pruner = HistoryPruneReconciler(
         context.api,
         context.clock,
         context.watches,
@@ -25,15 +25,15 @@ def extend_operator(context: OperatorContext, policies: AdmissionCompiler) -> Op
         namespace=settings.namespace,
         size=settings.history_mib * 2**20,
     )
-    context.watches.add_listener(room.path, room.handle_config_map_event, metadata=True)
-    shown = HistoryWebhookReconciler(
+    context.watches.add_listener(pruner.path, pruner.handle_config_map_event, metadata=True)
+    webhook_reconciler = HistoryWebhookReconciler(
         context.api,
         context.clock,
         context.watches,
         objects,
-        site=lambda: policies.site,
+        get_cluster_config=lambda: policies.cluster_config,
         wake=context.woken.set,
-        deleted_at=room.get_deletion_time,
+        deleted_at=pruner.get_deletion_time,
         enabled=settings.history,
     )
     health = HistoryHealthReconciler(
@@ -44,26 +44,26 @@ def extend_operator(context: OperatorContext, policies: AdmissionCompiler) -> Op
         namespace=settings.namespace,
         enabled=settings.history,
     )
-    losses = LossReporter(
+    losses = LossReportReconciler(
         context.clock,
         context.statuses,
         objects,
-        entries=room.fetch_namespace_entries,
+        entries=pruner.fetch_namespace_entries,
         failed_at=lambda: health.failed_at,
     )
     history = HistoryHooks(
         settings.history,
         settings.history_secrets,
-        shown.is_deletion_covered,
-        room.erase_target_history,
+        webhook_reconciler.is_deletion_covered,
+        pruner.erase_target_history,
         health.get_write_error,
     )
-    kept = RetentionReconciler(
+    retention = RetentionReconciler(
         context.api, context.clock, context.live, context.statuses, objects, history
     )
     return OperatorExtension(
         before_requests=(health,),
-        after_requests=(shown, kept, losses, room),
-        retainer=kept,
+        after_requests=(webhook_reconciler, retention, losses, pruner),
+        retainer=retention,
         label_history=RecordedLabelWrites(context.api, namespace=settings.namespace),
     )

@@ -12,19 +12,19 @@ from countersign.webhook.extension import WebhookContext, WebhookExtension
 
 
 def extend_webhook(context: WebhookContext) -> WebhookExtension:
-    settings, outside, judge = context.settings, context.outside, context.judge
+    settings, dependencies, evaluator = context.settings, context.dependencies, context.evaluator
     # Built even if the history is off, so that its metrics always exist.
     recorder = HistoryRecorder(
         context.api,
-        outside.state,
-        outside.clock,
+        dependencies.state,
+        dependencies.clock,
         context.metrics.registry,
         namespace=settings.namespace,
         is_decided=DecisionPredictor(
-            outside, judge, context.review, secrets=settings.history_secrets
+            dependencies, evaluator, context.review, secrets=settings.history_secrets
         ).is_denied_or_approved,
         follow_up_denial=FollowUpDenier(
-            context.api, outside, judge, namespace=settings.namespace
+            context.api, dependencies, evaluator, namespace=settings.namespace
         ).find_follow_up_denial,
         records_secret_contents=settings.history_secrets,
     )

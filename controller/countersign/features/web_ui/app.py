@@ -241,7 +241,7 @@ def create_web_ui_app(
 
     @app.get("/readyz")
     async def readyz(request: Request) -> Response:
-        why = "shutting down" if request.state.connection.web.leaving else ready()
+        why = "shutting down" if request.state.connection.web.draining else ready()
         return PlainTextResponse(
             why or "ok", HTTPStatus.SERVICE_UNAVAILABLE if why else HTTPStatus.OK
         )

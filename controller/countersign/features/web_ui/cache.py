@@ -11,7 +11,7 @@ from countersign.api.outcomes import Outcome
 from countersign.api.retention import Retention
 from countersign.kube.document import JsonObject, get_list, get_name, get_string
 from countersign.kube.times import parse_time, render_time
-from countersign.presentation.change_requests import TRUNCATION_PATTERN, select_latest_rounds
+from countersign.presentation.change_requests import TRUNCATION_PATTERN, drop_superseded_requests
 from countersign.presentation.details import format_status_message
 from countersign.presentation.request_view import ApprovalView, RequestView, read_request
 from countersign.presentation.titles import format_title
@@ -167,7 +167,7 @@ class WebUiCache:
         It returns the same list object until something changes.
         """
         if self._latest is None:
-            self._latest = select_latest_rounds(self._waiting.values())
+            self._latest = drop_superseded_requests(self._waiting.values())
         return self._latest
 
     def list_ended_requests(self, request_filter: RequestFilter) -> Iterator[RequestSummary]:

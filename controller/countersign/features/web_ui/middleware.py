@@ -58,7 +58,7 @@ class SecurityMiddleware:
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         connection: Connection = scope["state"]["connection"]
-        connection.heard()
+        connection.record_activity()
         scope["state"]["local"] = scope["server"][1] == self._local
         headers = {
             name.decode("latin-1"): value.decode("latin-1") for name, value in scope["headers"]
@@ -74,7 +74,7 @@ class SecurityMiddleware:
             if message["type"] == "http.response.start":
                 own = {name for name, _ in message["headers"]}
                 more = [(b"cache-control", _CACHE_CONTROL)] if b"cache-control" not in own else []
-                closing = [(b"connection", b"close")] if connection.web.leaving else []
+                closing = [(b"connection", b"close")] if connection.web.draining else []
                 message["headers"] = [
                     *message["headers"],
                     *_ENCODED_SECURITY_HEADERS,
@@ -148,7 +148,7 @@ def _limit_body_size(receive: Receive, connection: Connection) -> Receive:
     async def receive_with_limit() -> Message:
         nonlocal taken
         message = await receive()
-        connection.heard()
+        connection.record_activity()
         taken += len(message.get("body", b""))
         return message if taken <= MAX_REQUEST_BYTES else {"type": "http.disconnect"}
 

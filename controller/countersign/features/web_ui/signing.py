@@ -35,7 +35,7 @@ T = TypeVar("T")
 _log = logging.getLogger(__name__)
 
 _COUNT_TIMEOUT: Final = 5.0
-"""The most seconds to wait for the operator to count a new Approval."""
+"""How many seconds to wait at most for the operator to count a new Approval."""
 _POLL: Final = 0.1
 _MAX_CONCURRENT_CALLS: Final = 8
 _VALID_NAME: Final = re.compile(r"[a-z0-9]([-.a-z0-9]{0,251}[a-z0-9])?")

@@ -117,8 +117,8 @@ class ChangeRequestReconciler:
         *,
         statuses: StatusWriter,
         impact: ImpactAnalyzer,
-        kept: DataRetainer,
-        notices: ApiEventRecorder,
+        retainer: DataRetainer,
+        event_recorder: ApiEventRecorder,
         cleanup: CleanupSettings,
     ) -> None:
         self._api = api
@@ -126,8 +126,8 @@ class ChangeRequestReconciler:
         self._live = live
         self._statuses = statuses
         self._impact = impact
-        self._retention = kept
-        self._notices = notices
+        self._retention = retainer
+        self._event_recorder = event_recorder
         self._cleanup = cleanup
         # By change request: when its target was last read, and whether the read succeeded.
         self._last_live_read: dict[str, tuple[datetime, bool]] = {}
@@ -234,8 +234,8 @@ class ChangeRequestReconciler:
     async def _requeue_if_history_health_changed(self, snapshot: Snapshot) -> None:
         """Requeue each request whose status is out of date about whether the history is writable."""
         self._reported_writable = {
-            name: said
-            for name, said in self._reported_writable.items()
+            name: was_writable
+            for name, was_writable in self._reported_writable.items()
             if name in snapshot.requests
         }
         if self._reported_writable:
@@ -322,7 +322,7 @@ class ChangeRequestReconciler:
                 impact,
                 snapshot,
                 was_approved=outcome == Outcome.APPROVED,
-                promised=was_restore_promised(conditions),
+                is_promised=was_restore_promised(conditions),
             )
         if needs_store:
             retention = self._retention.adjust_for_history_health(
@@ -342,20 +342,20 @@ class ChangeRequestReconciler:
         report = build_request_report(request, state, end, impact)
         report = replace(report, conditions=(*report.conditions, *conditions))
         if await self._statuses.write_status(report) and outcome != end.outcome:
-            await self._notices.record_event(build_outcome_event(request, end))
+            await self._event_recorder.record_event(build_outcome_event(request, end))
         watched = (
             request.operation == "DELETE"
             and request.target.kind == NAMESPACES
             and now - (request.meta.created or now) > _POLL_INTERVAL
         )
-        look_again = (
+        recheck_interval = (
             _POLL_INTERVAL_APPROVED
             if state.tally.quorum_at is not None
             else _RESYNC_INTERVAL
             if watched
             else _POLL_INTERVAL
         )
-        return min(state.tally.usable_until or request.expires_at, now + look_again)
+        return min(state.tally.usable_until or request.expires_at, now + recheck_interval)
 
     def _explain_if_approval_not_needed(
         self, request: ChangeRequest, snapshot: Snapshot, now: datetime
@@ -380,7 +380,7 @@ class ChangeRequestReconciler:
         snapshot: Snapshot,
         *,
         was_approved: bool,
-        promised: bool,
+        is_promised: bool,
     ) -> tuple[RequestOutcome, JsonObject]:
         """Retain the data before the deletion counts as approved.
 
@@ -391,7 +391,7 @@ class ChangeRequestReconciler:
             signed = list_approvers(request, state, snapshot)
             try:
                 retention = await self._retention.retain_data(
-                    request, signed, usable_until, snapshot, retention, promised=promised
+                    request, signed, usable_until, snapshot, retention, is_promised=is_promised
                 )
                 if not was_approved and not self._retention.is_ready_for_deletion(
                     request, snapshot
@@ -433,7 +433,7 @@ class ChangeRequestReconciler:
         try:
             impact = await self._impact.count_contained_objects(request.target)
             losses = await self._impact.describe_losses(request.target)
-            kept = await self._retention.plan_retention(request, snapshot, losses)
+            retention = await self._retention.plan_retention(request, snapshot, losses)
         except CountersignError as error:
             self._impact_retry_at[request.meta.name] = now + _POLL_INTERVAL
             _log.warning(
@@ -442,7 +442,7 @@ class ChangeRequestReconciler:
                 error,
             )
             return {}
-        return {"impact": dict(impact), **write_losses(losses), **write_retention(kept)}
+        return {"impact": dict(impact), **write_losses(losses), **write_retention(retention)}
 
     async def _check_if_executed(
         self, request: ChangeRequest, state: RequestState, snapshot: Snapshot, now: datetime

@@ -33,9 +33,9 @@ class DataRetainer(Protocol):
         signers: Sequence[str],
         usable_until: datetime,
         snapshot: Snapshot,
-        planned: Retention,
+        planned_retention: Retention,
         *,
-        promised: bool,
+        is_promised: bool,
     ) -> Retention:
         """Retain the data of an approved deletion. Raises CountersignError."""
 

@@ -154,10 +154,10 @@ class NamespaceUsage:
     def get_namespace_usage(self) -> TargetUsage:
         if running := self._get_usage_if_running(self.workloads):
             return running
-        if outside := [each.name for each in self.services if not each.selector]:
+        if selectorless := [each.name for each in self.services if not each.selector]:
             return TargetUsage(
                 UsageState.UNKNOWN,
-                f"no pod runs, but Service {format_truncated_list(outside, _MAX_LISTED_NAMES)} may route outside the namespace",
+                f"no pod runs, but Service {format_truncated_list(selectorless, _MAX_LISTED_NAMES)} may route outside the namespace",
             )
         return TargetUsage(UsageState.UNUSED, "nothing runs")
 
@@ -224,7 +224,9 @@ class NamespaceUsage:
         # Replicas have the same labels, so test each set of labels only once.
         differing = {frozenset(each.labels.items()): each for each in active}.values()
         service_names = [
-            door.name for door in self.services if any(map(door.selects_workload, differing))
+            service.name
+            for service in self.services
+            if any(map(service.selects_workload, differing))
         ]
         mounting = [each for each in active if each.claims]
         words = [

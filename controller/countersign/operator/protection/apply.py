@@ -81,14 +81,18 @@ class _LastWrite:
 
     @classmethod
     def from_response(
-        cls, guard: AdmissionObject, response: JsonObject, last: "_LastWrite | None", judged: int
+        cls,
+        admission_object: AdmissionObject,
+        response: JsonObject,
+        last: "_LastWrite | None",
+        checked_version: int,
     ) -> "_LastWrite":
         return cls(
-            guard,
+            admission_object,
             extract_compared_fields(response),
             _parse_resource_version(response),
             last.state if last else {},
-            judged,
+            checked_version,
         )
 
     def overwrote_tampering(self, document: JsonObject) -> bool:
@@ -156,40 +160,60 @@ class AdmissionObjectWriter:
         being watched.
         """
         *policies, configuration = desired
-        room, before = (
+        semaphore, before = (
             asyncio.Semaphore(_MAX_CONCURRENT_WRITES),
             self._last_writes.get(configuration.path),
         )
-        await self._apply_if_structure_unchanged(configuration, room)
-        changed = [guard for guard in policies if self._needs_write(guard)]
+        await self._apply_if_structure_unchanged(configuration, semaphore)
+        changed = [
+            admission_object for admission_object in policies if self._needs_write(admission_object)
+        ]
         # A new mutating webhook takes effect immediately, so the policies must already accept the
         # labels that it sets.
         late = [
-            guard
-            for guard in changed
-            if guard.kind == "MutatingWebhookConfiguration" and guard.path not in self._last_writes
+            admission_object
+            for admission_object in changed
+            if admission_object.kind == "MutatingWebhookConfiguration"
+            and admission_object.path not in self._last_writes
         ]
-        changed = [guard for guard in changed if guard not in late]
-        frames = [guard for guard in changed if MUTATED_CONFIGURATION_MESSAGE in str(guard.body)]
+        changed = [admission_object for admission_object in changed if admission_object not in late]
+        frames = [
+            admission_object
+            for admission_object in changed
+            if MUTATED_CONFIGURATION_MESSAGE in str(admission_object.body)
+        ]
         answers = await asyncio.gather(
-            *(self._apply_if_changed(guard, room) for guard in changed if guard not in frames)
+            *(
+                self._apply_if_changed(admission_object, semaphore)
+                for admission_object in changed
+                if admission_object not in frames
+            )
         )
-        answers += await asyncio.gather(*(self._apply_if_changed(guard, room) for guard in frames))
+        answers += await asyncio.gather(
+            *(self._apply_if_changed(admission_object, semaphore) for admission_object in frames)
+        )
         if answers and not any(answers):
             self._loaded_at = self._clock.monotonic() + _PAUSES_UNTIL_LOADED * self._pause
-        answers = [*answers, await self._apply_if_changed(configuration, room)]
+        answers = [*answers, await self._apply_if_changed(configuration, semaphore)]
         if answers[-1] is not None and not await self._has_intact_webhook_entries(configuration):
             instead = list(build_fallback_policies(configuration))
             desired = [*desired, *instead]
             answers += await asyncio.gather(
-                *(self._apply_if_changed(guard, room) for guard in instead)
+                *(
+                    self._apply_if_changed(admission_object, semaphore)
+                    for admission_object in instead
+                )
             )
-        unwanted = (self._existing | self._last_writes.keys()) - {guard.path for guard in desired}
+        unwanted = (self._existing | self._last_writes.keys()) - {
+            admission_object.path for admission_object in desired
+        }
         # Wait for the new policies to load before deleting old objects, or before a new operator
         # becomes ready. In other cases, do not delay the next change.
         if unwanted or ((late or before is None) and not any(answers)):
             await asyncio.sleep(self.get_seconds_until_loaded())
-        answers += [await self._apply_if_changed(guard, room) for guard in late]
+        answers += [
+            await self._apply_if_changed(admission_object, semaphore) for admission_object in late
+        ]
         failed = next(filter(None, answers), None)
         for path in unwanted:
             async with self._locks[path]:
@@ -197,7 +221,9 @@ class AdmissionObjectWriter:
                 await self._delete_obsolete_object(path)
         if failed is not None:
             raise failed
-        self._watches.check({get_collection_path(guard.kind) for guard in desired})
+        self._watches.check(
+            {get_collection_path(admission_object.kind) for admission_object in desired}
+        )
 
     async def apply_prerequisites(
         self, prerequisites: Sequence[AdmissionObject], configuration: AdmissionObject
@@ -206,20 +232,20 @@ class AdmissionObjectWriter:
 
         If one did not exist before, wait until the API server has loaded it. Raises ApiError.
         """
-        room, changed = (
+        semaphore, changed = (
             asyncio.Semaphore(),
             [each for each in prerequisites if self._needs_write(each)],
         )
         if changed and all(each.path in self._last_writes for each in prerequisites):
             # so that protection for a newly registered agent is not delayed
-            await self._apply_if_structure_unchanged(configuration, room)
+            await self._apply_if_structure_unchanged(configuration, semaphore)
         absent = [
             each
             for each in changed
             if each.path not in self._last_writes and not await self._get_if_exists(each.path)
         ]
-        for guard in changed:
-            if error := await self._apply_if_changed(guard, room):
+        for admission_object in changed:
+            if error := await self._apply_if_changed(admission_object, semaphore):
                 raise error
             self._loaded_at = self._clock.monotonic() + _PAUSES_UNTIL_LOADED * self._pause
         if absent and await self._get_if_exists(configuration.path):
@@ -354,7 +380,7 @@ class AdmissionObjectWriter:
             seconds=self._clock.monotonic() - started_at,
         )
 
-    def let_go(self) -> None:
+    def stop_restoring(self) -> None:
         """Stop restoring admission objects, since another process is about to become the leader."""
         self._last_writes.clear()
 
@@ -405,7 +431,7 @@ class AdmissionObjectWriter:
         """
         live, last = await self._get_if_exists(desired.path), self._last_writes.get(desired.path)
         answer = await self._create_or_patch(desired, exists=live is not None)
-        judged = last.version if last else _parse_resource_version(live or answer)
+        checked_version = last.version if last else _parse_resource_version(live or answer)
         if (
             live is not None
             and desired.path not in self._known
@@ -414,14 +440,14 @@ class AdmissionObjectWriter:
         ):
             self._on_repair(
                 self._build_repair_report(
-                    _LastWrite.from_response(desired, answer, last, judged),
+                    _LastWrite.from_response(desired, answer, last, checked_version),
                     TamperingKind.CHANGED,
                     live,
                     self._clock.monotonic(),
                 )
             )
         self._known.add(desired.path)
-        self._record_write(desired, answer, last, judged)
+        self._record_write(desired, answer, last, checked_version)
 
     async def _create_or_patch(self, desired: AdmissionObject, *, exists: bool) -> JsonObject:
         """Overwrite the object regardless of its state. The patch has no resourceVersion, since
@@ -519,8 +545,12 @@ def extract_compared_fields(document: JsonObject) -> JsonObject:
     """Return an admission object without the fields that the API server maintains."""
     metadata = get_mapping(document, "metadata")
     keys = ("labels", "annotations", "ownerReferences", "finalizers", "deletionTimestamp")
-    kept = {key: metadata[key] for key in keys if metadata.get(key)}
-    return {"metadata": kept, "spec": document.get("spec"), "webhooks": document.get("webhooks")}
+    preserved = {key: metadata[key] for key in keys if metadata.get(key)}
+    return {
+        "metadata": preserved,
+        "spec": document.get("spec"),
+        "webhooks": document.get("webhooks"),
+    }
 
 
 def _parse_resource_version(document: JsonObject) -> int:

@@ -52,7 +52,7 @@ PrivilegedAccountsProvider = Callable[
 
 
 def build_admission_objects(
-    site: ClusterConfig,
+    cluster_config: ClusterConfig,
     identities: Sequence[AgentIdentity],
     environments: Sequence[ProtectedEnvironment],
     reviewers: Sequence[Reviewer] = (),
@@ -61,23 +61,23 @@ def build_admission_objects(
     """Build all admission objects that the operator maintains. The last one is the webhook
     configuration.
     """
-    shards = assign_to_shards(identities, agents_only=site.agents_only).shards
+    shards = assign_to_shards(identities, agents_only=cluster_config.agents_only).shards
     ordered = sorted(environments, key=lambda environment: environment.meta.name)
-    rules = compile_agent_rules(site, privileged_accounts, identities, shards, ordered)
-    configuration = build_webhook_configuration(site, shards, ordered, rules.entries)
+    rules = compile_agent_rules(cluster_config, privileged_accounts, identities, shards, ordered)
+    configuration = build_webhook_configuration(cluster_config, shards, ordered, rules.entries)
     return (
-        *build_self_protection_policies(site, configuration),
+        *build_self_protection_policies(cluster_config, configuration),
         *rules.policies,
-        *build_policy_jail(site, identities),
-        *build_label_policies(site, shards, identities, ordered),
-        *build_agent_policies(site, shards),
-        *build_record_policies(site),
-        *build_suspension_policies(site, identities),
-        *build_unprotect_warning_policies(site, ordered, reviewers, agents=bool(shards)),
-        *build_retained_volume_policies(site, shards),
-        *build_destructive_update_policies(site, shards, ordered),
-        *build_controller_account_policies(site, shards),
-        *build_agent_token_policies(site, identities, ordered, reviewers),
+        *build_policy_jail(cluster_config, identities),
+        *build_label_policies(cluster_config, shards, identities, ordered),
+        *build_agent_policies(cluster_config, shards),
+        *build_record_policies(cluster_config),
+        *build_suspension_policies(cluster_config, identities),
+        *build_unprotect_warning_policies(cluster_config, ordered, reviewers, agents=bool(shards)),
+        *build_retained_volume_policies(cluster_config, shards),
+        *build_destructive_update_policies(cluster_config, shards, ordered),
+        *build_controller_account_policies(cluster_config, shards),
+        *build_agent_token_policies(cluster_config, identities, ordered, reviewers),
         configuration,
     )
 
@@ -87,7 +87,7 @@ class AdmissionCompiler:
 
     `owners` lists the kinds that may own namespaces besides the known ones, as `group/Kind`.
     `build_policy_jail` turns on the `policy_jail` FlowSchema (policies/hardened/policy_jail.py).
-    `observed` returns what has been seen to own data. `strength` returns the privileged
+    `observed` returns what has been seen to own data. `privileged_accounts` returns the privileged
     ServiceAccounts.
     """
 
@@ -99,7 +99,7 @@ class AdmissionCompiler:
         *,
         namespace: str,
         webhook_url: str,
-        strength: PrivilegedAccountsProvider,
+        privileged_accounts: PrivilegedAccountsProvider,
         owners: tuple[str, ...] = (),
         profile: Profile = Profile.STANDARD,
         jail: bool = False,
@@ -112,7 +112,7 @@ class AdmissionCompiler:
         self._writer = writer
         self._namespace = namespace
         self._webhook_url = webhook_url
-        self._strength = strength
+        self._get_privileged_accounts = privileged_accounts
         self._owners = owners
         self._profile = profile
         self._jail = jail
@@ -123,7 +123,7 @@ class AdmissionCompiler:
         # Cached by `ClusterConfig.mutating`: while the API server rejects the
         # MutatingAdmissionPolicy, each pass needs both variants.
         self._last: dict[bool, tuple[object, tuple[AdmissionObject, ...], tuple[str, ...]]] = {}
-        self.site: ClusterConfig | None = None
+        self.cluster_config: ClusterConfig | None = None
         """None until the admission objects have been compiled once."""
 
     async def apply_admission_objects(
@@ -143,14 +143,14 @@ class AdmissionCompiler:
         owner = await self._writer.fetch_owner_uid()
         if not owner:
             return ()
-        mutating, founders, strength, older, system = await asyncio.gather(
+        mutating, founders, privileged_accounts, older, system = await asyncio.gather(
             self._supports_mutating_policies(),
             self._discover_served_kinds({*NAMESPACE_OWNER_KINDS, *self._owners}),
-            self._strength(identities, environments),
+            self._get_privileged_accounts(identities, environments),
             has_outdated_webhook_pods(self._api, self._namespace),
             self._api.get("/api/v1/namespaces/kube-system"),
         )
-        site = ClusterConfig(
+        cluster_config = ClusterConfig(
             owner,
             self._namespace,
             self._webhook_url,
@@ -167,7 +167,7 @@ class AdmissionCompiler:
             history_omits_secrets=self._unkept_secrets,
             observed=self._observed(),
             older_webhooks=older,
-            sleeps=bool(get_string(system, "metadata", "labels", "gardener.cloud/purpose")),
+            may_hibernate=bool(get_string(system, "metadata", "labels", "gardener.cloud/purpose")),
             # Never treat a kube-* namespace or our own as a namespace for agents, whatever label
             # somebody sets.
             agents_only=tuple(
@@ -178,25 +178,27 @@ class AdmissionCompiler:
                 )
             ),
         )
-        is_first = self.site is None
-        compile_for = partial(self._compile_cached, identities, environments, reviewers, strength)
-        made, left_out = await compile_for(site)
-        if site.mutating and not await self._label_policy.try_store_policy(made):
-            site = replace(site, mutating=False)
-            made, left_out = await compile_for(site)
+        is_first = self.cluster_config is None
+        compile_for = partial(
+            self._compile_cached, identities, environments, reviewers, privileged_accounts
+        )
+        made, left_out = await compile_for(cluster_config)
+        if cluster_config.mutating and not await self._label_policy.try_store_policy(made):
+            cluster_config = replace(cluster_config, mutating=False)
+            made, left_out = await compile_for(cluster_config)
         if is_first and await is_webhook_configuration_outdated(self._api):
             # During an upgrade, policies must enforce each rule until the webhook configuration
             # covers it. This includes rules that move out of a policy which itself stays.
             await self._writer.apply_admission_objects(
                 build_admission_objects(
-                    replace(site, older_webhooks=True),
+                    replace(cluster_config, older_webhooks=True),
                     identities,
                     environments,
                     reviewers,
-                    strength,
+                    privileged_accounts,
                 )
             )
-        self.site = site
+        self.cluster_config = cluster_config
         await self._writer.apply_admission_objects(made)
         return left_out
 
@@ -206,24 +208,30 @@ class AdmissionCompiler:
         environments: Sequence[ProtectedEnvironment],
         reviewers: Sequence[Reviewer],
         privileged_accounts: PrivilegedAccounts,
-        site: ClusterConfig,
+        cluster_config: ClusterConfig,
     ) -> tuple[tuple[AdmissionObject, ...], tuple[str, ...]]:
         """The admission objects, and the names of the identities that do not fit into them."""
-        key = (site, tuple(identities), tuple(environments), tuple(reviewers), privileged_accounts)
-        last = self._last.get(site.mutating)
+        key = (
+            cluster_config,
+            tuple(identities),
+            tuple(environments),
+            tuple(reviewers),
+            privileged_accounts,
+        )
+        last = self._last.get(cluster_config.mutating)
         if last is None or last[0] != key:
             # With thousands of identities this takes a tenth of a second. It runs in a thread, so
             # that restoring a tampered object does not wait for it.
             made = await asyncio.to_thread(
                 build_admission_objects,
-                site,
+                cluster_config,
                 identities,
                 environments,
                 reviewers,
                 privileged_accounts,
             )
-            left_out = assign_to_shards(identities, agents_only=site.agents_only).left_out
-            last = self._last[site.mutating] = (key, made, left_out)
+            left_out = assign_to_shards(identities, agents_only=cluster_config.agents_only).left_out
+            last = self._last[cluster_config.mutating] = (key, made, left_out)
         return last[1:]
 
     def get_seconds_until_loaded(self) -> float:

@@ -32,10 +32,12 @@ _MAX_EVENTS_PER_ENVIRONMENT: Final = 20
 
 
 class ProtectionDriftReconciler:
-    def __init__(self, api: Api, notices: ApiEventRecorder, meter: OperatorMetrics) -> None:
+    def __init__(
+        self, api: Api, event_recorder: ApiEventRecorder, metrics: OperatorMetrics
+    ) -> None:
         self._api = api
-        self._notices = notices
-        self._meter = meter
+        self._event_recorder = event_recorder
+        self._metrics = metrics
         self._memberships: dict[str, NamespaceMembership] = {}
         self._settings: CustomResourceState | None = None
         self._last_inputs: object = None
@@ -103,7 +105,7 @@ class ProtectionDriftReconciler:
         self._last_inputs = (settings, namespaces)
 
     async def _report_weakened(self, weakening: WeakenedResource) -> None:
-        self._meter.count_protection_weakened(weakening.plural)
+        self._metrics.count_protection_weakened(weakening.plural)
         what = "; ".join(weakening.changes)
         registers = weakening.plural == "reviewers"
         reason, sentence = (
@@ -124,7 +126,7 @@ class ProtectionDriftReconciler:
             name=weakening.meta.name,
             uid=weakening.meta.uid,
         )
-        await self._notices.record_event(
+        await self._event_recorder.record_event(
             KubernetesEvent(weakening.kind, about, reason, sentence, warning=not registers)
         )
 
@@ -132,7 +134,7 @@ class ProtectionDriftReconciler:
         self, environment: str, departures: Sequence[NamespaceDeparture]
     ) -> None:
         for _ in departures:
-            self._meter.count_namespace_unprotected(environment)
+            self._metrics.count_namespace_unprotected(environment)
         for one in departures[:_MAX_EVENTS_PER_ENVIRONMENT]:
             target = Target(
                 group="",
@@ -142,7 +144,7 @@ class ProtectionDriftReconciler:
                 uid=one.namespace.uid,
             )
             sentence = f"The ProtectedEnvironment {environment} no longer covers this namespace: {one.label_changes}. If you did not expect this, look up who did it in the API server's audit log."
-            await self._notices.record_event(
+            await self._event_recorder.record_event(
                 KubernetesEvent("Namespace", target, "LeftEnvironment", sentence, warning=True)
             )
         if len(departures) > _MAX_EVENTS_PER_ENVIRONMENT:

@@ -41,16 +41,16 @@ class LockdownReconciler:
         clock: Clock,
         *,
         log: DecisionLog,
-        notices: ApiEventRecorder,
-        meter: OperatorMetrics,
+        event_recorder: ApiEventRecorder,
+        metrics: OperatorMetrics,
         new_incident_id: Callable[[], str],
         lockdown: bool,
     ) -> None:
         self._api = api
         self._clock = clock
         self._records = log
-        self._notices = notices
-        self._meter = meter
+        self._event_recorder = event_recorder
+        self._metrics = metrics
         self._new_incident_id = new_incident_id
         self._lockdown_enabled = lockdown
         self._active_lockdown: Lockdown | None = None
@@ -58,7 +58,7 @@ class LockdownReconciler:
 
     def report_repair(self, repair: Repair) -> None:
         """Record a repair. The calls to the API server are made afterwards in a background task."""
-        self._meter.count_repair(repair.name, repair.what.value)
+        self._metrics.count_repair(repair.name, repair.what.value)
         # During a lockdown, further tampering belongs to the same incident, so people only have to
         # lift that one.
         incident = (
@@ -86,7 +86,7 @@ class LockdownReconciler:
             name=repair.name,
         )
         message = f"{repair.event_message} Incident {incident}."
-        await self._notices.record_event(
+        await self._event_recorder.record_event(
             KubernetesEvent(repair.kind, about, "GuardRepaired", message, warning=True)
         )
 
@@ -112,7 +112,7 @@ class LockdownReconciler:
                 self._active_lockdown = None
             elif current is None:
                 await self._write_lockdown_status(default)
-        self._meter.set_lockdown(self._active_lockdown is not None)
+        self._metrics.set_lockdown(self._active_lockdown is not None)
 
     async def _write_lockdown_status(self, default: ProtectedEnvironment | None) -> None:
         lockdown = self._active_lockdown

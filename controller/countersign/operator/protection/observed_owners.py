@@ -21,7 +21,7 @@ from countersign.kube.document import JsonObject, get_list, get_namespaced_name
 from countersign.operator.reports import Condition
 
 MAX_OBJECTS_PER_KIND: Final = 200
-"""The most objects of one common kind that are listed by UID.
+"""The maximum number of objects of one common kind that are listed by UID.
 
 With more, the webhook covers the whole kind, since CEL expressions have a limited length.
 """

@@ -232,10 +232,10 @@ class ProtectionReconciler:
         clock: Clock,
         *,
         certificates: Certificates,
-        guards: AdmissionObjectApplier,
+        applier: AdmissionObjectApplier,
         statuses: StatusWriter,
-        notices: ApiEventRecorder,
-        meter: OperatorMetrics,
+        event_recorder: ApiEventRecorder,
+        metrics: OperatorMetrics,
         in_force: Callable[[], Condition],
         authorizer: AuthorizerFiles | None = None,
     ) -> None:
@@ -245,10 +245,10 @@ class ProtectionReconciler:
         self._api = api
         self._clock = clock
         self._certificates = certificates
-        self._admission = guards
+        self._admission = applier
         self._statuses = statuses
-        self._notices = notices
-        self._meter = meter
+        self._event_recorder = event_recorder
+        self._metrics = metrics
         self._in_force = in_force
         self._authorizer = authorizer
         self._bundle: bytes | None = None
@@ -378,10 +378,10 @@ class ProtectionReconciler:
             self._satisfiable,
             {meta.name: bool(condition.holds) for meta, condition in found},
         )
-        self._meter.set_quorum_satisfiable(self._satisfiable)
+        self._metrics.set_quorum_satisfiable(self._satisfiable)
         for meta, condition in found:
             if before.get(meta.name) and not condition.holds:
-                await self._notices.record_event(
+                await self._event_recorder.record_event(
                     build_environment_event(
                         meta.name, meta.uid, condition.reason, condition.message
                     )

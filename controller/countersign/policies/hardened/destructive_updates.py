@@ -41,21 +41,28 @@ _KEDA_PAUSED_ANNOTATION: Final = "autoscaling.keda.sh/paused-replicas"
 
 
 def build_destructive_update_policies(
-    site: ClusterConfig, shards: Sequence[AgentShard], environments: Sequence[ProtectedEnvironment]
+    cluster_config: ClusterConfig,
+    shards: Sequence[AgentShard],
+    environments: Sequence[ProtectedEnvironment],
 ) -> list[AdmissionObject]:
     """Build the policies of the hardened profile. The standard profile has none."""
-    if site.profile is not Profile.HARDENED:
+    if cluster_config.profile is not Profile.HARDENED:
         return []
     enforced = [environment for environment in environments if environment.mode is Mode.ENFORCE]
     return (
-        [*_build_workload_policy(site, shards, enforced), *_build_crd_policy(site, shards)]
+        [
+            *_build_workload_policy(cluster_config, shards, enforced),
+            *_build_crd_policy(cluster_config, shards),
+        ]
         if shards and enforced
         else []
     )
 
 
 def _build_workload_policy(
-    site: ClusterConfig, shards: Sequence[AgentShard], environments: Sequence[ProtectedEnvironment]
+    cluster_config: ClusterConfig,
+    shards: Sequence[AgentShard],
+    environments: Sequence[ProtectedEnvironment],
 ) -> list[AdmissionObject]:
     protected_kinds = [
         *DATA_KINDS,
@@ -86,7 +93,7 @@ def _build_workload_policy(
         ],
         "variables": [
             *build_prefiltered_agent_variables(shards),
-            build_variable("held", _build_protected_namespace_cel(site, environments)),
+            build_variable("held", _build_protected_namespace_cel(cluster_config, environments)),
         ],
         "validations": [
             build_validation(
@@ -109,17 +116,17 @@ def _build_workload_policy(
             ),
         ],
     }
-    return build_validating_policy(site, NAME, spec)
+    return build_validating_policy(cluster_config, NAME, spec)
 
 
-# The most characters that environments may add to one expression: the API server takes seconds to
+# How many characters environments may add to one expression: the API server takes seconds to
 # compile 30,000. Above this limit, every namespace counts as protected, and the strictest `ownWork`
 # of all environments applies.
 _MAX_EXPRESSION_LENGTH: Final = 16_000
 
 
 def _build_protected_namespace_cel(
-    site: ClusterConfig, environments: Sequence[ProtectedEnvironment]
+    cluster_config: ClusterConfig, environments: Sequence[ProtectedEnvironment]
 ) -> str:
     """CEL: whether an environment protects the namespace, and the namespace is not the agent's own
     work. Cluster-scoped objects are always protected.
@@ -127,7 +134,7 @@ def _build_protected_namespace_cel(
     inside = [
         join_with_and(
             build_environment_covers_cel(environment, _NAMESPACE),
-            negate(_build_own_work_cel(site, environment.own_work)),
+            negate(_build_own_work_cel(cluster_config, environment.own_work)),
         )
         for environment in environments
     ]
@@ -136,17 +143,19 @@ def _build_protected_namespace_cel(
         return exact
     bounds = [environment.own_work for environment in environments]
     strictest = None if None in bounds else min(bound for bound in bounds if bound is not None)
-    return join_with_or(f"{_NAMESPACE} == null", negate(_build_own_work_cel(site, strictest)))
+    return join_with_or(
+        f"{_NAMESPACE} == null", negate(_build_own_work_cel(cluster_config, strictest))
+    )
 
 
-def _build_own_work_cel(site: ClusterConfig, max_age: timedelta | None) -> str:
+def _build_own_work_cel(cluster_config: ClusterConfig, max_age: timedelta | None) -> str:
     """CEL: whether the agent created the namespace recently.
 
     CEL has no clock, so the operator updates the time every 15 minutes.
     """
-    if max_age is None or site.now is None:
+    if max_age is None or cluster_config.now is None:
         return FALSE
-    since = site.now - max_age
+    since = cluster_config.now - max_age
     return join_with_and(
         f'{_NAMESPACE}.metadata.?annotations[?{quote_string(ANNOTATION_CREATED_BY)}].orValue("") == {USERNAME}',
         # At run time this is a string, although its declared type is a timestamp (k8s.io/apiserver
@@ -223,7 +232,9 @@ def _build_autoscale_to_zero_cel() -> str:
     )
 
 
-def _build_crd_policy(site: ClusterConfig, shards: Sequence[AgentShard]) -> list[AdmissionObject]:
+def _build_crd_policy(
+    cluster_config: ClusterConfig, shards: Sequence[AgentShard]
+) -> list[AdmissionObject]:
     """Build the policy that denies agents changes to a CRD's spec. Removing a version or a property
     hides or empties all objects of that kind at once.
     """
@@ -241,4 +252,4 @@ def _build_crd_policy(site: ClusterConfig, shards: Sequence[AgentShard]) -> list
             ),
         ],
     }
-    return build_validating_policy(site, NAME_DEFINITIONS, spec)
+    return build_validating_policy(cluster_config, NAME_DEFINITIONS, spec)

@@ -31,18 +31,18 @@ _GROUP: Final = "admissionregistration.k8s.io"
 
 
 def build_policy_jail(
-    site: ClusterConfig, identities: Iterable[AgentIdentity]
+    cluster_config: ClusterConfig, identities: Iterable[AgentIdentity]
 ) -> list[AdmissionObject]:
     """Return the PriorityLevelConfiguration and FlowSchema, or nothing if `policy_jail` is off or a
     FlowSchema can match no agent.
     """
     subjects = [
-        held
+        flow_subject
         for identity in identities
         for subject in identity.subjects
-        if (held := _to_flow_schema_subject(subject)) is not None
+        if (flow_subject := _to_flow_schema_subject(subject)) is not None
     ]
-    if not site.jail or not subjects:
+    if not cluster_config.jail or not subjects:
         return []
     level = {
         "type": "Limited",
@@ -65,8 +65,8 @@ def build_policy_jail(
     # The priority level comes first, since the API server ignores a FlowSchema whose level does not
     # exist.
     return [
-        build_flow_control_object(site, "PriorityLevelConfiguration", NAME, level),
-        build_flow_control_object(site, "FlowSchema", NAME, schema),
+        build_flow_control_object(cluster_config, "PriorityLevelConfiguration", NAME, level),
+        build_flow_control_object(cluster_config, "FlowSchema", NAME, schema),
     ]
 
 

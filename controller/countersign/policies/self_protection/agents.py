@@ -51,20 +51,23 @@ _ASK_SPONSOR: Final = "ask the person you work for to do it."
 
 
 def build_agent_policies(
-    site: ClusterConfig, shards: Sequence[AgentShard]
+    cluster_config: ClusterConfig, shards: Sequence[AgentShard]
 ) -> list[AdmissionObject]:
     return (
-        [*_build_restricted_kinds_policy(site, shards), *_build_own_namespace_policy(site, shards)]
+        [
+            *_build_restricted_kinds_policy(cluster_config, shards),
+            *_build_own_namespace_policy(cluster_config, shards),
+        ]
         if shards
         else []
     )
 
 
 def _build_restricted_kinds_policy(
-    site: ClusterConfig, shards: Sequence[AgentShard]
+    cluster_config: ClusterConfig, shards: Sequence[AgentShard]
 ) -> list[AdmissionObject]:
     ours = f'request.resource.group == "{GROUP}"'
-    rights = f'request.resource.group == "{RBAC}"'
+    permissions = f'request.resource.group == "{RBAC}"'
     flows = 'request.resource.group == "flowcontrol.apiserver.k8s.io"'
     asked = f"object.?webhooks.orValue([]).exists(hook, hook.?rules.orValue([]).exists(rule, rule.?apiGroups.orValue([]).exists(group, group in {quote_string_list((GROUP, *_AUTH_API_GROUPS, '*'))})))"
     spec = build_agent_policy_spec(
@@ -106,7 +109,7 @@ def _build_restricted_kinds_policy(
                 f"Agents may not create, change or delete Reviewers, AgentIdentities or ProtectedEnvironments: {_ASK_SPONSOR}",
             ),
             build_validation(
-                negate(join_with_and(rights, _render_own_rbac_cel(), "variables.agent")),
+                negate(join_with_and(permissions, _render_own_rbac_cel(), "variables.agent")),
                 f"Agents may not change Countersign's roles and their bindings: {_ASK_SPONSOR}",
             ),
             build_validation(
@@ -123,7 +126,7 @@ def _build_restricted_kinds_policy(
             build_variable("role", 'object == null ? "" : object.?roleRef.name.orValue("")'),
         ],
     )
-    return build_validating_policy(site, NAME, spec)
+    return build_validating_policy(cluster_config, NAME, spec)
 
 
 def _render_own_rbac_cel() -> str:
@@ -147,9 +150,9 @@ def _render_aggregation_label_cel(object_variable: str) -> str:
 
 
 def _build_own_namespace_policy(
-    site: ClusterConfig, shards: Sequence[AgentShard]
+    cluster_config: ClusterConfig, shards: Sequence[AgentShard]
 ) -> list[AdmissionObject]:
-    ours = [site.namespace, get_history_namespace(site.namespace)]
+    ours = [cluster_config.namespace, get_history_namespace(cluster_config.namespace)]
     spec = {
         "failurePolicy": "Fail",
         "matchConstraints": {
@@ -173,4 +176,4 @@ def _build_own_namespace_policy(
             )
         ],
     }
-    return build_validating_policy(site, NAME_INSIDE, spec)
+    return build_validating_policy(cluster_config, NAME_INSIDE, spec)

@@ -67,7 +67,7 @@ _FLOW_CONTROL_RESOURCES: Final = (
 
 
 def build_self_protection_policies(
-    site: ClusterConfig, configuration: AdmissionObject
+    cluster_config: ClusterConfig, configuration: AdmissionObject
 ) -> list[AdmissionObject]:
     """Return both copies of the policy. `configuration` is the webhook configuration that they must
     accept.
@@ -78,7 +78,7 @@ def build_self_protection_policies(
         build_resource_in_cel(["clusterroles"]),
     )
     name = build_object_name_cel()
-    by_operator = f"{USERNAME} == {quote_string(site.operator_username)}"
+    by_operator = f"{USERNAME} == {quote_string(cluster_config.operator_username)}"
     collected = join_with_and(
         build_operation_in_cel("DELETE"), f"{USERNAME} in {quote_string_list(GARBAGE_COLLECTORS)}"
     )
@@ -93,7 +93,7 @@ def build_self_protection_policies(
     by_server = f'{USERNAME} == "system:apiserver"'
     home = build_resource_in_cel(["namespaces"])
     ours = join_with_or(
-        join_with_and(home, f"{name} == {quote_string(site.namespace)}"),
+        join_with_and(home, f"{name} == {quote_string(cluster_config.namespace)}"),
         join_with_and(webhook, f"{name} in {quote_string_list((CONFIGURATION, HISTORY, LABEL))}"),
         join_with_and(definition, f"{name}.endsWith({quote_string('.' + GROUP)})"),
         join_with_and(served, f"{name}.endsWith({quote_string('.' + GROUP)})"),
@@ -120,7 +120,7 @@ def build_self_protection_policies(
                 _FLOW_CONTROL_RESOURCES,
                 ["CREATE", "UPDATE", "DELETE"],
             ),
-            ResourceRule("", ["namespaces"], ["DELETE"], names=[site.namespace]),
+            ResourceRule("", ["namespaces"], ["DELETE"], names=[cluster_config.namespace]),
         ),
         "matchConditions": [build_match_condition_entry("one-of-ours", ours)],
         "variables": [STRUCTURE_VARIABLE],
@@ -172,9 +172,9 @@ def build_self_protection_policies(
                     negate(home),
                     collected,
                     _render_manifest_install_cel(),
-                    negate(_render_still_installed_cel(site)),
+                    negate(_render_still_installed_cel(cluster_config)),
                 ),
-                f"Deleting Countersign's namespace would leave its admission policies and webhooks behind, and Helm could no longer remove them. A cluster administrator must uninstall it first: helm uninstall countersign --namespace {site.namespace}",
+                f"Deleting Countersign's namespace would leave its admission policies and webhooks behind, and Helm could no longer remove them. A cluster administrator must uninstall it first: helm uninstall countersign --namespace {cluster_config.namespace}",
             ),
             build_validation(
                 join_with_or(
@@ -185,7 +185,7 @@ def build_self_protection_policies(
                             f"{name} in {quote_string_list((HISTORY, LABEL))}",
                         )
                     ),
-                    build_calls_our_webhook_cel(site),
+                    build_calls_our_webhook_cel(cluster_config),
                 ),
                 MUTATED_CONFIGURATION_MESSAGE,
             ),
@@ -198,8 +198,8 @@ def build_self_protection_policies(
         ],
     }
     return [
-        *build_validating_policy(site, NAME, spec),
-        *build_validating_policy(site, SECOND_NAME, spec),
+        *build_validating_policy(cluster_config, NAME, spec),
+        *build_validating_policy(cluster_config, SECOND_NAME, spec),
     ]
 
 
@@ -210,11 +210,11 @@ def _render_manifest_install_cel() -> str:
     return 'oldObject.metadata.?labels["app.kubernetes.io/part-of"].orValue("") == "countersign"'
 
 
-def _render_still_installed_cel(site: ClusterConfig) -> str:
+def _render_still_installed_cel(cluster_config: ClusterConfig) -> str:
     """Return CEL that checks whether the operator still has its permissions. Uninstalling removes
     those immediately, but these policies only some seconds later.
     """
-    account = f"authorizer.serviceAccount({quote_string(site.namespace)}, {quote_string(OWNER_CLUSTER_ROLE)})"
+    account = f"authorizer.serviceAccount({quote_string(cluster_config.namespace)}, {quote_string(OWNER_CLUSTER_ROLE)})"
     return f"{account}.group({quote_string(GROUP)}).resource('protectedenvironments').subresource('status').check('patch').allowed()"
 
 

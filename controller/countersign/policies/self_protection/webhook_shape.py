@@ -107,17 +107,17 @@ def _list_structure_values(webhook_entry: Json) -> list[str]:
     return list(map(str, words))
 
 
-def build_calls_our_webhook_cel(site: ClusterConfig) -> str:
+def build_calls_our_webhook_cel(cluster_config: ClusterConfig) -> str:
     """CEL: whether each entry of the written configuration calls our webhook.
 
     The entries send Secrets, so no mutating policy may redirect them.
     """
-    if site.webhook_url:
-        ours = f'hook.clientConfig.?url.orValue("").startsWith({quote_string(build_client_config(site, "/")["url"])})'
+    if cluster_config.webhook_url:
+        ours = f'hook.clientConfig.?url.orValue("").startsWith({quote_string(build_client_config(cluster_config, "/")["url"])})'
     else:
         ours = join_with_and(
             *(
-                f'hook.clientConfig.?service.{key}.orValue("") == {quote_string(build_client_config(site)["service"][key])}'
+                f'hook.clientConfig.?service.{key}.orValue("") == {quote_string(build_client_config(cluster_config)["service"][key])}'
                 for key in ("namespace", "name")
             )
         )

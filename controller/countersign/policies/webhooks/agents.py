@@ -43,23 +43,27 @@ from countersign.policies.webhooks.entry import build_webhook_entry, match_agent
 
 
 def build_agent_entries(
-    site: ClusterConfig, shards: Sequence[AgentShard], environments: Sequence[ProtectedEnvironment]
+    cluster_config: ClusterConfig,
+    shards: Sequence[AgentShard],
+    environments: Sequence[ProtectedEnvironment],
 ) -> list[Json]:
     if not shards:
         return []
-    workloads = site.profile is Profile.HARDENED or protects_workloads(environments)
+    workloads = cluster_config.profile is Profile.HARDENED or protects_workloads(environments)
     return [
         *(
-            _build_deletion_entry(site, f"agents-{index}", shard, environments, workloads=workloads)
+            _build_deletion_entry(
+                cluster_config, f"agents-{index}", shard, environments, workloads=workloads
+            )
             for index, shard in enumerate(shards)
         ),
-        _build_write_entry(site, shards, workloads=workloads),
-        *(_build_deployment_scale_entries(site, shards) if workloads else []),
+        _build_write_entry(cluster_config, shards, workloads=workloads),
+        *(_build_deployment_scale_entries(cluster_config, shards) if workloads else []),
     ]
 
 
 def _build_deletion_entry(
-    site: ClusterConfig,
+    cluster_config: ClusterConfig,
     name: str,
     shard: AgentShard,
     environments: Sequence[ProtectedEnvironment],
@@ -73,11 +77,11 @@ def _build_deletion_entry(
     protected_kinds = [
         *DATA_KINDS,
         *(RUNNING_KINDS | SHARED_INFRASTRUCTURE_KINDS if workloads else ()),
-        *site.observed.kinds,
+        *cluster_config.observed.kinds,
         *list_extra_kinds(environments),
         *CONFIG_KINDS,
     ]
-    owner_kinds, owns_data = match_data_owners(site, protected_kinds)
+    owner_kinds, owns_data = match_data_owners(cluster_config, protected_kinds)
     can_leave = find_label_selected_environments(environments)
     rules = [
         *build_rules_for_kinds([*protected_kinds, *owner_kinds], ["DELETE"]),
@@ -93,7 +97,7 @@ def _build_deletion_entry(
         build_match_condition_entry(AGENT_CONDITION_NAME, shard.match_except_controllers_cel),
         build_match_condition_entry(RELEVANT_CHANGE_CONDITION_NAME, is_destructive),
     ]
-    return build_webhook_entry(site, name, rules, conditions)
+    return build_webhook_entry(cluster_config, name, rules, conditions)
 
 
 def _match_scale_down() -> str:
@@ -108,7 +112,7 @@ def _match_scale_down() -> str:
 
 
 def _build_write_entry(
-    site: ClusterConfig, shards: Sequence[AgentShard], *, workloads: bool
+    cluster_config: ClusterConfig, shards: Sequence[AgentShard], *, workloads: bool
 ) -> Json:
     """Matches writes that cause an outage, or that may delete a StatefulSet's PVCs: a new
     StatefulSet with such a retention policy, and autoscalers of any StatefulSet.
@@ -143,13 +147,13 @@ def _build_write_entry(
         build_match_condition_entry("may-stop-or-drop-claims", is_destructive),
     ]
     return {
-        **build_webhook_entry(site, "agents-claims", rules, conditions),
-        "objectSelector": build_label_object_selector(site),
+        **build_webhook_entry(cluster_config, "agents-claims", rules, conditions),
+        "objectSelector": build_label_object_selector(cluster_config),
     }
 
 
 def _build_deployment_scale_entries(
-    site: ClusterConfig, shards: Sequence[AgentShard]
+    cluster_config: ClusterConfig, shards: Sequence[AgentShard]
 ) -> list[Json]:
     """Matches `kubectl scale` of Deployments to zero. A Scale has no labels to select by.
 
@@ -163,7 +167,7 @@ def _build_deployment_scale_entries(
     ]
     return [
         {
-            **build_webhook_entry(site, name, rules, conditions, fail_open=is_system),
+            **build_webhook_entry(cluster_config, name, rules, conditions, fail_open=is_system),
             "namespaceSelector": build_namespace_name_selector(
                 {"kube-system"}, "In" if is_system else "NotIn"
             ),

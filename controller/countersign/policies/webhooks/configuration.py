@@ -23,19 +23,21 @@ from countersign.policies.webhooks.non_agents import build_non_agent_entries
 
 
 def build_webhook_configuration(
-    site: ClusterConfig,
+    cluster_config: ClusterConfig,
     shards: Sequence[AgentShard],
     environments: Sequence[ProtectedEnvironment],
     agent_rule_entries: Sequence[Json],
 ) -> AdmissionObject:
     """The ValidatingWebhookConfiguration `countersign`. `agent_rule_entries`: the agent rules' entries."""
     entries = [
-        *build_agent_entries(site, shards, environments),
+        *build_agent_entries(cluster_config, shards, environments),
         *agent_rule_entries,
-        *build_non_agent_entries(site, shards, environments),
-        *build_custom_resource_entries(site, environments),
+        *build_non_agent_entries(cluster_config, shards, environments),
+        *build_custom_resource_entries(cluster_config, environments),
     ]
     return build_validating_configuration(
-        site,
-        list(split_webhook_entries(entries, site.namespace)) if site.split_webhooks else entries,
+        cluster_config,
+        list(split_webhook_entries(entries, cluster_config.namespace))
+        if cluster_config.split_webhooks
+        else entries,
     )

@@ -23,17 +23,17 @@ from countersign.policies.webhooks.non_agents import PROTECTED_FROM_PEOPLE
 
 
 def build_custom_resource_entries(
-    site: ClusterConfig, environments: Sequence[ProtectedEnvironment]
+    cluster_config: ClusterConfig, environments: Sequence[ProtectedEnvironment]
 ) -> list[Json]:
     return [
-        *_build_configuration_entries(site, environments),
-        _build_approval_entry(site),
-        _build_heartbeat_entry(site),
+        *_build_configuration_entries(cluster_config, environments),
+        _build_approval_entry(cluster_config),
+        _build_heartbeat_entry(cluster_config),
     ]
 
 
 def _build_configuration_entries(
-    site: ClusterConfig, environments: Sequence[ProtectedEnvironment]
+    cluster_config: ClusterConfig, environments: Sequence[ProtectedEnvironment]
 ) -> list[Json]:
     """Matches changes to AgentIdentities, Reviewers and ProtectedEnvironments."""
     writes = ResourceRule(GROUP, OWN_KINDS, ["CREATE", "UPDATE"], "Cluster")
@@ -54,7 +54,7 @@ def _build_configuration_entries(
         exclude_builtin_controllers(),
         build_match_condition_entry(RELEVANT_CHANGE_CONDITION_NAME, needs_review),
     ]
-    entries = [build_webhook_entry(site, "own", [writes, deletions], conditions)]
+    entries = [build_webhook_entry(cluster_config, "own", [writes, deletions], conditions)]
     if any(
         environment.mode is Mode.AUDIT and environment.protect_from in PROTECTED_FROM_PEOPLE
         for environment in environments
@@ -64,7 +64,9 @@ def _build_configuration_entries(
         )
         conditions = [exclude_builtin_controllers(), audit_only]
         entries.append(
-            build_webhook_entry(site, "own-trial", [deletions], conditions, fail_open=True)
+            build_webhook_entry(
+                cluster_config, "own-trial", [deletions], conditions, fail_open=True
+            )
         )
     return entries
 
@@ -106,28 +108,28 @@ def _match_protected_deletion(environments: Sequence[ProtectedEnvironment], mode
     )
 
 
-def _build_approval_entry(site: ClusterConfig) -> Json:
+def _build_approval_entry(cluster_config: ClusterConfig) -> Json:
     """Matches every requester, since the webhook validates each new Approval."""
     rule = ResourceRule(GROUP, ["approvals"], ["CREATE"], "Cluster")
-    return build_webhook_entry(site, "approvals", [rule], [])
+    return build_webhook_entry(cluster_config, "approvals", [rule], [])
 
 
-def _build_heartbeat_entry(site: ClusterConfig) -> Json:
+def _build_heartbeat_entry(cluster_config: ClusterConfig) -> Json:
     """Matches only the operator's dry runs, which test whether the API server can reach the webhook
     (operator/webhook_probe.py).
     """
     is_heartbeat = join_with_and(
         "request.?dryRun.orValue(false)",
-        f"request.userInfo.username == {quote_string(site.operator_username)}",
+        f"request.userInfo.username == {quote_string(cluster_config.operator_username)}",
     )
     entry = build_webhook_entry(
-        site,
+        cluster_config,
         HEARTBEAT,
         [ResourceRule(GROUP, ["protectedenvironments/status"], ["UPDATE"], "Cluster")],
         [build_match_condition_entry("a-heartbeat", is_heartbeat)],
     )
     return {
         **entry,
-        "clientConfig": build_client_config(site, f"/{HEARTBEAT}"),
+        "clientConfig": build_client_config(cluster_config, f"/{HEARTBEAT}"),
         "timeoutSeconds": 3,
     }

@@ -44,7 +44,7 @@ def protects_workloads(environments: Sequence[ProtectedEnvironment]) -> bool:
 
 
 def match_data_owners(
-    site: ClusterConfig, protected_kinds: Sequence[GroupResource]
+    cluster_config: ClusterConfig, protected_kinds: Sequence[GroupResource]
 ) -> tuple[list[GroupResource], str]:
     """The further kinds of which only some objects own data, and a CEL expression for deletions.
 
@@ -53,7 +53,8 @@ def match_data_owners(
     delete the data even then.
     """
     kinds = sorted(
-        {STATEFUL_SETS, *(kind for kind, _ in site.observed.objects)} - set(protected_kinds),
+        {STATEFUL_SETS, *(kind for kind, _ in cluster_config.observed.objects)}
+        - set(protected_kinds),
         key=str,
     )
     is_of_these_kinds = join_with_or(
@@ -67,7 +68,7 @@ def match_data_owners(
     )
     owns_data = join_with_or(
         'oldObject.?spec.persistentVolumeClaimRetentionPolicy.whenDeleted.orValue("") == "Delete"',
-        f'oldObject.metadata.?uid.orValue("") in {quote_string_list(sorted(uid for _, uid in site.observed.objects))}',
+        f'oldObject.metadata.?uid.orValue("") in {quote_string_list(sorted(uid for _, uid in cluster_config.observed.objects))}',
     )
     return kinds, join_with_or(
         negate(is_of_these_kinds),

@@ -17,7 +17,7 @@ from countersign.policies.shards import AgentShard
 
 
 def build_webhook_entry(
-    site: ClusterConfig,
+    cluster_config: ClusterConfig,
     name: str,
     rules: Sequence[ResourceRule],
     conditions: Sequence[Json],
@@ -40,7 +40,7 @@ def build_webhook_entry(
     )
     return {
         "name": f"{name}.{GROUP}",
-        "clientConfig": build_client_config(site),
+        "clientConfig": build_client_config(cluster_config),
         "rules": [rule.render() for rule in rules],
         "failurePolicy": "Ignore" if fail_open else "Fail",
         "matchPolicy": "Equivalent",

@@ -50,7 +50,9 @@ _SCALE_RULE: Final = ResourceRule(
 
 
 def build_non_agent_entries(
-    site: ClusterConfig, shards: Sequence[AgentShard], environments: Sequence[ProtectedEnvironment]
+    cluster_config: ClusterConfig,
+    shards: Sequence[AgentShard],
+    environments: Sequence[ProtectedEnvironment],
 ) -> list[Json]:
     """The entries `people…` match humans, and the entries `everyone…` match machines.
 
@@ -81,15 +83,22 @@ def build_non_agent_entries(
         if not (enforcing and auditing):
             enforce_labels = audit_labels = [*enforce_labels, *audit_labels]
         if enforcing:
-            entries += _build_entry_pair(site, name, requesters, enforcing, enforce_labels)
+            entries += _build_entry_pair(
+                cluster_config, name, requesters, enforcing, enforce_labels
+            )
         if auditing:
             entries += _build_entry_pair(
-                site, f"{name}-trial", requesters, auditing, audit_labels, covered=enforcing
+                cluster_config,
+                f"{name}-trial",
+                requesters,
+                auditing,
+                audit_labels,
+                covered=enforcing,
             )
-        if enforcing and (kinds := _find_audit_only_kinds(site, auditing, enforcing)):
+        if enforcing and (kinds := _find_audit_only_kinds(cluster_config, auditing, enforcing)):
             entries.append(
                 build_webhook_entry(
-                    site,
+                    cluster_config,
                     f"{name}-trial-listed",
                     build_rules_for_kinds(kinds, ["DELETE"], "Namespaced"),
                     requesters,
@@ -101,7 +110,7 @@ def build_non_agent_entries(
 
 
 def _build_entry_pair(
-    site: ClusterConfig,
+    cluster_config: ClusterConfig,
     name: str,
     requesters: Sequence[Json],
     environments: Sequence[ProtectedEnvironment],
@@ -122,9 +131,9 @@ def _build_entry_pair(
     deletes = build_operation_in_cel("DELETE")
     if for_humans:
         deletes = join_with_or(deletes, _match_indirect_deletion())
-    custom_kinds = [*site.observed.kinds, *list_extra_kinds(environments)]
+    custom_kinds = [*cluster_config.observed.kinds, *list_extra_kinds(environments)]
 
-    covered_kinds = _list_protected_kinds(site, covered) if covered else frozenset()
+    covered_kinds = _list_protected_kinds(cluster_config, covered) if covered else frozenset()
     cluster_kinds = [
         kind
         for kind in (*_CLUSTER_KINDS, *custom_kinds)
@@ -148,7 +157,7 @@ def _build_entry_pair(
     )
 
     workloads = RUNNING_KINDS if for_humans and protects_workloads(environments) else ()
-    owner_kinds, owns_data = match_data_owners(site, [*custom_kinds, *workloads])
+    owner_kinds, owns_data = match_data_owners(cluster_config, [*custom_kinds, *workloads])
     namespaced_kinds = [*_NAMESPACED_KINDS, *custom_kinds, *workloads, *owner_kinds]
     namespaced_rules = [
         *build_rules_for_kinds(
@@ -164,10 +173,14 @@ def _build_entry_pair(
     )
     return [
         build_webhook_entry(
-            site, name, cluster_rules, [*requesters, cluster_condition], fail_open=fail_open
+            cluster_config,
+            name,
+            cluster_rules,
+            [*requesters, cluster_condition],
+            fail_open=fail_open,
         ),
         build_webhook_entry(
-            site,
+            cluster_config,
             f"{name}-inside",
             namespaced_rules,
             [*requesters, namespaced_condition],
@@ -178,19 +191,19 @@ def _build_entry_pair(
 
 
 def _find_audit_only_kinds(
-    site: ClusterConfig,
+    cluster_config: ClusterConfig,
     auditing: Sequence[ProtectedEnvironment],
     enforcing: Sequence[ProtectedEnvironment],
 ) -> list[GroupResource]:
-    enforced_kinds = _list_protected_kinds(site, enforcing)
+    enforced_kinds = _list_protected_kinds(cluster_config, enforcing)
     return [kind for kind in list_extra_kinds(auditing) if kind not in enforced_kinds]
 
 
 def _list_protected_kinds(
-    site: ClusterConfig, environments: Sequence[ProtectedEnvironment]
+    cluster_config: ClusterConfig, environments: Sequence[ProtectedEnvironment]
 ) -> frozenset[GroupResource]:
     return DATA_KINDS.union(
-        site.observed.kinds,
+        cluster_config.observed.kinds,
         list_extra_kinds(environments),
         RUNNING_KINDS if protects_workloads(environments) else (),
     )

@@ -3,7 +3,10 @@
 import pytest
 
 from countersign.features.undo.cli.approved_changes import describe_approval
-from countersign.features.undo.cli.retained_records import DeletionRecord, describe_deletion_time
+from countersign.features.undo.cli.retained_records import (
+    DeletionRecord,
+    describe_time_since_deletion,
+)
 from countersign.features.undo.history.entry import DELETE, UPDATE, HistoryEntry, ObjectLocation
 from countersign.kube.times import render_time
 from countersign.presentation.request_view import read_request
@@ -43,7 +46,7 @@ def entry(hours, operation=DELETE, uid="shop-1"):
     ],
 )
 def test_the_deletion_time_comes_from_the_best_evidence(entries, volumes, shown):
-    assert describe_deletion_time(RECORD, entries, volumes, NOW + 10 * HOUR) == shown
+    assert describe_time_since_deletion(RECORD, entries, volumes, NOW + 10 * HOUR) == shown
 
 
 def test_an_approved_deletion_names_its_reviewers():

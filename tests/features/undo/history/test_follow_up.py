@@ -56,7 +56,7 @@ def test_recorded_attempts_are_capped_and_exclude_dry_runs(kept, waits):
 
 
 @pytest.mark.usefixtures("waits")
-def test_what_stays_free(kept):
+def test_own_objects_and_helm_records_can_still_be_deleted_after_a_denial(kept):
     kept.create("mine", by=KIRO)
     kept.create("record", labels={"owner": "helm"})
     kept.create("hook", annotations={"helm.sh/hook": "pre-upgrade"})
@@ -75,7 +75,7 @@ def test_what_stays_free(kept):
 
 
 @pytest.mark.usefixtures("waits")
-def test_what_has_a_signature_of_its_own_is_left_to_that(kept):
+def test_deletions_that_require_approval_get_no_follow_up_denial(kept):
     create_object(kept.story, "things", by=None)
     assert not is_deletion_allowed(kept, "web", "things")
     create_object(kept.story, "persistentvolumeclaims", "data", by=None)
@@ -85,7 +85,7 @@ def test_what_has_a_signature_of_its_own_is_left_to_that(kept):
 
 
 @pytest.mark.usefixtures("waits")
-def test_changing_or_marking_an_object_does_not_make_it_ones_own(kept):
+def test_changing_or_labelling_an_object_does_not_make_the_agent_its_creator(kept):
     kept.change(a="1")
     kept.create("theirs", by=kept.story.add_agent("other").username)
     create_object(kept.story, "configmaps", "marked")
@@ -122,7 +122,7 @@ def test_follow_up_denial_outlasts_the_request_by_an_hour_unless_sponsor_withdra
 
 @pytest.mark.parametrize("how", ["namespace signed away", "audit", "expired", "target gone"])
 @pytest.mark.usefixtures("waits")
-def test_what_opens_it(kept, how):
+def test_follow_up_denials_end_with_the_request_or_in_audit_mode(kept, how):
     if how == "audit":
         kept.story.update_spec("protectedenvironments", "default", mode="Audit")
     elif how == "expired":
@@ -143,7 +143,7 @@ def test_what_opens_it(kept, how):
     ],
 )
 @pytest.mark.usefixtures("waits")
-def test_a_stop_is_refused_and_a_start_is_not(kept, plural, running, stopped):
+def test_stopping_a_workload_is_denied_and_starting_it_is_allowed(kept, plural, running, stopped):
     before, after = (
         {"metadata": {"name": "one", "uid": "1"}, "spec": spec} for spec in (running, stopped)
     )
@@ -179,13 +179,15 @@ def build_owned_metadata(kind, uid="theirs"):
     ],
 )
 @pytest.mark.usefixtures("waits")
-def test_only_what_a_controller_replaces_is_free(kept, resource, owner, rest, is_free):
+def test_owned_object_can_be_deleted_only_if_its_controller_replaces_it(
+    kept, resource, owner, rest, is_free
+):
     old = {"metadata": build_owned_metadata(owner), **rest}
     assert kept.show("DELETE", resource, old, None)["allowed"] is is_free
 
 
 @pytest.mark.usefixtures("waits")
-def test_the_pod_of_the_agents_own_job_is_free(kept):
+def test_agent_can_delete_the_pod_of_its_own_job(kept):
     kept.show("CREATE", "jobs", None, {"metadata": {"name": "mine", "uid": "mine"}})
     assert kept.show("DELETE", "pods", {"metadata": build_owned_metadata("Job", "mine")}, None)[
         "allowed"

@@ -186,7 +186,7 @@ def test_approved_deletion_waits_until_the_history_webhook_covers_it(kept):
     world, operator = kept.world, OperatorHarness(kept.world)
     world.put(f"/apis/rbac.authorization.k8s.io/v1/clusterroles/{STORE}", {})
     shown = operator.shown
-    shown._site = lambda: ClusterConfig("u", "countersign", "", b"", mutating=True)
+    shown._get_cluster_config = lambda: ClusterConfig("u", "countersign", "", b"", mutating=True)
     operator.follows = shown.is_deletion_covered
 
     def list_webhook_entries():

@@ -32,12 +32,12 @@ def describe_approval(
         if deletion and reviewers and any(map(deletion.includes_entry, entries)):
             return f"{', '.join(reviewers)} approved its deletion"
     for request in requests:
-        if any(_may_cover(request, entry) for entry in entries):
+        if any(_may_have_approved_entry(request, entry) for entry in entries):
             return f"may reverse what {', '.join(request.approvers)} approved in {request.name}"
     return ""
 
 
-def _may_cover(request: RequestView, entry: HistoryEntry) -> bool:
+def _may_have_approved_entry(request: RequestView, entry: HistoryEntry) -> bool:
     """An entry does not name its approval, so another update in the same period also matches."""
     target, place = request.target, entry.place
     approved_at = max((each.at for each in request.approvals if each.at), default=None)

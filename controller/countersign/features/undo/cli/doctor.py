@@ -32,9 +32,9 @@ def check_secret_readers(identities: Sequence[JsonObject], store: str) -> Iterat
     if names := [
         get_name(each) for each in identities if any(map(reads, read_agent(each).bypasses))
     ]:
-        said = f"agent {format_truncated_list(names, MAX_NAMES_LISTED)} can read the recorded previous values of Secrets in namespace {store}."
+        message = f"agent {format_truncated_list(names, MAX_NAMES_LISTED)} can read the recorded previous values of Secrets in namespace {store}."
         yield Finding(
             FindingState.CHECK,
-            said,
+            message,
             f"grant access to Secrets only with Roles in the agent's own namespaces: {MANUAL}undo.md#the-store",
         )

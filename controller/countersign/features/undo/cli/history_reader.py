@@ -206,8 +206,10 @@ class HistoryStore:
             {each.place.display_name for each in entries},
         )
         undone: dict[str, list[str]] = {}
-        marks = list_all_pages(self._cluster, f"{self.root}/configmaps", f"{LABEL_FINISHED}=true")
-        for mark in marks if entries else ():
+        finished_markers = list_all_pages(
+            self._cluster, f"{self.root}/configmaps", f"{LABEL_FINISHED}=true"
+        )
+        for mark in finished_markers if entries else ():
             for name, left in get_mapping(
                 decompress_body(get_string(mark, "binaryData", BODY_KEY)), "undone"
             ).items():

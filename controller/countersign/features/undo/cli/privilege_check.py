@@ -104,7 +104,7 @@ class _AgentRuleChecker:
         for row in RULES:
             if (
                 row.only_unrecorded_secrets
-                or (row.judge and not check_accounts)
+                or (row.evaluator and not check_accounts)
                 or not row.matches_request(request)
             ):
                 continue
@@ -112,9 +112,11 @@ class _AgentRuleChecker:
                 # A forged object may name a harmless ServiceAccount in a field that the API server
                 # drops.
                 return "its ServiceAccount cannot be checked"
-            if row.judge and self._objects_by_resource is None:
+            if row.evaluator and self._objects_by_resource is None:
                 return "you may not list roles, so its permissions are unknown"
-            if row.judge is None or row.evaluate_request(self._build_rule_context(row, request)):
+            if row.evaluator is None or row.evaluate_request(
+                self._build_rule_context(row, request)
+            ):
                 return f"it matches the agent rule {row.name}"
         return ""
 

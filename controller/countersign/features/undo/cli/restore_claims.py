@@ -58,8 +58,8 @@ def find_retaining_record(
             each
             for each in keeping
             if any(
-                get_string(held, "name") == get_volume_name(pvc_step.wanted)
-                for held in get_list(each.details, "volumes")
+                get_string(volume, "name") == get_volume_name(pvc_step.wanted)
+                for volume in get_list(each.details, "volumes")
             )
         ),
         None,

@@ -502,14 +502,14 @@ def prompt_user(terminal: Terminal, question: str, script_flag: str) -> str:
 
 
 def read_deletion_entries(
-    cluster: KubectlClient, kept: Sequence[DeletionRecord]
+    cluster: KubectlClient, records: Sequence[DeletionRecord]
 ) -> Sequence[HistoryEntry]:
     """The history since the oldest of these deletions was requested.
 
     Empty for somebody who may not read it. Raises KubectlError.
     """
     since = min(
-        (each.approved_deletion.since for each in kept if each.approved_deletion), default=None
+        (each.approved_deletion.since for each in records if each.approved_deletion), default=None
     )
     try:
         return HistoryStore(cluster).list_entries(HistoryFilter(since=since)) if since else ()
@@ -519,7 +519,7 @@ def read_deletion_entries(
         raise
 
 
-def describe_deletion_time(
+def describe_time_since_deletion(
     record: DeletionRecord,
     entries: Iterable[HistoryEntry],
     volumes: Mapping[str, JsonObject],

@@ -151,7 +151,7 @@ class UndoRun:
         self,
         cluster: KubectlClient,
         terminal: Terminal,
-        kept: Sequence[DeletionRecord],
+        deletion_records: Sequence[DeletionRecord],
         wishes: UndoOptions,
         now: datetime,
         store: HistoryStore,
@@ -162,7 +162,7 @@ class UndoRun:
         self._has_history = store.is_installed
         self._cluster = cluster
         self._terminal = terminal
-        self._kept = kept
+        self._deletion_records = deletion_records
         self._wishes = wishes
         self._now = now
 
@@ -253,7 +253,7 @@ class UndoRun:
             terminal,
             [
                 each
-                for each in self._kept
+                for each in self._deletion_records
                 if get_string(each.target, "uid") in touched
                 and not each.name.startswith(OWN_WORK_PREFIX)
                 # Do not revoke an approval that this user got for a step of this undo: it is about
@@ -276,7 +276,9 @@ class UndoRun:
             each.place.qualified_resource == CLAIMS and each.action is UndoAction.REPLACE
             for each in steps
         ):
-            users = delete_conflicting_pvcs(cluster, terminal, restorer, self._kept, steps)
+            users = delete_conflicting_pvcs(
+                cluster, terminal, restorer, self._deletion_records, steps
+            )
             removed = {each.place for each in users} | {
                 place
                 for place, each in read_live_objects(
@@ -304,7 +306,9 @@ class UndoRun:
             and each.action not in (UndoAction.REVERT, UndoAction.CANNOT)
             and get_uid(each.live) != (get_uid(each.wanted) or None)
         }
-        restore_pvcs(cluster, terminal, restorer, self._kept, list(claims.values()), namespaces)
+        restore_pvcs(
+            cluster, terminal, restorer, self._deletion_records, list(claims.values()), namespaces
+        )
         lacking = [place.namespaced_name for place in restorer.failed]
         steps = [each for each in steps if each.place not in claims]
         for step in steps:
@@ -397,16 +401,18 @@ class UndoRun:
         # An object saved in a deletion record has no namespace UID, so take it from the record's
         # target.
         targets = {
-            each.name: get_string(each.target, "uid") for each in self._kept if each.is_namespace
+            each.name: get_string(each.target, "uid")
+            for each in self._deletion_records
+            if each.is_namespace
         }
         before = [
             (entry.namespace_uid or targets.get(entry.name), entry.at)
             for entry in (each.load_changes[-1].entry for each in steps)
         ]
         if any(old != uid if old else created > at for old, at in before) and not any(
-            uid in each.restore_namespace_uids for each in self._kept
+            uid in each.restore_namespace_uids for each in self._deletion_records
         ):
-            maker = (
+            creator = (
                 get_string(
                     namespace, "metadata", "annotations", ANNOTATION_CREATED_BY
                 ).removeprefix(PERSON_PREFIX)
@@ -414,7 +420,7 @@ class UndoRun:
             )
             self._terminal.print_line(
                 style_yellow(
-                    f"{maker} created a new namespace named {get_name(namespace)} {format_short_duration(self._now - created)} ago. It is not the namespace that was deleted."
+                    f"{creator} created a new namespace named {get_name(namespace)} {format_short_duration(self._now - created)} ago. It is not the namespace that was deleted."
                 )
             )
             require_confirmation(

@@ -29,7 +29,7 @@ from countersign.features.undo.cli.restore_claims import find_required_pvcs
 from countersign.features.undo.cli.retained_records import (
     DeletionRecord,
     annotate_record,
-    describe_deletion_time,
+    describe_time_since_deletion,
     explain_permission_errors,
     find_newest_record,
     find_unexecuted_deletions,
@@ -142,23 +142,23 @@ def undo_command(arguments: Sequence[str]) -> int:
 
 def print_restorable_deletions(cluster: KubectlClient, terminal: Terminal, now: datetime) -> None:
     """List the deletions that can be undone. Raises KubectlError."""
-    kept, volumes = run_concurrently(
+    deletion_records, volumes = run_concurrently(
         lambda: list_deletion_records(cluster), lambda: list_retained_volumes(cluster)
     )
-    unmade = find_unexecuted_deletions(cluster, kept)
-    kept = [each for each in kept if each.name not in unmade]
-    entries = read_deletion_entries(cluster, kept)
-    newest_of = {each.display_name: each for each in reversed(kept)}
+    unmade = find_unexecuted_deletions(cluster, deletion_records)
+    deletion_records = [each for each in deletion_records if each.name not in unmade]
+    entries = read_deletion_entries(cluster, deletion_records)
+    newest_of = {each.display_name: each for each in reversed(deletion_records)}
     rows = [
         (
             each.display_name if newest_of[each.display_name] is each else each.name,
             format_volume_totals(get_list(each.details, "volumes")),
-            describe_deletion_time(each, entries, volumes, now),
+            describe_time_since_deletion(each, entries, volumes, now),
             get_string(each.details, "requester"),
             ", ".join(get_list(each.details, "signers")) or "nobody (own work)",
             format_short_duration(parse_time(get_string(each.details, "until")) - now),
         )
-        for each in kept
+        for each in deletion_records
         if ANNOTATION_DISCARD not in each.annotations
         and (ANNOTATION_UNDONE not in each.annotations or has_released_volume(each, volumes))
     ]
@@ -186,13 +186,16 @@ def undo_changes(
     from countersign.features.undo.cli.history_health import read_history_write_error  # noqa: PLC0415  # Imported lazily for a fast start
 
     # Step 1: find the changes
-    kept, store = run_concurrently(
+    deletion_records, store = run_concurrently(
         lambda: list_deletion_records(cluster), lambda: HistoryStore(cluster)
     )
     is_one = len(selection.names) == 1 and not (selection.by or selection.since)
     record = (
         find_newest_record(
-            cluster, terminal, kept, f"{selection.namespace}/{selection.names[0]}".lstrip("/")
+            cluster,
+            terminal,
+            deletion_records,
+            f"{selection.namespace}/{selection.names[0]}".lstrip("/"),
         )
         if is_one
         else None
@@ -203,7 +206,7 @@ def undo_changes(
         raise CountersignError(
             f"Cannot restore {record.target_description}: somebody has discarded its retained data, which is being deleted now. Restore it from your own backups."
         )
-    called = {each.name: each.display_name for each in kept}
+    called = {each.name: each.display_name for each in deletion_records}
     chosen = (
         []
         if record
@@ -223,7 +226,7 @@ def undo_changes(
         if record
         else [
             each
-            for each in kept
+            for each in deletion_records
             if each.approved_deletion
             and not each.approved_deletion.unused
             and get_string(each.target, "uid") in gone
@@ -233,7 +236,7 @@ def undo_changes(
         # Step 2: a dry run checks the user's permission
         annotate_record(cluster, each, {ANNOTATION_REVOKED: render_time(now)}, dry_run=True)
         wait_until_deleted(cluster, terminal, each)
-    volumes = get_record_volumes(cluster, kept)
+    volumes = get_record_volumes(cluster, deletion_records)
     of_records = [
         change for each in signed for change in load_deletion_changes(cluster, store, each, volumes)
     ]
@@ -248,7 +251,7 @@ def undo_changes(
     if not (record or changes):
         terminal.print_line(store.suggest_matching_filters())
         return 0
-    run = UndoRun(cluster, terminal, kept, undo_options, now, store)
+    run = UndoRun(cluster, terminal, deletion_records, undo_options, now, store)
     steps = run.plan_steps(changes)
     steps = (
         expand_to_whole_helm_upgrades(store, steps, changes, run.plan_steps)
@@ -256,7 +259,7 @@ def undo_changes(
         else steps
     )
     steps += find_unrecorded_deletions(cluster, signed, changes)
-    steps += run.plan_steps(find_required_pvcs(kept, volumes, steps))
+    steps += run.plan_steps(find_required_pvcs(deletion_records, volumes, steps))
     for name in undo_options.without:
         if not any(is_name_of_object(name, each.place) for each in steps):
             raise CountersignError(
@@ -269,7 +272,9 @@ def undo_changes(
     ]
     if record:  # Step 3: show the steps and ask for confirmation
         terminal.print_line(style_bold(f"Restore {record.target_description}"))
-        when = describe_deletion_time(record, (each.entry for each in of_records), volumes, now)
+        when = describe_time_since_deletion(
+            record, (each.entry for each in of_records), volumes, now
+        )
         terminal.print_facts(_build_restore_summary(record, steps, when))
     _print_steps(
         terminal,
@@ -278,7 +283,7 @@ def undo_changes(
             for each in steps
             if not record or each.action is not UndoAction.RESTORE or _format_step_note(each)
         ],
-        {} if record else _describe_approvals(cluster, steps, kept),
+        {} if record else _describe_approvals(cluster, steps, deletion_records),
     )
     if not record and not any(each.action in WRITE_ACTIONS for each in steps):
         terminal.print_line(
@@ -334,14 +339,16 @@ def _build_restore_summary(
 
 
 def _describe_approvals(
-    cluster: KubectlClient, steps: Sequence[UndoStep], kept: Sequence[DeletionRecord]
+    cluster: KubectlClient, steps: Sequence[UndoStep], deletion_records: Sequence[DeletionRecord]
 ) -> dict[ObjectLocation, str]:
     """For each step that writes, who approved what it reverses. Raises KubectlError."""
     writing = [step for step in steps if step.action in WRITE_ACTIONS]
     reverts = any(step.action is UndoAction.REVERT for step in writing)
     requests = list_executed_requests(cluster) if reverts else []
     return {
-        step.place: describe_approval([each.entry for each in step.load_changes], kept, requests)
+        step.place: describe_approval(
+            [each.entry for each in step.load_changes], deletion_records, requests
+        )
         for step in writing
     }
 
@@ -399,7 +406,7 @@ def _confirm_privileged_steps(
     # Objects saved in a deletion record have no username: the operator wrote them, so they need no
     # check.
     seen = [each for record in approved_deletions for each in parse_inventory(record.inventory)]
-    shown = [
+    user_changes = [
         each
         for each in steps
         if each.action in WRITE_ACTIONS
@@ -408,7 +415,7 @@ def _confirm_privileged_steps(
             each.action is UndoAction.RESTORE and matches_inventory(seen, each.place, each.wanted)
         )
     ]
-    if not shown:
+    if not user_changes:
         return
     from countersign.features.undo.cli.privilege_check import find_privileged_steps  # noqa: PLC0415  # Imported lazily: it is slow to load
 
@@ -416,7 +423,7 @@ def _confirm_privileged_steps(
         each.display_name if each.is_namespace else f"{each.resource} {each.display_name}"
         for each in approved_deletions
     ]
-    if found := list(find_privileged_steps(cluster, shown, away)):
+    if found := list(find_privileged_steps(cluster, user_changes, away)):
         terminal.print_line(
             style_yellow(
                 f"This undo would use your permissions to write privileged objects that agents may not write themselves: {', '.join(found)}."

@@ -40,16 +40,16 @@ _INCONCLUSIVE_REASONS: Final = (Reason.UNABLE, Reason.UNKNOWN)
 class DecisionPredictor:
     def __init__(
         self,
-        outside: WebhookDependencies,
-        judge: ChangeEvaluator,
+        dependencies: WebhookDependencies,
+        evaluator: ChangeEvaluator,
         review: AdmissionPipeline,
         *,
         secrets: bool,
     ) -> None:
         """`secrets`: whether the history records the contents of Secrets."""
         self._rules = [row for row in RULES if not (secrets and row.only_unrecorded_secrets)]
-        self._outside = outside
-        self._judge = judge
+        self._dependencies = dependencies
+        self._evaluator = evaluator
         self._review = review
 
     async def is_denied_or_approved(self, request: Request) -> bool:
@@ -70,7 +70,7 @@ class DecisionPredictor:
             return False
 
     async def _predict_validate_decision(self, request: Request) -> bool:
-        snapshot = self._outside.state.snapshot()
+        snapshot = self._dependencies.state.snapshot()
         match classify_request(request):
             case Deletion() as change if _is_deletion_or_equivalent(request, snapshot):
                 return await self._predict_protected_change(request, change, snapshot)
@@ -87,8 +87,8 @@ class DecisionPredictor:
         self, request: Request, change: Deletion | NamespaceRelabel, snapshot: Snapshot
     ) -> bool:
         """A repeated denial is predicted from the cache, without a live read."""
-        now = self._outside.clock.now()
-        verdict = self._judge.evaluate_change(request, change, snapshot, now, {}).verdict
+        now = self._dependencies.clock.now()
+        verdict = self._evaluator.evaluate_change(request, change, snapshot, now, {}).verdict
         if isinstance(verdict, DenyVerdict) or verdict.request is not None:
             return True
         # Only a live read shows who created the object, and whether it owns volumes.
@@ -97,7 +97,9 @@ class DecisionPredictor:
             and is_custom_resource_group(request.group)
             and isinstance(snapshot.directory.identify_user(request.user), Agent | Human)
             and (
-                await self._outside.live.count_losses(change.target, timeout=_PREDICTION_TIMEOUT)
+                await self._dependencies.live.count_losses(
+                    change.target, timeout=_PREDICTION_TIMEOUT
+                )
             ).is_confirmed_owner
         )
         return needs_read and await self._predict_by_dry_run(request)
@@ -105,7 +107,7 @@ class DecisionPredictor:
     async def _predict_by_dry_run(self, request: Request, *, rules: bool = False) -> bool:
         answer = await self._review.simulate_review(
             replace(request, dry_run=True),
-            deadline=self._outside.clock.monotonic() + _PREDICTION_TIMEOUT,
+            deadline=self._dependencies.clock.monotonic() + _PREDICTION_TIMEOUT,
             rules=rules,
         )
         if answer.allowed:

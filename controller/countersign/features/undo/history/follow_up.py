@@ -50,11 +50,16 @@ _MAX_LISTED_ATTEMPTS: Final = 30
 
 class FollowUpDenier:
     def __init__(
-        self, api: Api, outside: WebhookDependencies, judge: ChangeEvaluator, *, namespace: str
+        self,
+        api: Api,
+        dependencies: WebhookDependencies,
+        evaluator: ChangeEvaluator,
+        *,
+        namespace: str,
     ) -> None:
         self._api = api
-        self._outside = outside
-        self._judge = judge
+        self._dependencies = dependencies
+        self._evaluator = evaluator
         self._history_entries_path = (
             f"/api/v1/namespaces/{get_history_namespace(namespace)}/configmaps"
         )
@@ -63,7 +68,7 @@ class FollowUpDenier:
         """Return the follow-up denial, or None if the request may proceed. Raises UnableError until
         the cache has synced.
         """
-        is_eviction, clock = request.subresource == "eviction", self._outside.clock
+        is_eviction, clock = request.subresource == "eviction", self._dependencies.clock
         verb = "evict" if is_eviction else get_destructive_verb(request)
         place = ObjectLocation(
             request.group, request.version, request.resource, request.namespace, request.target_name
@@ -74,7 +79,7 @@ class FollowUpDenier:
         )
         if not verb or not (is_inside or verb == "cordon") or is_replaced:
             return None
-        started, snapshot = clock.monotonic(), self._outside.state.snapshot()
+        started, snapshot = clock.monotonic(), self._dependencies.state.snapshot()
         who = snapshot.directory.identify_user(request.user)
         only = "" if request.kind == PODS else request.namespace
         restrictions = (
@@ -119,10 +124,10 @@ class FollowUpDenier:
             request, snapshot, DenyVerdict(answer.reason, request=closed.request), answer=answer
         )
         seconds = clock.monotonic() - started
-        self._outside.metrics.observe_decision(
+        self._dependencies.metrics.observe_decision(
             allowed=False, reason=answer.reason.value, seconds=seconds
         )
-        return self._outside.record_decision(request, answer, seconds) or answer
+        return self._dependencies.record_decision(request, answer, seconds) or answer
 
     async def _check_eviction(
         self, request: Request, place: ObjectLocation, restrictions: Mapping[str, FollowUpBlock]
@@ -159,14 +164,14 @@ class FollowUpDenier:
         """
         if request.operation is not Operation.DELETE and not is_only_scale_to_zero(request):
             return False
-        state, now = self._outside.state, self._outside.clock.now()
-        facts = self._judge.evaluate_change(request, change, state.snapshot(), now, {}).facts
-        if any(each.mode is Mode.ENFORCE for each in facts.hold.environments):
+        state, now = self._dependencies.state, self._dependencies.clock.now()
+        facts = self._evaluator.evaluate_change(request, change, state.snapshot(), now, {}).facts
+        if any(each.mode is Mode.ENFORCE for each in facts.applicable.environments):
             return True
         return (
             not facts.scale_to_zero
             and (
-                await self._outside.live.count_losses(change.target, timeout=_READ_TIMEOUT)
+                await self._dependencies.live.count_losses(change.target, timeout=_READ_TIMEOUT)
             ).is_confirmed_owner
         )
 

@@ -99,7 +99,7 @@ def _copy_labels_and_annotations(document: JsonObject) -> Json:
         }
         for member in ("labels", "annotations")
     }
-    return {member: marks for member, marks in found.items() if marks}
+    return {member: entries for member, entries in found.items() if entries}
 
 
 def describe_binding(document: JsonObject) -> str:

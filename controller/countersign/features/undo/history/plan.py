@@ -359,9 +359,9 @@ def _plan_deletion_undo(
         *DATA_HOLDING_KINDS,
         "jobs.batch",
     )
-    is_kept_aside = replace and bool(place.namespace)
+    can_back_up = replace and bool(place.namespace)
     return (
-        UndoAction.REPLACE if is_kept_aside or is_bare or is_agents else UndoAction.DIFFERS,
+        UndoAction.REPLACE if can_back_up or is_bare or is_agents else UndoAction.DIFFERS,
         fields,
     )
 

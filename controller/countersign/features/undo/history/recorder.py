@@ -66,7 +66,7 @@ _API_TIMEOUT: Final = 4.0
 _POLL_INTERVAL: Final = 0.2
 _WRITES: Final = (Operation.CREATE, Operation.UPDATE, Operation.DELETE)
 _READY_OUTCOMES: Final = (Outcome.APPROVED, Outcome.EXECUTED)
-# The most history writes that may continue after their review was answered. Beyond that, updates
+# The limit on history writes that continue after the admission response. Beyond that, updates
 # wait for their write, which bounds memory use.
 _MAX_BACKGROUND_WRITES: Final = 16
 # The retention period if no environment sets one. The retention record of an approved deletion may
@@ -77,10 +77,10 @@ _FALLBACK_RETENTION: Final = timedelta(days=1)
 class HistoryRecorder:
     """Records changes in the history. `contents` says whether the contents of Secrets are recorded.
 
-    `road` returns the follow-up denial for an agent that was denied before (road.py).
+    `follow_up_denial` returns the follow-up denial for an agent that was denied before.
 
     `is_denied_or_approved` says whether the deciding webhook will deny a request, or record it
-    itself when it allows it (foresight.py).
+    itself when it allows it (decision_overlap.py).
     """
 
     def __init__(
@@ -120,8 +120,8 @@ class HistoryRecorder:
                 not self._records_secret_contents
                 and UNRECORDED_SECRET_RULE.matches_request(request)
             )
-            if not has_own_rule and (refused := await self._follow_up_denial(request)):
-                return HttpReply(HTTPStatus.OK, encode_admission_response(request.uid, refused))
+            if not has_own_rule and (denial := await self._follow_up_denial(request)):
+                return HttpReply(HTTPStatus.OK, encode_admission_response(request.uid, denial))
             # an Eviction does not contain the pod, so there is nothing to record
             is_eviction = request.subresource == "eviction"
             lost = (

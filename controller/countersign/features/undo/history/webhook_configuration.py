@@ -104,12 +104,12 @@ def build_history_path(snapshot: Snapshot, own_namespace: str) -> str:
 
 
 def build_history_configuration(
-    site: ClusterConfig, owner_uid: str, entries: Sequence[Json]
+    cluster_config: ClusterConfig, owner_uid: str, entries: Sequence[Json]
 ) -> Json:
     """Build the history's webhook configuration. It has an owner of its own, so that it is deleted
     on a rollback to a chart without the history.
     """
-    made = build_validating_configuration(site, entries).body
+    made = build_validating_configuration(cluster_config, entries).body
     return {
         **made,
         "metadata": {
@@ -121,7 +121,7 @@ def build_history_configuration(
 
 
 def build_history_entries(
-    site: ClusterConfig,
+    cluster_config: ClusterConfig,
     shards: Sequence[AgentShard],
     api_groups: Collection[str],
     approved: ApprovedDeletionTargets,
@@ -158,7 +158,7 @@ def build_history_entries(
     for index, shard in enumerate(shards):
         entries.append(
             _build_webhook_entry(
-                site,
+                cluster_config,
                 f"agents-{index}",
                 [*deleted, *plain, *scales, _EVICTIONS.render()],
                 shard.match_except_controllers_cel,
@@ -166,16 +166,16 @@ def build_history_entries(
         )
         entries.append(
             _build_webhook_entry(
-                site,
+                cluster_config,
                 f"labelled-{index}",
                 labelled,
                 shard.match_except_controllers_cel,
-                objectSelector=build_label_object_selector(site),
+                objectSelector=build_label_object_selector(cluster_config),
             )
         )
     no_agent = [negate(shards[0].match_cel)] if len(shards) == 1 else []
     if protects_from_people:
-        held = _build_label_selector(
+        protected_selector = _build_label_selector(
             LABEL_PROTECTED,
             protection_levels.list_enforced_label_values(
                 (ProtectFrom.PEOPLE, ProtectFrom.EVERYONE)
@@ -183,12 +183,12 @@ def build_history_entries(
         )
         entries.append(
             _build_webhook_entry(
-                site,
+                cluster_config,
                 "people",
                 [*_build_rules(RECORDED_CORE_RESOURCES, groups, [*_WRITES, "DELETE"]), *scales],
                 build_is_human_cel(),
                 *no_agent,
-                namespaceSelector=held,
+                namespaceSelector=protected_selector,
             )
         )
     by_undo = join_with_or(
@@ -200,11 +200,11 @@ def build_history_entries(
         "namespaceSelector": _build_label_selector(_NAMESPACE_NAME_LABEL, ["kube-system"], "NotIn"),
         # Gardener does not hibernate a cluster in which a webhook could block the Services in
         # `default`.
-        "failurePolicy": "Ignore" if site.sleeps else "Fail",
+        "failurePolicy": "Ignore" if cluster_config.may_hibernate else "Fail",
     }
     entries.append(
         _build_webhook_entry(
-            site,
+            cluster_config,
             "aside",
             _build_rules(RECORDED_CORE_RESOURCES, groups, ["UPDATE", "DELETE"], "Namespaced"),
             build_is_human_cel(),
@@ -213,11 +213,11 @@ def build_history_entries(
         )
     )
     return [
-        {**each, "clientConfig": build_client_config(site, path)}
+        {**each, "clientConfig": build_client_config(cluster_config, path)}
         for each in (
             *entries,
-            *_build_approved_deletion_entries(site, groups, approved, waits=True),
-            *_build_approved_deletion_entries(site, groups, overdue, waits=False),
+            *_build_approved_deletion_entries(cluster_config, groups, approved, waits=True),
+            *_build_approved_deletion_entries(cluster_config, groups, overdue, waits=False),
         )
     ]
 
@@ -233,14 +233,18 @@ def _build_custom_scale_rules(groups: Sequence[str]) -> list[Json]:
 
 
 def _build_approved_deletion_entries(
-    site: ClusterConfig, groups: Sequence[str], approved: ApprovedDeletionTargets, *, waits: bool
+    cluster_config: ClusterConfig,
+    groups: Sequence[str],
+    approved: ApprovedDeletionTargets,
+    *,
+    waits: bool,
 ) -> list[Json]:
     """Build the webhook entries for the objects that approved deletions remove.
 
     In a namespace, deletions by every requester are recorded, since Flux prunes while Kubernetes
     empties the namespace.
     """
-    ours, entries = {site.namespace, get_history_namespace(site.namespace)}, []
+    ours, entries = {cluster_config.namespace, get_history_namespace(cluster_config.namespace)}, []
     suffix = "" if waits else "-overdue"
     terms = {"failurePolicy": "Fail", "timeoutSeconds": 10} if waits else {}
     deleted, namespaces, uids = (
@@ -264,7 +268,7 @@ def _build_approved_deletion_entries(
         inside = _build_rules(RECORDED_CORE_RESOURCES, groups, ["DELETE"], "Namespaced")
         entries.append(
             _build_webhook_entry(
-                site,
+                cluster_config,
                 f"namespaces{suffix}",
                 inside,
                 lasting,
@@ -281,7 +285,7 @@ def _build_approved_deletion_entries(
         owned = f"{owners}.exists(owner, owner.uid in {uids})"
         entries.append(
             _build_webhook_entry(
-                site,
+                cluster_config,
                 f"dependents{suffix}",
                 deleted,
                 build_username_in_cel(GARBAGE_COLLECTORS),
@@ -294,11 +298,11 @@ def _build_approved_deletion_entries(
     return entries
 
 
-def build_discard_entry(site: ClusterConfig) -> Json:
+def build_discard_entry(cluster_config: ClusterConfig) -> Json:
     """Build the webhook entry for discarding retained data. Where people need approval for a
     deletion, they need the same for discarding its data (decision/coverage.py).
     """
-    is_kept = join_with_or(
+    is_undo_data = join_with_or(
         *(
             f"{quote_string(label)} in oldObject.metadata.?labels.orValue({{}})"
             for label in (LABEL_KEPT, LABEL_HISTORY)
@@ -315,15 +319,16 @@ def build_discard_entry(site: ClusterConfig) -> Json:
     rules, ours = (
         [ResourceRule("", ["configmaps"], ["UPDATE", "DELETE"]).render()],
         _build_label_selector(
-            _NAMESPACE_NAME_LABEL, [site.namespace, get_history_namespace(site.namespace)]
+            _NAMESPACE_NAME_LABEL,
+            [cluster_config.namespace, get_history_namespace(cluster_config.namespace)],
         ),
     )
     return _build_webhook_entry(
-        site,
+        cluster_config,
         "discard",
         rules,
         build_is_human_cel(),
-        is_kept,
+        is_undo_data,
         ends,
         namespaceSelector=ours,
         failurePolicy="Fail",
@@ -348,11 +353,15 @@ def _build_label_selector(label: str, values: Collection[str], operator: str = "
 
 
 def _build_webhook_entry(
-    site: ClusterConfig, name: str, rules: Sequence[Json], *conditions: str, **overrides: object
+    cluster_config: ClusterConfig,
+    name: str,
+    rules: Sequence[Json],
+    *conditions: str,
+    **overrides: object,
 ) -> Json:
     return {
         "name": f"{name}.history.{GROUP}",
-        "clientConfig": build_client_config(site),
+        "clientConfig": build_client_config(cluster_config),
         "rules": list(rules),
         "failurePolicy": "Ignore",
         "matchPolicy": "Exact",  # the rules name all versions

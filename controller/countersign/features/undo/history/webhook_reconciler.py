@@ -50,7 +50,7 @@ _MAX_WAIT_FOR_HISTORY: Final = timedelta(hours=1)
 class HistoryWebhookReconciler:
     """Writes the history's webhook configuration.
 
-    `site` returns None until the admission objects have been compiled. `keeps` says whether the
+    `get_cluster_config` returns None until the admission objects have been compiled. `keeps` says whether the
     history is on. `get_deletion_time` returns when the deletion of the object with a given UID
     began, if the history knows that.
     """
@@ -62,7 +62,7 @@ class HistoryWebhookReconciler:
         watches: Watches,
         objects: RetentionStore,
         *,
-        site: Callable[[], ClusterConfig | None],
+        get_cluster_config: Callable[[], ClusterConfig | None],
         wake: Callable[[], object],
         deleted_at: Callable[[str], datetime | None],
         enabled: bool = True,
@@ -70,7 +70,7 @@ class HistoryWebhookReconciler:
         self._api = api
         self._clock = clock
         self._objects = objects
-        self._site = site
+        self._get_cluster_config = get_cluster_config
         self._wake = wake
         self._enabled = enabled
         self._deleted_at = deleted_at
@@ -107,8 +107,8 @@ class HistoryWebhookReconciler:
         Raises CountersignError.
         """
         self._objects.check()
-        site, now = self._site(), self._clock.now()
-        if site is None:
+        cluster_config, now = self._get_cluster_config(), self._clock.now()
+        if cluster_config is None:
             return now + timedelta(seconds=0.5)
         records, waiting, overdue = self._classify_approved_deletions(snapshot, now)
         holds_people = any(
@@ -128,21 +128,21 @@ class HistoryWebhookReconciler:
                 ],
             )
         if self._cached_shards[0] != (
-            agents := (tuple(snapshot.identities.values()), site.agents_only)
+            agents := (tuple(snapshot.identities.values()), cluster_config.agents_only)
         ):
             self._cached_shards = (
                 agents,
-                assign_to_shards(agents[0], agents_only=site.agents_only).shards,
+                assign_to_shards(agents[0], agents_only=cluster_config.agents_only).shards,
             )
-        if not (path := build_history_path(snapshot, site.namespace)):
+        if not (path := build_history_path(snapshot, cluster_config.namespace)):
             self._fault, self._covered_since = (
-                f"the namespace {get_history_namespace(site.namespace)} is missing: `helm upgrade` creates it",
+                f"the namespace {get_history_namespace(cluster_config.namespace)} is missing: `helm upgrade` creates it",
                 {},
             )
             raise CannotDecideError(self._fault)
         entries = (
             build_history_entries(
-                site,
+                cluster_config,
                 self._cached_shards[1],
                 self._groups[1],
                 waiting,
@@ -153,10 +153,10 @@ class HistoryWebhookReconciler:
             if self._enabled
             else []
         )
-        entries += [build_discard_entry(site)] if holds_people else []
+        entries += [build_discard_entry(cluster_config)] if holds_people else []
         if entries != self._written.get("webhooks"):
             try:
-                await self._write_webhook_configuration(site, entries)
+                await self._write_webhook_configuration(cluster_config, entries)
             except ApiError as error:
                 self._fault = f"the webhook configuration {NAME} cannot be written: {error}"
                 raise
@@ -166,7 +166,9 @@ class HistoryWebhookReconciler:
         )
         return None
 
-    async def _write_webhook_configuration(self, site: ClusterConfig, entries: list[Json]) -> None:
+    async def _write_webhook_configuration(
+        self, cluster_config: ClusterConfig, entries: list[Json]
+    ) -> None:
         # The configuration is owned by the history's ClusterRole, and that by the operator's. So
         # uninstalling removes it, like our other admission objects.
         owned = {
@@ -175,7 +177,7 @@ class HistoryWebhookReconciler:
         owner = await self._api.patch(
             f"/apis/rbac.authorization.k8s.io/v1/clusterroles/{NAME}", owned
         )
-        wanted = build_history_configuration(site, get_uid(owner), entries)
+        wanted = build_history_configuration(cluster_config, get_uid(owner), entries)
         try:
             answer = await self._api.patch(f"{_ROOT}/{NAME}", wanted)
         except NotFoundError:

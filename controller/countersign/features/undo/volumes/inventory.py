@@ -48,7 +48,7 @@ _INVENTORY_KINDS: Final = (
 _MAX_INVENTORY_BYTES: Final = 512 * 1024
 _BYTES_PER_ITEM: Final = 240  # the size of an inventory item, besides its name and namespace
 _TIMEOUT_SECONDS: Final = 10.0
-# the time in which the last objects are deleted before a namespace is gone
+# We assume that a namespace's last objects are deleted at most this long before it disappears.
 _FINAL_DELETIONS_WINDOW: Final = timedelta(seconds=10)
 _MAX_LOSSES_IN_RECORD: Final = 1000
 _MAX_LOSSES_IN_STATUS: Final = 5
@@ -88,7 +88,7 @@ async def take_inventory(api: Api, live: LiveReader, target: Target) -> list[Inv
     return found
 
 
-class LossReporter:
+class LossReportReconciler:
     """After an approved namespace deletion has finished, reports the objects that the history did
     not record: in the deletion record, and in the change request's status.
 

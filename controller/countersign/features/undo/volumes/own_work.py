@@ -22,7 +22,7 @@ from countersign.kube.times import render_time
 
 # retained disks of deleted PVCs: cloud providers limit the number of disks
 _MAX_DISKS_PER_CREATOR: Final = 50
-# the most seconds for one call, so that the other reconcilers get their turn
+# The time limit for one call, so that the other reconcilers get their turn.
 _TIME_BUDGET: Final = 1.0
 _TIMEOUT_SECONDS: Final = 5.0
 
@@ -37,7 +37,7 @@ class OwnWorkRetainer:
     async def retain_own_work_volumes(
         self, snapshot: Snapshot, is_paused: Callable[[str], bool]
     ) -> None:
-        """Retain each bound volume that is somebody's own work.
+        """Retain each bound volume that its creator may delete without approval (own work).
 
         `is_paused` says whether a record was just discarded. Raises CountersignError.
         """
@@ -82,10 +82,10 @@ class OwnWorkRetainer:
         claim = await self._live.read_target(target, timeout=_TIMEOUT_SECONDS)
         if claim and not get_string(claim, "spec", "volumeName"):
             return  # Kubernetes is still binding the PVC to the volume
-        look = await self._live.read_live(
+        live_read = await self._live.read_live(
             LiveReadQuery(losses=(target,), with_creators=True), timeout=_TIMEOUT_SECONDS
         )
-        creator = min(look.losses[target].creators or {""})
+        creator = min(live_read.losses[target].creators or {""})
         if not (claim and creator):
             self._not_own_work.add(volume)
             return
@@ -121,10 +121,10 @@ class OwnWorkRetainer:
                 released[get_string(record.details, "requester")].append(
                     (record, volume, volume.retention.policy)
                 )
-        for kept in released.values():
-            for record, volume, policy in sorted(kept, key=lambda each: each[0].approved)[
-                :-_MAX_DISKS_PER_CREATOR
-            ]:
+        for released_volume in released.values():
+            for record, volume, policy in sorted(
+                released_volume, key=lambda each: each[0].approved
+            )[:-_MAX_DISKS_PER_CREATOR]:
                 await self._objects.patch_volume(
                     volume, {"persistentVolumeReclaimPolicy": policy}, None, version=volume.version
                 )

@@ -59,7 +59,7 @@ class HistoryHooks:
     """
     erase: Callable[[RetentionRecord], Awaitable[None]]
     """Deletes the history entries that belong to a deletion record."""
-    fault: Callable[[], Awaitable[str]]
+    get_write_error: Callable[[], Awaitable[str]]
     """Why the history cannot be written, according to a recent dry-run write; "" if it can."""
 
 
@@ -118,7 +118,7 @@ class RetentionReconciler:
         )
 
     async def get_history_write_error(self) -> str:
-        return await self._history.fault()
+        return await self._history.get_write_error()
 
     def needs_history(self, request: ChangeRequest, snapshot: Snapshot) -> bool:
         """Whether the history is meant to record the objects of this deletion."""
@@ -177,13 +177,13 @@ class RetentionReconciler:
         signers: Sequence[str],
         usable_until: datetime,
         snapshot: Snapshot,
-        planned: Retention,
+        planned_retention: Retention,
         *,
-        promised: bool,
+        is_promised: bool,
     ) -> Retention:
         """Retain the data of an approved deletion.
 
-        Call it again to cover data that was added since. `promised` says whether reviewers were
+        Call it again to cover data that was added since. `is_promised` says whether reviewers were
         told that its objects can be restored. Raises CountersignError.
         """
         self._objects.check()
@@ -193,14 +193,14 @@ class RetentionReconciler:
             or self._objects.is_retention_storage(request.target)
             or self._release.was_recently_discarded(name)
         ):
-            return planned
+            return planned_retention
         record = self._objects.records.get(name)
         if record and record.undo:
             # somebody is undoing the deletion, and new PVCs are bound to the volumes
-            return planned
+            return planned_retention
         affected_volumes = await self._find_affected_volumes(request)
         if not affected_volumes and not self._describe_recorded_objects(request.target):
-            return planned
+            return planned_retention
         until = max(record.until, usable_until + span) if record else usable_until + span
         listed = {each.name for each in record.volumes} if record else set()
         if (
@@ -208,7 +208,7 @@ class RetentionReconciler:
             or record.until < until
             or record.unused
             or "history" not in record.details
-            or get_mapping(record.details, "history").get("promised", True) != promised
+            or get_mapping(record.details, "history").get("promised", True) != is_promised
             or not {each.name for each in affected_volumes} <= listed
         ):
             owned = [
@@ -225,7 +225,7 @@ class RetentionReconciler:
                 "uids": [request.target.uid, *owned],
                 "since": render_time(since),
                 "usable": render_time(usable),
-                **({} if promised else {"promised": False}),
+                **({} if is_promised else {"promised": False}),
             }
             await self._write_deletion_record(
                 request,
@@ -237,15 +237,15 @@ class RetentionReconciler:
             [each for each in affected_volumes if self._needs_retaining(each, name, until)],
             lambda volume: self._objects.retain_volume(volume, name, until),
         )
-        kept = [
+        retained = [
             each
             for each in self._objects.volumes.values()
             if each in affected_volumes or (each.retention and each.retention.record == name)
         ]
-        return count_volumes(kept)._replace(
+        return count_volumes(retained)._replace(
             until=until.date(),
             objects=self._describe_recorded_objects(request.target),
-            lost=planned.lost,
+            lost=planned_retention.lost,
             covers_all_objects=self._covers_all_objects(request.target),
         )
 

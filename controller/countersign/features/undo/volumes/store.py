@@ -110,7 +110,7 @@ class RetentionStore:
                 return  # a stale event: we already have a newer version from our own write
             self.volumes[name] = volume
             if volume.has_claim and volume != before:
-                self._wake()  # it may be somebody's own work, which must be retained at once
+                self._wake()  # Its creator may need no approval to delete it: retain it now
         if before is not None and before.retention:
             self._wake()
 
