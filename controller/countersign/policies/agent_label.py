@@ -182,8 +182,8 @@ def _build_validating_policy(
         ResourceRule("", NAMESPACES, _WRITES),
         ResourceRule(GROUP, sorted([*OWN_KINDS, *RECORDS]), _WRITES),
     ]
-    # An update of the status subresource can change annotations too. Agents may not update these
-    # statuses (agent_rules/table.py).
+    # An update of the status subresource can change annotations too, so match it as well. Agents
+    # may not update the status of these kinds at all (agent_rules/table.py).
     statuses = [
         GroupResource(kind.group, f"{kind.resource}/status")
         for kind in CREATOR_TRACKED_KINDS

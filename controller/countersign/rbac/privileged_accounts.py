@@ -68,7 +68,7 @@ _APPROVAL_PERMISSIONS: Final = (
 
 _DESTRUCTIVE_UPDATE_PERMISSIONS: Final = (
     # Agents may not change these in a way that makes a controller delete data. An account with
-    # these rights may.
+    # these permissions may.
     RbacPermission("", ("persistentvolumes",), WRITE_VERBS),
     RbacPermission("", ("persistentvolumeclaims",), ("update", "patch"), namespaced=True),
     RbacPermission("", ("namespaces/finalize",), ("update", "patch"), namespaced=True),

@@ -157,7 +157,7 @@ class AgentRuleEvaluator:
             return annotate_answer(request, snapshot, AllowVerdict(Reason.NOT_GUARDED))
         case = await self._build_rule_context(rule, request, who, snapshot, timeout)
         # The pod may be created after this check, so assume any ServiceAccount.
-        account = "" if rule.reads and case.read is None else case.account
+        account = "" if rule.reads and case.related_object is None else case.account
         applicable = select_applicable_environments(
             find_environments_with_cloud_account(request.namespace, snapshot, account),
             who,

@@ -48,7 +48,7 @@ _INVENTORY_KINDS: Final = (
 _MAX_INVENTORY_BYTES: Final = 512 * 1024
 _BYTES_PER_ITEM: Final = 240  # the size of an inventory item, besides its name and namespace
 _TIMEOUT_SECONDS: Final = 10.0
-# We assume that a namespace's last objects are deleted at most this long before it disappears.
+# A history write that fails this soon before a namespace disappears may have lost its last objects.
 _FINAL_DELETIONS_WINDOW: Final = timedelta(seconds=10)
 _MAX_LOSSES_IN_RECORD: Final = 1000
 _MAX_LOSSES_IN_STATUS: Final = 5
