@@ -137,6 +137,6 @@ def test_people_confirm_is_valid_only_if_humans_require_approval(chart):
     assert "peopleConfirm" not in chart.find("ProtectedEnvironment", "default")["spec"], (
         "pods from before an upgrade would refuse it"
     )
-    assert "people are not held back" in chart.get_validation_error(
+    assert "Set that to People, or remove peopleConfirm" in chart.get_validation_error(
         {"default": {"peopleConfirm": True}}
     )

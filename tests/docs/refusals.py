@@ -88,7 +88,8 @@ ANSWERS = {
         ),
     ),
 }
-"""The messages that each denial function returns. `forbidden` and `unknown` return the text that
+"""The messages that each denial function returns. `deny_forbidden` and `deny_unrecognized_request`
+return the text that
 their callers pass in.
 """
 
@@ -97,13 +98,13 @@ def _collect_webhook_messages() -> Iterator[str]:
     yield from (answer.message for answers in ANSWERS.values() for answer in answers)
     yield from (
         denial.deny_forbidden(CASE, sentence).message
-        for sentence in _extract_message_arguments("Withhold", decide)
+        for sentence in _extract_message_arguments("DenyVerdict", decide)
     )
     yield from (
         denial.deny_unrecognized_request(why).message
         for why in (
-            *_extract_message_arguments("Misunderstood", classify),
-            *_extract_message_arguments("unknown", review),
+            *_extract_message_arguments("UnrecognizedRequest", classify),
+            *_extract_message_arguments("deny_unrecognized_request", review),
         )
     )
     yield from (row.denial_message for row in RULES)
@@ -122,7 +123,7 @@ def _collect_webhook_messages() -> Iterator[str]:
 def _collect_reviewer_messages() -> Iterator[str]:
     for module in (votes, quorum, scale_to_zero):
         yield from _extract_message_arguments("ApprovalRefused", module)
-    for function in ("SignatureRefused", "_unsupported"):
+    for function in ("InvalidSshSignatureError", "_raise_unsupported"):
         yield from _extract_message_arguments(function, ssh_signature)
 
 

@@ -35,8 +35,8 @@ def test_every_denial_function_has_an_example_message() -> None:
     }
     assert {each.__name__ for each in made if not each.__name__.startswith("_")} == {
         *(each.__name__ for each in ANSWERS),
-        "forbidden",
-        "unknown",
+        "deny_forbidden",
+        "deny_unrecognized_request",
     }
 
 

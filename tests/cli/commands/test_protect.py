@@ -269,6 +269,6 @@ def test_confirm_option_is_valid_only_if_humans_require_approval(capsys):
 def test_the_default_number_of_approvals_is_named(monkeypatch, capsys, flags, is_named):
     cluster = FakeKubectl(PAYMENTS, *map(build_reviewer, ("alice", "bob", "carol")))
     for module in ("commands.protect", "apply"):
-        monkeypatch.setattr(f"countersign.cli.{module}.kubectl_of", lambda _: cluster)
+        monkeypatch.setattr(f"countersign.cli.{module}.build_kubectl", lambda _: cluster)
     assert main(["protect", "payments", "--yes", *flags]) == 0
     assert ("will require 2 approvals, the default" in capsys.readouterr().out) is is_named
