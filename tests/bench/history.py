@@ -35,7 +35,7 @@ def latency(cluster):
                     began = time.perf_counter()
                     getattr(cluster.api_as(user), verb)(f"{url}/{user}", body)
                     taken[f"{verb} {kind}", user].append(1000 * (time.perf_counter() - began))
-                    time.sleep(0.02)  # Wait for the history writes that follow the responses.
+                    time.sleep(0.02)  # Wait for the history write that follows the response.
     for what in dict.fromkeys(what for what, _ in taken):
         person, agent = (statistics.median(taken[what, user]) for user in ("alice", "kiro"))
         print(f"{what}: a person {person:.1f} ms, an agent {agent - person:+.1f} ms")

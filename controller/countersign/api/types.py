@@ -98,7 +98,7 @@ class Suspension:
 
     id: str
     by: str
-    """The username of the person who announced it."""
+    """The username of the person who suspended the agent."""
     since: datetime
     reason: str = ""
 

@@ -185,7 +185,7 @@ def _choose_unused_name(name: str, taken: Collection[str]) -> str:
 
 
 def _read_key_file(file: str) -> bytes:
-    """Raises CountersignError if the download fails."""
+    """Raises CountersignError if the file cannot be read."""
     try:
         with open(os.path.expanduser(file), "rb") as stream:  # noqa: PTH111, PTH123  # pathlib raises an error for ~USER if that user does not exist
             return stream.read(MAX_KEY_FILE_BYTES + 1)

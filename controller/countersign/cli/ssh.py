@@ -214,7 +214,7 @@ def sign_statement(statement: str, namespace: str, key: LocalSshKey) -> str:
     """
     from tempfile import TemporaryDirectory  # noqa: PLC0415  # imported lazily: it is slow to import, and reviewers read the request before they sign
 
-    from countersign.cli.child_process import use_exit_handlers  # noqa: PLC0415  # the program is run by its full path, with arguments and no shell
+    from countersign.cli.child_process import use_exit_handlers  # noqa: PLC0415  # also imported lazily
 
     program = shutil.which("ssh-keygen")
     if program is None:

@@ -260,7 +260,7 @@ AGENT_IDENTITY = Kind(
 
 
 def parse_agent_identity(obj: JsonObject) -> AgentIdentity:
-    """Raises WireError if `status.suspension` is invalid."""
+    """Raises WireError if the object is invalid."""
     meta, spec = parse_meta_and_spec(AGENT_IDENTITY, AgentIdentitySpec, obj)
     suspension, is_active = _parse_suspension(obj, meta.name), is_suspended(obj)
     return AgentIdentity(

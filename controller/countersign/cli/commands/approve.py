@@ -134,7 +134,7 @@ def sign_change_requests(
 
 def _preload_parser_modules() -> None:
     """Imports the slow parser modules while kubectl is waiting for the API server."""
-    from countersign.api import v1alpha1  # noqa: F401, PLC0415  # Imported only to preload them
+    from countersign.api import v1alpha1  # noqa: F401, PLC0415  # Imported only to preload it
     from countersign.signatures import statement, statement_list  # noqa: F401, PLC0415  # Imported only to preload them
 
 

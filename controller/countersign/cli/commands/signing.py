@@ -107,7 +107,7 @@ class ReviewSession(NamedTuple):  # A NamedTuple, because importing dataclasses 
         """
         request, me = read_request(document), get_name(self.reviewer)
         name, outcome, message = request.name, request.outcome, request.message
-        # Only an approval needs the reviewer's confirmation.
+        # This reviewer has already approved it
         if self.verdict is ReviewerVerdict.APPROVE and me in request.approvers:
             self._print_signing_result([name], [request])
             return 0
@@ -120,8 +120,8 @@ class ReviewSession(NamedTuple):  # A NamedTuple, because importing dataclasses 
                 f"{name} can no longer be {self._participle}: its state is {request.state}. {message}",
             )
             return 1
-        self._check_reviewer_can_sign(request)  # Several requests: one signature covers the list
-        # Create one Approval per request
+        self._check_reviewer_can_sign(request)  # Raises if this reviewer cannot sign it
+        # Raises if the statement does not match the request's fields
         return _SignableRequest(request, render_verified_statement(document))
 
     def _sign_batch(self, batch: Sequence[_SignableRequest]) -> int:
@@ -160,7 +160,7 @@ class ReviewSession(NamedTuple):  # A NamedTuple, because importing dataclasses 
         verdict = self.verdict.lower()
         lines: Sequence[str] = ()
         if len(asked) == 1:
-            # Several requests: one signature covers the list
+            # A single request: sign its statement
             signature = sign_statement(asked[0].statement, f"{verdict}@{GROUP}", key)
         else:
             from countersign.signatures.statement_list import (  # noqa: PLC0415  # Imported lazily for a fast start; already loaded at this point

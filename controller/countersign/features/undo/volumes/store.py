@@ -232,7 +232,7 @@ class RetentionStore:
     async def annotate_record_with_time(
         self, record: RetentionRecord, annotation: str, at: datetime
     ) -> None:
-        """Delete a deletion record, unless it is already gone. Raises ApiError."""
+        """Set an annotation on the deletion record to a timestamp. Raises ApiError."""
         note = {annotation: render_time(at)}
         answer = await self._api.patch(
             f"{self._path}/{record.name}", {"metadata": {"uid": record.uid, "annotations": note}}
@@ -247,7 +247,7 @@ class RetentionStore:
         return parse_inventory(get_string(live, "data", INVENTORY_KEY))
 
     async def write_lost_objects(self, record: RetentionRecord, lost: Sequence[str]) -> None:
-        """Delete a deletion record, unless it is already gone. Raises ApiError."""
+        """Store in the deletion record which objects cannot be restored. Raises ApiError."""
         answer = await self._api.patch(
             f"{self._path}/{record.name}",
             {
