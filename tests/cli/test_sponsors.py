@@ -15,7 +15,7 @@ PEOPLE = [
     build_reviewer_document(name)
     for name in ("bob", "carol", "alice", "dora", "erin", "frank", "grace")
 ]
-SPONSOR_RISK_SENTENCE = "Check the spelling: a sponsor who is a reviewer under a different name could approve their own agent's requests."
+SPONSOR_RISK_SENTENCE = "Check the spelling: a sponsor who is a reviewer under a different name could approve their own agent's requests. A sponsor is a person who runs the agent."
 
 
 def get_sponsor_warning(*sponsors, registered=None):

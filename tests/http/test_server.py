@@ -76,7 +76,9 @@ def test_incomplete_body_times_out_with_408(impatient):
     connection.sendall(build_http_request(build_admission_review())[:-1])
     answer = read_until_closed(connection)
     assert answer.startswith(b"HTTP/1.1 408 ")
-    assert answer.endswith(b"The review did not arrive, or was not decided, within 0.5 seconds.")
+    assert answer.endswith(
+        b"The review did not arrive, or was not decided, within 0.5 seconds. Retry the request; if it persists, tell your platform team."
+    )
 
 
 def test_slow_decision_times_out_with_408(impatient):

@@ -127,7 +127,7 @@ def explain_unapprovable_access(context: RuleContext, action: str) -> str:
     if other is not None and not (
         isinstance(context.who, Agent) and set(context.who.identities) <= set(other.identities)
     ):
-        return f"Agents may not {action} another agent, because a sponsor could then approve their own agent's changes."
+        return f"Agents may not {action} another agent, because a sponsor could then approve their own agent's changes. A sponsor is a person who runs an agent."
     if not is_privileged_account(context):
         return ""
     further = {

@@ -221,7 +221,7 @@ class SelfTest:
             if attempt.outcome is AttemptOutcome.RECORDED:
                 return True, (
                     f"RECORDED after {seconds:.1f} s, not denied: the ProtectedEnvironment default is in mode {default.mode.value}. "
-                    "To make agents wait for approval, set the Helm value default.mode=Enforce."
+                    "To make agents wait for approval, set the Helm value default.mode=Enforce. This test was a dry run: nothing was deleted."
                 )
             if seconds >= self.timeout_seconds:
                 return False, attempt.describe_failure(

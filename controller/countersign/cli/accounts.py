@@ -102,5 +102,5 @@ def warn_of_unregistered_sponsors(
             style_yellow(
                 f"These sponsors are not registered as reviewers: {format_truncated_list(unregistered, _MAX_NAMES_SHOWN)}.{f' Did you mean {near[0]}?' if near else ''}"
             ),
-            " Check the spelling: a sponsor who is a reviewer under a different name could approve their own agent's requests.",
+            " Check the spelling: a sponsor who is a reviewer under a different name could approve their own agent's requests. A sponsor is a person who runs the agent.",
         )

@@ -110,7 +110,7 @@ def build_not_sponsor_error(
     username = _get_quoted_username(cluster)
     if username.startswith("system:serviceaccount:"):
         return KubectlError(
-            "Only people may start agents. If you are an AI agent, ask the person you work for.",
+            "Only people may start agents. If you are an AI agent, ask the person you work for. If you are a person, check with `kubectl auth whoami` that this context has your own credentials.",
             error.answer,
         )
     return KubectlError(

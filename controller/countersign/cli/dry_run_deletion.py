@@ -26,7 +26,7 @@ called.
 _SUPERUSER_GROUP: Final = "system:masters"
 """RBAC lets this group do anything, so that the request gets as far as admission."""
 _SERVER_ERROR_PREFIX: Final = "Error from server"
-NO_DEFAULT: Final = "NOT IN FORCE: there is no ProtectedEnvironment default. Only the namespaces of other environments are protected."
+NO_DEFAULT: Final = "NOT IN FORCE: there is no ProtectedEnvironment default. Only the namespaces of other environments are protected. The Helm chart normally creates this object, named `default`, for the whole cluster."
 CREATE_DEFAULT: Final = (
     "run helm upgrade with --set default.registration=Closed, which creates it again"
 )
@@ -89,17 +89,17 @@ class DeletionAttempt:
         match self.outcome:
             case AttemptOutcome.LET_THROUGH if not registered:
                 return (
-                    "NOT IN FORCE: an agent's deletion was allowed, because there is no ValidatingWebhookConfiguration countersign. "
+                    "NOT IN FORCE: an agent's deletion was allowed, because there is no ValidatingWebhookConfiguration countersign (tested with a dry run: nothing was deleted). "
                     f"The operator creates it. To see why it has not, run: {operator}"
                 )
             case AttemptOutcome.LET_THROUGH if environment.mode is Mode.ENFORCE:
                 return (
-                    f"NOT IN FORCE: an agent's deletion was allowed, because the operator has not added agent {agent} to the webhook configuration. To see why, run: "
+                    f"NOT IN FORCE: an agent's deletion was allowed, because the operator has not added agent {agent} to the webhook configuration (tested with a dry run: nothing was deleted). To see why, run: "
                     f"kubectl describe agentidentities {agent}; {operator}"
                 )
             case AttemptOutcome.LET_THROUGH:
                 mode = environment.mode.value
-                return f"NOT IN FORCE: an agent's deletion was allowed without the warning that {mode} mode gives, so it may not have been recorded. To see why, run: {operator}"
+                return f"NOT IN FORCE: an agent's deletion was allowed without the warning that {mode} mode gives, so it may not have been recorded (tested with a dry run: nothing was deleted). To see why, run: {operator}"
             case AttemptOutcome.UNDECIDED:
                 return f"FAILS CLOSED: deletions are denied, but only because of an internal error in Countersign: {self.message}\nTo see why, run: {webhook}"
             case AttemptOutcome.UNANSWERED:

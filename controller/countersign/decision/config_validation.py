@@ -78,7 +78,7 @@ def validate_agent_identity(
     people = snapshot.reviewers.values()
     known = set(snapshot.reviewers).union(*(reviewer.known_as for reviewer in people))
     warnings = [
-        f"The sponsor {sponsor!r} is not a registered Reviewer. If this person is a Reviewer under another username, they could approve their own agent's requests: add this username to that Reviewer."
+        f"The sponsor {sponsor!r} is not a registered Reviewer. If this person is a Reviewer under another username, they could approve their own agent's requests: add this username to that Reviewer. A sponsor is a person who runs the agent."
         for sponsor in new.sponsors
         if casefold_username(sponsor) not in known
     ]
@@ -279,7 +279,7 @@ def _warn_if_all_reviewers_are_sponsors(identity: AgentIdentity, snapshot: Snaps
         not {reviewer.meta.name, *reviewer.known_as} & sponsors for reviewer in able
     ):
         return ""
-    return f"Every reviewer is a sponsor of {identity.meta.name}, so nobody can approve its requests. Register another Reviewer."
+    return f"Every reviewer is a sponsor of {identity.meta.name}, so nobody can approve its requests. Register another Reviewer. It must be somebody who does not run this agent (spec.sponsors)."
 
 
 def _matches_system_identities(subject: Subject) -> bool:

@@ -144,7 +144,7 @@ def check_confirmer(
         raise ApprovalRefused(
             ApprovalFault.NOT_OWN,
             f"The change request {request.meta.name} cannot be confirmed by its requester. Ask a reviewer to approve it. "
-            "You can confirm only your own change, with a registered confirming key, in an environment that sets peopleConfirm.",
+            "You can confirm only your own change, with a registered confirming key, in an environment that sets peopleConfirm. A confirming key is a security key or passkey that you registered for your own changes.",
         )
     if eligible.meta.name != name:
         raise ApprovalRefused(

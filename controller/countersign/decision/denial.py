@@ -253,7 +253,7 @@ def deny_history_unwritable(
         _build_denial_causes("NotKept", name, needs_human=True),
         f"APPROVED, BUT THE HISTORY CANNOT BE WRITTEN: {name}. {context.not_done_message}.",
         f"Reviewers were told that this deletion can be undone, and that is not true now: {fault}",
-        "Ask the person you work for to run `kubectl countersign doctor`. Retry once the history works again.",
+        "Ask the person you work for to run `kubectl countersign doctor`. Retry once the history works again. The history is where Countersign saves objects for undo.",
     )
 
 
@@ -266,7 +266,11 @@ def deny_dry_run(
         if name
         else " A dry run creates no change request. To request approval, run the command without --dry-run."
     )
-    touch = ", or your own confirmation with a confirming key" if can_confirm else ""
+    touch = (
+        ", or your own confirmation with a confirming key (your registered security key or passkey)"
+        if can_confirm
+        else ""
+    )
     return _build_denial(
         Reason.DRY_RUN,
         _build_denial_causes("DryRun", name, needs_human=True),

@@ -65,7 +65,7 @@ def validate_break_glass(
         ),
         (
             isinstance(actor, Human),
-            "Only a human may use break-glass, so agents and ServiceAccounts may not set spec.glass. Ask a cluster administrator.",
+            "Only a human may use break-glass, so agents and ServiceAccounts may not set spec.glass. Ask a cluster administrator. Break-glass lets people make protected changes without approval in an emergency.",
         ),
         (
             glass.by == user.username,

@@ -98,7 +98,7 @@ def rebuild_statement(request: ChangeRequest, snapshot: Snapshot) -> bytes:
     if request.cluster.uid != snapshot.cluster.uid:
         raise ApprovalRefused(
             ApprovalFault.OTHER_CLUSTER,
-            f"The change request {request.meta.name} belongs to another cluster ({request.cluster.uid}). Do not approve it here.",
+            f"The change request {request.meta.name} belongs to another cluster ({request.cluster.uid}). Do not approve it here. Check your context, and tell your platform team if it is the right one.",
         )
     rebuilt = render_statement(request)
     if request.statement not in (None, rebuilt):
@@ -181,7 +181,7 @@ def check_reviewer_may_approve(
     if name in barred_people or reviewer.known_as & barred_people:
         raise ApprovalRefused(
             ApprovalFault.SPONSOR,
-            f"{name} is a sponsor of the requesting agent ({request.requester.username}), and so cannot approve its changes. Ask another reviewer.",
+            f"{name} is a sponsor of the requesting agent ({request.requester.username}), and so cannot approve its changes. Ask another reviewer. A sponsor is a person who runs the agent.",
         )
     for username in reviewer.usernames:
         if isinstance(snapshot.directory.identify_username(username), Agent):
@@ -221,7 +221,7 @@ def verify_approval_signature(
     if key.not_after is not None and now >= key.not_after:
         raise ApprovalRefused(
             ApprovalFault.EXPIRED_KEY,
-            f"The key {key.name} of {reviewer.meta.name} expired at {format_timestamp(key.not_after)}; register a new one.",
+            f"The key {key.name} of {reviewer.meta.name} expired at {format_timestamp(key.not_after)}; register a new one. An administrator adds it with: kubectl countersign add reviewer NAME --keys FILE",
         )
     if fault := check_passkey_host(public, page):
         raise ApprovalRefused(

@@ -118,7 +118,7 @@ async def _call_within_limits(call_endpoint: _Handler, request: Request) -> Resp
             return await call_endpoint(_ReceivedRequest(request, body))
     except TimeoutError as error:
         raise InvalidReviewError(
-            f"The review did not arrive, or was not decided, within {limits.seconds:g} seconds.",
+            f"The review did not arrive, or was not decided, within {limits.seconds:g} seconds. Retry the request; if it persists, tell your platform team.",
             HTTPStatus.REQUEST_TIMEOUT,
         ) from error
     finally:
@@ -154,7 +154,7 @@ class _MemoryReservation:
         self._limits.reserved_bytes += size
         if self._bytes > MAX_BODIES_BYTES:
             raise InvalidReviewError(
-                "The objects in this review have too many parts.",
+                "The objects in this review have too many parts. Make the Kubernetes object smaller, then retry.",
                 HTTPStatus.REQUEST_ENTITY_TOO_LARGE,
             )
         if self._bytes > _SMALL_BODY_BYTES and self._limits.reserved_bytes > MAX_BODIES_BYTES:

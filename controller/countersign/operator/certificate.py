@@ -75,7 +75,7 @@ class CertificateRotator:
             "CertificateGood",
             holds=None,
             reason="NotLooked",
-            message="The operator has not checked the certificate yet.",
+            message="The operator has not checked the certificate yet. If this lasts for minutes, read the operator's log.",
         )
 
     async def ensure_ca_bundle(self) -> bytes | None:

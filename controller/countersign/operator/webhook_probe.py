@@ -76,7 +76,8 @@ class WebhookHealthReconciler:
         self._since = ""
         self._was_in_force: bool | None = None
         self.condition = _build_not_in_force_condition(
-            "NotAnsweredYet", "The webhook has not answered yet."
+            "NotAnsweredYet",
+            "The webhook has not answered yet. If this lasts for minutes, check the pods of the Deployment countersign-webhook.",
         )
         """The `InForce` condition for each environment whose admission objects have been written.
         """

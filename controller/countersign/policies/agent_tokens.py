@@ -112,7 +112,7 @@ def build_agent_token_policies(
                     "variables.agents.exists(name, name in variables.sponsored)",
                 ),
                 "Reviewers may not get tokens of agents that other people run, since they could then approve their own requests. Ask a sponsor of this "
-                "agent to start it, or start your own agent.",
+                "agent to start it, or start your own agent. To see its sponsors (the people who run it), run: kubectl get agentidentities",
             )
         ],
     }

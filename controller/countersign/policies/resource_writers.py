@@ -86,7 +86,7 @@ def build_record_policies(site: ClusterConfig) -> list[AdmissionObject]:
             build_validation(
                 join_with_or(negate(join_with_and(request, updated)), "variables.same"),
                 f"In a ChangeRequest, only the annotation {ANNOTATION_REASON} may change. Only the requester may write it, with at most {_REASON_LENGTH} characters. "
-                "To withdraw a pending request, its requester or a sponsor runs `kubectl countersign withdraw`.",
+                "To withdraw a pending request, its requester or a sponsor (a person who runs that agent) runs `kubectl countersign withdraw`.",
             ),
             build_validation(
                 join_with_or(negate(join_with_and(approval, updated)), "variables.same"),
@@ -110,7 +110,7 @@ def build_record_policies(site: ClusterConfig) -> list[AdmissionObject]:
                     ),
                     _build_lockdown_preserved_cel(),
                 ),
-                "A lockdown ends only when spec.lockdownLifted names its incident. If you did not change the status, a mutating policy or webhook did: "
+                "A lockdown ends only when spec.lockdownLifted names its incident. A lockdown denies agents' protected changes after tampering. To end it, do not edit the status: in the ProtectedEnvironment named default, copy status.lockdown.incident to spec.lockdownLifted. If you did not change the status, a mutating policy or webhook did: "
                 "remove that policy or webhook.",
             ),
             build_validation(

@@ -177,7 +177,7 @@ def verify_signature(signature: Signature, message: bytes, namespace: str) -> No
     except InvalidSignature:
         raise InvalidSshSignatureError(
             SignatureFault.BAD_SIGNATURE,
-            "The signature does not match the text.",
+            "The signature does not match the text. Save the change request's current statement, read it, and sign that file unchanged.",
         ) from None
     if signature.loaded.application is not None:
         _check_user_presence(signature)  # check 3: user presence
@@ -273,7 +273,7 @@ def _parse_inner_signature(
 def _check_algorithm_matches_key(algorithm: str, key: PublicKey) -> None:
     if key.type == "ssh-rsa":
         if algorithm == "ssh-rsa":
-            sentence = f"The signature uses SHA-1 (ssh-rsa), which can be forged: {_SIGN_AGAIN} (OpenSSH 8.2 or newer)."
+            sentence = f"The signature uses SHA-1 (ssh-rsa), which can be forged: {_SIGN_AGAIN} (OpenSSH 8.2 or newer). You can keep the same key."
             raise InvalidSshSignatureError(SignatureFault.WEAK, sentence)
         accepted = tuple(_RSA_HASHES)
     else:

@@ -113,7 +113,7 @@ class AgentRuleEvaluator:
         # a newer operator may have compiled rules that this webhook version does not have
         if not rules:
             answer = denial.deny_unrecognized_request(
-                f"This version of Countersign has no rule for {request.operation} of {request.kind}. Retry."
+                f"This version of Countersign has no rule for {request.operation} of {request.kind}. Retry. If it persists, tell your platform team."
             )
             return annotate_answer(request, snapshot, DenyVerdict(Reason.UNKNOWN), answer=answer)
         if not find_environments_with_cloud_account(request.namespace, snapshot):

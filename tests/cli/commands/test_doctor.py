@@ -186,7 +186,7 @@ def test_doctor_fails_on_any_dry_run_result_but_a_countersign_denial(says, begin
 def test_doctor_fails_without_agents_or_default_environment():
     assert (
         collect_findings(FakeKubectl(build_environment()), NOW)[0].message
-        == "No agent is registered, so no agent needs approval."
+        == "No agent is registered, so no agent needs approval. Until you register your AI agents, Countersign does not recognize them as agents."
     )
     without_default = FakeKubectl(
         build_agent(),

@@ -150,7 +150,7 @@ def test_posture_succeeds_on_a_cluster_without_agents(tmp_path, monkeypatch, cap
     )
     assert posture_command([]) == 0
     assert (
-        "No agent is registered, so no agent needs approval.** Register one with `countersign add agent NAME`."
+        "No agent is registered, so no agent needs approval. Until you register your AI agents, Countersign does not recognize them as agents.** Register one with `countersign add agent NAME`."
         in capsys.readouterr().out
     )
 

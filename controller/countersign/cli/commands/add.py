@@ -137,7 +137,7 @@ def renew_passkeys(name: str, existing_reviewer: JsonObject, expiry: "KeyExpiry"
     }
     if not any(passkeys.values()):
         raise CountersignError(
-            f"{name} has no passkey. To register one, copy the public key that the web UI shows, and run: {get_program_name()} add reviewer {name} --keys 'KEY'"
+            f"{name} has no passkey. To register one, have the reviewer create it in the web UI, copy the public key that the web UI shows, and run: {get_program_name()} add reviewer {name} --keys 'KEY'"
         )
     later = {
         field: [{**key, "notAfter": expiry.passkeys} for key in keys]

@@ -241,7 +241,7 @@ def _check_deletion_is_denied(
     if not identities:
         return Finding(
             FindingState.FAILED,
-            "No agent is registered, so no agent needs approval.",
+            "No agent is registered, so no agent needs approval. Until you register your AI agents, Countersign does not recognize them as agents.",
             f"register each agent with `kubectl countersign add agent NAME`: {MANUAL}install.md",
         )
     if all(get_name(each) != DEFAULT_ENVIRONMENT for each in environments):

@@ -21,7 +21,7 @@ _EXAMPLES: Final = """\
   {program} withdraw 3f9a      a unique part of the name is enough"""
 _FOLLOW_UP: Final = (
     "For one hour, the agent should not delete, suspend or scale to zero anything in the same namespace that it did not create. "
-    "Its sponsor can end that by withdrawing the request too."
+    "Its sponsor (the person who runs it) can end that by withdrawing the request too."
 )
 _NO_PERMISSION: Final = "You do not have permission to withdraw change requests. Ask a cluster administrator for the ClusterRole countersign-agent-requests."
 
@@ -29,7 +29,7 @@ _NO_PERMISSION: Final = "You do not have permission to withdraw change requests.
 def withdraw_command(arguments: Sequence[str]) -> int:
     parser = build_command_parser(
         "withdraw",
-        "Withdraw a pending change request: your own, or that of an agent that you sponsor.",
+        "Withdraw a pending change request: your own, or that of an agent that you sponsor (run).",
         _EXAMPLES,
     )
     parser.add_argument(
@@ -90,8 +90,8 @@ def _take_over_withdrawal(cluster: KubectlClient, name: str, username: str) -> s
     try:
         _annotate(cluster, name, username, "--overwrite")
     except CountersignError as error:
-        return f"The agent has already withdrawn {name}. Its follow-up denials end one hour after that, and could not be lifted earlier: {error}"
-    return f"{name} is withdrawn. It no longer causes follow-up denials for the agent."
+        return f"The agent has already withdrawn {name}. Its follow-up denials (of other deletions in that namespace) end one hour after that, and could not be lifted earlier: {error}"
+    return f"{name} is withdrawn. It no longer causes follow-up denials for the agent. (Those are denials of its other deletions in the same namespace.)"
 
 
 def _annotate(cluster: KubectlClient, name: str, username: str, *flags: str) -> None:

@@ -117,7 +117,7 @@ def fetch_agent_credential(request: CredentialRequest) -> tuple[str, Json]:
             or "resource type" in error.answer
         ):
             raise NoCredentialError(
-                f"The API server did not issue a token for this agent. {_SETUP_HINT}"
+                f"The API server did not issue a token for this agent. {_SETUP_HINT} They can see why by starting the agent with `kubectl countersign run`."
             ) from None
         if "connect" in error.answer:
             raise NoCredentialError(
@@ -209,7 +209,7 @@ def _extract_context_credential(person: _SilentKubectl) -> Json:
     # An ExecCredential cannot carry `as`, and without it the credential would be the user's own.
     if uses_impersonation(user) or not (program or any(status.values())):
         raise NoCredentialError(
-            f"Credentials that use `as` or `auth-provider` cannot be passed to an agent. {_SETUP_HINT}"
+            f"Credentials that use `as` or `auth-provider` cannot be passed to an agent. {_SETUP_HINT} They must change the user of their kubeconfig context to a token, a client certificate or an exec plugin, without `as`."
         )
     if any(status.values()):
         return {key: value for key, value in status.items() if value}

@@ -81,7 +81,7 @@ def build_unconfirmed_notification(request: ChangeRequest, ui_host: str) -> Noti
     request is made repeatedly.
     """
     lines = [
-        f"{escape_markup(request.requester.username)} requested this change, and has not confirmed it with a confirming key.",
+        f"{escape_markup(request.requester.username)} requested this change, and has not confirmed it with a confirming key (their own security key or passkey).",
         "If that is your username but you did not request it, an AI agent or somebody else is using your credentials. Do not confirm it, and tell your platform team.",
         *_format_ui_link(request, ui_host),
     ]

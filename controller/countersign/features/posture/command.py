@@ -203,7 +203,7 @@ def _summarize(postures: Mapping[str, Posture]) -> tuple[str, str]:
     scope = "Only roles and bindings were read; `doctor` also shows what other authorizers allow."
     if not postures:
         return (
-            "No agent is registered, so no agent needs approval.",
+            "No agent is registered, so no agent needs approval. Until you register your AI agents, Countersign does not recognize them as agents.",
             f"Register one with `{get_program_name()} add agent NAME`.",
         )
     if bypassing := [

@@ -249,7 +249,10 @@ def create_web_ui_app(
     @app.get("/static/{name}")
     async def serve_static_file(name: str) -> Response:
         if name not in _TYPES:
-            return PlainTextResponse("There is no such file.", HTTPStatus.NOT_FOUND)
+            return PlainTextResponse(
+                "There is no such file. Check the address, or reload the page.",
+                HTTPStatus.NOT_FOUND,
+            )
         return Response(
             read_static_file(name),
             media_type=_TYPES[name],
@@ -289,7 +292,7 @@ def _add_exception_handlers(app: FastAPI, views: PageRenderer) -> None:
         if "text/html" not in request.headers.get("accept", ""):
             return await http_exception_handler(request, error)
         return views.render_template(
-            "error.html", error.status_code, fault="There is no such page."
+            "error.html", error.status_code, fault="There is no such page. Check the address."
         )
 
     @app.exception_handler(RequestValidationError)

@@ -104,7 +104,10 @@ class SecurityMiddleware:
         host = headers.get("host", "").lower()
         if scope["state"]["local"]:
             if host.rpartition(":")[0] not in _LOCAL_HOSTS and host not in _LOCAL_HOSTS:
-                return HTTPStatus.MISDIRECTED_REQUEST, "Open this page as localhost."
+                return (
+                    HTTPStatus.MISDIRECTED_REQUEST,
+                    "Open this page as localhost. Use the address that `kubectl countersign page` printed.",
+                )
             return (
                 None
                 if scope["method"] in ("GET", "HEAD")
@@ -122,7 +125,7 @@ class SecurityMiddleware:
             if headers.get("origin") != f"https://{self._host}":
                 return (
                     HTTPStatus.FORBIDDEN,
-                    "This request was denied because it came from another site.",
+                    "This request was denied because it came from another site. Open the web UI at its own address, and try again there.",
                 )
             if not self._take_rate_limit_token():
                 return (

@@ -18,7 +18,7 @@ def build_history_conditions(status: JsonObject, write_error: str) -> tuple[Cond
     """
     before = read_condition(status, HISTORY_WRITABLE)
     if not write_error:
-        message = "The history can be written again."
+        message = "The history can be written again. Deleted objects are saved for undo."
         passed = Condition(HISTORY_WRITABLE, holds=True, reason="TrialPassed", message=message)
         return (passed,) if before.status else ()
     if before.reason == NEVER_PROMISED or not read_progress(status).has_retention:

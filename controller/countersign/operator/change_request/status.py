@@ -153,7 +153,7 @@ def determine_outcome(
             if tally.confirmer:
                 return RequestOutcome(
                     Outcome.PENDING,
-                    f"Waiting for the requester, {tally.confirmer}, to confirm it with a confirming key, until {format_timestamp(request.expires_at)}.",
+                    f"Waiting for the requester, {tally.confirmer}, to confirm it with a confirming key, until {format_timestamp(request.expires_at)}. That is the security key or passkey which this person registered for their own changes. They run: kubectl countersign confirm {request.meta.name}",
                 )
             missing = f"approval ({tally.displayed_count} of {tally.required} so far), until {format_timestamp(request.expires_at)}"
             passed_over = next(

@@ -160,6 +160,6 @@ def build_lockdown_condition(default: ProtectedEnvironment) -> Condition:
         )
     message = (
         f"{lockdown.what} All protected changes by agents are denied, even approved ones. "
-        f"Investigate, then end the lockdown by setting spec.lockdownLifted: {lockdown.incident}, which requires approval."
+        f"Investigate, then end the lockdown by setting spec.lockdownLifted: {lockdown.incident}, which requires approval. That field is in the ProtectedEnvironment named default."
     )
     return Condition("LockedDown", holds=True, reason="Tampered", message=message)

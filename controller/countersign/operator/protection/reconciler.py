@@ -142,7 +142,7 @@ def _build_identity_reports(
     """
     for identity in sorted(identities, key=lambda identity: identity.meta.name):
         if identity.meta.name in left_out:
-            sentence = "Countersign does not check this agent's requests, because the AgentIdentities list too many names. Replace single names with globs or groups."
+            sentence = "Countersign does not check this agent's requests, because the AgentIdentities list too many names. Replace single names with globs or groups. They are in spec.subjects of each AgentIdentity."
             condition = Condition("InForce", holds=False, reason="TooManyAgents", message=sentence)
         else:
             condition = Condition(
@@ -179,13 +179,13 @@ def _build_can_sign_condition(reviewer: Reviewer, now: datetime) -> Condition:
             "CanSign",
             holds=False,
             reason="KeysExpired",
-            message="All of this reviewer's keys have expired. Register a new one.",
+            message="All of this reviewer's keys have expired. Register a new one. An administrator adds it with: kubectl countersign add reviewer NAME --keys FILE",
         )
     return Condition(
         "CanSign",
         holds=False,
         reason="NoKey",
-        message="No key is registered: this person can sponsor agents, but cannot approve. To change that, register a key.",
+        message="No key is registered: this person can sponsor agents, but cannot approve. To change that, register a key. An administrator adds the SSH public key with `kubectl countersign add reviewer NAME --keys FILE`. (To sponsor an agent is to run it, which needs no key.)",
     )
 
 
@@ -215,7 +215,7 @@ def _build_satisfiable_condition(
     if default is not None and default.registration is not Registration.CLOSED:
         remedy = "register more Reviewers, or require fewer approvals. Until then, Reviewers can be registered without approval."
     elif is_registration_deadlocked(required, len(people), len(snapshot.reviewers)):
-        remedy = f"too few are left to approve a new Reviewer. An administrator must use break-glass ({MANUAL}breaking-glass.md)."
+        remedy = f"too few are left to approve a new Reviewer. An administrator must use break-glass ({MANUAL}breaking-glass.md). That is the emergency procedure for changes without approval."
     else:
         remedy = "register more Reviewers while enough are left to approve that, or require fewer approvals."
     return Condition(

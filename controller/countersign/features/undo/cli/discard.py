@@ -34,7 +34,7 @@ _EXAMPLES: Final = """\
 def discard_command(arguments: Sequence[str]) -> int:
     parser = build_command_parser(
         "discard",
-        "Permanently delete the retained volumes of an approved deletion, or recorded changes, before they expire. Afterwards they cannot be restored.",
+        "Permanently delete the retained volumes of an approved deletion, or recorded changes, before they expire. Afterwards they cannot be restored. Countersign keeps both only for `undo`: the volumes hold the data of deleted PVCs, and a recorded change is the saved previous version of an object. Live objects and the decision log are not affected.",
         _EXAMPLES,
     )
     parser.add_argument(

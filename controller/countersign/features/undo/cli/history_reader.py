@@ -291,7 +291,7 @@ class HistoryStore:
                 for each in found
             ):
                 raise CountersignError(
-                    f"No recorded change or retained deletion matches {name!a}. Check the name: `{get_program_name()} undo` lists restorable deletions, and `{get_program_name()} changes` lists recorded changes."
+                    f"No recorded change or retained deletion matches {name!a}. Check the name: `{get_program_name()} undo` lists restorable deletions, and `{get_program_name()} changes` lists recorded changes (the object versions that Countersign saved for undo)."
                 )
         if not self.namespace:
             raise CountersignError(

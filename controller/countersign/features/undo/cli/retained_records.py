@@ -387,7 +387,7 @@ def revoke_approvals(
 
     if deletions and not wait:
         terminal.print_line(
-            "Warning: this cluster's operator is too old to revoke the approval of the deletion. Until it expires, the requester may be able to use it again."
+            "Warning: this cluster's operator is too old to revoke the approval of the deletion. Until it expires, the requester may be able to use it again. Ask a cluster administrator to upgrade Countersign."
         )
         return
 

@@ -83,7 +83,7 @@ class HistoryHealthReconciler:
                 HISTORY_WRITABLE,
                 None,
                 "Disabled",
-                "The history is disabled (the chart's value history.enabled).",
+                "The history is disabled (the chart's value history.enabled). Changes are not recorded for undo until you set it to true.",
             )
         if fault:
             message = (
