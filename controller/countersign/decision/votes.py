@@ -221,7 +221,7 @@ def verify_approval_signature(
     if key.not_after is not None and now >= key.not_after:
         raise ApprovalRefused(
             ApprovalFault.EXPIRED_KEY,
-            f"The key {key.name} of {reviewer.meta.name} expired at {format_timestamp(key.not_after)}; register a new one. An administrator adds it with: kubectl countersign add reviewer NAME --keys FILE",
+            f"The key {key.name} of {reviewer.meta.name} expired at {format_timestamp(key.not_after)}; register a new one. An administrator adds it with `kubectl countersign add reviewer NAME --keys FILE`.",
         )
     if fault := check_passkey_host(public, page):
         raise ApprovalRefused(

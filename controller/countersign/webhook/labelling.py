@@ -73,7 +73,8 @@ class Labeller:
             )
         except (CannotDecideError, ApiError) as error:
             raise InvalidReviewError(
-                f"Countersign cannot set its labels now: {error}", HTTPStatus.SERVICE_UNAVAILABLE
+                f"Countersign cannot set its labels now: {error} Retry; if it persists, tell your platform team.",
+                HTTPStatus.SERVICE_UNAVAILABLE,
             ) from error
         given = LabellingContext(
             agent=agent,

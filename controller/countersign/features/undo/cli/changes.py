@@ -129,7 +129,7 @@ def show_changes(
         terminal.print_line(style_yellow(fault))
     if not rows:
         terminal.print_line(
-            "No recorded change matches. Widen the search: use a longer --since, or leave out --by and -n."
+            "No recorded change matches. Widen the search: use a longer --since, or leave out --by and -n. A recorded change is a write by an agent that Countersign saved for undo."
             if changes
             else store.suggest_matching_filters()
         )

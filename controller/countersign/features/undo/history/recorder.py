@@ -129,7 +129,7 @@ class HistoryRecorder:
             )
         except CannotDecideError as error:
             raise InvalidReviewError(
-                f"Countersign cannot record this change for undo now: {error}",
+                f"Countersign cannot record this change for undo now: {error} Retry; if it persists, tell your platform team.",
                 HTTPStatus.SERVICE_UNAVAILABLE,
             ) from error
         warnings = (f"countersign: this change cannot be undone: {lost}",) if lost else ()
