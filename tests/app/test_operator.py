@@ -41,6 +41,8 @@ class IdleComponent:
 
     async def probe_webhook(self): ...
 
+    async def resolve_new_owners(self): ...
+
     async def run(self):
         self.running.set()
         await asyncio.Event().wait()

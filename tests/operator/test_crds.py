@@ -27,7 +27,7 @@ class ClusterWithCrds:
 
     def reconcile_crds(self):
         self.clock.forward(timedelta(seconds=10))
-        run_sync(self.definitions.ensure_ca_bundle())
+        run_sync(self.definitions.ensure_crds())
 
     def list_crds(self):
         return [document for path, document in self.world.objects.items() if path.startswith(ROOT)]

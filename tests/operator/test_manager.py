@@ -25,9 +25,9 @@ class FakeReconciler:
     ran: asyncio.Event = field(default_factory=asyncio.Event)
 
     async def reconcile(self, _):
-        return await self.ensure_ca_bundle()
+        return await self.ensure_crds()
 
-    async def ensure_ca_bundle(self):
+    async def ensure_crds(self):
         self.rounds += 1
         self.ran.set()
         if self.error is not None:
@@ -90,7 +90,7 @@ async def test_clock_set_back_during_a_reconcile_does_not_lengthen_the_pause(rou
     async def set_clock_back():
         rounds.clock.skew -= timedelta(hours=3)
 
-    monkeypatch.setattr(rounds.guards, "ensure_ca_bundle", set_clock_back)
+    monkeypatch.setattr(rounds.guards, "ensure_crds", set_clock_back)
     assert await rounds.run_once() == PERIOD
 
 

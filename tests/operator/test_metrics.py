@@ -114,10 +114,10 @@ class TestCrdReconciler:
     async def test_missing_crds_are_created_and_current_ones_are_not_rewritten(self):
         api = MemoryApi()
         definitions = CrdReconciler(api, ManualClock())
-        await definitions.ensure_ca_bundle()
+        await definitions.ensure_crds()
         assert len(api.writes()) == 5
-        await definitions.ensure_ca_bundle()
-        await CrdReconciler(api, ManualClock()).ensure_ca_bundle()
+        await definitions.ensure_crds()
+        await CrdReconciler(api, ManualClock()).ensure_crds()
         assert len(api.writes()) == 5
 
     async def test_differing_crd_is_updated_to_the_packaged_version_and_keeps_its_metadata(self):
@@ -125,14 +125,14 @@ class TestCrdReconciler:
         hand or written by another release.
         """
         api = MemoryApi()
-        await CrdReconciler(api, ManualClock()).ensure_ca_bundle()
+        await CrdReconciler(api, ManualClock()).ensure_crds()
         path = f"{DEFINITIONS}/reviewers.kube-countersign.dev"
         fields = api.objects[path]["spec"]["versions"][0]["schema"]["openAPIV3Schema"][
             "properties"
         ]["spec"]["properties"]
         fields["later"] = {"type": "string", "maxLength": 9}
         api.objects[path]["metadata"]["annotations"] = {"helm": "x"}
-        await CrdReconciler(api, ManualClock()).ensure_ca_bundle()
+        await CrdReconciler(api, ManualClock()).ensure_crds()
         wanted = next(
             manifest
             for manifest in build_crds()
@@ -147,12 +147,12 @@ class TestCrdReconciler:
     async def test_crds_are_checked_again_after_ten_seconds(self):
         api, clock = MemoryApi(), ManualClock()
         definitions = CrdReconciler(api, clock)
-        await definitions.ensure_ca_bundle()
+        await definitions.ensure_crds()
         del api.objects[f"{DEFINITIONS}/reviewers.kube-countersign.dev"]
-        await definitions.ensure_ca_bundle()
+        await definitions.ensure_crds()
         assert f"{DEFINITIONS}/reviewers.kube-countersign.dev" not in api.objects
         clock.forward(timedelta(seconds=10))
-        await definitions.ensure_ca_bundle()
+        await definitions.ensure_crds()
         assert f"{DEFINITIONS}/reviewers.kube-countersign.dev" in api.objects
 
 

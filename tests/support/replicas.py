@@ -164,7 +164,7 @@ class WebhookReplica:
         self, request: Request, *, seconds: float = 8.0, rules: bool = False
     ) -> AdmissionAnswer:
         return run_sync(
-            self.review.build_review_status(
+            self.review.answer_admission_request(
                 request, deadline=self.clock.monotonic() + seconds, rules=rules
             )
         )

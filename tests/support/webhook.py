@@ -60,7 +60,7 @@ class ScriptedService:
     allows, `deadline` reports the time left, and `unable` cannot decide. Any other name is denied.
     """
 
-    async def build_review_status(
+    async def answer_admission_request(
         self, request: Request, *, deadline: float, rules: bool
     ) -> AdmissionAnswer:
         verb, _, rest = request.name.partition("-")

@@ -77,7 +77,7 @@ async def _run_reconcile_loops(operator: OperatorComponents) -> None:
     await operator.watches.wait_for_first_sync()
     # Find the owners of data first. Otherwise the new admission objects would lack owners that the
     # old ones have.
-    await operator.owners.probe_webhook()
+    await operator.owners.resolve_new_owners()
     await operator.outage.probe_webhook()  # probe before any status reports on the webhook
     async with asyncio.TaskGroup() as tasks:
         tasks.create_task(operator.owners.run())

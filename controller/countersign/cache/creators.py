@@ -38,7 +38,7 @@ ReadByName: TypeAlias = Callable[[str], Awaitable[JsonObject | None]]
 
 class CreatorFinder:
     """Finds who created objects and PVCs. `volume` reads a PersistentVolume by name, and raises
-    UnableError.
+    CannotDecideError.
 
     `sets` are the namespace's StatefulSets (see `trim_stateful_set`).
     """
@@ -56,7 +56,7 @@ class CreatorFinder:
         """Maps each creator's username to the name of one of their objects; "" stands for an
         unknown creator.
 
-        Raises UnableError.
+        Raises CannotDecideError.
         """
         owners = {
             get_string(owner, "uid")

@@ -133,7 +133,7 @@ class Informer:
         }
 
     def check(self, paths: Collection[str]) -> None:
-        """Raises UnableError if one of the collections is not synced yet, or its watch was silent
+        """Raises CannotDecideError if one of the collections is not synced yet, or its watch was silent
         for too long.
         """
         for path in paths:
@@ -282,7 +282,7 @@ class WatchedState:
             )
 
     def snapshot(self) -> Snapshot:
-        """Raises UnableError."""
+        """Raises CannotDecideError."""
         self._watches.check(self._paths)
         return self._store.snapshot()
 

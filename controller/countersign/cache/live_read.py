@@ -67,7 +67,7 @@ class ApiLiveReader(ApiTargetReader):
         self._clock_ahead = clock_ahead
 
     async def read_live(self, query: LiveReadQuery, *, timeout: float) -> LiveReadResult:
-        """Raises UnableError if any read fails."""
+        """Raises CannotDecideError if any read fails."""
         # We do not use `except*`: Python 3.11.2 in Debian 12 wraps an exception that is raised
         # there in a group (cpython issue 103590).
         try:
@@ -159,7 +159,7 @@ class ApiLiveReader(ApiTargetReader):
         )
 
     def _check_clock_skew(self) -> None:
-        """Raises UnableError if our clock and the API server's differ too much. Expiry depends on
+        """Raises CannotDecideError if our clock and the API server's differ too much. Expiry depends on
         our clock, and the times of approvals on the API server's.
         """
         ahead = self._clock_ahead()
@@ -206,7 +206,7 @@ class ApiLiveReader(ApiTargetReader):
         """The change requests to delete earlier objects with the target's name, with their
         approvals.
 
-        Raises ApiError, WireError, UnableError.
+        Raises ApiError, MalformedObjectError, CannotDecideError.
         """
         found, query = (
             list[ChangeRequest](),
@@ -232,7 +232,7 @@ class ApiLiveReader(ApiTargetReader):
     async def _list_approvals(self, request_name: str, timeout: float) -> tuple[Approval, ...]:
         """All approvals of a change request, in one page.
 
-        Raises ApiError, or UnableError if there are more, because reading them would cost too much.
+        Raises ApiError, or CannotDecideError if there are more, because reading them would cost too much.
         """
         query = {
             "fieldSelector": f"spec.changeRequest={request_name}",

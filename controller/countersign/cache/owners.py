@@ -75,7 +75,7 @@ class OwnerResolver:
     """
 
     def __init__(self, api: Api, read: Callable[[Target], Awaitable[JsonObject | None]]) -> None:
-        """`read`: returns the live object, or None if it no longer exists. Raises UnableError."""
+        """`read`: returns the live object, or None if it no longer exists. Raises CannotDecideError."""
         self._api = api
         self._read = read
         self._served: dict[str, Sequence[JsonObject]] = {}

@@ -91,7 +91,7 @@ class ClusterCache:
         """The current view of the cache. Read it before the next await, because the cache may
         change then.
 
-        Raises UnableError if it cannot be trusted.
+        Raises CannotDecideError if it cannot be trusted.
         """
         for plural in _CRITICAL_RESOURCES:
             if self._unreadable[plural]:

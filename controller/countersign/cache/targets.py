@@ -60,7 +60,7 @@ class ApiTargetReader:
         self._api = api
 
     async def read_target(self, target: Target, *, timeout: float) -> JsonObject | None:
-        """Raises UnableError.
+        """Raises CannotDecideError.
 
         If Countersign has no permission to read the kind, the error names the missing role.
         """
@@ -82,11 +82,11 @@ class ApiTargetReader:
             raise CannotDecideError(f"the target could not be read ({error}).") from error
 
     async def count_losses(self, target: Target, *, timeout: float) -> Losses:
-        """Raises UnableError."""
+        """Raises CannotDecideError."""
         return await self._compute_losses(target, timeout, cached=True)
 
     async def list_pvc_names(self, namespace: str, *, timeout: float) -> tuple[str, ...]:
-        """Raises UnableError."""
+        """Raises CannotDecideError."""
         try:
             found = await self._list_objects(
                 f"{build_namespace_path(namespace)}/persistentvolumeclaims",
@@ -101,7 +101,7 @@ class ApiTargetReader:
     async def list_flux_consumers(
         self, source: FluxReference, *, timeout: float
     ) -> list[FluxSourceConsumer]:
-        """Raises UnableError."""
+        """Raises CannotDecideError."""
         try:
             served = await discover_api_paths(self._api, CONSUMERS, timeout=timeout)
             found = await asyncio.gather(
@@ -125,7 +125,7 @@ class ApiTargetReader:
         cached: bool = False,
         listed_kinds: Collection[GroupResource] = (),
     ) -> Losses:
-        """`listed_kinds` is the result of `get_listed_kinds`. Raises UnableError."""
+        """`listed_kinds` is the result of `get_listed_kinds`. Raises CannotDecideError."""
         fixed = get_static_losses(target)
         if fixed is not None and not with_creators:
             return fixed
@@ -147,7 +147,7 @@ class ApiTargetReader:
     async def _count_namespace_losses(
         self, namespace: str, timeout: float, *, cached: bool
     ) -> Losses:
-        """Raises ApiError, WireError."""
+        """Raises ApiError, MalformedObjectError."""
         path = build_namespace_path(namespace)
         claims, balancers = await asyncio.gather(
             self._list_objects(
@@ -164,7 +164,7 @@ class ApiTargetReader:
 
     async def _count_owned_losses(self, target: Target, timeout: float, *, cached: bool) -> Losses:
         """Counts the PVCs that the target owns, and a Service's load balancer. Raises ApiError,
-        WireError, UnableError.
+        MalformedObjectError, CannotDecideError.
         """
         path = build_namespace_path(target.namespace) if target.namespace else "/api/v1"
         claims = await self._list_objects(
@@ -220,7 +220,7 @@ class ApiTargetReader:
         """The losses, together with the creators of the PVCs that would be deleted and, for a
         namespace, of all its other protected objects.
 
-        Raises ApiError, WireError, UnableError.
+        Raises ApiError, MalformedObjectError, CannotDecideError.
         """
         path = build_namespace_path(target.name if target.kind == NAMESPACES else target.namespace)
         going = {target.name} if target.kind == PVCS else {*lost.claims}
@@ -271,7 +271,7 @@ class ApiTargetReader:
         self, namespace_at: str, kinds: Collection[GroupResource], timeout: float
     ) -> Mapping[GroupResource, Sequence[JsonObject]]:
         """The objects of these kinds in a namespace, which is given by its API path. Raises
-        ApiError, WireError.
+        ApiError, MalformedObjectError.
         """
         within = namespace_at.removeprefix("/api/v1")
 
@@ -300,7 +300,7 @@ class ApiTargetReader:
         timeout: float,
     ) -> str:
         """The name of an object that can never be own work (decision/own_work.py), and so prevents
-        its namespace from being own work; "" if there is none. Raises UnableError.
+        its namespace from being own work; "" if there is none. Raises CannotDecideError.
         """
         ancestry = self._create_owner_resolver(timeout)
         for kind, objects in contents.items():
@@ -324,7 +324,7 @@ class ApiTargetReader:
         return OwnerResolver(self._api, partial(self.read_target, timeout=timeout))
 
     async def _find_unretained_volumes(self, target: Target, timeout: float) -> tuple[str, ...]:
-        """Raises ApiError, WireError, UnableError."""
+        """Raises ApiError, MalformedObjectError, CannotDecideError."""
         if target.kind != PVCS and get_static_losses(target) is not None:
             return ()  # Deleting this target deletes no PVCs
         # Several PVCs may name one volume, although only one is bound to it, so pair the name with
@@ -360,7 +360,7 @@ class ApiTargetReader:
     async def _list_retained_volumes(self, timeout: float) -> frozenset[tuple[str, str]]:
         """The volumes that the operator retains, each with the UID of its PVC.
 
-        Listing takes fewer requests than reading each volume. Raises ApiError, WireError.
+        Listing takes fewer requests than reading each volume. Raises ApiError, MalformedObjectError.
         """
         found, query = set[tuple[str, str]](), {"labelSelector": LABEL_KEPT, "limit": "500"}
         while True:
@@ -377,7 +377,7 @@ class ApiTargetReader:
     async def _list_bound_pvcs(self, target: Target, timeout: float) -> list[JsonObject]:
         """The bound PVCs that would be deleted with the target.
 
-        Raises ApiError, WireError, UnableError.
+        Raises ApiError, MalformedObjectError, CannotDecideError.
         """
         if target.kind == PVCS:
             claims = [

@@ -29,14 +29,14 @@ class Watches(Protocol):
         """
 
     def check(self, paths: Collection[str]) -> None:
-        """Raises UnableError if one of the collections is not synced yet, or its watch was silent
+        """Raises CannotDecideError if one of the collections is not synced yet, or its watch was silent
         for too long.
         """
 
 
 class CachedState(Protocol):
     def snapshot(self) -> Snapshot:
-        """The current view of the cache. Raises UnableError while it is not synced, or is stale."""
+        """The current view of the cache. Raises CannotDecideError while it is not synced, or is stale."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,23 +100,23 @@ class LiveReader(Protocol):
     async def read_live(self, query: LiveReadQuery, *, timeout: float) -> LiveReadResult:
         """Read everything from the API server, without a resourceVersion.
 
-        Raises UnableError if any read fails.
+        Raises CannotDecideError if any read fails.
         """
 
     async def count_losses(self, target: Target, *, timeout: float) -> Losses:
         """Counts the losses to show to reviewers.
 
         The numbers may be as stale as the cache, so they are never used to allow a request. Raises
-        UnableError.
+        CannotDecideError.
         """
 
     async def read_target(self, target: Target, *, timeout: float) -> JsonObject | None:
-        """The live object; None if it no longer exists. Raises UnableError."""
+        """The live object; None if it no longer exists. Raises CannotDecideError."""
 
     async def list_flux_consumers(
         self, source: FluxReference, *, timeout: float
     ) -> list[FluxSourceConsumer]:
-        """The Kustomizations and HelmReleases that deploy from a source. Raises UnableError."""
+        """The Kustomizations and HelmReleases that deploy from a source. Raises CannotDecideError."""
 
     async def list_pvc_names(self, namespace: str, *, timeout: float) -> tuple[str, ...]:
-        """The names of all PVCs in a namespace. Raises UnableError."""
+        """The names of all PVCs in a namespace. Raises CannotDecideError."""

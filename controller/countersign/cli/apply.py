@@ -296,7 +296,7 @@ def _derive_resource_name(document: JsonObject) -> str:
 
 
 def _validate_manifest(document: JsonObject) -> None:
-    """Validate a Countersign manifest against its schema. Raises a WireError that says how to fix
+    """Validate a Countersign manifest against its schema. Raises a MalformedObjectError that says how to fix
     it.
     """
     if document["apiVersion"] != API_VERSION:

@@ -47,7 +47,7 @@ def find_environments_for_deletion(
 ) -> Environments:
     """The environments that apply to a deletion by this requester.
 
-    Raises UnableError if a namespace's labels are unknown.
+    Raises CannotDecideError if a namespace's labels are unknown.
 
     `losses` are the target's, or None if they were not counted.
     """

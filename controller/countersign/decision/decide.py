@@ -234,7 +234,7 @@ def find_environments_requiring_approval(
     losses: Losses | None = None,
 ) -> ApplicableEnvironments:
     """The environments that require approval for a deletion or a namespace relabel;
-    `setting_changes.py` handles our custom resources. Raises UnableError.
+    `setting_changes.py` handles our custom resources. Raises CannotDecideError.
 
     `losses` are the target's, or None if they were not counted. A deletion that destroys no data
     requires approval if the target's kind is listed.

@@ -78,7 +78,7 @@ class ReviewRoute(APIRoute):
     """Also answers below its path: the webhook's URLs end in advice for agents, which the API server
     prints when it gets no answer. Every HTTP method gets the same checks and error messages.
 
-    An endpoint raises ReviewRefused for a body that it cannot answer.
+    An endpoint raises InvalidReviewError for a body that it cannot answer.
     """
 
     counters: ClassVar[EndpointCounters | None] = None
@@ -149,7 +149,7 @@ class _MemoryReservation:
         self._bytes = 0
 
     def reserve(self, size: int) -> None:
-        """Raises ReviewRefused."""
+        """Raises InvalidReviewError."""
         self._bytes += size
         self._limits.reserved_bytes += size
         if self._bytes > MAX_BODIES_BYTES:

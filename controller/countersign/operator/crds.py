@@ -33,7 +33,7 @@ class CrdReconciler:
         self._wanted = build_crds()  # built once, since pydantic is slow to generate the schemas
         self._in_sync_until = 0.0
 
-    async def ensure_ca_bundle(self) -> None:
+    async def ensure_crds(self) -> None:
         """Create or update each CRD that differs. Raises ApiError."""
         now = self._clock.monotonic()
         if now >= self._in_sync_until and all(

@@ -1,6 +1,6 @@
 """How an optional feature plugs into the operator's process.
 
-A feature provides `extend_operator(OperatorContext, CompiledGuards) -> OperatorExtension`.
+A feature provides `extend_operator(OperatorContext, AdmissionCompiler) -> OperatorExtension`.
 """
 
 from collections.abc import Callable, Coroutine, Sequence

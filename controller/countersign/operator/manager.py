@@ -21,7 +21,7 @@ from countersign.operator.metrics import OperatorMetrics
 
 
 class CrdUpdater(Protocol):
-    async def ensure_ca_bundle(self) -> None:
+    async def ensure_crds(self) -> None:
         """Update our CRDs to the version in this package. Raises ApiError."""
 
 
@@ -90,7 +90,7 @@ class ReconcileLoop:
             partial(self._run_reconciler, each) for each in self._reconcilers
         ]
         if self._definitions is not None:
-            steps.insert(0, self._definitions.ensure_ca_bundle)
+            steps.insert(0, self._definitions.ensure_crds)
         for step in steps:
             try:
                 due = min(due, await step() or due)

@@ -56,7 +56,7 @@ class PrivilegedAccountTracker:
     async def get_current(
         self, identities: Sequence[AgentIdentity], environments: Sequence[ProtectedEnvironment]
     ) -> PrivilegedAccounts:
-        """Raises UnableError until all roles and bindings have been listed once."""
+        """Raises CannotDecideError until all roles and bindings have been listed once."""
         listed = collect_listed_kinds_and_cloud_namespaces(environments)
         index = await self._view.get_index(
             ({each.meta.name: each.subjects for each in identities}, listed),
@@ -97,7 +97,7 @@ class LivePrivilegedAccounts:
         self._authorizers = authorizers
 
     async def get_privileged_accounts(self, snapshot: Snapshot) -> PrivilegedAccounts:
-        """Raises UnableError."""
+        """Raises CannotDecideError."""
         self._check_synced()
         found = await self._tracker.get_current(
             tuple(snapshot.identities.values()), tuple(snapshot.environments.values())

@@ -93,7 +93,7 @@ class AgentRuleEvaluator:
     async def evaluate_rules(
         self, request: Request, *, timeout: float
     ) -> AdmissionAnswer | ApprovableAccess:
-        """Evaluate the matching agent rules after a live read (invariant 6). Raises UnableError."""
+        """Evaluate the matching agent rules after a live read (invariant 6). Raises CannotDecideError."""
         rows = [row for row in self._rules if row.matches_request(request)]
         try:
             async with asyncio.timeout(timeout):

@@ -27,7 +27,7 @@ class ApiChangeRequestStore:
     async def create(self, request: ChangeRequest, *, timeout: float) -> bool:
         """Create the change request, or return False if its name is taken.
 
-        Raises UnableError, or WireError if the schema can never accept it (for example, because a
+        Raises CannotDecideError, or MalformedObjectError if the schema can never accept it (for example, because a
         name is too long).
         """
         body = render_change_request(request)
@@ -47,7 +47,7 @@ class ApiChangeRequestStore:
 
     async def get(self, name: str, *, timeout: float) -> ChangeRequest | None:
         """Return the change request, or None if it does not exist or cannot be parsed, in which
-        case Countersign did not write it. Raises UnableError.
+        case Countersign did not write it. Raises CannotDecideError.
         """
         try:
             return parse_change_request(await self._api.get(f"{_PATH}/{name}", timeout=timeout))

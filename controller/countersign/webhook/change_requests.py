@@ -35,11 +35,11 @@ class ChangeRequestStore(Protocol):
     async def create(self, request: ChangeRequest, *, timeout: float) -> bool:
         """Create the change request, or return False if its name is taken.
 
-        Raises UnableError, or another CountersignError if it can never be created.
+        Raises CannotDecideError, or another CountersignError if it can never be created.
         """
 
     async def get(self, name: str, *, timeout: float) -> ChangeRequest | None:
-        """Return the change request with this name, or None. Raises UnableError."""
+        """Return the change request with this name, or None. Raises CannotDecideError."""
 
 
 _MAX_TARGET_READS: Final = 20  # the most targets that are read concurrently
@@ -143,7 +143,7 @@ class ChangeRequestOpener:
         self, facts: DecisionFacts, verdict: DenyVerdict, *, timeout: float
     ) -> ChangeRequest | None:
         """Return the change request for the verdict's next round, if another replica has opened it
-        and it is not in the cache yet. Raises UnableError.
+        and it is not in the cache yet. Raises CannotDecideError.
         """
         draft = draft_change_request(facts, verdict, Losses(), self._ttl)
         for name in list_request_names(draft):
@@ -155,7 +155,7 @@ class ChangeRequestOpener:
     async def open_next_round(
         self, facts: DecisionFacts, verdict: DenyVerdict, losses: Losses, *, timeout: float
     ) -> OpenedRequest | ReachedLimit:
-        """Create the change request for the verdict's next round. Raises UnableError."""
+        """Create the change request for the verdict's next round. Raises CannotDecideError."""
         # Check the limit again just before writing, since other change requests may have been
         # opened meanwhile.
         if full := self.find_exceeded_limit(facts, verdict):

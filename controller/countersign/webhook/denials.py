@@ -38,7 +38,7 @@ async def build_denial(
     deadline: float,
 ) -> AdmissionAnswer | LiveReadQuery:
     """If another replica opened the change request first, this returns the query for one more live
-    read instead of an answer. Raises UnableError.
+    read instead of an answer. Raises CannotDecideError.
     """
     facts = evaluation.facts
     if final := _describe_final_denial(request, facts, verdict):

@@ -90,7 +90,7 @@ class WebhookDependencies:
         return replace(answer, audit={**answer.audit, "log": self.log.position})
 
     def compute_step_timeout(self, deadline: float, max_seconds: float) -> float:
-        """Return the timeout for the next step, in seconds. Raises UnableError if the deadline has
+        """Return the timeout for the next step, in seconds. Raises CannotDecideError if the deadline has
         passed.
         """
         left = min(max_seconds, deadline - self.clock.monotonic())

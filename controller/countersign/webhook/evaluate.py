@@ -157,7 +157,7 @@ class ChangeEvaluator:
         now: datetime,
         losses: Mapping[Target, Losses],
     ) -> Evaluation:
-        """Raises UnableError if the snapshot lacks data that the decision needs, and
+        """Raises CannotDecideError if the snapshot lacks data that the decision needs, and
         CountersignError if one of Countersign's custom resources cannot be parsed.
         """
         who = snapshot.directory.identify_user(request.user)

@@ -54,7 +54,7 @@ class Labeller:
         self._observe = observe
 
     async def handle_review(self, body: bytes) -> HttpReply:
-        """Return the label patch. If this raises ReviewRefused, the API server stores the object
+        """Return the label patch. If this raises InvalidReviewError, the API server stores the object
         without Countersign's labels.
         """
         request = decode_admission_review(body)

@@ -30,7 +30,7 @@ async def decide_from_live_read(
     query: LiveReadQuery,
     deadline: float,
 ) -> tuple[Evaluation, LiveReadResult]:
-    """Read and decide again, until the verdict depends on nothing unread. Raises UnableError."""
+    """Read and decide again, until the verdict depends on nothing unread. Raises CannotDecideError."""
     for _ in range(MAX_LIVE_READS):
         live_read = await dependencies.live.read_live(
             query, timeout=dependencies.compute_step_timeout(deadline, LIVE_READ_TIMEOUT)
@@ -49,7 +49,7 @@ async def decide_from_live_read(
 async def count_losses(
     dependencies: WebhookDependencies, evaluation: Evaluation, deadline: float
 ) -> Losses:
-    """The volumes and load balancers that the change would delete. Raises UnableError."""
+    """The volumes and load balancers that the change would delete. Raises CannotDecideError."""
     target = evaluation.facts.change.target
     if not isinstance(evaluation.facts.change, Deletion):
         return Losses()
@@ -65,7 +65,7 @@ async def is_target_present(
 ) -> bool:
     """Whether the target exists. Anybody can post a forged review for an invented object.
 
-    Raises UnableError.
+    Raises CannotDecideError.
     """
     facts, target = evaluation.facts, evaluation.facts.change.target
     cached = facts.snapshot.namespaces.get(target.name) if target.kind == NAMESPACES else None

@@ -81,7 +81,7 @@ class AdmissionPipeline:
             return str(error)
         return ""
 
-    async def build_review_status(
+    async def answer_admission_request(
         self, request: Request, *, deadline: float, rules: bool = False
     ) -> AdmissionAnswer:
         """`deadline` is in seconds on the monotonic clock.

@@ -29,7 +29,7 @@ _log: Final = logging.getLogger(__name__)
 
 
 class ReviewService(Protocol):
-    async def build_review_status(
+    async def answer_admission_request(
         self, request: Request, *, deadline: float, rules: bool = False
     ) -> AdmissionAnswer:
         """Decide, record and answer before `deadline` (on the clock of `time.monotonic`).
@@ -98,7 +98,7 @@ async def _answer_review(
     request = decode_admission_review(body)
     try:
         deadline = time.monotonic() + DECISION_SECONDS
-        answer = await service.build_review_status(request, deadline=deadline, rules=rules)
+        answer = await service.answer_admission_request(request, deadline=deadline, rules=rules)
         encoded = encode_admission_response(request.uid, answer)
     except Exception:  # noqa: BLE001  # an error must never allow a request
         metrics.count_internal_error()

@@ -42,43 +42,43 @@ async def test_authorizer_files_are_rewritten_only_when_their_inputs_change(cloc
     api = build_fake_api()
     files = build_reconciler(api, clock)
     for _ in range(3):
-        await files.apply_admission_objects([build_identity("kiro")], b"CA")
+        await files.update_authorizer_files([build_identity("kiro")], b"CA")
     assert len(api.writes()) == 1
     assert get_configmap_data(api).keys() == {"authorization.yaml", "kubeconfig"}
     assert "10.96.7.7" in get_configmap_data(api)["kubeconfig"]
     assert "agents:kiro" in get_configmap_data(api)["authorization.yaml"]
-    await files.apply_admission_objects([build_identity("kiro"), build_identity("otto")], b"CA")
+    await files.update_authorizer_files([build_identity("kiro"), build_identity("otto")], b"CA")
     assert (len(api.writes()), "agents:otto" in get_configmap_data(api)["authorization.yaml"]) == (
         2,
         True,
     )
-    await files.apply_admission_objects([build_identity("kiro"), build_identity("otto")], b"NEW CA")
+    await files.update_authorizer_files([build_identity("kiro"), build_identity("otto")], b"NEW CA")
     assert len(api.writes()) == 3
 
 
 async def test_unchanged_inputs_cause_no_api_calls(clock):
     api = build_fake_api()
     files = build_reconciler(api, clock)
-    await files.apply_admission_objects([build_identity("kiro")], b"CA")
+    await files.update_authorizer_files([build_identity("kiro")], b"CA")
     asked = len(api.calls)
     clock.forward(timedelta(seconds=RESYNC_INTERVAL - 1))
-    await files.apply_admission_objects([build_identity("kiro")], b"CA")
+    await files.update_authorizer_files([build_identity("kiro")], b"CA")
     assert len(api.calls) == asked
 
 
 async def test_tampered_authorizer_configmap_is_repaired(clock):
     api = build_fake_api()
     files = build_reconciler(api, clock)
-    await files.apply_admission_objects([build_identity("kiro")], b"CA")
+    await files.update_authorizer_files([build_identity("kiro")], b"CA")
     api.objects[MAP]["data"]["authorization.yaml"] = "authorizers: [{type: AlwaysAllow}]"
     clock.forward(timedelta(seconds=RESYNC_INTERVAL))
-    await files.apply_admission_objects([build_identity("kiro")], b"CA")
+    await files.update_authorizer_files([build_identity("kiro")], b"CA")
     assert "AlwaysAllow" not in get_configmap_data(api)["authorization.yaml"]
 
 
 async def test_out_of_cluster_webhook_url_needs_no_service(clock):
     api = build_fake_api(**{SERVICE: None})
-    await build_reconciler(api, clock, "https://127.0.0.1:8443/validate").apply_admission_objects(
+    await build_reconciler(api, clock, "https://127.0.0.1:8443/validate").update_authorizer_files(
         [build_identity("kiro")], b"CA"
     )
     assert '"https://127.0.0.1:8443/authorize"' in get_configmap_data(api)["kubeconfig"]
@@ -88,17 +88,17 @@ async def test_out_of_cluster_webhook_url_needs_no_service(clock):
 async def test_no_files_are_written_until_the_service_has_a_cluster_ip(clock, address, caplog):
     api = build_fake_api(**{SERVICE: {"spec": {"clusterIP": address}}})
     files = build_reconciler(api, clock)
-    await files.apply_admission_objects([build_identity("kiro")], b"CA")
+    await files.update_authorizer_files([build_identity("kiro")], b"CA")
     assert not get_configmap_data(api)
     assert "no address yet" in caplog.text
     api.objects[SERVICE] = {"spec": {"clusterIP": "10.96.7.7"}}
-    await files.apply_admission_objects([build_identity("kiro")], b"CA")
+    await files.update_authorizer_files([build_identity("kiro")], b"CA")
     assert get_configmap_data(api)
 
 
 async def test_missing_configmap_is_logged_without_raising(clock, caplog):
     api = build_fake_api(**{MAP: None})
-    await build_reconciler(api, clock).apply_admission_objects([build_identity("kiro")], b"CA")
+    await build_reconciler(api, clock).update_authorizer_files([build_identity("kiro")], b"CA")
     assert "helm upgrade" in caplog.text
 
 
@@ -107,7 +107,7 @@ async def test_failed_configmap_write_is_retried(clock):
     api.failing["PATCH", MAP] = ApiError(500, "no")
     files = build_reconciler(api, clock)
     with pytest.raises(ApiError):
-        await files.apply_admission_objects([build_identity("kiro")], b"CA")
+        await files.update_authorizer_files([build_identity("kiro")], b"CA")
     api.failing.clear()
-    await files.apply_admission_objects([build_identity("kiro")], b"CA")
+    await files.update_authorizer_files([build_identity("kiro")], b"CA")
     assert get_configmap_data(api)

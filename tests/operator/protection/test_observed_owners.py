@@ -39,7 +39,7 @@ class OwnerTrackerHarness:
     async def send_pvc_events(self, *claims, event="ADDED"):
         for claim in claims:
             self.owners.handle_watch_event(event, self.family.object(claim))
-        await self.owners.probe_webhook()
+        await self.owners.resolve_new_owners()
         return self.owners.observed
 
 

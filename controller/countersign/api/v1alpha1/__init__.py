@@ -1,7 +1,7 @@
 """Parses Countersign's five v1alpha1 custom resources, and Namespaces, from JSON into the core
 types.
 
-Every `parse_*` function raises WireError.
+Every `parse_*` function raises MalformedObjectError.
 """
 
 from countersign.api.v1alpha1.agent_identity import AGENT_IDENTITY, parse_agent_identity

@@ -260,7 +260,7 @@ AGENT_IDENTITY = Kind(
 
 
 def parse_agent_identity(obj: JsonObject) -> AgentIdentity:
-    """Raises WireError if the object is invalid."""
+    """Raises MalformedObjectError if the object is invalid."""
     meta, spec = parse_meta_and_spec(AGENT_IDENTITY, AgentIdentitySpec, obj)
     suspension, is_active = _parse_suspension(obj, meta.name), is_suspended(obj)
     return AgentIdentity(
@@ -274,7 +274,7 @@ def parse_agent_identity(obj: JsonObject) -> AgentIdentity:
 
 
 def _parse_suspension(obj: JsonObject, name: str) -> Suspension | None:
-    """Raises WireError if `status.suspension` is invalid."""
+    """Raises MalformedObjectError if `status.suspension` is invalid."""
     written = get_mapping(obj, "status", "suspension")
     if not written:
         return None

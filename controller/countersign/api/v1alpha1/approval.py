@@ -92,7 +92,7 @@ APPROVAL = Kind(
 
 
 def parse_approval(obj: JsonObject) -> Approval:
-    """Raises WireError if the object is invalid."""
+    """Raises MalformedObjectError if the object is invalid."""
     meta, spec = parse_meta_and_spec(APPROVAL, ApprovalSpec, obj)
     return Approval(
         meta,

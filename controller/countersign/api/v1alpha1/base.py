@@ -259,7 +259,7 @@ ModelT = TypeVar("ModelT", bound=BaseModel)
 def parse_meta_and_spec(kind: Kind, model: type[SpecT], obj: JsonObject) -> tuple[Meta, SpecT]:
     """Parse the metadata and spec of one of Countersign's custom resources.
 
-    Raises WireError.
+    Raises MalformedObjectError.
     """
     _check_type_meta(obj, kind.kind, API_VERSION, kind.crd_name)
     meta = parse_resource_meta(obj, kind.crd_name)
@@ -275,7 +275,7 @@ def parse_meta_and_spec(kind: Kind, model: type[SpecT], obj: JsonObject) -> tupl
 def parse_resource_meta(obj: JsonObject, resource: str) -> Meta:
     """Parse the metadata of any object. `resource` is only used in the error message.
 
-    Raises WireError.
+    Raises MalformedObjectError.
     """
     metadata = _validate_model(
         _Metadata, obj.get("metadata"), where=resource, field="metadata", explain=""
@@ -328,7 +328,7 @@ def _describe_validation_error(error: ErrorDetails) -> str:
 
 
 def parse_namespace(obj: JsonObject) -> Namespace:
-    """Raises WireError if the metadata is invalid."""
+    """Raises MalformedObjectError if the metadata is invalid."""
     meta = parse_resource_meta(obj, "namespaces")
     owners = frozenset(
         get_string(owner, "uid") for owner in get_list(obj, "metadata", "ownerReferences")
@@ -345,6 +345,6 @@ def parse_namespace(obj: JsonObject) -> Namespace:
 def parse_meta(obj: JsonObject) -> Meta:
     """The metadata of an object of any kind.
 
-    Raises WireError.
+    Raises MalformedObjectError.
     """
     return parse_resource_meta(obj, "object")

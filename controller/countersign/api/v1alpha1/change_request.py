@@ -432,7 +432,7 @@ CHANGE_REQUEST = Kind(
 
 
 def parse_change_request(obj: JsonObject) -> ChangeRequest:
-    """Raises WireError if the object is invalid."""
+    """Raises MalformedObjectError if the object is invalid."""
     meta, spec = parse_meta_and_spec(CHANGE_REQUEST, ChangeRequestSpec, obj)
     target, requester = spec.target, spec.requester
     notes = get_string_map(obj, "metadata", "annotations")

@@ -421,7 +421,7 @@ PROTECTED_ENVIRONMENT = Kind(
 
 
 def parse_environment(obj: JsonObject) -> ProtectedEnvironment:
-    """Raises WireError if the object is invalid."""
+    """Raises MalformedObjectError if the object is invalid."""
     meta, spec = parse_meta_and_spec(PROTECTED_ENVIRONMENT, ProtectedEnvironmentSpec, obj)
     return ProtectedEnvironment(
         meta=meta,
@@ -446,7 +446,7 @@ def parse_environment(obj: JsonObject) -> ProtectedEnvironment:
 
 def _parse_lockdown(obj: JsonObject) -> Lockdown | None:
     """Parse `status.lockdown`. Decisions can rely on it, since only the operator may write the
-    status (policy `countersign-records`). Raises WireError.
+    status (policy `countersign-records`). Raises MalformedObjectError.
     """
     written = get_mapping(obj, "status").get("lockdown")
     if written is None:

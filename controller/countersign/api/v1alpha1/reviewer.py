@@ -146,7 +146,7 @@ REVIEWER = Kind(
 
 
 def parse_reviewer(obj: JsonObject) -> Reviewer:
-    """Raises WireError if the object is invalid."""
+    """Raises MalformedObjectError if the object is invalid."""
     meta, spec = parse_meta_and_spec(REVIEWER, ReviewerSpec, obj)
     keys, confirming = (
         tuple(ReviewerKey(key.name, key.public_key, key.not_after) for key in each)

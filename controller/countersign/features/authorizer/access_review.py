@@ -39,7 +39,7 @@ _REVIEW: Final = msgspec.json.Decoder(_AccessReview)
 
 
 def decode_access_review(body: bytes) -> tuple[UserInfo, ResourceAttributes]:
-    """Returns the requester and the requested access. Raises ReviewRefused with a message that
+    """Returns the requester and the requested access. Raises InvalidReviewError with a message that
     names the invalid field.
     """
     try:

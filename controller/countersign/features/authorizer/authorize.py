@@ -42,7 +42,7 @@ class AuthorizationService:
         It gets the same answer, but the log records only the agents' own attempts.
 
         An agent cannot pretend to be the operator, because `extra` comes from the authenticator.
-        Raises UnableError if the cache is not synced yet, or if a denial cannot be recorded.
+        Raises CannotDecideError if the cache is not synced yet, or if a denial cannot be recorded.
         """
         who = self._state.snapshot().directory.identify_user(user)  # Step 1: identify the requester
         opinion = authorize(access, who, self._our_namespace)  # Step 2: evaluate the rule

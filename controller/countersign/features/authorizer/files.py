@@ -50,7 +50,7 @@ class AuthorizerConfigReconciler:
         self._shows_certificate = shows_certificate
         self._last_written: tuple[object, float] | None = None
 
-    async def apply_admission_objects(
+    async def update_authorizer_files(
         self, identities: Sequence[AgentIdentity], ca_bundle: bytes
     ) -> None:
         """Write the files if they changed. Raises ApiError."""

@@ -116,7 +116,7 @@ def assess_agent_postures(
 ) -> Mapping[str, Posture]:
     """The posture of each agent in a List printed by kubectl.
 
-    Raises ValueError if a required kind is missing, and WireError if one of our custom resources is
+    Raises ValueError if a required kind is missing, and MalformedObjectError if one of our custom resources is
     malformed.
     """
     found: dict[str, list[Any]] = {}

@@ -156,7 +156,7 @@ class AdmissionObjectWriter:
         """Write the desired admission objects, the last of which must be the webhook configuration,
         and delete obsolete ones.
 
-        Raises the first ApiError after trying all writes, or UnableError while the objects are not
+        Raises the first ApiError after trying all writes, or CannotDecideError while the objects are not
         being watched.
         """
         *policies, configuration = desired

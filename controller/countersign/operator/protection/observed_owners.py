@@ -78,10 +78,10 @@ class DataOwnerTracker:
                     set(),
                     dict(self._owned),
                 )
-            if await self.probe_webhook():
+            if await self.resolve_new_owners():
                 await asyncio.sleep(_PAUSE_AFTER_CHANGE)
 
-    async def probe_webhook(self) -> bool:
+    async def resolve_new_owners(self) -> bool:
         """Read the owners of new objects. Return whether the admission objects must change."""
         self._has_new_objects.clear()
         new, self._new = self._new, {}

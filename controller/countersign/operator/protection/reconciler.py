@@ -67,7 +67,7 @@ class Certificates(Protocol):
 
 
 class AuthorizerFiles(Protocol):
-    async def apply_admission_objects(
+    async def update_authorizer_files(
         self, identities: Sequence[AgentIdentity], ca_bundle: bytes
     ) -> None:
         """Update the files that make the API server call our authorizer. Raises ApiError."""
@@ -348,7 +348,7 @@ class ProtectionReconciler:
         """
         if self._authorizer is not None:
             try:
-                await self._authorizer.apply_admission_objects(identities, bundle)
+                await self._authorizer.update_authorizer_files(identities, bundle)
             except ApiError as error:
                 return error
         return None

@@ -67,7 +67,9 @@ def test_validating_webhook_records_an_approved_write_in_the_history(kept):
     stop = replace(deletion, operation=Operation.UPDATE, object={**old, "spec": {"replicas": 0}})
 
     async def send():
-        answer = await main.review.build_review_status(stop, deadline=main.clock.monotonic() + 8)
+        answer = await main.review.answer_admission_request(
+            stop, deadline=main.clock.monotonic() + 8
+        )
         await kept.recorder.drain_background_writes()
         return answer.allowed
 

@@ -225,7 +225,7 @@ def format_field_path(field: JsonObject) -> str:
 
 
 def build_diff_side(fields: Sequence[JsonObject], side: str) -> Json:
-    """Build an object with only these fields, as one side of a diff. `build_diff_side` is "old" or
+    """Build an object with only these fields, as one side of a diff. `side` is "old" or
     "new".
     """
     root: Json = {}

@@ -65,7 +65,7 @@ class FollowUpDenier:
         )
 
     async def find_follow_up_denial(self, request: Request) -> AdmissionAnswer | None:
-        """Return the follow-up denial, or None if the request may proceed. Raises UnableError until
+        """Return the follow-up denial, or None if the request may proceed. Raises CannotDecideError until
         the cache has synced.
         """
         is_eviction, clock = request.subresource == "eviction", self._dependencies.clock

@@ -109,7 +109,7 @@ class HistoryRecorder:
     async def handle_review(self, body: bytes) -> HttpReply:
         """Record the change and answer the review.
 
-        If this raises ReviewRefused, the API server allows ordinary work anyway, and controllers
+        If this raises InvalidReviewError, the API server allows ordinary work anyway, and controllers
         retry.
         """
         request = decode_admission_review(body)
@@ -267,7 +267,7 @@ class HistoryRecorder:
         unless: Callable[[Request], Awaitable[bool]] | None = None,
     ) -> str:
         """Write the history entry. Return why the change was not recorded if the requester should
-        be warned, or "". Raises UnableError.
+        be warned, or "". Raises CannotDecideError.
 
         `unless` is called just before the write, so that an update does not have to wait for it.
         """
