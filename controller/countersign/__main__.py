@@ -9,7 +9,11 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import Final
 
-from countersign.app.features import list_commands, list_hooks, load_function
+from countersign.app.features import (
+    list_feature_commands,
+    list_feature_hook_functions,
+    load_function,
+)
 from countersign.kube.errors import CountersignError
 
 _COMMANDS: Final = {
@@ -37,7 +41,7 @@ _COMMANDS: Final = {
     "webhook": "countersign.app.commands:webhook_command",
     "operator": "countersign.app.commands:operator_command",
     "serve-page": "countersign.app.commands:page_command",
-    **list_commands(),
+    **list_feature_commands(),
 }
 """The module and function of each command.
 
@@ -115,7 +119,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
             return _dispatch_command(arguments)
         finally:
             if sys.stdout:
-                # Flush here, because otherwise Python flushes at exit and prints its own error
+                # Flush stdout here, because if the flush at exit fails, Python prints its own error
                 # message.
                 sys.stdout.flush()
     except BrokenPipeError:  # The reader closed the pipe, as `head` does
@@ -123,7 +127,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     except OSError as error:
         if error.filename or error.errno not in _WRITE_ERRNOS:
             raise
-        with suppress(OSError):  # stderr may be full, too
+        with suppress(OSError):  # Writing the error to stderr may fail too, as on a full disk
             print(f"error: The output cannot be written: {error.strerror}", file=sys.stderr)
         _detach_output_streams()
     return 1
@@ -147,7 +151,7 @@ def _dispatch_command(arguments: Sequence[str] | None) -> int:
         print(version("kubectl-countersign"))
         return 0
     if given[:1] == ["__complete"]:
-        return _complete(given[1:])
+        return _print_shell_completions(given[1:])
     name = "list" if not given or given[0].startswith("-") else given.pop(0)
     if name not in _NAMES:
         from difflib import get_close_matches  # noqa: PLC0415  # Imported lazily for a fast start
@@ -163,7 +167,7 @@ def _dispatch_command(arguments: Sequence[str] | None) -> int:
     if name in _SUBCOMMANDS and (not given or given[0] not in _SUBCOMMANDS[name]):
         from countersign.cli.arguments import build_subcommand_parser  # noqa: PLC0415  # Imported lazily for a fast start
 
-        # This prints the help or an error, and exits.
+        # Parsing prints the help or a usage error, and exits.
         build_subcommand_parser(
             name, _parse_command_descriptions()[name], _SUBCOMMANDS[name]
         ).parse_args(given[:1])
@@ -174,13 +178,15 @@ def _dispatch_command(arguments: Sequence[str] | None) -> int:
 
 def complete() -> int:
     """The entry point of `kubectl_complete-countersign`, which kubectl runs for shell completion."""
-    return _complete(sys.argv[1:])
+    return _print_shell_completions(sys.argv[1:])
 
 
-def _complete(words: Sequence[str]) -> int:
-    from countersign.app.plugin import complete_words  # noqa: PLC0415  # Imported lazily for a fast start
+def _print_shell_completions(typed_words: Sequence[str]) -> int:
+    from countersign.app.plugin import complete_command_line  # noqa: PLC0415  # Imported lazily for a fast start
 
-    return complete_words(words, _parse_command_descriptions(), _SUBCOMMANDS, _dispatch_command)
+    return complete_command_line(
+        typed_words, _parse_command_descriptions(), _SUBCOMMANDS, _dispatch_command
+    )
 
 
 def _parse_command_descriptions() -> dict[str, str]:
@@ -193,7 +199,7 @@ def _parse_command_descriptions() -> dict[str, str]:
 def _run_command(name: str, arguments: Sequence[str]) -> int:
     try:
         if os.isatty(2) and name not in ("autorun", "agent-login", "doctor"):
-            for warn in list_hooks("before_command"):
+            for warn in list_feature_hook_functions("before_command"):
                 warn()
         status: int = load_function(_COMMANDS[name])(arguments)
     except CountersignError as error:

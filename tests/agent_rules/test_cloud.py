@@ -12,8 +12,8 @@ from countersign.api.intent import ANNOTATION_INTENT, Intent
 from countersign.api.types import Mode, ProtectFrom
 from countersign.decision.response import Reason
 from countersign.features.cloud.intent import summarize_plan
-from countersign.presentation.facts import list_key_facts
-from countersign.presentation.request_view import read_request
+from countersign.presentation.facts import list_key_facts_for_reviewer
+from countersign.presentation.request_view import parse_change_request_view
 from tests.agent_rules._approved_access import MAIN, grant_permission
 from tests.agent_rules._cloud_steps import STEPS, build_request, send_to_webhook
 from tests.policies._hardened import ALICE, DEFAULT, GARDENER, IDENTITIES, KIRO, SITE
@@ -156,7 +156,7 @@ def compile_with_cloud_account(site=SITE, identities=IDENTITIES, **more):
 
 
 @pytest.mark.parametrize("deed", [*ACCOUNT_USES, build_token_secret_request])
-def test_cloud_account_use_reaches_the_webhook_once_if_the_user_requires_approval(deed):
+def test_cloud_account_use_calls_the_webhook_once_for_users_who_need_approval(deed):
     built, person = (
         compile_with_cloud_account(protect_from=ProtectFrom.EVERYONE),
         replace(deed(), user=ALICE),
@@ -188,7 +188,7 @@ def test_cloud_account_use_reaches_the_webhook_once_if_the_user_requires_approva
     assert "ERROR" not in str(said)
 
 
-def test_unsigned_cloud_account_does_not_change_the_admission_objects():
+def test_cloud_account_that_needs_no_approval_does_not_change_the_admission_policies():
     assert (
         compile_with_cloud_account(cloud_accounts=(replace(DEPLOYER, unsigned=True),))
         == compile_with_cloud_account(cloud_accounts=())
@@ -224,7 +224,7 @@ def test_using_a_cloud_account_requires_approval(story, deed, who):
         ),
     ],
 )
-def test_cloud_access_digests_match_the_golden_vectors(story, deed, digest):
+def test_cloud_access_request_hashes_match_the_known_test_vectors(story, deed, digest):
     """Never change these digests, because existing signatures cannot be migrated."""
     send_to_webhook(story, deed())
     assert story.world.list_change_requests()[0].change.new == f"sha256:{digest}"
@@ -243,15 +243,18 @@ def test_cloud_request_shows_reviewers_the_role_plan_and_access_duration(story):
     ]
     assert SECRET not in str(build_token_request())
     now = datetime(2026, 3, 1, 23, 0, 1, tzinfo=UTC)
-    facts = list_key_facts(read_request(request), now)
+    facts = list_key_facts_for_reviewer(parse_change_request_view(request), now)
     assert "2 March, 01:16 UTC at the latest, if it is approved now" in facts[0].text
     shown = {part for fact in facts for line in fact.lines for part in line}
     assert set(request["spec"]["change"]["lines"]) <= shown
     request["status"] = {"outcome": "Expired", "approvals": [{"at": "2026-03-01T21:00:00Z"}]}
-    assert "1 March, 23:15 UTC at the latest." in list_key_facts(read_request(request), now)[0].text
+    assert (
+        "1 March, 23:15 UTC at the latest."
+        in list_key_facts_for_reviewer(parse_change_request_view(request), now)[0].text
+    )
 
 
-def test_large_plan_lists_100_resources_but_the_approval_covers_all(story):
+def test_large_terraform_plan_shows_only_100_resources_but_the_approval_covers_all(story):
     steps = {f'aws_a.x["{number}\n{"語" * 90}"]': "delete" for number in range(5000)} | STEPS
     story.sign(
         get_change_request_name(
@@ -277,7 +280,7 @@ def test_large_plan_lists_100_resources_but_the_approval_covers_all(story):
         build_pod_request(env=[{"name": "A", "value": "2"}]),
     ],
 )
-def test_different_cloud_access_request_needs_its_own_approval(story, other):
+def test_approval_of_one_cloud_access_request_does_not_cover_a_different_one(story, other):
     for signed in (build_token_request(), build_pod_request(env=[{"name": "A", "value": "1"}])):
         story.sign(get_change_request_name(send_to_webhook(story, signed)))
     assert send_to_webhook(story, other).reason is Reason.PENDING
@@ -309,7 +312,7 @@ MALFORMED = [
         *(build_token_request(intent_annotation=each) for each in MALFORMED),
     ],
 )
-def test_cloud_access_that_cannot_be_approved_is_forbidden(story, other):
+def test_other_ways_to_use_a_cloud_account_are_denied_and_point_to_the_cloud_command(story, other):
     story.update_spec("protectedenvironments", "cloud", protectFrom="People")
     story.sign(get_change_request_name(send_to_webhook(story, build_token_request())))
     for who in (KIRO_USER, build_user_info(ALICE)):
@@ -322,7 +325,9 @@ def test_cloud_access_that_cannot_be_approved_is_forbidden(story, other):
     "deed", [build_token_request, build_token_secret_request, lambda: build_exec_request("missing")]
 )
 @pytest.mark.parametrize("reason", [Reason.AUDIT, Reason.EXCEPTED, Reason.GLASS_BROKEN])
-def test_audit_mode_exceptions_and_break_glass_let_people_use_cloud_accounts(story, deed, reason):
+def test_people_may_use_cloud_accounts_in_audit_mode_when_exempt_or_during_break_glass(
+    story, deed, reason
+):
     story.update_spec("protectedenvironments", "cloud", protectFrom="People")
     assert not send_to_webhook(story, deed(), build_user_info(ALICE)).allowed
     name, spec = {
@@ -338,7 +343,7 @@ def test_audit_mode_exceptions_and_break_glass_let_people_use_cloud_accounts(sto
     assert not send_to_webhook(story, deed()).allowed
 
 
-def test_longer_use_within_of_a_cloud_account_needs_a_new_approval(story):
+def test_extending_a_cloud_accounts_access_duration_needs_a_new_approval(story):
     story.sign(get_change_request_name(send_to_webhook(story, build_token_request())))
     story.update_spec("protectedenvironments", "cloud", cloudAccounts=[ENTRY | {"useWithin": "3h"}])
     story.sign(get_change_request_name(send_to_webhook(story, build_token_request())))
@@ -359,7 +364,9 @@ def test_longer_use_within_of_a_cloud_account_needs_a_new_approval(story):
         {"audience": "x"},
     ],
 )
-def test_weakening_a_cloud_account_needs_approval_and_a_second_entry_cannot_weaken_it(story, terms):
+def test_loosening_a_cloud_account_needs_approval_and_a_second_environment_cannot_loosen_it(
+    story, terms
+):
     story.update_spec("protectedenvironments", "cloud", protectFrom="People")
     answer = story.write(
         "protectedenvironments",
@@ -378,7 +385,7 @@ def test_weakening_a_cloud_account_needs_approval_and_a_second_entry_cannot_weak
     assert "2h15m" in request["spec"]["change"]["lines"][1]
 
 
-def test_environment_listing_a_cloud_account_applies_even_outside_its_namespaces(story):
+def test_environment_protects_its_cloud_account_even_in_a_namespace_that_it_does_not_cover(story):
     story.update_spec(
         "protectedenvironments",
         "cloud",
@@ -448,7 +455,9 @@ _SCOPE = {"workspace": "staging", "backend": "s3 bucket=state key=shop", "folder
         ),
     ],
 )
-def test_scoped_cloud_access_digests_match_the_golden_vectors(story, intent, digest, last):
+def test_hashes_of_cloud_access_requests_with_a_scope_match_the_known_test_vectors(
+    story, intent, digest, last
+):
     """Never change these digests, because existing signatures cannot be migrated."""
     send_to_webhook(story, build_token_request(intent_annotation=intent.annotation))
     change = story.world.list_change_requests()[0].change
@@ -460,7 +469,9 @@ def test_scoped_cloud_access_digests_match_the_golden_vectors(story, intent, dig
 @pytest.mark.parametrize(
     "scope", ['"x"', '{"Plan": "no changes"}', '{"folder": "a\\nb"}', '{"folder": 1}']
 )
-def test_malformed_scope_is_denied_without_opening_a_change_request(story, scope):
+def test_cloud_access_with_a_malformed_scope_is_denied_without_opening_a_change_request(
+    story, scope
+):
     answer = send_to_webhook(
         story, build_token_request(intent_annotation=f'{{"command": "x", "scope": {scope}}}')
     )

@@ -60,7 +60,7 @@ class RbacTrackingCluster:
 
 
 @pytest.mark.parametrize("job", JOBS, ids=lambda job: job.title)
-def test_agents_daily_job_is_allowed_except_for_the_steps_left_to_a_person(job):
+def test_agent_may_do_everyday_tasks_except_for_the_steps_reserved_for_humans(job):
     cluster = RbacTrackingCluster()
     for step in job.steps:
         said = cluster.get_denials(KIRO, step)
@@ -73,7 +73,7 @@ def test_agents_daily_job_is_allowed_except_for_the_steps_left_to_a_person(job):
     assert bool(job.person) is any(step.refused for step in job.steps)
 
 
-def test_every_daily_job_is_allowed_for_people():
+def test_humans_may_do_every_everyday_task():
     cluster = RbacTrackingCluster()
     assert [
         said for job in JOBS for step in job.steps if (said := cluster.get_denials(ALICE, step))

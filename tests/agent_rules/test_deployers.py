@@ -76,7 +76,7 @@ def build_update_request(plural, old=None, annotations=None, **new):
         ),
     ],
 )
-def test_changing_what_gitops_applies_is_denied_under_a_privileged_account(asked):
+def test_agent_cannot_change_what_gitops_deploys_with_a_privileged_service_account(asked):
     assert_denied_everywhere(asked)
     unlabelled = {**asked.object, "metadata": {**asked.object["metadata"], "labels": {}}}
     hardened.assert_denied(replace(asked, object=unlabelled), built=WITHOUT_LABELS)
@@ -140,7 +140,7 @@ def change_source_branch(kept, name="empty"):
     )
 
 
-def test_flux_source_is_evaluated_like_its_most_privileged_consumer(kept):
+def test_changing_a_flux_source_is_checked_against_the_most_privileged_object_that_uses_it(kept):
     create_source_consumer(kept, name="unrelated", sourceRef={**GIT, "name": "other"})
     create_source_consumer(kept, name="weak", sourceRef=GIT, serviceAccountName="weak")
     assert change_source_branch(kept).allowed
@@ -159,7 +159,7 @@ def test_flux_source_is_evaluated_like_its_most_privileged_consumer(kept):
     assert send_write(kept, "gitrepositories", None, build_generation(1)).reason is Reason.FORBIDDEN
 
 
-def test_switch_to_a_privileged_account_shows_reviewers_the_unchanged_fields_too(kept):
+def test_request_to_deploy_as_a_privileged_account_also_shows_the_unchanged_spec_fields(kept):
     old, new = (
         build_generation(1, serviceAccountName=each, path="empty") for each in ("weak", "cleaner")
     )
@@ -202,7 +202,7 @@ def test_resuming_a_kustomization_requires_approval_unless_the_agent_suspended_i
     assert resume_kustomization(kept, 6).reason is Reason.APPROVED
 
 
-def test_gitops_access_digests_match_the_golden_vectors(kept):
+def test_gitops_change_request_hashes_match_the_known_test_vectors(kept):
     """Never change these digests, because existing signatures cannot be migrated."""
     create_source_consumer(kept, sourceRef=GIT, serviceAccountName="cleaner")
     change_source_branch(kept)

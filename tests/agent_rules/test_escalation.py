@@ -356,7 +356,9 @@ class TestPrivilegedServiceAccounts:
             )
 
     @pytest.mark.parametrize("resource", POD_TEMPLATE_KINDS)
-    def test_privileged_account_is_denied_in_every_kind_with_a_pod_template(self, resource):
+    def test_agents_cannot_use_a_privileged_service_account_in_any_kind_with_a_pod_template(
+        self, resource
+    ):
         group, carrier = POD_TEMPLATE_KINDS[resource]
         body = carrier({"serviceAccountName": "strong", "containers": []})
         rights = frozenset({PRIVILEGED_PERMISSIONS["deletes claims"]})
@@ -458,7 +460,7 @@ class TestPrivilegedServiceAccounts:
             )
         )
 
-    def test_workload_under_another_agents_account_is_denied_with_its_own_message(self):
+    def test_running_a_workload_as_another_agent_is_denied_with_a_specific_message(self):
         body = build_deployment(serviceAccountName="anyone")
         [said] = collect_denials(
             ALL,
@@ -473,7 +475,7 @@ class TestPrivilegedServiceAccounts:
         )
         assert "as another agent" in said
 
-    def test_account_that_the_operator_found_to_be_privileged_is_denied(self):
+    def test_agents_cannot_use_a_service_account_that_the_operator_found_to_be_privileged(self):
         """The operator finds permissions in other namespaces, and rarer ones, which the webhook
         does not check with the authorizer.
         """
@@ -495,7 +497,9 @@ class TestPrivilegedServiceAccounts:
             "ServiceAccount",
         )
 
-    def test_agents_are_only_warned_about_escalation_while_no_environment_enforces(self):
+    def test_privilege_escalation_only_causes_a_warning_while_no_environment_is_in_enforce_mode(
+        self,
+    ):
         built = compile_admission_objects(
             SITE, IDENTITIES, (replace(DEFAULT, mode=Mode.AUDIT),), strength=STRENGTH
         )
@@ -528,7 +532,7 @@ class TestManyNames:
         def is_matched(names, home, name):
             return bool(
                 evaluate(
-                    KNOWN.render_namespaced_match_cel(names, "name"),
+                    KNOWN.render_namespaced_name_match_cel(names, "name"),
                     request={"namespace": home},
                     name=name,
                 )
@@ -554,7 +558,9 @@ class TestManyNames:
         assert is_matched(too_many, "other", "app")
         assert is_matched({ALL_ACCOUNTS}, "other", "app")
 
-    def test_wildcard_or_too_many_namespaces_make_the_condition_match_all(self):
+    def test_cel_filter_matches_every_namespace_given_a_wildcard_or_too_many_namespaces_to_list(
+        self,
+    ):
         assert not evaluate(KNOWN.render_in_list_cel({"a", "b"}, "text"), text="c")
         for names in ({"a", "*"}, {f"team-{number}" for number in range(MAX_CHARACTERS // 5)}):
             assert evaluate(KNOWN.render_in_list_cel(names, "text"), text="c")
@@ -727,7 +733,7 @@ class TestRbacWrites:
         assert_denied_everywhere(build_binding_request("runs", "shop"), "may not bind")
         assert_allowed_everywhere(build_binding_request("runs", "quiet"))
 
-    def test_privileged_binding_is_denied_without_the_agent_label_before_1_36(self):
+    def test_agent_cannot_bind_a_privileged_role_even_without_mutating_admission_policies(self):
         older = compile_admission_objects(
             replace(SITE, mutating=False), IDENTITIES, (DEFAULT,), strength=STRENGTH
         )

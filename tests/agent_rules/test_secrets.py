@@ -10,8 +10,8 @@ from countersign.agent_rules.rule import RuleContext
 from countersign.agent_rules.table import UNRECORDED_SECRET_RULE
 from countersign.api.names import ANNOTATION_CREATED_BY
 from countersign.decision.request import Operation, Request, UserInfo
-from countersign.presentation.request_view import read_request
-from countersign.presentation.severity import requires_typed_name
+from countersign.presentation.request_view import parse_change_request_view
+from countersign.presentation.severity import must_reviewer_type_target_name
 from tests.policies._cluster import (
     AGENT_LABELS,
     AGENTS_ONLY,
@@ -65,7 +65,7 @@ SECRET_WITH_DATA = build_secret(a="YQ==", b="Yg==")
         build_secret_write(build_secret(labels={"owner": "helm"}, a="YQ==")),
     ],
 )
-def test_deleting_or_emptying_an_unrecorded_secret_requires_approval(ask):
+def test_deleting_or_emptying_a_secret_requires_approval_if_undo_keeps_no_copy(ask):
     [said] = collect_denials(SECRETS_NOT_RECORDED, ask)
     assert said.startswith(
         f"{REQUIRES_APPROVAL_PREFIX} The agent could delete or empty this Secret."
@@ -83,14 +83,14 @@ def test_deleting_or_emptying_an_unrecorded_secret_requires_approval(ask):
         build_secret_write(SECRET_WITH_DATA, by=ALICE),
     ],
 )
-def test_other_secret_writes_do_not_reach_the_webhook(ask):
+def test_secret_writes_that_erase_nothing_do_not_reach_the_webhook(ask):
     assert (
         list_called_rule_webhooks(SECRETS_NOT_RECORDED, ask),
         collect_denials(SECRETS_NOT_RECORDED, ask),
     ) == ([], [])
 
 
-def test_agent_cannot_claim_an_existing_secret_or_add_an_owner_reference_to_it():
+def test_agent_cannot_pose_as_creator_of_an_existing_secret_or_add_an_owner_reference():
     taken = apply_mutating_policies(
         SECRETS_NOT_RECORDED,
         build_secret_write(
@@ -106,7 +106,7 @@ def test_agent_cannot_claim_an_existing_secret_or_add_an_owner_reference_to_it()
     assert "ownerReferences" in said
 
 
-def test_secret_erasure_digest_matches_the_golden_vector():
+def test_hash_of_a_request_to_erase_a_secret_matches_the_known_test_vector():
     """Never change this digest, because existing signatures cannot be migrated."""
     about = ("", "v1", "secrets", "", "payments", "key", UserInfo(KIRO))
     request = Request("1", Operation.DELETE, *about, None, SECRET_WITH_DATA, dry_run=False)
@@ -122,4 +122,4 @@ def test_secret_erasure_digest_matches_the_golden_vector():
 
 def test_approving_a_secrets_erasure_requires_typing_its_name():
     request = {"spec": {"operation": "CREATE", "target": {"resource": "secrets/erase"}}}
-    assert requires_typed_name(read_request(request), NOW)
+    assert must_reviewer_type_target_name(parse_change_request_view(request), NOW)

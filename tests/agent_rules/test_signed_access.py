@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from countersign.api.names import ALL_AGENTS, LABEL_ACCOUNTS
-from countersign.decision.open_requests import explain_approval_not_needed
+from countersign.decision.open_requests import explain_why_approval_is_no_longer_needed
 from countersign.decision.request import Operation
 from countersign.decision.response import Reason
 from tests.agent_rules._approved_access import MAIN, grant_permission
@@ -71,7 +71,7 @@ each_deed = pytest.mark.parametrize("deed", [request_exec, request_token, reques
 
 
 @each_deed
-def test_privileged_access_requires_approval_which_lasts_an_hour_for_that_agent(story, deed):
+def test_privileged_access_requires_an_approval_that_lasts_one_hour_for_one_agent(story, deed):
     story.update_spec("protectedenvironments", "default", approvals={"useWithin": "8h"})
     name = get_change_request_name(deed(story))
     [request] = story.world.list_change_requests()
@@ -108,7 +108,9 @@ def test_privileged_access_requires_approval_which_lasts_an_hour_for_that_agent(
         ),
     ],
 )
-def test_access_request_digests_match_the_golden_vectors(story, deed, resource, digest):
+def test_privileged_access_request_hashes_match_the_known_test_vectors(
+    story, deed, resource, digest
+):
     """Never change these digests, because existing signatures cannot be migrated."""
     deed(story)
     [request] = story.world.list_change_requests()
@@ -186,7 +188,7 @@ ESCALATING_PERMISSIONS = {
 @pytest.mark.parametrize(
     ("resource", "verb", "within"), ESCALATING_PERMISSIONS.values(), ids=ESCALATING_PERMISSIONS
 )
-def test_account_that_could_escalate_further_is_forbidden_even_after_approval(
+def test_using_a_service_account_that_could_escalate_further_is_denied_even_after_approval(
     story, deed, remembered, resource, verb, within
 ):
     story.sign(get_change_request_name(deed(story)))
@@ -214,13 +216,15 @@ def test_access_is_forbidden_if_another_account_in_the_namespace_could_escalate(
     assert story.world.list_change_requests() == []
 
 
-def test_access_outside_all_environments_is_approved_by_the_default_environment(story):
+def test_default_environment_governs_privileged_access_in_namespaces_of_no_environment(story):
     story.world.create(
         "pods", "app", namespace="kube-system", spec={"serviceAccountName": "coredns"}
     )
     name = get_change_request_name(request_exec(story, namespace="kube-system"))
     assert (
-        explain_approval_not_needed(story.world.list_change_requests()[0], story.world.snapshot())
+        explain_why_approval_is_no_longer_needed(
+            story.world.list_change_requests()[0], story.world.snapshot()
+        )
         == ""
     )
     story.sign(name)
@@ -242,7 +246,7 @@ def test_exec_into_a_kube_system_pod_with_a_secret_is_forbidden(story, spec):
 
 
 @each_deed
-def test_unregistered_account_in_an_agent_namespace_is_also_denied(story, deed):
+def test_using_an_unregistered_service_account_in_an_agent_namespace_is_denied(story, deed):
     story.main.state.freeze()
     story.add_namespace("agents", labels={LABEL_ACCOUNTS: ALL_AGENTS})
     assert (
@@ -259,19 +263,19 @@ def test_access_is_denied_when_rbac_cannot_be_read(story, deed):
 
 
 @each_deed
-def test_audit_mode_only_records_privileged_access(story, deed):
+def test_privileged_access_is_allowed_and_logged_in_audit_mode(story, deed):
     story.update_spec("protectedenvironments", "default", mode="Audit")
     assert deed(story).reason is Reason.AUDIT
 
 
-def test_request_that_matches_no_agent_rule_is_denied(story):
+def test_webhook_denies_a_request_that_reaches_it_but_matches_no_agent_rule(story):
     assert (
         send_request(story, "CREATE", "configmaps", "x", {"metadata": {"name": "x"}}).reason
         is Reason.UNKNOWN
     )
 
 
-def test_denial_metric_counts_by_agent_rule(story):
+def test_denial_metric_is_labelled_with_the_agent_rule_that_denied(story):
     assert request_workload(story, hostPID=True).chain["rule"] == "NodeAccess"
     assert (
         story.main.metrics.registry.get_sample_value(

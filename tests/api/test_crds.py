@@ -8,7 +8,7 @@ import pytest
 
 from countersign.api import crds
 from countersign.api.types import Change, Requester
-from countersign.signatures.statement import render_statement
+from countersign.signatures.statement import render_text_to_sign
 from tests.chart.manifests import render_crd_files
 from tests.controlplane.paths import ROOT
 from tests.support.objects import build_change_request
@@ -46,7 +46,7 @@ def test_chart_contains_exactly_the_generated_crds():
 
 
 @pytest.mark.parametrize("kind", MANIFESTS)
-def test_every_nested_schema_is_structural_closed_and_size_limited(kind):
+def test_every_nested_crd_schema_is_structural_size_limited_and_allows_no_unknown_fields(kind):
     for path, level in walk_schemas(get_crd_schema(kind)):
         if path == ".metadata":
             continue
@@ -130,7 +130,7 @@ def test_change_request_status_defaults_to_pending():
     assert (status["default"], status["properties"]["outcome"]["default"]) == ({}, "Pending")
 
 
-def test_change_request_spec_fields_are_in_the_order_of_the_signed_statement():
+def test_change_request_spec_fields_are_in_the_same_order_as_in_the_text_that_reviewers_sign():
     spec = get_crd_schema("ChangeRequest")["properties"]["spec"]
     leaves = [
         path.lstrip(".")
@@ -140,7 +140,7 @@ def test_change_request_spec_fields_are_in_the_order_of_the_signed_statement():
     # Each field corresponds to one line of the statement.
     empty = build_change_request(change=Change(), requester=Requester("u", "k"), environments=())
     assert leaves == [
-        *(line.partition(":")[0] for line in render_statement(empty).splitlines()[1:]),
+        *(line.partition(":")[0] for line in render_text_to_sign(empty).splitlines()[1:]),
         "statement",
     ]
 

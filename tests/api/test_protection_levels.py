@@ -30,17 +30,19 @@ def test_protected_label_encodes_who_requires_approval_and_in_which_mode(
         build_environment(f"e{index}", level, mode=mode)
         for index, (level, mode) in enumerate(environments)
     ]
-    value = protection_levels.compute_protected_label(build_namespace("shop"), covering)
+    value = protection_levels.compute_namespace_protection_label(build_namespace("shop"), covering)
     for held_by, expected in (((PEOPLE, EVERYONE), people), ((EVERYONE,), machines)):
-        assert (value in protection_levels.list_enforced_label_values(held_by)) is (
+        assert (value in protection_levels.list_label_values_for_enforce_mode(held_by)) is (
             expected is ENFORCE
         )
-        assert (value in protection_levels.list_audit_label_values(held_by)) is (expected is AUDIT)
+        assert (value in protection_levels.list_label_values_for_audit_mode(held_by)) is (
+            expected is AUDIT
+        )
 
 
-def test_environment_that_excludes_a_namespace_gives_it_no_protection_level():
+def test_namespace_excluded_from_an_environment_is_not_labelled_as_protected():
     assert (
-        protection_levels.compute_protected_label(
+        protection_levels.compute_namespace_protection_label(
             build_namespace("shop"), [build_environment("e", EVERYONE, exclude=("shop",))]
         )
         is None

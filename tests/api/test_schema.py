@@ -82,7 +82,7 @@ def test_agent_identity_is_parsed_with_all_fields():
     )
 
 
-def test_sponsor_from_username_is_parsed():
+def test_agent_identity_that_takes_its_sponsor_from_the_username_is_parsed():
     assert parse_agent_identity(
         build_resource("AgentIdentity", MINIMAL["AgentIdentity"])
     ).sponsor_from_username
@@ -152,7 +152,7 @@ def test_object_metadata_is_parsed_with_all_fields():
     ) == Meta("bob", "u", "7", 3, datetime(2026, 11, 22, 21, tzinfo=UTC), deleting=True)
 
 
-def test_metadata_of_an_unstored_object_has_only_a_name():
+def test_metadata_of_an_object_not_yet_created_has_only_a_name():
     assert parse_meta({"metadata": {"name": "bob", "creationTimestamp": None}}) == Meta("bob")
 
 
@@ -208,7 +208,7 @@ def test_parsed_resources_are_immutable(kind):
         PARSERS[kind](build_resource(kind, SPECS[kind])).meta = Meta("other")
 
 
-def test_parsed_namespace_has_the_digest_that_a_deletion_approval_covers():
+def test_parsed_namespace_has_the_same_hash_that_an_approval_of_its_deletion_signs():
     document = {
         "metadata": {
             "name": "payments",

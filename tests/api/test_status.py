@@ -7,14 +7,14 @@ import pytest
 from countersign.api import sentences
 from countersign.api.retention import Retention
 from countersign.api.status import (
-    read_bypasses,
-    read_cause,
-    read_losses,
-    read_progress,
-    read_retention,
-    write_bypasses,
-    write_losses,
-    write_retention,
+    build_bypass_status_fields,
+    build_loss_status_fields,
+    build_retention_status_fields,
+    read_bypasses_from_status,
+    read_change_request_progress,
+    read_change_request_status_cause,
+    read_losses_from_status,
+    read_retention_from_status,
 )
 from countersign.api.status_types import Cause, Loss, LossKind, LossList, ReportedBypass
 from countersign.api.suspension import describe_suspension, is_suspension_enforced
@@ -58,48 +58,64 @@ LOSSES = {
 
 
 @pytest.mark.parametrize(("sentence", "retention"), RETENTIONS.items())
-def test_retention_round_trips_through_fields_and_through_the_sentence(sentence, retention):
-    status = write_retention(retention)
+def test_retention_round_trips_through_both_structured_status_fields_and_status_text(
+    sentence, retention
+):
+    status = build_retention_status_fields(retention)
     ChangeRequestStatus.model_validate(status)
     assert status["kept"] == sentence
-    assert read_retention(status) == read_retention({"kept": sentence}) == retention
+    assert (
+        read_retention_from_status(status)
+        == read_retention_from_status({"kept": sentence})
+        == retention
+    )
 
 
 @pytest.mark.parametrize("count", [1, 60])
-def test_retention_fields_keep_what_the_sentence_garbles_or_truncates(count):
+def test_structured_retention_fields_preserve_names_that_the_status_text_truncates(count):
     retention = Retention(lost=(f"widgets shop/a; b{'c' * 60}",) * count)
-    status = truncate_status("changerequests", write_retention(retention))
-    assert read_retention(status) == retention != sentences.parse_retention(status["kept"])
+    status = truncate_status("changerequests", build_retention_status_fields(retention))
+    assert (
+        read_retention_from_status(status)
+        == retention
+        != sentences.parse_data_retention_message(status["kept"])
+    )
 
 
-def test_a_sentence_that_an_earlier_operator_changed_overrides_stale_fields():
-    promised = write_retention(Retention(span="7d", objects="a copy of it"))
-    assert not read_retention(
+def test_status_text_changed_by_an_older_operator_overrides_stale_retention_fields():
+    promised = build_retention_status_fields(Retention(span="7d", objects="a copy of it"))
+    assert not read_retention_from_status(
         {**promised, "kept": f"No longer kept since {TIME}."}
     ).restorable_items
-    assert not read_retention({**promised, "kept": ""}).restorable_items
+    assert not read_retention_from_status({**promised, "kept": ""}).restorable_items
 
 
 @pytest.mark.parametrize("sentence", ["Archived: all.", "Kept until 2026-13-45: a copy of it."])
-def test_an_unknown_retention_sentence_promises_nothing(sentence):
-    assert read_retention({"kept": f"{sentence} Lost for good: a."}) == Retention(lost=("a",))
+def test_unrecognised_retention_text_is_not_read_as_meaning_that_data_is_restorable(sentence):
+    assert read_retention_from_status({"kept": f"{sentence} Lost for good: a."}) == Retention(
+        lost=("a",)
+    )
 
 
 @pytest.mark.parametrize(("line", "loss"), LOSSES.items())
-def test_a_loss_round_trips_through_fields_and_through_its_line(line, loss):
-    status = write_losses(LossList((loss,)))
+def test_resource_lost_in_a_deletion_round_trips_through_status_fields_and_status_text(line, loss):
+    status = build_loss_status_fields(LossList((loss,)))
     ChangeRequestStatus.model_validate(status)
     assert status["losses"] == [line]
-    assert read_losses({**status, "losses": []}).items == (loss,)
-    assert read_losses({"losses": [line]}).items == (loss,)
+    assert read_losses_from_status({**status, "losses": []}).items == (loss,)
+    assert read_losses_from_status({"losses": [line]}).items == (loss,)
 
 
-def test_unlisted_losses_are_counted_after_their_kind():
+def test_truncated_list_of_lost_resources_counts_omitted_pvcs_and_load_balancers_separately():
     claim, *_, balancer = LOSSES.values()
     losses = LossList((claim, balancer), more_claims=7, more_load_balancers=2)
-    status = write_losses(losses)
+    status = build_loss_status_fields(losses)
     assert status["losses"][1::2] == ["and 7 more claims", "and 2 more load balancers"]
-    assert read_losses(status) == read_losses({"losses": status["losses"]}) == losses
+    assert (
+        read_losses_from_status(status)
+        == read_losses_from_status({"losses": status["losses"]})
+        == losses
+    )
 
 
 @pytest.mark.parametrize("bypass", BYPASSES, ids=lambda each: each.name)
@@ -111,23 +127,27 @@ def test_unlisted_losses_are_counted_after_their_kind():
         ("in a, b and for c", ("RoleBinding a/x",), ("a", "b")),
     ],
 )
-def test_a_bypass_round_trips_through_fields_and_through_the_sentence(
+def test_reported_agent_bypass_round_trips_through_status_fields_and_status_text(
     bypass, where, by, namespaces
 ):
     report = OpenBypass(bypass, where, by, namespaces=namespaces).report
-    status = write_bypasses([report])
+    status = build_bypass_status_fields([report])
     AgentIdentityStatus.model_validate(status)
-    assert read_bypasses(status) == read_bypasses({"bypasses": status["bypasses"]}) == [report]
+    assert (
+        read_bypasses_from_status(status)
+        == read_bypasses_from_status({"bypasses": status["bypasses"]})
+        == [report]
+    )
 
 
-def test_bypass_fields_name_the_namespaces_that_the_sentence_only_counts():
+def test_bypass_status_fields_list_all_namespaces_even_if_the_status_text_omits_some():
     description = "CanReadSecrets in a, b, c and 1 more: it may read Secrets."
-    status = write_bypasses(
+    status = build_bypass_status_fields(
         [ReportedBypass("CanReadSecrets", description, "x.", namespaces=tuple("abcd"))]
     )
-    assert read_bypasses(status)[0].namespaces == tuple("abcd")
-    assert read_bypasses({"bypasses": status["bypasses"]})[0].namespaces == tuple("abc")
-    assert read_bypasses({**status, "bypasses": []}) == []
+    assert read_bypasses_from_status(status)[0].namespaces == tuple("abcd")
+    assert read_bypasses_from_status({"bypasses": status["bypasses"]})[0].namespaces == tuple("abc")
+    assert read_bypasses_from_status({**status, "bypasses": []}) == []
 
 
 @pytest.mark.parametrize(
@@ -143,23 +163,25 @@ def test_bypass_fields_name_the_namespaces_that_the_sentence_only_counts():
         ("Rejected", 'bob rejected it: "we tried, and that failed: twice"', None),
     ],
 )
-def test_the_cause_is_parsed_only_if_the_field_is_absent(outcome, message, cause):
+def test_cause_is_parsed_from_the_status_message_only_if_the_cause_field_is_absent(
+    outcome, message, cause
+):
     status = {"outcome": outcome, "message": message}
-    assert read_cause(status) is cause
-    assert read_cause({**status, "cause": ""}) is None
-    assert read_cause({"outcome": outcome, "cause": cause or ""}) is cause
+    assert read_change_request_status_cause(status) is cause
+    assert read_change_request_status_cause({**status, "cause": ""}) is None
+    assert read_change_request_status_cause({"outcome": outcome, "cause": cause or ""}) is cause
 
 
-def test_the_default_outcome_does_not_count_as_reconciled():
-    assert read_progress({"outcome": "Pending"}).outcome is None
-    assert read_progress({"outcome": "Pending", "message": "."}).outcome == "Pending"
+def test_default_pending_status_is_not_mistaken_for_one_written_by_the_operator():
+    assert read_change_request_progress({"outcome": "Pending"}).outcome is None
+    assert read_change_request_progress({"outcome": "Pending", "message": "."}).outcome == "Pending"
 
 
-def test_a_suspension_is_enforced_only_if_the_status_names_that_suspension():
+def test_agent_suspension_counts_as_enforced_only_if_the_status_names_that_same_suspension():
     earlier, current = Suspension("1a", "bob", NOW), Suspension("2b", "carol", NOW)
 
     def status(state="True", about=earlier, **fields):
-        message = sentences.render_enforced_suspension(describe_suspension(about))
+        message = sentences.render_suspension_enforced_message(describe_suspension(about))
         return {
             "conditions": [{"type": "Suspended", "status": state, "message": message}],
             **fields,

@@ -6,7 +6,7 @@ from countersign.api.views import read_agent, read_environment, read_reviewer
 METADATA = {"name": "one", "uid": "1", "generation": 2}
 
 
-def test_agent_view_agrees_with_the_schema():
+def test_read_only_view_of_an_agent_identity_agrees_with_the_schema_parser():
     subjects = [
         {"kind": "Group", "name": "via-agent"},
         {"kind": "ServiceAccount", "namespace": "agents", "name": "kiro"},
@@ -17,7 +17,7 @@ def test_agent_view_agrees_with_the_schema():
     assert view.service_accounts == [("ServiceAccount", "agents", "kiro")]
 
 
-def test_environment_view_agrees_with_the_schema():
+def test_read_only_view_of_an_environment_agrees_with_the_schema_parser():
     spec = {
         "mode": "Audit",
         "protectFrom": "People",
@@ -42,7 +42,7 @@ def test_a_condition_about_an_earlier_generation_is_not_current():
     assert view.conditions.get("InForce").status == "True"
 
 
-def test_an_empty_document_gives_an_empty_view():
+def test_empty_object_gives_a_read_only_view_with_empty_fields():
     assert not any(read_reviewer({}))
     assert read_agent(None).suspension.id == ""
     assert read_environment({}).conditions.get("InForce").status == ""

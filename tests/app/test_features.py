@@ -10,16 +10,16 @@ from countersign.app import features
 from countersign.app.features import FEATURES, load_function
 
 
-def test_every_package_in_features_is_listed():
+def test_every_package_in_the_features_directory_is_in_the_feature_list():
     packages = {path.parent.name for path in Path(package.__file__).parent.glob("*/__init__.py")}
     assert {feature.package for feature in FEATURES} == packages
 
 
 @pytest.mark.parametrize("feature", FEATURES, ids=lambda feature: feature.package)
-def test_every_entry_names_an_existing_function(feature):
+def test_every_feature_command_and_hook_names_an_existing_function(feature):
     entries = [*feature.commands.values(), *feature.completions.values(), *feature.hooks.values()]
     assert entries
-    assert all(callable(load_function(feature.qualify(entry))) for entry in entries)
+    assert all(callable(load_function(feature.build_import_path(entry))) for entry in entries)
 
 
 @pytest.mark.parametrize("process", ["webhook", "operator", "serve-page"])
@@ -33,7 +33,7 @@ def test_every_entry_names_an_existing_function(feature):
         ("notifications", "NOTIFICATIONS", "recipients"),
     ],
 )
-def test_process_refuses_to_start_without_an_enabled_feature(
+def test_process_refuses_to_start_if_an_enabled_feature_is_missing_from_the_build(
     process, missing, variable, value, tmp_path, monkeypatch, capsys
 ):
     (tmp_path / "recipients").mkdir()

@@ -73,7 +73,7 @@ class OperatorProcessHarness:
         self.stop = asyncio.Event()
 
     def start_task(self):
-        return asyncio.create_task(module._lead_until_stopped(self.stop, self.parts))
+        return asyncio.create_task(module._run_as_leader_until_stopped(self.stop, self.parts))
 
 
 @pytest.fixture

@@ -140,7 +140,9 @@ async def test_selftest_retries_and_passes_once_the_webhook_denies_the_deletion(
         ),
     ],
 )
-async def test_selftest_fails_on_any_other_response_and_reports_it(answer, begins):
+async def test_selftest_fails_on_any_response_but_a_webhook_denial_and_reports_that_response(
+    answer, begins
+):
     verdict, api, _ = await run_selftest(answer)
     assert not verdict.passed
     assert verdict.lines[0].startswith(begins)
@@ -190,7 +192,9 @@ async def test_selftest_namespace_is_labelled_to_match_the_default_environment()
     {"exclude": [NAME]},
     {"selector": {"matchExpressions": [{"key": "kubernetes.io/metadata.name", "operator": "In", "values": ["payments"]}]}},
 ])  # fmt: skip
-async def test_selftest_reports_not_tested_if_default_cannot_match_its_namespace(namespaces):
+async def test_selftest_reports_not_tested_if_the_default_environment_cannot_cover_its_namespace(
+    namespaces,
+):
     """The API server sets each namespace's name label, and nobody can change it to another name."""
     verdict, api, _ = await run_selftest(
         PASSED, objects={DEFAULT: build_default_environment(namespaces=namespaces)}
@@ -257,7 +261,7 @@ def test_generated_labels_match_any_satisfiable_selector(selector):
     assert selector.matches(build_matching_labels(selector))
 
 
-def test_only_a_denial_by_our_own_webhook_counts_as_proof():
+def test_selftest_passes_only_if_the_denial_comes_from_countersigns_webhook():
     """Only the API server writes `denied the request` with the name of our webhook. RBAC errors
     repeat names that the requester can choose.
     """

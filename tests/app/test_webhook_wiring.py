@@ -47,7 +47,7 @@ async def post_invalid_body(app, paths, *, client_name):
 
 
 @pytest.mark.parametrize(("client_name", "status"), [("", 403), ("kube-apiserver", 400)])
-async def test_every_review_route_checks_the_client_certificate_before_it_parses(
+async def test_every_webhook_route_checks_the_client_certificate_before_parsing_the_body(
     app, review_paths, client_name, status
 ):
     statuses = await post_invalid_body(app, review_paths, client_name=client_name)

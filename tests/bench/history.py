@@ -11,8 +11,11 @@ import time
 from collections import Counter, defaultdict
 from pathlib import Path
 
-from countersign.features.undo.history.entry import parse_entry
-from countersign.features.undo.history.eviction import choose_pool, compute_entry_cost
+from countersign.features.undo.history.entry import parse_history_entry
+from countersign.features.undo.history.eviction import (
+    choose_eviction_pool,
+    compute_entry_storage_cost,
+)
 from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.cluster import running_cluster
@@ -113,11 +116,11 @@ def day(cluster):
         path("configmaps", namespace="countersign-history"),
         labelSelector=f"kube-countersign.dev/namespace={name}",
     )
-    for entry in filter(None, map(parse_entry, found)):
+    for entry in filter(None, map(parse_history_entry, found)):
         sizes[
-            choose_pool(entry, "")
+            choose_eviction_pool(entry, "")
             + (" of Helm's releases" if entry.place.name == "release" else "")
-        ] += compute_entry_cost(entry, 128 * 2**20)
+        ] += compute_entry_storage_cost(entry, 128 * 2**20)
     print(
         f"times {AGENTS}: {AGENTS * len(found)} entries;",
         ", ".join(f"{pool} {AGENTS * size / 2**20:.1f} MiB" for pool, size in sizes.items()),

@@ -136,7 +136,9 @@ class Stage:
         }
 
         async def record() -> None:
-            await self._history.recorder.handle_review(render_canonical_json(review).encode())
+            await self._history.recorder.handle_admission_review(
+                render_canonical_json(review).encode()
+            )
             await self._history.recorder.drain_background_writes()
 
         asyncio.run(record())

@@ -7,7 +7,7 @@ from countersign.cache.owners import OwnerResolver, find_owned_pvcs
 from tests.cache._owner_chain import OwnershipGraph
 
 
-async def test_pvcs_are_found_through_any_depth_of_owners():
+async def test_pvcs_are_found_through_a_chain_of_owner_references():
     family = OwnershipGraph(
         claim1="StatefulSet/db",
         claim2="StatefulSet/db",
@@ -21,7 +21,7 @@ async def test_pvcs_are_found_through_any_depth_of_owners():
     assert await family.count_losses("Database/none") == Losses(volumes=0)
 
 
-async def test_openshift_project_counts_as_its_namespace():
+async def test_openshift_project_is_treated_as_the_namespace_of_the_same_name():
     """OpenShift also serves each namespace as a Project, with the same UID."""
     project = Target("project.openshift.io", "v1", "projects", "shop", "", "the-uid")
     home = {"metadata": {"name": "shop", "uid": "the-uid"}}
@@ -43,13 +43,13 @@ async def test_each_owner_is_read_once():
     assert sorted(family.reads) == ["Database/db", "StatefulSet/db"]
 
 
-async def test_pvc_owned_by_a_pod_does_not_count_as_data():
+async def test_pvc_owned_by_a_pod_does_not_count_as_data_lost_in_a_deletion():
     family = OwnershipGraph(claim1="Pod/run", Pod_run="StatefulSet/db")
     assert await family.count_losses("StatefulSet/db") == Losses(volumes=0)
 
 
 @pytest.mark.parametrize("owner", ["Database/db", "Unserved/x"])
-async def test_pvc_with_an_unreadable_owner_counts_as_lost(owner):
+async def test_pvc_whose_owner_cannot_be_read_is_assumed_to_be_lost_in_the_deletion(owner):
     family = OwnershipGraph(claim1=owner)
     family.secret = {"databases"}
     assert (await family.count_losses("StatefulSet/other")).volumes == 1
@@ -86,7 +86,7 @@ async def test_long_owner_chain_is_followed_for_at_most_20_steps():
     assert len(family.reads) == 20
 
 
-async def test_cluster_scoped_owner_includes_the_pvcs_of_its_namespaces():
+async def test_deleting_a_cluster_scoped_owner_counts_the_pvcs_in_the_namespaces_it_owns():
     family = OwnershipGraph(shop="Team/a", claim1="", other="")
     found = await family.count_losses(
         "Team/a", kind="teams.example.com", namespaces=("shop", "other")
@@ -101,7 +101,7 @@ async def test_cluster_scoped_owner_includes_the_pvcs_of_its_namespaces():
     ).volumes == 0
 
 
-async def test_pvcs_that_a_known_operator_tracks_by_label_count_as_lost():
+async def test_deleting_a_database_counts_the_pvcs_that_its_operator_links_to_it_by_label():
     family = OwnershipGraph(claim1="", claim2="")
     target = Target("acid.zalan.do", "v1", "postgresqls", "db", "shop", "u")
     claims = [

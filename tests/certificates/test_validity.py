@@ -115,7 +115,7 @@ def can_openssl_connect(given, authorities):
 
 
 @pytest.mark.parametrize(("given", "authorities"), GOOD.values(), ids=GOOD)
-def test_valid_certificate_is_accepted_as_by_openssl(given, authorities):
+def test_valid_certificate_is_accepted_by_both_our_validation_and_openssl(given, authorities):
     chain = verify_certificate_chain(given, build_trust_store(authorities), NAME, NOW)
     assert chain[0] == given.certificates[0]
     assert chain[-1] == authorities[-1].certificates[0]
@@ -123,7 +123,9 @@ def test_valid_certificate_is_accepted_as_by_openssl(given, authorities):
 
 
 @pytest.mark.parametrize(("given", "authorities", "why"), BAD.values(), ids=BAD)
-def test_invalid_certificate_is_rejected_as_by_openssl(given, authorities, why):
+def test_invalid_certificate_is_rejected_by_both_our_validation_and_openssl(
+    given, authorities, why
+):
     with pytest.raises(UnusableCertificateError, match=why):
         verify_certificate_chain(given, build_trust_store(authorities), NAME, NOW)
     assert not can_openssl_connect(given, authorities)

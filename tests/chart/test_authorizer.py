@@ -27,7 +27,9 @@ def test_authorizer_objects_and_permissions_are_absent_by_default(chart: Chart) 
         assert get_container_env(chart, process)["COUNTERSIGN_AUTHORIZER"] == "false"
 
 
-def test_enabling_authorizer_adds_an_empty_config_map_and_two_grants(chart: Chart) -> None:
+def test_enabling_the_authorizer_adds_an_empty_config_map_and_two_rbac_permissions(
+    chart: Chart,
+) -> None:
     assert chart.names({**NAMED, **CHOSEN}) - chart.names() == {
         ("ConfigMap", "countersign-authorizer")
     }
@@ -59,5 +61,7 @@ def test_webhook_service_uses_the_configured_cluster_ip(chart: Chart) -> None:
     assert chart.find("Service", "countersign-webhook", given)["spec"]["clusterIP"] == "10.96.7.7"
 
 
-def test_authorizer_config_map_exists_in_out_of_cluster_mode(chart: Chart) -> None:
+def test_authorizer_config_map_is_rendered_when_countersign_runs_outside_the_cluster(
+    chart: Chart,
+) -> None:
     assert ("ConfigMap", "countersign-authorizer") in chart.names({**OUT_OF_CLUSTER, **CHOSEN})

@@ -56,7 +56,7 @@ def test_system_namespaces_require_approval_from_agents_only(
         ] == levels
 
 
-def test_system_namespaces_environment_is_applied_before_default(
+def test_helm_applies_the_system_namespaces_environment_before_the_default_environment(
     chart: Chart,
 ) -> None:
     """Helm applies objects of one kind in this order.
@@ -69,7 +69,7 @@ def test_system_namespaces_environment_is_applied_before_default(
     ] == ["system-namespaces", "default"]
 
 
-def test_registration_field_is_rendered_only_when_set_in_values(chart: Chart) -> None:
+def test_reviewer_registration_field_is_rendered_only_when_set_in_helm_values(chart: Chart) -> None:
     """Helm applies what it renders. If the field were rendered, the next upgrade would try to
     reopen a registration that the operator has closed.
     """
@@ -80,11 +80,13 @@ def test_registration_field_is_rendered_only_when_set_in_values(chart: Chart) ->
     )
 
 
-def test_empty_own_work_value_disables_own_work(chart: Chart) -> None:
+def test_empty_helm_value_turns_off_unapproved_deletion_of_objects_the_agent_created(
+    chart: Chart,
+) -> None:
     assert parse_environment(render_default_environment(chart, ownWork="")).own_work is None
 
 
-def test_keep_deleted_defaults_to_seven_days_and_can_be_zero(chart: Chart) -> None:
+def test_retention_of_deleted_data_defaults_to_seven_days_and_can_be_zero(chart: Chart) -> None:
     """The default is not rendered, because pods from before an upgrade reject unknown fields."""
     assert "keepDeleted" not in render_default_environment(chart)["spec"]
     assert parse_environment(render_default_environment(chart)).keep_deleted == timedelta(days=7)
@@ -94,7 +96,9 @@ def test_keep_deleted_defaults_to_seven_days_and_can_be_zero(chart: Chart) -> No
     )
 
 
-def test_protect_defaults_to_everything_and_can_be_set_to_data(chart: Chart) -> None:
+def test_default_environment_protects_everything_unless_set_to_protect_only_data(
+    chart: Chart,
+) -> None:
     assert parse_environment(render_default_environment(chart)).protect is Protect.EVERYTHING
     assert (
         parse_environment(render_default_environment(chart, protect="Data")).protect is Protect.DATA
@@ -131,7 +135,7 @@ def test_chart_values_reach_the_default_environment(chart: Chart) -> None:
     assert parse_environment(obj).meta.name == "default"
 
 
-def test_people_confirm_is_valid_only_if_humans_require_approval(chart):
+def test_letting_humans_confirm_their_own_changes_is_valid_only_if_they_need_approval(chart):
     values = {**NAMED, "default": {"protectFrom": "People", "peopleConfirm": True}}
     assert chart.find("ProtectedEnvironment", "default", values)["spec"]["peopleConfirm"] is True
     assert "peopleConfirm" not in chart.find("ProtectedEnvironment", "default")["spec"], (

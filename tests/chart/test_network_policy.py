@@ -39,7 +39,7 @@ def test_default_network_policy_allows_any_source_and_all_egress(
     assert listening["containerPort"] == PORTS[process]
 
 
-def test_from_cidrs_restrict_ingress_to_the_webhook_only(chart: Chart) -> None:
+def test_configured_source_cidrs_restrict_ingress_to_the_webhook_only(chart: Chart) -> None:
     values: dict[str, Any] = {"from": ["10.0.0.1/32", "fd00::1/128"]}
     blocks = [{"ipBlock": {"cidr": cidr}} for cidr in values["from"]]
     assert get_network_policy_spec(chart, "webhook", **values)["ingress"][0]["from"] == blocks
@@ -70,6 +70,8 @@ def test_api_server_cidrs_restrict_egress_to_api_server_and_dns(chart: Chart, pr
     assert {port["port"] for port in to_dns["ports"]} == {53}
 
 
-def test_no_network_policy_when_disabled_or_out_of_cluster(chart: Chart) -> None:
+def test_no_network_policy_is_rendered_if_disabled_or_running_outside_the_cluster(
+    chart: Chart,
+) -> None:
     for values in ({**NAMED, "networkPolicy": {"enabled": False}}, OUT_OF_CLUSTER):
         assert not [name for kind, name in chart.names(values) if kind == "NetworkPolicy"]

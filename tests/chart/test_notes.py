@@ -157,7 +157,9 @@ def test_the_notes_say_that_secrets_are_copied_only_if_they_are(
     assert ("--set history.secrets=false" in notes) is is_told
 
 
-def test_the_restricted_example_copies_no_secrets(chart: Chart) -> None:
+def test_restricted_example_values_turn_off_copying_secrets_to_the_undo_history(
+    chart: Chart,
+) -> None:
     values = {**NAMED, **yaml.safe_load((CHART / "examples/restricted.yaml").read_text())}
     assert "copies the Secrets" not in chart.notes(values)
     for name in ("countersign-webhook", "countersign-operator"):

@@ -47,7 +47,9 @@ CHOSEN: dict[str, Any] = {
 }
 
 
-def test_out_of_cluster_mode_omits_only_the_workload_objects(chart: Chart) -> None:
+def test_running_outside_the_cluster_omits_only_the_workload_objects_from_the_chart(
+    chart: Chart,
+) -> None:
     inside, outside = chart.names(NAMED), chart.names(OUT_OF_CLUSTER)
     assert inside - outside == RUNNING
     assert outside < inside

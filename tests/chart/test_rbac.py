@@ -23,7 +23,7 @@ from countersign.api.types import (
 )
 from countersign.operator.protection.compile import build_admission_objects
 from countersign.policies.objects import ClusterConfig
-from countersign.policies.self_protection.fallback import build_fallback_policies
+from countersign.policies.self_protection.fallback import build_fallback_policies_for_webhooks
 from countersign.policies.shards import MAX_SHARDS
 from countersign.rbac.bypasses import BYPASSES
 from countersign.rbac.evaluate import find_permission_scopes
@@ -120,7 +120,7 @@ def test_webhook_and_operator_may_get_every_protected_kind(
     assert (row.resource.group, row.resource.resource, "get", "") in set(expand_role_grants(role))
 
 
-def test_data_owners_role_grants_read_access_to_known_data_owners(chart: Chart) -> None:
+def test_data_owners_role_may_read_the_known_custom_resources_that_own_data(chart: Chart) -> None:
     role = chart.find("ClusterRole", "countersign-data-owners")
     assert set(expand_role_grants(role)) == {
         (kind.group, kind.resource, verb, "") for kind in DATA_OWNERS for verb in ("get", "list")
@@ -162,7 +162,9 @@ def test_webhook_may_read_only_its_tls_secret(chart: Chart) -> None:
     }
 
 
-def test_webhook_role_for_listed_kinds_is_aggregated_by_label(chart: Chart) -> None:
+def test_webhook_role_for_reading_additional_protected_kinds_is_aggregated_by_label(
+    chart: Chart,
+) -> None:
     role = chart.find("ClusterRole", "countersign-webhook-listed")
     assert role["aggregationRule"] == {
         "clusterRoleSelectors": [{"matchLabels": {f"{GROUP}/aggregate-to-webhook": "true"}}]
@@ -218,7 +220,7 @@ def test_operator_role_has_only_the_expected_namespaced_permissions(chart: Chart
     }
 
 
-def test_operator_may_change_only_its_own_admission_objects(
+def test_operator_may_change_only_its_own_admission_policies_and_webhook_configurations(
     chart: Chart, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The test compiles the maximum number of agents, so that it gets every possible admission
@@ -251,8 +253,10 @@ def test_operator_may_change_only_its_own_admission_objects(
         for guard in (
             *wanted,
             *build_admission_objects(replace(site, mutating=False), identities[:1], [environment]),
-            *build_fallback_policies(wanted[-1]),
-            *build_fallback_policies(build_admission_objects(site, identities[:1], [])[-1]),
+            *build_fallback_policies_for_webhooks(wanted[-1]),
+            *build_fallback_policies_for_webhooks(
+                build_admission_objects(site, identities[:1], [])[-1]
+            ),
         )
     }
     earlier = (
@@ -294,7 +298,7 @@ def test_reviewer_role_may_only_read_and_create_approvals(chart: Chart) -> None:
     } | {(GROUP, "approvals", "create", "")}
 
 
-def test_break_glass_role_may_register_reviewers_and_bind_their_role(
+def test_break_glass_role_may_register_reviewers_and_bind_the_reviewer_role(
     chart: Chart,
 ) -> None:
     held = get_role_grants(chart, "countersign-break-glass")
@@ -361,7 +365,7 @@ def test_agent_role_grants_all_ordinary_verbs_so_that_admission_decides(
     } == ORDINARY
 
 
-def test_agent_role_has_no_direct_bypass_and_cannot_read_secrets(chart: Chart) -> None:
+def test_agent_role_cannot_directly_bypass_countersign_or_read_secrets(chart: Chart) -> None:
     """This checks the whole BYPASSES table, including permissions whose use our own admission
     policies deny.
     """
@@ -393,7 +397,7 @@ def test_agent_role_cannot_write_status_subresources(agent: set[Grant]) -> None:
     assert {grant[2] for grant in agent if grant[1].endswith("/status")} == {"get"}
 
 
-def test_agent_may_read_and_patch_change_requests_but_no_other_kind_of_ours(
+def test_agent_may_read_and_patch_change_requests_but_no_other_countersign_resource(
     chart: Chart, agent: set[Grant]
 ) -> None:
     assert GROUP not in {grant[0] for grant in agent}
@@ -402,7 +406,9 @@ def test_agent_may_read_and_patch_change_requests_but_no_other_kind_of_ours(
     }
 
 
-def test_agent_secret_access_needs_a_separate_unbound_role(chart: Chart, agent: set[Grant]) -> None:
+def test_agents_get_secret_access_only_from_a_separate_role_that_is_not_bound_by_default(
+    chart: Chart, agent: set[Grant]
+) -> None:
     assert "secrets" not in {grant[1] for grant in agent}
     role = chart.find("ClusterRole", "countersign-agent-secrets")
     assert not [key for key in role["metadata"]["labels"] if "aggregate-to" in key]

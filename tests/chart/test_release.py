@@ -45,7 +45,9 @@ def test_workflows_use_only_pinned_actions_and_no_inline_expressions() -> None:
     )
 
 
-def test_name_owner_script_replaces_the_organisation_placeholder(tmp_path: Path) -> None:
+def test_release_script_replaces_the_organisation_placeholder_with_the_repository_owner(
+    tmp_path: Path,
+) -> None:
     shutil.copytree(ROOT / ".github", tmp_path / ".github")
     shutil.copytree(ROOT / "charts", tmp_path / "charts")
     subprocess.run([tmp_path / ".github/name-owner", "Acme-Inc/guards"], check=True)

@@ -47,7 +47,9 @@ def list_granted(objects: list[Object], account: str) -> Iterator[Permission]:
 
 
 @pytest.mark.parametrize("heading", _COMPONENTS)
-def test_page_lists_exactly_the_permissions_of_each_component(chart: Chart, heading: str) -> None:
+def test_security_docs_list_exactly_the_permissions_of_each_component(
+    chart: Chart, heading: str
+) -> None:
     documented = {
         (scope, verb, resource.strip("`"))
         for scope, verbs, resources, _ in list_rows(heading)
@@ -57,7 +59,7 @@ def test_page_lists_exactly_the_permissions_of_each_component(chart: Chart, head
     assert documented == set(list_granted(chart.objects(_ALL_FEATURES), account))
 
 
-def test_page_describes_every_role_for_people_and_agents(chart: Chart) -> None:
+def test_security_docs_describe_every_role_for_people_and_agents(chart: Chart) -> None:
     objects = chart.objects(_ALL_FEATURES)
     bound = {each["roleRef"]["name"] for each in objects if "roleRef" in each}
     unbound = {
@@ -67,7 +69,7 @@ def test_page_describes_every_role_for_people_and_agents(chart: Chart) -> None:
     assert unbound - described == {"countersign-data-owners"}  # aggregated for the components
 
 
-def test_page_names_everything_that_helm_leaves_behind(chart: Chart) -> None:
+def test_security_docs_name_everything_that_helm_uninstall_leaves_behind(chart: Chart) -> None:
     kept = {
         each["metadata"]["name"]
         for each in chart.objects(_ALL_FEATURES)
@@ -77,7 +79,7 @@ def test_page_names_everything_that_helm_leaves_behind(chart: Chart) -> None:
     assert kept <= set(_PAGE.section("What remains after an uninstall").inline_code())
 
 
-def test_page_lists_the_port_of_every_container(chart: Chart) -> None:
+def test_security_docs_list_the_port_of_every_container(chart: Chart) -> None:
     documented = {
         (_COMPONENTS[component], int(port.partition(",")[0]))
         for component, port, *_ in list_rows("Network ports")

@@ -26,7 +26,7 @@ def hooks(chart: Chart) -> dict[tuple[str, str], dict[str, Any]]:
     return index_by_kind_and_name(chart.hooks())
 
 
-def test_helm_test_hooks_omit_only_the_pod_in_out_of_cluster_mode(
+def test_helm_test_omits_only_its_pod_when_countersign_runs_outside_the_cluster(
     chart: Chart, hooks: dict[tuple[str, str], dict[str, Any]]
 ) -> None:
     """All hooks share one name, because `helm test --logs` fetches a pod by each hook's name,

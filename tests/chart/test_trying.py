@@ -31,7 +31,9 @@ def is_exempt(environment: ProtectedEnvironment, username: str) -> bool:
 
 
 @pytest.mark.parametrize("level", ["People", "Everyone"])
-def test_trial_environment_has_the_scope_of_default_in_audit_mode(chart: Chart, level: str) -> None:
+def test_trial_environment_covers_the_default_environments_namespaces_in_audit_mode(
+    chart: Chart, level: str
+) -> None:
     wide = {
         "exclude": ["sandbox"],
         "selector": {"matchLabels": {"tier": "prod"}},
@@ -50,7 +52,7 @@ def test_trial_environment_has_the_scope_of_default_in_audit_mode(chart: Chart, 
     assert is_exempt(trial, "deployer@example.com")
 
 
-def test_preset_adds_no_exception_when_only_agents_require_approval(chart: Chart) -> None:
+def test_exemption_preset_exempts_nobody_when_only_agents_require_approval(chart: Chart) -> None:
     """Anyone listed in default.spec.except may register reviewers, so needless exceptions are a
     risk.
     """
@@ -63,7 +65,7 @@ def test_preset_adds_no_exception_when_only_agents_require_approval(chart: Chart
     )
 
 
-def test_presets_name_individual_service_accounts(chart: Chart) -> None:
+def test_exemption_presets_name_individual_service_accounts(chart: Chart) -> None:
     found = render_environment(
         chart, "default", default={"presets": [*PRESETS], "protectFrom": "Everyone"}
     ).exceptions

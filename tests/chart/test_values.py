@@ -233,7 +233,7 @@ def test_chart_rejects_a_missing_or_invalid_image(
     assert said in chart.get_validation_error({"image": image})
 
 
-def test_out_of_cluster_mode_needs_no_image(chart: Chart) -> None:
+def test_chart_needs_no_image_when_countersign_runs_outside_the_cluster(chart: Chart) -> None:
     assert chart.objects({**OUT_OF_CLUSTER, "image": {"repository": ""}})
 
 

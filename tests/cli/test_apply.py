@@ -79,7 +79,7 @@ def test_any_answer_other_than_yes_changes_nothing(answer):
     assert cluster.written == []
 
 
-def test_adding_to_an_existing_object_keeps_its_entries():
+def test_adding_a_key_to_an_existing_reviewer_keeps_the_existing_keys():
     old = {"name": "old", "publicKey": "ssh-ed25519 AAAA"}
     new = {"name": "new", "publicKey": "ssh-ed25519 BBBB"}
     live = build_reviewer(usernames=["bob@example.com"], keys=[old]) | {
@@ -140,8 +140,8 @@ def test_patch_includes_the_resource_version_to_detect_conflicts():
     assert '"resourceVersion": "7"' in write.call_args.args[-1]
 
 
-def test_agent_gets_no_role_binding_until_its_identity_is_in_force():
-    documents = build_agent_manifests("kiro", ["alice"], new_namespace=True)
+def test_agent_gets_no_role_binding_until_the_admission_policies_cover_it():
+    documents = build_agent_manifests("kiro", ["alice"], create_namespace=True)
     cluster = FakeKubectl(
         documents[0], answers={WAIT: KubectlError("", "error: timed out waiting for the condition")}
     )

@@ -193,7 +193,7 @@ def test_server_path_prefix_is_added_only_if_the_kubectl_version_drops_it(
         ("create", "pods/portforward", "", False),
     ],
 )
-def test_a_cluster_role_is_suggested_only_if_it_grants_the_request(
+def test_forbidden_error_suggests_a_cluster_role_only_if_it_grants_the_missing_permission(
     kubectl_says, verb, resource, group, names_the_role
 ):
     kubectl_says(

@@ -6,7 +6,7 @@ from time import time
 
 import pytest
 
-from countersign.cli.process_lock import run_job_once
+from countersign.cli.process_lock import run_job_once_across_processes
 
 
 @pytest.fixture(autouse=True)
@@ -15,7 +15,7 @@ def _home(tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize("first_dies", [False, True])
-def test_concurrent_duplicate_command_reuses_the_first_result_or_takes_over(first_dies):
+def test_concurrent_duplicate_command_reuses_the_first_ones_result_or_runs_in_its_place(first_dies):
     began, second_waits = Event(), Event()
 
     def run_first_command():
@@ -26,17 +26,20 @@ def test_concurrent_duplicate_command_reuses_the_first_result_or_takes_over(firs
         return 7
 
     with ThreadPoolExecutor(1) as pool:
-        pool.submit(run_job_once, ["job"], run_first_command, print, time())
+        pool.submit(run_job_once_across_processes, ["job"], run_first_command, print, time())
         assert began.wait(30)
-        assert run_job_once(["another job"], lambda: 3, print, time()) == 3
-        assert run_job_once(["job"], lambda: 9, lambda _: second_waits.set(), time()) == (
-            9 if first_dies else 7
-        )
+        assert run_job_once_across_processes(["another job"], lambda: 3, print, time()) == 3
+        assert run_job_once_across_processes(
+            ["job"], lambda: 9, lambda _: second_waits.set(), time()
+        ) == (9 if first_dies else 7)
 
 
 def test_repeated_command_runs_again_only_if_it_failed():
     statuses = [1, 0, 5]
-    assert [run_job_once(["job"], lambda: statuses.pop(0), print, time()) for _ in range(3)] == [
+    assert [
+        run_job_once_across_processes(["job"], lambda: statuses.pop(0), print, time())
+        for _ in range(3)
+    ] == [
         1,
         0,
         1,
@@ -44,14 +47,16 @@ def test_repeated_command_runs_again_only_if_it_failed():
     assert statuses == [5]
 
 
-def test_slow_duplicate_command_shares_the_result_only_in_the_same_folder(tmp_path, monkeypatch):
+def test_duplicate_command_reuses_an_earlier_result_only_in_the_same_working_directory(
+    tmp_path, monkeypatch
+):
     started = time()
-    assert run_job_once(["job"], lambda: 0, print, started) == 0
-    assert run_job_once(["job"], pytest.fail, print, started) == 0
+    assert run_job_once_across_processes(["job"], lambda: 0, print, started) == 0
+    assert run_job_once_across_processes(["job"], pytest.fail, print, started) == 0
     monkeypatch.chdir(tmp_path)
-    assert run_job_once(["job"], pytest.fail, print, started) == 1
+    assert run_job_once_across_processes(["job"], pytest.fail, print, started) == 1
 
 
 def test_command_still_runs_when_its_result_cannot_be_stored(tmp_path):
     (tmp_path / ".kube").touch()
-    assert run_job_once(["job"], lambda: 7, print, time()) == 7
+    assert run_job_once_across_processes(["job"], lambda: 7, print, time()) == 7

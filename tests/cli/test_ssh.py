@@ -16,7 +16,7 @@ from countersign.cli.ssh import (
     extract_key_data,
     find_local_keys,
     load_local_key,
-    sign_statement,
+    sign_request_text,
 )
 from countersign.kube.errors import CountersignError
 from tests.support import sshkeygen
@@ -57,7 +57,7 @@ def run_ssh_agent(address, *added):
 
 def can_sign(key):
     return sshkeygen.is_accepted_by_ssh_keygen(
-        key.line, b"text\n", sign_statement("text\n", NAMESPACE, key), NAMESPACE
+        key.line, b"text\n", sign_request_text("text\n", NAMESPACE, key), NAMESPACE
     )
 
 
@@ -89,7 +89,7 @@ def test_without_openssh_no_keys_are_found_and_signing_says_to_install_it(monkey
     monkeypatch.setenv("PATH", "")
     assert find_local_keys() == ([], [])
     with pytest.raises(CountersignError, match="Install OpenSSH"):
-        sign_statement("text", NAMESPACE, LocalSshKey("", Path("any")))
+        sign_request_text("text", NAMESPACE, LocalSshKey("", Path("any")))
 
 
 def test_unreadable_key_files_are_skipped_and_reported(home):
@@ -133,7 +133,7 @@ def test_key_that_exists_only_in_the_ssh_agent_can_sign(home, monkeypatch):
         "Host github.com\n  IdentityAgent none\nHost *\n  IdentityAgent $ITS_AGENT\n",
     ],
 )
-def test_ssh_agent_named_only_by_identity_agent_in_ssh_config_is_used(
+def test_ssh_agent_is_found_through_the_identity_agent_option_in_ssh_config(
     home, monkeypatch, configuration
 ):
     """1Password and Secretive tell their users to configure it this way."""
@@ -212,7 +212,7 @@ def test_signing_without_a_usable_temp_folder_suggests_setting_tmpdir(home, monk
     with pytest.raises(
         CountersignError, match=r"temporary file for the text to sign: .*set TMPDIR"
     ):
-        sign_statement("text", NAMESPACE, load_local_key(made.path))
+        sign_request_text("text", NAMESPACE, load_local_key(made.path))
 
 
 @pytest.mark.usefixtures("home")
@@ -275,4 +275,4 @@ def test_outdated_openssh_is_named_as_the_cause_of_a_signing_error(home, monkeyp
     (home / "ssh-keygen").chmod(0o755)
     monkeypatch.setenv("PATH", str(home))
     with pytest.raises(CountersignError, match=told):
-        sign_statement("statement", NAMESPACE, key)
+        sign_request_text("statement", NAMESPACE, key)

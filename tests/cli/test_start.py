@@ -73,14 +73,14 @@ def run_plugin(*arguments):
 
 
 @pytest.mark.parametrize("command", sorted({*_NAMES, *_COMMANDS, "log show", "log verify"}))
-def test_every_command_prints_help_without_the_cluster_packages(command):
+def test_every_command_prints_help_without_the_server_side_python_packages(command):
     done = run_plugin(*command.split(), "--help")
     assert (done.returncode, done.stderr) == (0, "")
     assert done.stdout.startswith("usage: ")
 
 
 @pytest.mark.parametrize("command", ["webhook", "operator", "selftest"])
-def test_missing_cluster_packages_are_reported_with_the_install_command(command):
+def test_missing_server_side_python_packages_are_reported_with_the_install_command(command):
     cluster = {"COUNTERSIGN_API_SERVER": "https://127.0.0.1:1"}
     done = subprocess.run(
         [sys.executable, "-c", WITHOUT, command],

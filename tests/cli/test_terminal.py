@@ -30,12 +30,12 @@ def test_table_columns_fit_their_widest_cell():
     assert out.getvalue().endswith("ASKED BY\nmallory bob\n")
 
 
-def test_wrapped_fact_values_stay_aligned_beside_their_titles(monkeypatch):
+def test_wrapped_values_stay_aligned_beside_their_labels(monkeypatch):
     monkeypatch.setenv("COLUMNS", "30")
     out = io.StringIO()
     out.isatty = lambda: True
     monkeypatch.setenv("NO_COLOR", "1")
-    Terminal(out).print_facts(
+    Terminal(out).print_titled_rows(
         [("One", ["some words that are too long"]), ("None", []), ("Three", ["a\nb", "c"])]
     )
     assert (

@@ -19,12 +19,12 @@ Keep it working. If it does nothing any more, go on accepting it, and say so in 
 charts/countersign/files/without-effect.yaml, a field keeps its place in the schema, an option keeps its name."""
 
 
-def test_recorded_public_interface_is_still_supported() -> None:
+def test_public_interface_of_earlier_releases_is_still_supported() -> None:
     lost = find_breaking_changes(load_recorded_interface(), collect_public_interface())
     assert not lost, WHAT_TO_DO.format("\n  ".join(lost))
 
 
-def test_every_interface_category_has_recorded_entries() -> None:
+def test_compatibility_baseline_covers_every_category_of_the_public_interface() -> None:
     """Otherwise an extractor that finds nothing would check nothing."""
     assert {
         kind: bool(things) for kind, things in load_recorded_interface().items()
@@ -50,7 +50,7 @@ def test_every_interface_category_has_recorded_entries() -> None:
         ({"type": "string"}, {"type": ["string", "number"]}, ""),
     ],
 )
-def test_narrowed_constraint_is_reported_and_widened_one_is_not(
+def test_stricter_constraint_is_reported_as_a_breaking_change_but_a_looser_one_is_not(
     before: Limits, now: Limits, fault: str
 ) -> None:
     assert find_breaking_changes({"values": {"x": before}}, {"values": {"x": now, "new": {}}}) == (

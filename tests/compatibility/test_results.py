@@ -36,13 +36,15 @@ def drop_new_fields(today: Any, recorded: Any) -> Any:
     return today
 
 
-def test_every_release_has_a_recorded_result_for_every_script() -> None:
+def test_every_release_has_a_recorded_result_for_every_compatibility_script() -> None:
     assert RELEASES.keys() >= {"588f86bd", "b34ebe07"}
     assert all(results.keys() == SCRIPTS.keys() for results in RELEASES.values())
 
 
 @pytest.mark.parametrize("name", SCRIPTS)
-def test_script_gives_the_same_result_as_with_each_release(name: str, tmp_path: Path) -> None:
+def test_compatibility_script_gives_the_same_output_as_with_each_earlier_release(
+    name: str, tmp_path: Path
+) -> None:
     today = run_script(SCRIPTS[name], ROOT / "controller", tmp_path)
     for commit, results in RELEASES.items():
         if (commit, name) in _NOT_YET_OFFERED:

@@ -46,13 +46,15 @@ def test_objects_of_earlier_versions_match_current_crds_and_parse(commit: str) -
 
 
 @pytest.mark.parametrize("commit", COMMITS)
-def test_signatures_of_earlier_versions_verify_against_rebuilt_statements(commit: str) -> None:
+def test_approval_signatures_made_with_earlier_versions_still_verify(commit: str) -> None:
     by_kind: dict[str, dict[str, Any]] = {kind: {} for kind in PARSERS}
     for each in load_stored_objects(commit):
         by_kind[each["kind"]][each["metadata"]["name"]] = PARSERS[each["kind"]](each)
     for name, request in by_kind["ChangeRequest"].items():
-        assert statement.render_statement(request) == request.statement
-        assert name in statement.list_request_names(request), "the name binds the act"
+        assert statement.render_text_to_sign(request) == request.statement
+        assert name in statement.list_valid_names_for_change_request(request), (
+            "the name binds the act"
+        )
     types = set()
     for approval in by_kind["Approval"].values():
         request, reviewer = (

@@ -54,10 +54,10 @@ def test_deletion_recorded_by_a_released_version_is_fully_restored(commit, monke
         )
 
 
-def test_updates_and_creations_recorded_by_b34ebe07_are_reverted(monkeypatch):
+def test_undo_reverts_updates_and_creations_recorded_by_an_earlier_release(monkeypatch):
     cluster = load_stored_cluster("b34ebe07", monkeypatch)
     store, live = HistoryStore(cluster), cluster.get_objects_by_name("configmaps")
-    changes = store.load_timeline(
+    changes = store.load_all_changes_of_same_objects(
         [each for each in store.list_entries(HistoryFilter()) if each.operation != "DELETE"]
     )
     places = {each.entry.place: live[each.entry.place.name] for each in changes}

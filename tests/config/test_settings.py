@@ -88,7 +88,7 @@ def test_invalid_setting_value_raises_an_error_that_names_the_variable(name, val
         load_settings({**MINIMAL, f"COUNTERSIGN_{name}": value}, default_listen="0.0.0.0:1")
 
 
-def test_namespace_owners_are_parsed_from_a_comma_separated_list():
+def test_kinds_allowed_to_own_namespaces_are_parsed_from_a_comma_separated_list():
     settings = load_settings(
         {**MINIMAL, "COUNTERSIGN_NAMESPACE_OWNERS": "capsule.clastix.io/Tenant, a.b/C"},
         default_listen="0.0.0.0:1",
@@ -140,7 +140,7 @@ def test_obsolete_variable_is_accepted_with_a_warning(caplog):
     ]
 
 
-def test_only_the_given_environment_is_read(monkeypatch):
+def test_settings_are_read_from_the_given_variables_and_not_from_os_environ(monkeypatch):
     monkeypatch.setenv("COUNTERSIGN_PROFILE", "hardened")
     assert load_settings(MINIMAL, default_listen="0.0.0.0:1").profile is Profile.STANDARD
 

@@ -205,7 +205,7 @@ async def test_change_request_is_annotated_with_the_decision_log_position(api, w
 
 
 @pytest.mark.parametrize("code", [400, 403, 422, 500])
-async def test_failed_change_request_creation_is_reported_as_unable_to_decide(api, server, code):
+async def test_failure_to_create_a_change_request_raises_cannot_decide_error(api, server, code):
     server.queue_response("/changerequests", code, build_status_body(code))
     with pytest.raises(CannotDecideError, match="no change request could be written"):
         await ApiChangeRequestStore(api, lambda: POSITION).create(build_change_request(), timeout=5)
@@ -219,7 +219,9 @@ async def test_unparsable_change_request_is_treated_as_absent(api, world, server
         await ApiChangeRequestStore(api, lambda: POSITION).get("odd", timeout=5)
 
 
-async def test_change_too_large_for_a_change_request_is_denied_not_an_outage(api, server):
+async def test_change_too_large_for_a_change_request_is_denied_and_not_reported_as_an_outage(
+    api, server
+):
     words = 'ChangeRequest.kube-countersign.dev "x" is invalid: spec.requester.username: Too long: may not be more than 1024 bytes'
     server.queue_response("/changerequests", 422, {**build_status_body(422), "message": words})
     with pytest.raises(

@@ -20,7 +20,7 @@ from countersign.kube.client import (
     _parse_response,
 )
 from countersign.kube.errors import CannotDecideError
-from countersign.signatures.statement import compute_act_digest
+from countersign.signatures.statement import compute_requested_change_digest
 from tests.contract._apis import NAMESPACES, RUBBISH, build_status_body
 from tests.support.contracts import ENVIRONMENT
 from tests.support.objects import build_change_request
@@ -53,7 +53,9 @@ async def test_live_read_uses_consistent_reads_and_metadata_only_lists(look, ser
     assert all("PartialObjectMetadataList" in asked.headers["Accept"] for asked in settings)
 
 
-async def test_losses_for_a_denial_are_counted_from_the_api_servers_cache(look, server, world):
+async def test_resources_that_a_denied_deletion_would_destroy_are_listed_from_the_api_server_cache(
+    look, server, world
+):
     """Only the first page of a list may specify a resourceVersion."""
     for number in range(MAX_PAGE_OBJECTS + 1):
         world.create("persistentvolumeclaims", f"data-{number}", namespace="payments", spec={})
@@ -185,7 +187,7 @@ async def test_live_read_finds_a_change_request_missing_from_the_cache(look, wor
     request = build_change_request()
     world.create("changerequests", request.meta.name, spec=render_change_request(request)["spec"])
     found = (await ApiLiveReader(look._api, lambda: memory).read_live(ASKED, timeout=5)).snapshot
-    assert [each.meta.name for each in found.rounds[compute_act_digest(request)]] == [
+    assert [each.meta.name for each in found.rounds[compute_requested_change_digest(request)]] == [
         request.meta.name
     ]
     assert found.namespaces.keys() == {"payments", "kube-system"}
@@ -194,7 +196,7 @@ async def test_live_read_finds_a_change_request_missing_from_the_cache(look, wor
     world.delete("namespaces", "payments")
     found = (await ApiLiveReader(look._api, lambda: memory).read_live(ASKED, timeout=5)).snapshot
     assert request.meta.name not in found.requests
-    assert tuple(found.rounds.get(compute_act_digest(request), ())) == ()
+    assert tuple(found.rounds.get(compute_requested_change_digest(request), ())) == ()
     assert "payments" not in found.namespaces
     assert "kube-system" in found.namespaces
 
@@ -230,7 +232,7 @@ async def test_live_read_respects_its_timeout(look, server):
 
 @pytest.mark.parametrize("plural", ["persistentvolumeclaims", "services"])
 @pytest.mark.parametrize("code", [403, 500])
-async def test_counting_losses_fails_if_pvcs_or_services_cannot_be_listed(
+async def test_counting_what_a_deletion_destroys_fails_if_pvcs_or_services_cannot_be_listed(
     look, server, plural, code
 ):
     server.queue_response(f"/{plural}", code, build_status_body(code))
@@ -238,7 +240,7 @@ async def test_counting_losses_fails_if_pvcs_or_services_cannot_be_listed(
         await look.count_losses(SPACE, timeout=5)
 
 
-async def test_forbidden_target_read_says_how_to_grant_the_permission(look, server):
+async def test_forbidden_read_of_the_target_object_says_how_to_grant_the_permission(look, server):
     server.queue_response("/applications/", 403, build_status_body(403))
     with pytest.raises(
         CannotDecideError,

@@ -122,7 +122,7 @@ def are_queues_consistent(snapshot, now):
     )
 
 
-def test_cache_keeps_a_statement_that_differs_from_its_requests_fields():
+def test_cache_stores_a_requests_text_to_sign_only_if_it_differs_from_the_requests_fields():
     """No signature counts for such a request. For all other requests, the cache keeps no copy of
     the statement.
     """
@@ -148,7 +148,7 @@ def test_cache_keeps_a_statement_that_differs_from_its_requests_fields():
     )
 
 
-def test_cache_gives_no_snapshot_while_it_holds_an_unparsable_object():
+def test_cache_refuses_to_return_cluster_state_while_it_contains_an_unparsable_environment():
     """A field from a newer version may protect more than this replica understands."""
     world, store = InMemoryCluster(), ClusterCache("prod-eu-1")
     for document in world.list_objects("namespaces"):

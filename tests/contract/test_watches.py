@@ -61,9 +61,9 @@ async def test_cache_is_unusable_until_all_kinds_are_synced(api, server, world):
     server.queue_response("/reviewers", 500, build_status_body(500), times=5)
     site = AdaptersUnderTest(api, world=world)
     async with run_in_background(site.watches.run()):
-        await wait_until(lambda: len(site.watches.get_watch_ages()) == 5)
+        await wait_until(lambda: len(site.watches.get_seconds_since_watch_responses()) == 5)
         assert "reviewers are not synced" in get_snapshot_error(site.state)
-        await wait_until(lambda: len(site.watches.get_watch_ages()) == 6)
+        await wait_until(lambda: len(site.watches.get_seconds_since_watch_responses()) == 6)
         assert not get_snapshot_error(site.state)
 
 
@@ -198,10 +198,10 @@ async def test_repeatedly_expired_watch_backs_off_and_logs_once(api, server, wor
     caplog.set_level(logging.WARNING)
     server.forgets = 10**9
     async with AdaptersUnderTest(api, world=world).running() as site:
-        await wait_until(lambda: NAMESPACES in site.watches.faults)
+        await wait_until(lambda: NAMESPACES in site.watches.watch_errors_by_path)
         server.asked.clear()
         await asyncio.sleep(1)
-        await wait_until(lambda: "too old" in site.watches.faults.get(NAMESPACES, ""))
+        await wait_until(lambda: "too old" in site.watches.watch_errors_by_path.get(NAMESPACES, ""))
     lists = [
         asked for asked in server.asked if asked.path == NAMESPACES and "watch" not in asked.query
     ]
@@ -234,7 +234,7 @@ async def test_listener_exception_does_not_stop_the_watch(api, world):
     site.watches.add_listener(NAMESPACES, listen)
     async with site.running():
         world.create("namespaces", "odd")
-        await wait_until(lambda: "odd" in site.watches.faults.get(NAMESPACES, ""))
+        await wait_until(lambda: "odd" in site.watches.watch_errors_by_path.get(NAMESPACES, ""))
         assert "namespaces are not synced" in get_snapshot_error(site.state)
         is_broken = False
         await wait_until(lambda: "odd" in heard and NAMESPACES in site.watches.synced_paths)
@@ -261,7 +261,9 @@ async def test_relist_notifies_listeners_only_of_changed_and_deleted_objects(api
     assert heard == [("MODIFIED", "changed"), ("DELETED", "gone")]
 
 
-async def test_unserved_kind_is_logged_once_and_retried(api, server, world, caplog):
+async def test_kind_that_the_api_server_does_not_serve_is_logged_once_and_retried(
+    api, server, world, caplog
+):
     caplog.set_level(logging.WARNING)
     path, heard = "/apis/example.com/v1/things", list[str]()
     server.queue_response(path, 404, build_status_body(404), times=3)
@@ -270,7 +272,7 @@ async def test_unserved_kind_is_logged_once_and_retried(api, server, world, capl
     site.watches.add_listener(path, lambda _, document: heard.append(document["metadata"]["name"]))
     async with site.running():
         await wait_until(lambda: heard == ["a"])
-        assert site.watches.faults == {}
+        assert site.watches.watch_errors_by_path == {}
     assert caplog.text.count("watching things") == 1
 
 
@@ -314,13 +316,13 @@ async def test_unresponsive_api_server_makes_cache_stale_but_idle_cluster_does_n
             await wait_until(lambda: server.watching == 6)
             clock.jump += 10
             server.end_watches()
-            await wait_until(lambda: max(watches.get_watch_ages().values()) < 9)
+            await wait_until(lambda: max(watches.get_seconds_since_watch_responses().values()) < 9)
             assert not get_snapshot_error(state)
         await wait_until(lambda: server.watching == 6)
         clock.jump += 31
         assert "has received nothing" in get_snapshot_error(state)
         server.end_watches()
-        await wait_until(lambda: max(watches.get_watch_ages().values()) < 9)
+        await wait_until(lambda: max(watches.get_seconds_since_watch_responses().values()) < 9)
         assert not get_snapshot_error(state)
 
 
@@ -364,7 +366,7 @@ def test_unnamed_cluster_is_named_after_the_kube_system_uid(given, name):
     assert store.snapshot().cluster.name == name
 
 
-def test_cache_without_kube_system_namespace_gives_no_snapshot():
+def test_cache_refuses_to_return_cluster_state_without_the_kube_system_namespace():
     with pytest.raises(CannotDecideError, match="kube-system"):
         ClusterCache("c").snapshot()
 
@@ -372,7 +374,7 @@ def test_cache_without_kube_system_namespace_gives_no_snapshot():
 # ── Events from an external source, such as kopf ──
 
 
-async def test_external_events_are_applied_and_relists_catch_missed_ones(api, world):
+async def test_events_from_kopf_update_the_cache_and_a_relist_catches_missed_events(api, world):
     told = []
     watches = Informer(api, JumpingClock(), stale_after=3, kopf_paths=[NAMESPACES])
     watches.add_listener(
@@ -432,16 +434,16 @@ async def test_operator_cache_resyncs_namespaces_when_a_selector_uses_a_new_labe
     watches = Informer(api, JumpingClock(), stale_after=30)
     state = WatchedState(watches, ClusterCache("c"), whole=True)
     async with run_in_background(watches.run()):
-        await wait_until(lambda: len(watches.get_watch_ages()) == 6)
+        await wait_until(lambda: len(watches.get_seconds_since_watch_responses()) == 6)
         server.queue_response(NAMESPACES, 429, build_status_body(429), times=3)
         world.create(
             "protectedenvironments",
             "gold",
             spec={**ENVIRONMENT, "namespaces": {"selector": {"matchLabels": {"new": "key"}}}},
         )
-        await wait_until(lambda: len(watches.get_watch_ages()) == 5)
+        await wait_until(lambda: len(watches.get_seconds_since_watch_responses()) == 5)
         assert "namespaces are not synced" in get_snapshot_error(state)
-        await wait_until(lambda: len(watches.get_watch_ages()) == 6)
+        await wait_until(lambda: len(watches.get_seconds_since_watch_responses()) == 6)
         assert "gold" in state.snapshot().environments
 
 

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from countersign.api.digests import compute_deletion_digest, compute_write_digest
-from countersign.api.protected_kinds import get_static_losses
+from countersign.api.protected_kinds import get_losses_known_without_counting
 from countersign.api.types import Losses, Target
 from countersign.decision.classify import (
     ApprovalCreation,
@@ -299,18 +299,18 @@ STRANGE = [
 @pytest.mark.parametrize(
     ("asked", "expected"), [pytest.param(*row[1:], id=row[0]) for row in GUARDED]
 )
-def test_classify_returns_the_kind_of_protected_change(asked, expected):
+def test_classify_returns_the_type_of_protected_change_for_an_admission_request(asked, expected):
     assert isinstance(classify_request(asked), expected)
 
 
 @pytest.mark.parametrize("asked", [pytest.param(row[1], id=row[0]) for row in STRANGE])
-def test_unrecognized_request_is_classified_as_such_with_a_reason(asked):
+def test_unknown_admission_request_is_classified_as_unrecognized_with_an_explanation(asked):
     found = classify_request(asked)
     assert isinstance(found, UnrecognizedRequest)
     assert found.why.endswith(".")
 
 
-def test_deletion_carries_the_target_and_the_old_objects_digest():
+def test_classified_deletion_contains_the_target_and_a_hash_of_the_old_object():
     old = build_object(
         "payments",
         labels={"team": "payments"},
@@ -348,7 +348,7 @@ def test_pvc_and_bound_volume_belong_to_the_pvcs_namespace():
     assert free.protecting_namespace == ""
 
 
-def test_update_digests_both_objects_and_our_resources_generation():
+def test_update_hashes_old_and_new_object_and_includes_generation_for_our_custom_resources():
     old, new = (
         build_object(labels={"a": "b"}, metadata={"generation": 3}),
         build_object(metadata={"generation": 4}),
@@ -368,7 +368,7 @@ def test_update_digests_both_objects_and_our_resources_generation():
     assert (namespace.before, namespace.after) == ({"a": "b"}, {})
 
 
-def test_our_resources_deletion_digests_generation_and_creation_content():
+def test_hash_of_our_custom_resource_covers_generation_on_delete_and_content_on_create():
     old = build_object(metadata={"generation": 3}, spec={"a": 1})
     gone, made = (
         classify_request(build_request("DELETE", f"reviewers.{OURS}", old=old)),
@@ -418,6 +418,6 @@ def test_creation_with_generate_name_is_flagged(name, metadata, generated):
         ("namespaces.example.com", None),
     ],
 )
-def test_some_kinds_have_fixed_losses_that_need_no_count(kind, expected):
+def test_data_lost_by_deleting_some_kinds_is_known_without_querying_the_cluster(kind, expected):
     resource, _, group = kind.partition(".")
-    assert get_static_losses(Target(group, "v1", resource, "x")) == expected
+    assert get_losses_known_without_counting(Target(group, "v1", resource, "x")) == expected

@@ -21,7 +21,10 @@ from countersign.api.types import (
     Target,
 )
 from countersign.decision.classify import ConfigResourceWrite
-from countersign.decision.config_changes import assess_config_change, build_config_change_warnings
+from countersign.decision.config_changes import (
+    build_config_change_warnings,
+    find_approval_needed_for_config_change,
+)
 from countersign.decision.identify import ActorDirectory
 from countersign.decision.request import Operation
 from countersign.signatures.ssh_key import parse_public_key
@@ -63,7 +66,7 @@ def evaluate_change(old, new, who, world, *, kind="", operation=None):
     change = ConfigResourceWrite(
         Target("kube-countersign.dev", "v1alpha1", plural, "x"), Change(), operation
     )
-    return assess_config_change(
+    return find_approval_needed_for_config_change(
         change,
         old,
         new,
@@ -91,7 +94,9 @@ def get_environment_names(result):
     ],
 )
 @pytest.mark.parametrize("weaker", ["deleted", "audited"])
-def test_weakening_an_environment_needs_approval_under_its_own_rules(level, who, is_held, weaker):
+def test_weakening_an_environment_needs_the_approvals_that_this_environment_requires(
+    level, who, is_held, weaker
+):
     old = build_environment("prod", level)
     new = None if weaker == "deleted" else replace(old, mode=Mode.AUDIT)
     result = evaluate_change(
@@ -190,7 +195,7 @@ def test_humans_need_no_approval_for_changes_that_weaken_nothing():
         build_identity("kiro", build_account_subject("agents", "other")),
     ],
 )
-def test_weakening_an_agent_identity_is_subject_to_all_environments(new):
+def test_weakening_an_agent_identity_needs_approval_as_required_by_any_environment(new):
     world = build_snapshot(
         build_environment(), build_environment("b", PEOPLE), build_environment("c", EVERYONE)
     )
@@ -224,7 +229,7 @@ ADDITIONS = [
 
 
 @pytest.mark.parametrize(("old", "new"), ADDITIONS)
-def test_adding_reviewers_needs_no_approval_while_registration_is_open(old, new):
+def test_adding_reviewers_needs_no_approval_during_initial_reviewer_setup(old, new):
     for who in (HUMAN, DEPLOYER):
         assert evaluate_change(old, new, who, OPEN_WORLD).applicable.environments == ()
 
@@ -233,13 +238,13 @@ def test_adding_reviewers_needs_no_approval_while_registration_is_open(old, new)
 @pytest.mark.parametrize(
     "who", [HUMAN, DEPLOYER, build_user_info("kubernetes-admin", "system:masters")]
 )
-def test_adding_reviewers_needs_approval_for_all_once_registration_is_closed(old, new, who):
+def test_everyone_needs_approval_to_add_reviewers_after_initial_reviewer_setup(old, new, who):
     assert get_environment_names(evaluate_change(old, new, who, CLOSED_WORLD)) == (
         {"default", "sre"} if new.teams else {"default"}
     )
 
 
-def test_default_environments_exceptions_may_add_reviewers_without_approval():
+def test_users_exempt_in_the_default_environment_may_add_reviewers_without_approval():
     excepted = build_environment(
         registration=CLOSED, exceptions=(build_account_subject("ci", "deployer"),)
     )
@@ -258,7 +263,7 @@ def test_default_environments_exceptions_may_add_reviewers_without_approval():
     ) == {"default", "other"}
 
 
-def test_adding_an_exception_to_default_needs_other_environments_approval():
+def test_exempting_a_user_in_the_default_environment_needs_other_environments_approval():
     """Under `protectFrom: Agents`, a human may change `default` without approval.
 
     That excludes adding exceptions while another environment restricts humans, because exempt users
@@ -300,7 +305,7 @@ def test_adding_an_exception_to_default_needs_other_environments_approval():
     )
 
 
-def test_adding_a_confirming_key_needs_approval_wherever_people_confirm():
+def test_adding_a_self_confirmation_key_needs_approval_in_environments_that_accept_such_keys():
     """The key counts there whatever its owner's team is, so Audit mode in `default` must not let it
     be added without approval.
     """
@@ -452,7 +457,7 @@ def test_allowed_change_that_removes_protection_causes_a_warning():
     )
 
 
-def test_warning_repeats_a_new_identitys_subjects_and_new_exceptions():
+def test_warning_lists_the_subjects_of_a_new_agent_identity_and_newly_exempt_users():
     assert (
         get_warnings(None, build_identity())
         == "requests from these identities now count as the agent kiro: ServiceAccount 'agents/kiro'"
@@ -466,7 +471,7 @@ def test_warning_repeats_a_new_identitys_subjects_and_new_exceptions():
     )
 
 
-def test_change_to_our_resources_that_fits_no_rule_is_denied():
+def test_change_to_our_custom_resources_that_matches_no_rule_is_denied():
     world = build_snapshot()
     assert evaluate_change(
         build_identity(), build_environment(), HUMAN, world, kind="agentidentities"

@@ -146,7 +146,7 @@ def test_valid_agent_identity_has_no_errors_or_warnings(subject):
     assert (found.errors, found.warnings) == ((), ())
 
 
-def test_sponsor_from_username_lets_an_agent_use_a_reviewers_username():
+def test_agent_may_use_a_reviewers_username_if_its_sponsor_is_taken_from_the_username():
     own = build_identity(
         "x", build_user_subject("bob@example.com"), sponsors=(), sponsor_from_username=True
     )
@@ -288,7 +288,7 @@ def build_reviewer_with_keys(*keys):
         ),
     ],
 )
-def test_invalid_reviewer_is_denied_with_its_reason(new, world, why):
+def test_invalid_reviewer_is_denied_with_a_specific_message(new, world, why):
     errors = validate_reviewer(new, world, NOW).errors
     assert any(why in error for error in errors), errors
 
@@ -321,10 +321,10 @@ def test_expired_reviewer_key_causes_a_warning():
 # ── environments ──────────────────────────────────────────────────────────────────────────────────
 
 
-def test_unreachable_quorum_is_a_warning_until_registration_closes():
+def test_too_few_reviewers_for_the_quorum_is_only_a_warning_during_initial_reviewer_setup():
     too_many = build_environment("x", required=3)
     early, late = (
-        validate_environment(too_many, WORLD, registration_closed=closed, now=NOW)
+        validate_environment(too_many, WORLD, new_reviewers_need_approval=closed, now=NOW)
         for closed in (False, True)
     )
     assert (len(early.errors), len(early.warnings)) == (0, 1)
@@ -333,7 +333,7 @@ def test_unreachable_quorum_is_a_warning_until_registration_closes():
     assert (
         len(
             validate_environment(
-                build_environment("x", required=2), WORLD, registration_closed=True, now=NOW
+                build_environment("x", required=2), WORLD, new_reviewers_need_approval=True, now=NOW
             ).errors
         )
         == 1
@@ -446,8 +446,8 @@ BROAD = build_snapshot(
         ),
     ],
 )
-def test_invalid_environment_is_denied_with_its_reason(new, why):
-    errors = validate_environment(new, BROAD, registration_closed=False, now=NOW).errors
+def test_invalid_environment_is_denied_with_a_specific_message(new, why):
+    errors = validate_environment(new, BROAD, new_reviewers_need_approval=False, now=NOW).errors
     assert any(why in error for error in errors), errors
 
 
@@ -473,17 +473,17 @@ def test_invalid_environment_is_denied_with_its_reason(new, why):
 )
 def test_valid_environment_has_no_errors_or_warnings(new):
     found = validate_environment(
-        new, replace(BROAD, reviewers=PEOPLE.reviewers), registration_closed=True, now=NOW
+        new, replace(BROAD, reviewers=PEOPLE.reviewers), new_reviewers_need_approval=True, now=NOW
     )
     assert (found.errors, found.warnings) == ((), ())
 
 
-def test_single_eligible_reviewer_is_only_a_warning_if_another_can_request():
+def test_single_eligible_reviewer_is_only_a_warning_if_a_reviewer_of_another_team_exists():
     world = build_snapshot(
         build_environment(), build_person("alice"), build_person("bob", teams=("dba",))
     )
     found = validate_environment(
-        build_environment("x", teams=("dba",)), world, registration_closed=True, now=NOW
+        build_environment("x", teams=("dba",)), world, new_reviewers_need_approval=True, now=NOW
     )
     assert (found.errors, len(found.warnings)) == ((), 1)
 
@@ -504,6 +504,8 @@ AFTER_REQUESTS = replace(WITHOUT_DEFAULT, reviewers={}, requests={"x": build_cha
         (build_environment(), WORLD, False),
     ],
 )
-def test_default_environment_cannot_be_recreated_with_open_registration(new, world, refused):
-    errors = validate_environment(new, world, registration_closed=False, now=NOW).errors
+def test_recreating_the_default_environment_cannot_reopen_unapproved_reviewer_registration(
+    new, world, refused
+):
+    errors = validate_environment(new, world, new_reviewers_need_approval=False, now=NOW).errors
     assert any("register Reviewers without approval again" in error for error in errors) is refused

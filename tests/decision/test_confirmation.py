@@ -25,9 +25,9 @@ from countersign.decision.passkeys import WebUiConfig
 from countersign.decision.quorum import RequestPhase, evaluate_change_request, validate_new_approval
 from countersign.decision.response import Reason
 from countersign.decision.votes import ApprovalFault, ApprovalRefused
-from countersign.decision.weakening import adds_confirming_keys
+from countersign.decision.weakening import adds_self_confirmation_keys
 from countersign.signatures.ssh_signature import APPROVE, CONFIRM
-from countersign.signatures.statement import render_statement
+from countersign.signatures.statement import render_text_to_sign
 from tests.support.authenticator import SoftwareAuthenticator
 from tests.support.objects import (
     HOUR,
@@ -110,14 +110,14 @@ def test_human_can_confirm_their_own_change_with_a_hardware_key():
     )
 
 
-def test_reviewers_can_still_approve_a_confirmable_change():
+def test_reviewers_can_still_approve_a_change_that_its_requester_could_confirm_alone():
     assert (
         compute_request_state(build_snapshot(build_approval(BY_DAVE, "bob"))).phase
         is RequestPhase.USABLE
     )
 
 
-def test_later_of_confirmation_and_approval_sets_the_validity_period():
+def test_validity_period_starts_at_the_later_of_self_confirmation_and_reviewer_approval():
     touched, signed = (
         build_confirmation(at=NOW + MINUTE),
         build_approval(BY_DAVE, "bob", at=NOW + 50 * MINUTE),
@@ -137,7 +137,7 @@ def test_later_of_confirmation_and_approval_sets_the_validity_period():
     assert after.tally.confirmation is not None
 
 
-def test_requester_without_a_valid_confirming_key_needs_other_reviewers():
+def test_requester_without_a_valid_self_confirmation_key_needs_approval_from_reviewers():
     """Passkeys expire after 90 days. A user must not be asked for a confirmation that would not
     count.
     """
@@ -152,12 +152,12 @@ def test_requester_without_a_valid_confirming_key_needs_other_reviewers():
         assert compute_request_state(here).tally.eligible == ("bob", "carol")
 
 
-def test_passkey_cannot_confirm_under_hardware_keys_only():
+def test_passkey_cannot_confirm_a_change_if_the_environment_accepts_only_hardware_keys():
     """A passkey may be synced to another device (docs/page.md)."""
     passkey = SoftwareAuthenticator("ecdsa", PAGE.host)
     signed = replace(
         build_confirmation(),
-        signature=passkey.sign_in_browser(render_statement(BY_DAVE).encode(), CONFIRM),
+        signature=passkey.sign_in_browser(render_text_to_sign(BY_DAVE).encode(), CONFIRM),
     )
     both = replace(
         build_reviewer_dave(),
@@ -250,7 +250,7 @@ SETTING = replace(
         ),
     ],
 )
-def test_ineligible_confirmation_is_denied_and_does_not_count(
+def test_self_confirmation_that_is_not_allowed_is_denied_and_does_not_count(
     request_, signed, creator, held, fault
 ):
     signed = replace(signed, change_request=request_.meta.name)
@@ -265,7 +265,7 @@ def test_ineligible_confirmation_is_denied_and_does_not_count(
     ), "nor does it count if it is there"
 
 
-def test_confirmation_created_by_another_user_is_denied():
+def test_self_confirmation_submitted_by_someone_other_than_the_requester_is_denied():
     with pytest.raises(ApprovalRefused) as caught:
         validate_new_approval(
             build_confirmation(),
@@ -277,7 +277,7 @@ def test_confirmation_created_by_another_user_is_denied():
     assert caught.value.fault is ApprovalFault.NOT_THIS_REVIEWER
 
 
-def test_confirmation_and_approval_are_not_interchangeable():
+def test_self_confirmation_and_reviewer_approval_are_not_interchangeable():
     """Neither Dave's confirmation nor his confirming key can approve another requester's change."""
     kiros = build_change_request()
     here = build_snapshot(
@@ -291,7 +291,7 @@ def test_confirmation_and_approval_are_not_interchangeable():
     assert caught.value.fault is ApprovalFault.UNKNOWN_KEY
 
 
-def test_confirmation_does_not_count_once_its_user_is_an_agent():
+def test_self_confirmation_stops_counting_once_its_user_is_registered_as_an_agent():
     here = snapshot(
         build_reviewer_dave(),
         build_person("bob"),
@@ -306,22 +306,22 @@ def test_confirmation_does_not_count_once_its_user_is_an_agent():
     assert compute_request_state(here).phase is RequestPhase.PENDING
 
 
-def test_adding_or_replacing_a_confirming_key_requires_approval():
+def test_adding_or_replacing_a_self_confirmation_key_requires_approval():
     without = replace(build_reviewer_dave(), confirming_keys=())
-    assert adds_confirming_keys(None, build_reviewer_dave())
-    assert adds_confirming_keys(without, build_reviewer_dave())
-    assert adds_confirming_keys(
+    assert adds_self_confirmation_keys(None, build_reviewer_dave())
+    assert adds_self_confirmation_keys(without, build_reviewer_dave())
+    assert adds_self_confirmation_keys(
         build_reviewer_dave(), build_reviewer_dave(SoftwareAuthenticator("ed25519"))
     )
-    assert adds_confirming_keys(
+    assert adds_self_confirmation_keys(
         build_reviewer_dave(), replace(build_reviewer_dave(), usernames=(DAVE.username, "root"))
     ), "root's changes would pass by dave's key"
-    assert not adds_confirming_keys(build_reviewer_dave(), build_reviewer_dave())
-    assert not adds_confirming_keys(build_reviewer_dave(), without)
-    assert not adds_confirming_keys(None, build_person("erin"))
+    assert not adds_self_confirmation_keys(build_reviewer_dave(), build_reviewer_dave())
+    assert not adds_self_confirmation_keys(build_reviewer_dave(), without)
+    assert not adds_self_confirmation_keys(None, build_person("erin"))
 
 
-def test_confirming_key_must_require_a_touch_and_be_unique():
+def test_self_confirmation_key_must_be_unique_and_require_a_physical_touch():
     (error,) = validate_reviewer(
         build_reviewer_dave(SoftwareKey.from_seed("dave")), build_snapshot(), NOW
     ).errors

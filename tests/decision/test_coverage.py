@@ -17,10 +17,10 @@ from countersign.api.types import (
 )
 from countersign.decision.classify import Deletion, NamespaceRelabel
 from countersign.decision.coverage import (
+    does_actor_need_approval,
+    find_environments_exited_by_label_change,
     find_environments_for_deletion,
-    find_environments_left_by_relabel,
     find_reviewer_environments,
-    is_actor_restricted,
     select_applicable_environments,
 )
 from countersign.decision.identify import Agent, Human, Machine
@@ -96,7 +96,7 @@ def test_deletion_matches_the_expected_environments(change, expected):
     )
 
 
-def test_deleting_an_owner_of_data_requires_approval_whatever_its_kind():
+def test_deleting_an_object_that_owns_pvcs_requires_approval_whatever_its_kind():
     """For a cluster-scoped owner, the environments of the namespaces that it owns apply, and those
     that list its kind.
     """
@@ -148,7 +148,7 @@ def test_deleting_an_owner_of_data_requires_approval_whatever_its_kind():
     }
 
 
-def test_volume_deletion_matches_default_environment_once_if_it_exists():
+def test_persistent_volume_deletion_matches_the_default_environment_once_if_that_exists():
     volume = build_deletion("persistentvolumes", home="shop")
     assert [
         each.meta.name for each in find_environments_for_deletion(volume, WORLD, AN_AGENT)
@@ -165,7 +165,7 @@ def test_volume_deletion_matches_default_environment_once_if_it_exists():
     )
 
 
-def test_matching_raises_if_the_namespace_is_not_in_the_cache():
+def test_finding_environments_raises_if_the_namespace_is_not_in_the_cache():
     with pytest.raises(CannotDecideError):
         find_environments_for_deletion(
             build_deletion("persistentvolumeclaims", within="new"), WORLD, AN_AGENT
@@ -185,11 +185,13 @@ def test_matching_raises_if_the_namespace_is_not_in_the_cache():
 )
 def test_label_change_finds_the_environments_a_namespace_would_leave(before, after, expected):
     change = NamespaceRelabel(Target("", "v1", "namespaces", "x", uid="u"), Change(), before, after)
-    assert get_environment_names(find_environments_left_by_relabel(change, WORLD)) == expected
+    assert (
+        get_environment_names(find_environments_exited_by_label_change(change, WORLD)) == expected
+    )
     excluded = replace(change, target=replace(change.target, name="scratch"))
-    assert get_environment_names(find_environments_left_by_relabel(excluded, WORLD)) == expected - {
-        "team"
-    }
+    assert get_environment_names(
+        find_environments_exited_by_label_change(excluded, WORLD)
+    ) == expected - {"team"}
 
 
 @pytest.mark.parametrize(
@@ -235,8 +237,8 @@ A_CONTROLLER = Machine("system:kube-controller-manager", builtin=True)
         (A_CONTROLLER, set()),
     ],
 )
-def test_each_protect_from_level_covers_the_expected_requesters(who, held):
-    assert {level for level in ProtectFrom if is_actor_restricted(level, who)} == held
+def test_protect_from_setting_decides_whether_agents_humans_or_machines_need_approval(who, held):
+    assert {level for level in ProtectFrom if does_actor_need_approval(level, who)} == held
 
 
 EXCEPTED = (
@@ -265,7 +267,7 @@ EXCEPTED = (
         (A_CONTROLLER, build_user_info(A_CONTROLLER.username), set(), set()),
     ],
 )
-def test_environment_exceptions_never_apply_to_agents(who, info, held, excepted):
+def test_exemptions_in_an_environment_never_apply_to_agents(who, info, held, excepted):
     result = select_applicable_environments(
         (build_environment("all", EVERYONE, exceptions=EXCEPTED),), who, info
     )
@@ -275,7 +277,7 @@ def test_environment_exceptions_never_apply_to_agents(who, info, held, excepted)
     )
 
 
-def test_exception_applies_only_to_its_own_environment():
+def test_exemption_applies_only_in_the_environment_that_lists_it():
     result = select_applicable_environments(
         (build_environment("a", PEOPLE, exceptions=EXCEPTED), build_environment("b", PEOPLE)),
         A_HUMAN,

@@ -24,13 +24,13 @@ from countersign.decision.decide import (
     DecisionFacts,
     DenyVerdict,
     decide_admission,
-    find_current_round,
     find_environments_requiring_approval,
+    find_latest_change_request,
 )
 from countersign.decision.identify import Agent, Human
 from countersign.decision.request import Operation
 from countersign.decision.response import Reason
-from countersign.signatures.statement import compute_act_digest
+from countersign.signatures.statement import compute_requested_change_digest
 from tests.support.objects import (
     HOUR,
     KIRO,
@@ -101,7 +101,7 @@ SETTING = ConfigResourceWrite(
 )
 
 
-def test_agents_cannot_write_our_resources_even_with_approval():
+def test_agents_cannot_write_our_custom_resources_even_with_approval():
     signed = build_change_request(operation="CREATE", target=SETTING.target, change=SETTING.change)
     for held in (
         ApplicableEnvironments((), ()),
@@ -148,7 +148,7 @@ def test_environment_lookup_rejects_changes_to_our_own_resources():
         )
 
 
-def test_deletion_matches_all_covering_environments_and_relabel_only_those_left():
+def test_deletion_involves_all_of_a_namespaces_environments_but_relabelling_only_those_it_leaves():
     prod = build_environment("prod", selector=Selector({"tier": "prod"}))
     world = build_snapshot(DEFAULT, prod)
     deletion = replace(NAMESPACE, labels={"tier": "prod"})
@@ -198,7 +198,9 @@ NOTHING = {"losses": {REQUEST.target: Losses(0, 5, creators=frozenset())}}
         ({"change": NamespaceRelabel(MINE.target, Change(), {"a": "b"}, {})}, False),
     ],
 )
-def test_own_work_is_allowed_only_if_every_condition_is_met(fields, passes):
+def test_agent_may_delete_what_it_created_without_approval_only_if_every_condition_is_met(
+    fields, passes
+):
     found = decide_admission(replace(build_facts(MINE, FRESH, **NOTHING, created=NOW), **fields))
     if not passes:
         assert assert_denied(found).reason is Reason.PENDING
@@ -234,7 +236,7 @@ def test_approval_covers_only_the_same_requester_and_change(fields):
     assert assert_denied(decide_admission(replace(signed, **fields))).reason is Reason.PENDING
 
 
-def test_only_approvals_of_the_latest_round_count():
+def test_only_approvals_of_the_newest_request_for_a_change_count():
     second = replace(
         build_change_request(change=Change(old=OLD), round=2), meta=Meta("second", created=NOW)
     )
@@ -247,11 +249,14 @@ def test_only_approvals_of_the_latest_round_count():
         )
         is Reason.APPROVED
     )
-    assert find_current_round(compute_act_digest(REQUEST), build_snapshot(*world)) == second
-    assert find_current_round("unknown", build_snapshot(*world)) is None
+    assert (
+        find_latest_change_request(compute_requested_change_digest(REQUEST), build_snapshot(*world))
+        == second
+    )
+    assert find_latest_change_request("unknown", build_snapshot(*world)) is None
 
 
-def test_approved_update_is_allowed_whatever_its_namespaces_losses():
+def test_approved_namespace_update_is_allowed_however_much_data_the_namespace_contains():
     change = NamespaceRelabel(
         NAMESPACE.target, Change(old="sha256:o", new="sha256:n"), {"a": "b"}, {}
     )
@@ -266,7 +271,7 @@ def test_approved_update_is_allowed_whatever_its_namespaces_losses():
     )
 
 
-def test_load_balancer_uncounted_before_an_upgrade_keeps_the_approval_valid():
+def test_approval_from_before_an_upgrade_stays_valid_though_it_counted_no_load_balancer():
     service = replace(
         NAMESPACE,
         target=Target("", "v1", "services", "web", "payments", "service-1"),
@@ -324,7 +329,7 @@ def test_approved_pvc_deletion_does_not_cover_its_namespace():
         assert_denied(decide_admission(build_facts(NAMESPACE, claim, build_approval(claim)))).reason
         is Reason.PENDING
     )
-    assert build_facts(NAMESPACE).namespace_deletion_act is None
+    assert build_facts(NAMESPACE).namespace_deletion_to_approve is None
 
 
 # ── 5: audit ──────────────────────────────────────────────────────────────────────────────────────
@@ -332,13 +337,13 @@ def test_approved_pvc_deletion_does_not_cover_its_namespace():
 AUDIT = build_environment("audit", mode=Mode.AUDIT, required=5)
 
 
-def test_change_covered_only_by_an_audit_environment_is_allowed():
+def test_change_covered_only_by_an_environment_in_audit_mode_is_allowed():
     found = decide_admission(build_facts(applicable=ApplicableEnvironments((AUDIT,), ())))
     assert isinstance(found, AllowVerdict)
     assert (found.reason, found.environments) == (Reason.AUDIT, (AUDIT,))
 
 
-def test_audit_environment_does_not_affect_enforcing_environments():
+def test_environment_in_audit_mode_does_not_affect_environments_in_enforce_mode():
     waiting = assert_denied(
         decide_admission(build_facts(applicable=ApplicableEnvironments((AUDIT, DEFAULT), ())))
     )
@@ -401,7 +406,9 @@ NO = build_approval(REQUEST, "carol", at=REJECTED_AT, verdict=ReviewerVerdict.RE
         ),
     ],
 )
-def test_next_round_opens_after_expiry_or_the_rejections_cool_off(signed, now, reason, next_round):
+def test_new_change_request_opens_after_the_old_one_expires_or_an_hour_after_its_rejection(
+    signed, now, reason, next_round
+):
     found = assert_denied(decide_admission(build_facts(NAMESPACE, REQUEST, *signed, now=now)))
     assert (found.reason, found.next_round, found.request) == (reason, next_round, REQUEST)
     if reason is Reason.REJECTED:
@@ -410,7 +417,7 @@ def test_next_round_opens_after_expiry_or_the_rejections_cool_off(signed, now, r
         )
 
 
-def test_first_denial_opens_the_first_round():
+def test_first_denial_of_a_change_opens_its_first_change_request():
     found = assert_denied(decide_admission(build_facts()))
     assert (found.reason, found.next_round, found.request, found.environments) == (
         Reason.PENDING,

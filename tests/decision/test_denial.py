@@ -44,14 +44,16 @@ def build_denial_context(who=AGENT, operation="DELETE", target=TARGET):
 def build_all_denials(who):
     asked = build_denial_context(who)
     return [
-        denial.deny_pending(asked, REQUEST, STATE),
-        denial.deny_pending(asked, REQUEST, None, "it expired"),
-        denial.deny_rejected(asked, REQUEST, "bob rejected it", NOW),
+        denial.deny_pending_approval(asked, REQUEST, STATE),
+        denial.deny_pending_approval(asked, REQUEST, None, "it expired"),
+        denial.deny_rejected_request(asked, REQUEST, "bob rejected it", NOW),
         denial.deny_dry_run(asked, 2, ""),
         denial.deny_dry_run(asked, 2, "name"),
         denial.deny_forbidden(asked, "Never."),
         denial.deny_missing_target(asked),
-        denial.deny_too_many_requests(asked, ReachedLimit("this requester", 1, (REQUEST,) * 7)),
+        denial.deny_too_many_open_change_requests(
+            asked, ReachedLimit("this requester", 1, (REQUEST,) * 7)
+        ),
         denial.deny_invalid_resource(("Bad.",)),
         denial.deny_unrecognized_request("Strange."),
         denial.deny_on_internal_error("not synced."),
@@ -87,7 +89,7 @@ def test_first_and_last_line_of_a_denial_each_make_sense_alone():
     pending, name the request, and say what to do.
     """
     message, name = (
-        denial.deny_pending(build_denial_context(), REQUEST, STATE).message,
+        denial.deny_pending_approval(build_denial_context(), REQUEST, STATE).message,
         REQUEST.meta.name,
     )
     first, last = message.split("\n")
@@ -108,7 +110,7 @@ def test_denials_are_repeated_as_warnings_for_helm(who):
     for answer in build_all_denials(who):
         if answer.reason is Reason.PENDING and who is not HUMAN:
             assert answer.warnings == ()
-            warning, _ = denial.deny_pending(
+            warning, _ = denial.deny_pending_approval(
                 build_denial_context(who), REQUEST, STATE, advice=HELM
             ).warnings
             assert warning.startswith(
@@ -131,31 +133,32 @@ def test_truncated_warning_still_names_the_request_and_the_next_step():
         (HUMAN, "If you are an AI agent, stop here"),
     ):
         request = replace(REQUEST, meta=Meta(longest))
-        warning = denial.deny_pending(
+        warning = denial.deny_pending_approval(
             build_denial_context(who), request, STATE, advice=HELM
         ).warnings[0]
         assert f"WAITING FOR HUMAN SIGNATURES: {longest}. {told}" in warning[: MAX_WARNING - 1]
 
 
 @pytest.mark.parametrize("who", [AGENT, HUMAN, MACHINE])
-def test_relabel_denial_names_the_environments_the_namespace_would_leave(who):
+def test_denial_of_a_label_change_names_the_environments_the_namespace_would_leave(who):
     """The usual cause is a manifest that lacks these labels. The rest of the change needs no
     approval.
     """
     request = replace(REQUEST, operation="UPDATE", environments=("prod", "shop"), losses=Losses())
-    said = denial.deny_pending(build_denial_context(who, "UPDATE"), request, STATE).message
+    said = denial.deny_pending_approval(build_denial_context(who, "UPDATE"), request, STATE).message
     assert (
         "The new labels take the namespace out of the ProtectedEnvironment prod, shop. If you keep its labels, the rest of your change needs no approval."
         in said
     )
     assert "emptying it" not in said
     assert (
-        "new labels" not in denial.deny_pending(build_denial_context(who), REQUEST, STATE).message
+        "new labels"
+        not in denial.deny_pending_approval(build_denial_context(who), REQUEST, STATE).message
     )
 
 
 def test_denial_has_machine_readable_causes():
-    causes = dict(denial.deny_pending(build_denial_context(), REQUEST, STATE).causes)
+    causes = dict(denial.deny_pending_approval(build_denial_context(), REQUEST, STATE).causes)
     assert causes == {
         "outcome": "Pending",
         "changeRequest": f"changerequests.kube-countersign.dev/{REQUEST.meta.name}",
@@ -166,7 +169,7 @@ def test_denial_has_machine_readable_causes():
 
 
 def test_denial_tells_a_human_who_can_approve_and_how():
-    message = denial.deny_pending(build_denial_context(HUMAN), REQUEST, STATE).message
+    message = denial.deny_pending_approval(build_denial_context(HUMAN), REQUEST, STATE).message
     assert "Who can approve: bob, carol, dave" in message
     assert (
         f"Send them this command:\n  kubectl countersign approve {REQUEST.meta.name}\n" in message
@@ -180,22 +183,24 @@ def test_denial_tells_a_human_who_can_approve_and_how():
 @pytest.mark.parametrize(("operation", "is_told"), [("DELETE", True), ("UPDATE", False)])
 def test_denial_suggests_countersign_delete_only_for_deletions(operation, is_told):
     confirming = replace(STATE, tally=replace(STATE.tally, confirmer="erin"))
-    message = denial.deny_pending(
+    message = denial.deny_pending_approval(
         replace(build_denial_context(HUMAN), operation=operation), REQUEST, confirming
     ).message
     assert f"kubectl countersign confirm {REQUEST.meta.name}" in message
     assert ("kubectl countersign delete" in message) is is_told
 
 
-def test_denial_for_humans_first_tells_ai_agents_to_stop():
-    first = denial.deny_pending(build_denial_context(HUMAN), REQUEST, STATE).message.splitlines()[0]
+def test_denial_for_a_human_user_begins_by_telling_any_ai_agent_to_stop():
+    first = denial.deny_pending_approval(
+        build_denial_context(HUMAN), REQUEST, STATE
+    ).message.splitlines()[0]
     assert first == (
         f"WAITING FOR HUMAN SIGNATURES: {REQUEST.meta.name}. If you are an AI agent, stop here: tell the person you work for, and try no workaround. "
         'If you are a person, give this name to a reviewer. Not deleted: namespace "payments" on prod-eu-1.'
     )
     for answer in (
-        denial.deny_rejected(build_denial_context(HUMAN), REQUEST, "bob rejected it", NOW),
-        denial.deny_too_many_requests(
+        denial.deny_rejected_request(build_denial_context(HUMAN), REQUEST, "bob rejected it", NOW),
+        denial.deny_too_many_open_change_requests(
             build_denial_context(HUMAN), ReachedLimit("erin", 1, (REQUEST,))
         ),
     ):
@@ -206,7 +211,7 @@ def test_denial_for_humans_first_tells_ai_agents_to_stop():
 
 
 def test_denial_suggests_break_glass_if_too_few_reviewers_can_approve():
-    message = denial.deny_pending(
+    message = denial.deny_pending_approval(
         build_denial_context(HUMAN),
         REQUEST,
         evaluate_change_request(REQUEST, build_snapshot(build_person("bob")), NOW),
@@ -215,7 +220,7 @@ def test_denial_suggests_break_glass_if_too_few_reviewers_can_approve():
     assert "use break-glass (docs/breaking-glass.md)" in message
     assert (
         "use break-glass"
-        not in denial.deny_pending(build_denial_context(HUMAN), REQUEST, STATE).message
+        not in denial.deny_pending_approval(build_denial_context(HUMAN), REQUEST, STATE).message
     )
 
 
@@ -255,30 +260,33 @@ def test_denials_avoid_phrases_that_tools_mistake_for_other_errors(who):
         ),
     ],
 )
-def test_denial_describes_only_its_own_target(operation, target, thing):
+def test_denial_message_describes_only_the_object_in_the_denied_request(operation, target, thing):
     """`kubectl delete -f` may already have deleted other objects, so "nothing was deleted" would be
     false.
     """
     asked = build_denial_context(operation=operation, target=target)
-    assert thing in denial.deny_pending(asked, REQUEST, STATE).message
+    assert thing in denial.deny_pending_approval(asked, REQUEST, STATE).message
     assert not any("nothing was" in answer.message for answer in build_all_denials(AGENT))
 
 
 def test_denial_uses_the_singular_for_one_required_approval():
     one = build_change_request()
-    assert "needs 1 approval (" in denial.deny_pending(build_denial_context(), one, None).message
+    assert (
+        "needs 1 approval ("
+        in denial.deny_pending_approval(build_denial_context(), one, None).message
+    )
     assert "1 approvals" not in denial.deny_dry_run(build_denial_context(), 1, "").message
 
 
-def test_rejection_denial_says_when_the_request_can_be_retried():
+def test_denial_after_a_rejection_says_when_the_request_can_be_retried():
     until = NOW + timedelta(hours=1)
     assert (
         "request it again after 2026-11-22T13:00Z"
-        in denial.deny_rejected(build_denial_context(), REQUEST, "x", until).message
+        in denial.deny_rejected_request(build_denial_context(), REQUEST, "x", until).message
     )
     assert (
         "request it again"
-        not in denial.deny_rejected(build_denial_context(), REQUEST, "x", None).message
+        not in denial.deny_rejected_request(build_denial_context(), REQUEST, "x", None).message
     )
 
 
@@ -293,7 +301,7 @@ def test_dry_run_denial_says_whether_a_change_request_exists():
 def test_outage_denial_is_distinguishable_from_a_policy_denial():
     outage, policy = (
         denial.deny_on_internal_error("not synced."),
-        denial.deny_pending(build_denial_context(), REQUEST, STATE),
+        denial.deny_pending_approval(build_denial_context(), REQUEST, STATE),
     )
     assert (outage.reason, outage.code) == (Reason.UNABLE, 503)
     assert policy.code == 403
@@ -301,7 +309,7 @@ def test_outage_denial_is_distinguishable_from_a_policy_denial():
     assert "changeRequest" not in dict(outage.causes)
 
 
-def test_validation_errors_and_approval_faults_have_different_codes():
+def test_invalid_resource_gets_a_422_but_a_disallowed_approval_gets_a_403():
     assert (
         denial.deny_invalid_resource(("Bad.",)).code,
         denial.deny_invalid_resource(("Bad.",), "IsASponsor").code,
@@ -315,10 +323,12 @@ def test_validation_errors_and_approval_faults_have_different_codes():
 
 
 def test_denial_of_a_new_request_shows_zero_of_the_required_approvals():
-    assert "(0 of 2)" in denial.deny_pending(build_denial_context(), REQUEST, None).message
+    assert "(0 of 2)" in denial.deny_pending_approval(build_denial_context(), REQUEST, None).message
     assert (
         "(0 of 3)"
-        in denial.deny_pending(build_denial_context(), replace(REQUEST, required=3), None).message
+        in denial.deny_pending_approval(
+            build_denial_context(), replace(REQUEST, required=3), None
+        ).message
     )
 
 
@@ -350,12 +360,14 @@ def test_denial_of_a_new_request_shows_zero_of_the_required_approvals():
         FollowUpBlock(REQUEST, NOW, rejected=True),
     ],
 )
-def test_a_follow_up_denial_names_the_object_and_the_namespace(closed, verb, attempted, expected):
-    answer = denial.deny_follow_up(closed, verb, attempted)
+def test_denial_caused_by_the_agents_earlier_request_names_the_object_and_the_namespace(
+    closed, verb, attempted, expected
+):
+    answer = denial.deny_workaround_after_denial(closed, verb, attempted)
     assert expected in answer.message
     assert "what others created in the namespace payments" in answer.message
     assert ("who can" in answer.message) is not closed.rejected
-    other = denial.deny_follow_up(
+    other = denial.deny_workaround_after_denial(
         closed, "stop", Target("apps", "v1", "replicasets", "b", "payments")
     )
     assert answer.warnings == other.warnings, "kubectl prints equal warnings once"

@@ -37,7 +37,7 @@ def identify(who, identities, reviewers):
 @pytest.mark.parametrize(
     ("subject", "who", "expected"), [pytest.param(*row[1:], id=row[0]) for row in MATCHES]
 )
-def test_subject_matching_and_identity_index_agree_with_expected_result(subject, who, expected):
+def test_direct_and_indexed_subject_matching_both_give_the_expected_result(subject, who, expected):
     assert subject_matches_user(subject, who) is expected
     found = ActorDirectory([build_identity("x", subject)], []).identify_user(who)
     assert isinstance(found, Agent) is expected, "the index must say what the subject says"
@@ -118,7 +118,7 @@ def test_agent_gets_the_sponsors_of_all_matching_identities():
     )
 
 
-def test_sponsor_from_username_makes_the_user_a_sponsor():
+def test_user_becomes_the_sponsor_if_the_agent_takes_its_sponsor_from_the_username():
     found = identify(
         build_user_info("alice@example.com"),
         [
@@ -160,14 +160,14 @@ def test_sponsor_from_username_makes_the_user_a_sponsor():
         ((build_user_subject("kiro", groups=("g",)), build_user_subject("kiro")), "kiro", "kiro"),
     ],
 )
-def test_agents_requester_key_depends_on_its_matching_subjects(subjects, username, expected):
+def test_agents_requester_id_depends_on_which_of_its_subjects_match(subjects, username, expected):
     assert (
         identify(build_user_info(username, "g"), [build_identity("x", *subjects)], []).key
         == expected
     )
 
 
-def test_agents_and_human_with_one_username_get_different_requester_keys():
+def test_agents_and_a_human_with_the_same_username_get_different_requester_ids():
     identities = [
         build_identity("a", build_user_subject("alice", extra={"agent": ("1",)})),
         build_identity("b", build_user_subject("alice", extra={"agent": ("2",)})),
@@ -182,7 +182,7 @@ def test_agents_and_human_with_one_username_get_different_requester_keys():
 
 
 @given(st.text(max_size=12), st.text(max_size=12))
-def test_different_usernames_never_share_a_requester_key(one, other):
+def test_different_usernames_never_share_a_requester_id(one, other):
     keys = {identify(build_user_info(name), [], []).key for name in (one, other)}
     assert len(keys) == len({one, other})
     assert not any(key.startswith("[") for key in keys), "only a list of subjects begins so"

@@ -109,7 +109,7 @@ def test_invisible_characters_are_denied_in_every_name_field(name):
         validate_environment(
             build_environment("new", exceptions=(Subject(SubjectKind.USER, name),)),
             WORLD,
-            registration_closed=False,
+            new_reviewers_need_approval=False,
             now=NOW,
         ),
     ]

@@ -14,7 +14,7 @@ from countersign.api.types import (
     SubjectKind,
     Target,
 )
-from countersign.decision.open_requests import explain_approval_not_needed
+from countersign.decision.open_requests import explain_why_approval_is_no_longer_needed
 from tests.support.objects import (
     KIRO,
     NOW,
@@ -68,9 +68,9 @@ NEW = {"operation": "CREATE", "change": Change(new=f"sha256:{'1' * 64}")}
         ),
     ],
 )
-def test_open_request_still_needs_approval(request_fields, cluster):
+def test_pending_change_request_is_reported_as_still_needing_approval(request_fields, cluster):
     assert (
-        explain_approval_not_needed(
+        explain_why_approval_is_no_longer_needed(
             build_change_request(**request_fields), build_snapshot(*cluster)
         )
         == ""
@@ -124,7 +124,9 @@ def test_open_request_still_needs_approval(request_fields, cluster):
         ),
     ],
 )
-def test_request_that_no_longer_needs_approval_gets_a_reason(request_fields, cluster, why):
-    assert why in explain_approval_not_needed(
+def test_change_request_that_no_longer_needs_approval_gets_an_explanation(
+    request_fields, cluster, why
+):
+    assert why in explain_why_approval_is_no_longer_needed(
         build_change_request(**request_fields), build_snapshot(*cluster)
     )

@@ -9,7 +9,7 @@ import pytest
 
 from countersign.api.types import Change, Losses, Target
 from countersign.decision.classify import Deletion
-from countersign.decision.own_work import get_creator, is_own_work
+from countersign.decision.own_work import get_creator, is_recently_created_by_requester
 from tests.support.objects import HOUR, KIRO, NOW, build_environment, build_snapshot
 
 NOTE = {"kube-countersign.dev/created-by": KIRO}
@@ -25,13 +25,13 @@ MINE, NOBODY_LOOKED = frozenset({KIRO}), None
 
 
 def counts_as_own_work(deletion, losses=None, *, at=FRESH, created=NOW, by=KIRO, now=NOW):
-    return is_own_work(
+    return is_recently_created_by_requester(
         at, deletion, created, frozenset(filter(None, [by])), now, losses, build_snapshot()
     )
 
 
 @pytest.mark.parametrize("deletion", [NAMESPACE, DEPLOYMENT, CLAIM])
-def test_own_work_must_be_recent_and_created_by_the_requester(deletion):
+def test_deletion_skips_approval_only_if_the_requester_recently_created_the_object(deletion):
     assert counts_as_own_work(deletion)
     assert counts_as_own_work(deletion, now=NOW + HOUR)
     assert not counts_as_own_work(deletion, now=NOW + HOUR + timedelta(seconds=1))
@@ -43,7 +43,9 @@ def test_own_work_must_be_recent_and_created_by_the_requester(deletion):
 
 
 @pytest.mark.parametrize("deletion", [NAMESPACE, DEPLOYMENT, CLAIM])
-def test_deletion_is_own_work_only_if_the_requester_created_all_losses(deletion):
+def test_deletion_skips_approval_only_if_the_requester_created_everything_it_would_destroy(
+    deletion,
+):
     assert counts_as_own_work(deletion, Losses(1, creators=MINE))
     assert not counts_as_own_work(deletion, Losses(1, creators=MINE | {""}))
     assert not counts_as_own_work(deletion, Losses(1, creators=frozenset({"erin@example.com"})))
@@ -53,11 +55,11 @@ def test_deletion_is_own_work_only_if_the_requester_created_all_losses(deletion)
     )
 
 
-def test_persistent_volume_is_never_own_work():
+def test_deleting_a_persistent_volume_needs_approval_even_from_its_creator():
     assert not counts_as_own_work(VOLUME)
 
 
-def test_creator_annotation_counts_only_together_with_our_label():
+def test_creator_annotation_is_trusted_only_together_with_a_countersign_label():
     assert (
         get_creator(LABEL, NOTE)
         == get_creator({"kube-countersign.dev/made-by": "person"}, NOTE)

@@ -13,7 +13,7 @@ from countersign.decision.passkeys import WebUiConfig
 from countersign.decision.quorum import RequestPhase, evaluate_change_request, validate_new_approval
 from countersign.decision.votes import ApprovalFault, ApprovalRefused
 from countersign.signatures.ssh_signature import APPROVE
-from countersign.signatures.statement import render_statement
+from countersign.signatures.statement import render_text_to_sign
 from tests.support.authenticator import SoftwareAuthenticator
 from tests.support.objects import (
     HOUR,
@@ -46,7 +46,7 @@ def build_reviewer_bob(phone=PHONE, *, until=NOW + 30 * 24 * HOUR):
 
 
 def build_passkey_approval(phone=PHONE, name="bob"):
-    signature = phone.sign_in_browser(render_statement(REQUEST).encode(), APPROVE)
+    signature = phone.sign_in_browser(render_text_to_sign(REQUEST).encode(), APPROVE)
     return replace(build_approval(REQUEST, name), signature=signature)
 
 
@@ -116,7 +116,7 @@ def test_reviewer_may_submit_their_passkey_approval_directly():
         (build_passkey_approval(name="alice"), BY_PAGE, PAGE, ApprovalFault.SPONSOR),
     ],
 )
-def test_invalid_web_ui_approval_is_denied_with_its_reason(sent, creator, page, fault):
+def test_invalid_web_ui_approval_is_denied_with_a_specific_cause(sent, creator, page, fault):
     with pytest.raises(ApprovalRefused) as caught:
         validate_new_approval(
             sent,
@@ -145,7 +145,7 @@ def test_passkey_approval_stops_counting_when_the_web_ui_host_changes():
     )
 
 
-def test_passkey_approval_is_denied_under_hardware_keys_only():
+def test_passkey_approval_is_denied_if_the_environment_accepts_only_hardware_keys():
     """A compromised web UI could show a different text than the one being signed. The CLI does not
     depend on the web UI.
     """
@@ -184,7 +184,7 @@ def test_passkey_registration_checks_host_and_expiry(phone, until, page, says):
     assert bool(errors) == bool(says)
 
 
-def test_confirming_passkey_must_also_have_an_expiry():
+def test_passkey_for_self_confirmation_must_have_an_expiry_date():
     """Otherwise it would let its owner read the web UI even after leaving the job."""
     signs = build_reviewer_bob(PHONE, until=None)
     confirms = replace(signs, keys=(), confirming_keys=signs.keys)

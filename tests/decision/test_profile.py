@@ -37,7 +37,9 @@ SET = Deletion(
         (Protect.DATA, Profile.HARDENED, [AGENT]),
     ],
 )
-def test_protect_and_profile_decide_who_needs_approval_to_delete_a_workload(protect, profile, held):
+def test_protect_field_and_security_profile_decide_who_needs_approval_to_delete_a_workload(
+    protect, profile, held
+):
     world = build_snapshot(
         build_environment(protect_from=ProtectFrom.EVERYONE, protect=protect), HOME
     )
@@ -51,7 +53,7 @@ def test_protect_and_profile_decide_who_needs_approval_to_delete_a_workload(prot
 
 
 @pytest.mark.parametrize("volumes", [1, None])
-def test_workload_deletion_that_loses_pvcs_needs_approval_from_all_requesters(volumes):
+def test_workload_deletion_that_also_deletes_pvcs_needs_approval_whoever_requests_it(volumes):
     world = build_snapshot(
         build_environment(protect_from=ProtectFrom.EVERYONE, protect=Protect.DATA), HOME
     )

@@ -160,7 +160,7 @@ def test_valid_approval_counts_towards_the_quorum(request_, objects):
 @pytest.mark.parametrize(
     ("request_", "objects", "why"), [pytest.param(*row[1:], id=row[0]) for row in NOT_COUNTING]
 )
-def test_invalid_approval_does_not_count_and_gets_a_reason(request_, objects, why):
+def test_invalid_approval_does_not_count_and_gets_an_explanation(request_, objects, why):
     if not any(isinstance(each, Approval) for each in objects):
         objects = (build_approval(request_), *objects)
     found = compute_request_state(request_, *objects)
@@ -365,11 +365,11 @@ REFUSED = [
 @pytest.mark.parametrize(
     ("attempt", "fault"), [pytest.param(*row[1:], id=row[0]) for row in REFUSED]
 )
-def test_invalid_approval_is_denied_at_creation_with_its_reason(attempt, fault):
+def test_invalid_approval_is_denied_at_creation_with_a_specific_cause(attempt, fault):
     assert attempt() is fault
 
 
-def test_denial_blames_the_software_key_only_if_the_team_matches():
+def test_denial_asks_for_a_hardware_key_only_if_the_reviewer_is_in_an_accepted_team():
     hard = build_environment("a", teams=("sre",), hardware_keys_only=True)
     assert (
         get_creation_fault(hard, WEB, build_person("bob", teams=("sre",)), request=BOTH)

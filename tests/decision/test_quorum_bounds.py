@@ -61,12 +61,14 @@ def compute_phase(*objects):
 @pytest.mark.parametrize(
     "model", [FORGED, VALID, STALE], ids=["forged", "valid", "over another text"]
 )
-def test_approval_flood_counts_as_one_person_and_is_only_partly_verified(verified, model):
+def test_flood_of_approvals_by_one_reviewer_counts_once_and_not_all_signatures_are_checked(
+    verified, model
+):
     assert compute_phase(*build_approval_flood(model)) is RequestPhase.PENDING
     assert 0 < len(verified) <= MOST
 
 
-def test_approvals_created_before_a_flood_still_count():
+def test_valid_approvals_created_before_a_flood_of_approvals_still_count():
     early = [
         replace(build_approval(TWO, who), meta=Meta(who, created=NOW - timedelta(minutes=1)))
         for who in ("bob", "carol")
@@ -74,7 +76,7 @@ def test_approvals_created_before_a_flood_still_count():
     assert compute_phase(*early, *build_approval_flood(FORGED)) is RequestPhase.USABLE
 
 
-def test_approvals_beyond_the_limit_after_a_flood_do_not_count():
+def test_valid_approvals_do_not_count_once_a_flood_of_approvals_has_reached_the_limit():
     late = [build_approval(TWO, who, at=NOW + timedelta(minutes=1)) for who in ("bob", "carol")]
     assert compute_phase(*build_approval_flood(FORGED), *late) is RequestPhase.PENDING
     assert compute_phase(*build_approval_flood(FORGED, MOST - 2), *late) is RequestPhase.USABLE

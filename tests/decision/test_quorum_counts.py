@@ -94,7 +94,7 @@ def test_reviewers_later_approval_counts_if_their_first_is_invalid():
     assert [vote.approval for vote in found.tally.votes] == ["b"]
 
 
-def test_requests_quorum_stays_when_the_environment_lowers_its_own():
+def test_change_request_keeps_its_quorum_when_the_environment_later_requires_fewer_approvals():
     assert (
         compute_request_state(TWO, build_approval(TWO), build_environment(required=1)).phase
         is RequestPhase.PENDING
@@ -104,7 +104,9 @@ def test_requests_quorum_stays_when_the_environment_lowers_its_own():
 def test_each_environment_needs_its_quorum_and_one_approval_can_serve_several():
     only_sre = compute_request_state(BOTH, build_approval(BOTH), SRE, WEB, *TEAMS)
     assert only_sre.phase is RequestPhase.PENDING
-    assert {each.environment: each.satisfied for each in only_sre.tally.environments} == {
+    assert {
+        each.environment: each.has_enough_approvals for each in only_sre.tally.environments
+    } == {
         "a": True,
         "b": False,
     }
@@ -134,7 +136,7 @@ def test_approval_that_no_environment_accepts_does_not_count_to_the_total():
     assert [vote.reviewer for vote in found.tally.votes] == ["bob"]
 
 
-def test_currently_matching_environments_apply_besides_those_in_the_request():
+def test_environments_that_match_now_apply_in_addition_to_those_named_in_the_request():
     more = build_environment("more", required=2)
     assert compute_request_state(ONE, build_approval(ONE)).phase is RequestPhase.USABLE
     assert (
@@ -145,7 +147,7 @@ def test_currently_matching_environments_apply_besides_those_in_the_request():
     assert compute_request_state(gone, build_approval(gone)).phase is RequestPhase.USABLE
 
 
-def test_requests_own_quorum_applies_when_its_environments_are_gone():
+def test_quorum_stored_in_the_request_applies_when_its_environments_were_deleted():
     bare = build_change_request(environments=("gone",), required=2)
     assert compute_request_state(bare, build_approval(bare)).phase is RequestPhase.PENDING
     assert (
@@ -210,7 +212,7 @@ def test_validity_window_starts_with_the_approval_that_completes_the_quorum(now,
     assert bool(found.why) is (phase is RequestPhase.ENDED)
 
 
-def test_quorum_time_is_recomputed_when_an_approval_stops_counting():
+def test_time_when_quorum_was_reached_is_recomputed_when_an_approval_stops_counting():
     signed = (
         build_approval(TWO, at=T1),
         build_approval(TWO, "carol", at=T2),
@@ -231,7 +233,7 @@ def test_simultaneous_approvals_are_ordered_by_name():
     assert [vote.approval for vote in found.tally.votes] == ["a", "b", "c"]
 
 
-def test_shortest_use_within_applies_and_is_capped_by_the_requests_expiry():
+def test_approval_lasts_for_the_shortest_period_of_any_environment_and_ends_with_the_request():
     short, long = (
         build_environment("a", use_within=10 * MINUTE),
         build_environment("b", use_within=100 * HOUR),
@@ -288,7 +290,9 @@ def test_one_rejection_ends_the_request_even_if_its_reviewer_is_removed():
         (None, Losses(0, 0), False),
     ],
 )
-def test_request_ends_when_losses_exceed_what_was_approved(now, signed, more):
+def test_approved_request_ends_when_the_deletion_would_destroy_more_than_was_approved(
+    now, signed, more
+):
     request = build_change_request(losses=signed)
     assert compute_request_state(request, build_approval(request), losses=now).phase is (
         RequestPhase.ENDED if more else RequestPhase.USABLE
@@ -308,7 +312,7 @@ NAMES = ("alice", "bob", "carol", "dave")
     gone=st.sets(st.sampled_from(NAMES), max_size=2),
     minutes=st.integers(0, 200),
 )
-def test_request_is_usable_exactly_when_enough_reviewers_approved_in_time(
+def test_request_allows_the_change_exactly_when_enough_reviewers_approved_in_time(
     signers, required, gone, minutes
 ):
     """This compares with an independent count over (reviewer, time, key), of those who are not

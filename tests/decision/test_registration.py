@@ -6,7 +6,7 @@ import pytest
 
 from countersign.api.outcomes import ReviewerVerdict
 from countersign.api.types import Registration
-from countersign.decision.registration import is_registration_closed
+from countersign.decision.registration import do_new_reviewers_need_approval
 from tests.support.objects import (
     NOW,
     build_approval,
@@ -101,5 +101,5 @@ ONE, TWO = build_change_request(), build_change_request(required=2)
         ),
     ],
 )
-def test_registration_closes_once_enough_reviewers_could_approve_a_new_one(objects, closed):
-    assert is_registration_closed(build_snapshot(*objects), NOW) is closed
+def test_initial_reviewer_setup_ends_once_enough_reviewers_could_approve_a_new_one(objects, closed):
+    assert do_new_reviewers_need_approval(build_snapshot(*objects), NOW) is closed

@@ -9,7 +9,7 @@ from countersign.api.types import Meta, Target
 from countersign.decision.quorum import RequestPhase, validate_new_approval
 from countersign.decision.votes import ApprovalRefused
 from countersign.signatures.ssh_signature import APPROVE, APPROVE_LIST, REJECT_LIST
-from countersign.signatures.statement_list import format_checksum_line, render_statement_list
+from countersign.signatures.statement_list import format_checksum_line, render_checksum_list_to_sign
 from tests.decision._signed import LATER, ONE, compute_request_state
 from tests.support.objects import (
     NOW,
@@ -47,7 +47,7 @@ def build_list_approval(request, *signed, says=(), namespace=APPROVE_LIST):
 
     `says` overrides its `statements` field, which is otherwise the signed list.
     """
-    text = render_statement_list(map(build_list_line, signed))
+    text = render_checksum_list_to_sign(map(build_list_line, signed))
     return replace(
         build_approval(request, text=text, namespace=namespace),
         statements=says or tuple(map(build_list_line, signed)),
@@ -55,7 +55,7 @@ def build_list_approval(request, *signed, says=(), namespace=APPROVE_LIST):
 
 
 @pytest.mark.parametrize("request_", [SHOP, CRM])
-def test_list_signature_counts_for_each_request_in_the_list(request_):
+def test_batch_signature_counts_for_each_request_in_the_batch(request_):
     signed = build_list_approval(request_, SHOP, CRM)
     assert (
         validate_new_approval(signed, request_, BOB, build_snapshot(request_), LATER).reviewer
@@ -64,7 +64,7 @@ def test_list_signature_counts_for_each_request_in_the_list(request_):
     assert compute_request_state(request_, signed).phase is RequestPhase.USABLE
 
 
-def test_statements_field_may_omit_the_approved_request_itself():
+def test_batch_approval_need_not_list_its_own_request_among_the_signed_requests():
     assert (
         compute_request_state(
             SHOP, build_list_approval(SHOP, SHOP, CRM, says=(build_list_line(CRM),))
@@ -73,7 +73,7 @@ def test_statements_field_may_omit_the_approved_request_itself():
     )
 
 
-def test_list_signature_can_reject_several_requests():
+def test_batch_signature_can_reject_several_requests():
     rejection = replace(
         build_list_approval(SHOP, SHOP, CRM, namespace=REJECT_LIST), verdict=ReviewerVerdict.REJECT
     )
@@ -106,7 +106,7 @@ REPLAYED = {
 
 
 @pytest.mark.parametrize("signed", REPLAYED.values(), ids=REPLAYED)
-def test_list_signature_does_not_count_for_an_unlisted_or_altered_request(signed):
+def test_batch_signature_does_not_count_for_an_unlisted_or_altered_request(signed):
     request = next(each for each in (SHOP, PRODUCTION) if each.meta.name == signed.change_request)
     if signed is REPLAYED["an earlier round was in the list"]:
         request = build_deletion_request("shop", round=2)
@@ -115,7 +115,7 @@ def test_list_signature_does_not_count_for_an_unlisted_or_altered_request(signed
         validate_new_approval(signed, request, BOB, build_snapshot(request), LATER)
 
 
-def test_denial_names_a_missing_statements_field():
+def test_batch_approval_without_the_statements_field_is_denied_and_the_field_is_named():
     with pytest.raises(
         ApprovalRefused, match=r"Write the lines of that list into spec\.statements"
     ):
@@ -124,7 +124,7 @@ def test_denial_names_a_missing_statements_field():
         )
 
 
-def test_list_signature_is_still_subject_to_each_requests_own_rules():
+def test_batch_signature_is_still_subject_to_each_requests_own_rules():
     """Bob is the sponsor of the agent that made one of the two requests."""
     bobs = build_deletion_request("shop", requester=replace(ONE.requester, sponsors=("bob",)))
     assert (

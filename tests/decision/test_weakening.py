@@ -28,10 +28,10 @@ from countersign.decision.identify import subject_matches_user
 from countersign.decision.request import UserInfo
 from countersign.decision.weakening import (
     is_selector_superset,
-    list_dropped_sponsorships,
-    list_environment_weakenings,
-    list_identity_weakenings,
-    list_reviewer_weakenings,
+    list_changes_weakening_agent_identity,
+    list_changes_weakening_environment,
+    list_changes_widening_who_can_approve,
+    list_sponsorships_lost_by_reviewer_change,
     subject_covers,
 )
 from tests.support.cloud import DEPLOYER
@@ -122,46 +122,54 @@ NOT_WEAKER = [
 
 @pytest.mark.parametrize(("change", "phrase"), WEAKER)
 def test_weakening_an_environment_is_detected_and_described(change, phrase):
-    (found,) = list_environment_weakenings(BASE, replace(BASE, **change))
+    (found,) = list_changes_weakening_environment(BASE, replace(BASE, **change))
     assert phrase in found
 
 
 @pytest.mark.parametrize("change", NOT_WEAKER)
 def test_harmless_environment_change_is_not_weakening(change):
-    assert list_environment_weakenings(BASE, replace(BASE, **change)) == ()
+    assert list_changes_weakening_environment(BASE, replace(BASE, **change)) == ()
 
 
-def test_switching_to_protect_everything_weakens_if_own_work_is_enabled():
+def test_change_that_lets_agents_delete_their_own_pvcs_without_approval_counts_as_weakening():
     """Under `protect: Data`, no PVC is own work. Under `Everything`, a PVC can be."""
     only_data = replace(BASE, protect=Protect.DATA)
-    assert list_environment_weakenings(only_data, BASE) == ("PVCs can be own work",)
-    assert list_environment_weakenings(only_data, replace(BASE, own_work=None)) == ()
+    assert list_changes_weakening_environment(only_data, BASE) == ("PVCs can be own work",)
+    assert list_changes_weakening_environment(only_data, replace(BASE, own_work=None)) == ()
 
 
-def test_enabling_own_work_weakens_but_adding_restrictions_does_not():
+def test_letting_agents_delete_what_they_created_counts_as_weakening_but_restrictions_do_not():
     bare = build_environment("prod", required=2)
-    assert list_environment_weakenings(bare, replace(bare, own_work=HOUR)) == (
+    assert list_changes_weakening_environment(bare, replace(bare, own_work=HOUR)) == (
         "own work lasts longer",
     )
     assert (
-        list_environment_weakenings(
+        list_changes_weakening_environment(
             bare, replace(bare, approvals=replace(bare.approvals, teams=("sre",)))
         )
         == ()
     )
     audit = replace(bare, mode=Mode.AUDIT)
     assert (
-        list_environment_weakenings(audit, bare) == list_environment_weakenings(audit, audit) == ()
+        list_changes_weakening_environment(audit, bare)
+        == list_changes_weakening_environment(audit, audit)
+        == ()
     )
-    assert list_environment_weakenings(bare, replace(bare, registration=Registration.CLOSED)) == ()
-    assert list_environment_weakenings(replace(bare, registration=Registration.OPEN), bare) == ()
+    assert (
+        list_changes_weakening_environment(bare, replace(bare, registration=Registration.CLOSED))
+        == ()
+    )
+    assert (
+        list_changes_weakening_environment(replace(bare, registration=Registration.OPEN), bare)
+        == ()
+    )
 
 
 def test_every_weakening_in_one_change_is_listed():
     fewer = replace(BASE.approvals, required=1)
     assert (
         len(
-            list_environment_weakenings(
+            list_changes_weakening_environment(
                 BASE, replace(BASE, mode=Mode.AUDIT, exclude=("scratch", "x"), approvals=fewer)
             )
         )
@@ -198,7 +206,7 @@ def test_widened_selector_matches_every_namespace_the_old_one_matched(old, new):
 
 
 @given(selectors)
-def test_unchanged_and_empty_selectors_count_as_widening(selector):
+def test_unchanged_or_empty_selector_counts_as_a_superset_of_the_old_selector(selector):
     assert is_selector_superset(selector, selector)
     assert is_selector_superset(selector, Selector())
 
@@ -231,14 +239,14 @@ def test_unchanged_and_empty_selectors_count_as_widening(selector):
         (SelectorRequirement("a", "Exists"), SelectorRequirement("b", "Exists"), False),
     ],
 )
-def test_widening_is_detected_for_each_pair_of_selector_expressions(old, new, wider):
+def test_selector_superset_check_is_correct_for_each_pair_of_match_expressions(old, new, wider):
     assert (
         is_selector_superset(Selector(match_expressions=(old,)), Selector(match_expressions=(new,)))
         is wider
     )
 
 
-def test_match_label_and_equivalent_expression_widen_each_other():
+def test_match_label_and_equivalent_match_expression_are_supersets_of_each_other():
     label, expression = (
         Selector({"a": "x"}),
         Selector(match_expressions=(SelectorRequirement("a", "In", ("x",)),)),
@@ -364,7 +372,7 @@ ONE, TWO = build_account_subject("agents", "kiro"), build_account_subject("agent
     ],
 )
 def test_weakening_an_agent_identity_is_detected(old, new, weaker):
-    assert bool(list_identity_weakenings(old, new)) is weaker
+    assert bool(list_changes_weakening_agent_identity(old, new)) is weaker
 
 
 GLOBS = st.text("ab*?", min_size=1, max_size=5)
@@ -401,7 +409,7 @@ REQUESTERS = st.builds(
 @given(SUBJECTS, SUBJECTS, REQUESTERS)
 @example(build_user_subject("a?b"), build_user_subject("a*b"), UserInfo("axxb"))
 @example(build_user_subject("*a*"), build_user_subject("?a"), UserInfo("ba"))
-def test_covering_subject_matches_every_user_that_the_covered_one_matches(wide, narrow, who):
+def test_broader_subject_matches_every_user_that_the_narrower_subject_matches(wide, narrow, who):
     assert subject_covers(narrow, narrow)
     if subject_covers(wide, narrow) and subject_matches_user(narrow, who):
         assert subject_matches_user(wide, who)
@@ -462,7 +470,7 @@ def build_reviewer_with_expiry(not_after):
     ],
 )
 def test_additions_to_a_reviewer_are_each_listed(old, new, phrases):
-    assert len(list_reviewer_weakenings(old, new)) == phrases
+    assert len(list_changes_widening_who_can_approve(old, new)) == phrases
 
 
 @pytest.mark.parametrize(
@@ -479,11 +487,16 @@ def test_additions_to_a_reviewer_are_each_listed(old, new, phrases):
     ],
 )
 def test_removing_a_username_that_names_a_sponsor_is_detected(sponsors, new, freed):
-    assert bool(list_dropped_sponsorships(BOB, new, [build_identity(sponsors=sponsors)])) is freed
+    assert (
+        bool(
+            list_sponsorships_lost_by_reviewer_change(BOB, new, [build_identity(sponsors=sponsors)])
+        )
+        is freed
+    )
 
 
 @pytest.mark.parametrize(("agents", "freed"), [("oidc:*", True), ("other:*", False)])
-def test_removing_the_username_that_ones_agent_uses_is_detected(agents, freed):
+def test_reviewer_removing_the_username_that_their_agent_shares_is_detected(agents, freed):
     """With `sponsorFrom: Username`, the agent uses its sponsor's username.
 
     Without that username, the sponsor could approve the agent's requests under another one.
@@ -492,15 +505,23 @@ def test_removing_the_username_that_ones_agent_uses_is_detected(agents, freed):
         "own", Subject(SubjectKind.USER, agents), sponsors=(), sponsor_from_username=True
     )
     assert (
-        bool(list_dropped_sponsorships(BOB, replace(BOB, usernames=("bob",)), [borrowed])) is freed
+        bool(
+            list_sponsorships_lost_by_reviewer_change(
+                BOB, replace(BOB, usernames=("bob",)), [borrowed]
+            )
+        )
+        is freed
     )
 
 
-def test_registering_a_new_reviewer_never_frees_a_sponsor_to_approve():
-    assert list_dropped_sponsorships(None, BOB, [build_identity(sponsors=("bob",))]) == ()
+def test_registering_a_new_reviewer_never_lets_a_sponsor_approve_their_agents_requests():
+    assert (
+        list_sponsorships_lost_by_reviewer_change(None, BOB, [build_identity(sponsors=("bob",))])
+        == ()
+    )
 
 
-def test_every_environment_field_has_a_weakening_rule():
+def test_every_environment_field_is_checked_for_changes_that_weaken_protection():
     """A new field must get a weakening rule, or be listed here with the reason why it needs none."""
     # Metadata protects nothing. Only the operator writes a lockdown, and break-glass has its own
     # conditions (decision/emergency.py).

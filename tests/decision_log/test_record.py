@@ -17,7 +17,7 @@ from countersign.decision_log.collector_formats import NoRecordError
 from countersign.decision_log.record import (
     ChainHead,
     build_decision_record,
-    build_start_record,
+    build_process_start_record,
     verify_log,
 )
 from tests.support.world import InMemoryCluster
@@ -87,7 +87,7 @@ def test_record_contains_the_requesters_full_identity():
     }
 
 
-def test_record_omits_service_account_for_humans_and_takes_name_from_object():
+def test_log_record_omits_service_account_for_humans_and_takes_target_name_from_the_object():
     record = build_decision_record(
         build_request(UserInfo("alice"), name="", subresource="status"),
         AdmissionAnswer(allowed=True, reason=Reason.NOT_HELD),
@@ -117,7 +117,9 @@ def test_extra_record_fields_cannot_overwrite_user_or_decision():
 
 def build_log(count, *, replica="webhook-a", process="p1"):
     """Returns the log lines of one process: its start record, then `count` decisions."""
-    line, link = ChainHead(replica, process).append(build_start_record(now=NOW, version="0.1.0"))
+    line, link = ChainHead(replica, process).append(
+        build_process_start_record(now=NOW, version="0.1.0")
+    )
     lines = [line]
     for number in range(count):
         line, link = link.append(

@@ -17,12 +17,12 @@ from countersign.api.history import NAME as HISTORY
 from countersign.api.types import GroupResource, Mode, ProtectFrom, Suspension
 from countersign.features.undo.history.webhook_configuration import (
     ApprovedDeletionTargets,
-    build_discard_entry,
-    build_history_entries,
+    build_history_webhooks,
+    build_retained_data_discard_webhook,
 )
 from countersign.operator.protection.compile import build_admission_objects
-from countersign.policies.self_protection.fallback import build_fallback_policies
-from countersign.policies.shards import assign_to_shards
+from countersign.policies.self_protection.fallback import build_fallback_policies_for_webhooks
+from countersign.policies.shards import split_identities_into_cel_shards
 from tests.docs.markdown import fill_sections, format_table
 from tests.policies import _hardened as hardened
 from tests.support.cloud import DEPLOYER
@@ -131,22 +131,24 @@ def compile_objects() -> Iterator[Mapping[str, Any]]:
     for mutating, upgrading in product((True, False), repeat=2):
         site = replace(hardened.SITE, mutating=mutating, older_webhooks=upgrading)
         compiled = build_admission_objects(site, identities, environments, (build_person("bob"),))
-        yield from (each.body for each in (*compiled, *build_fallback_policies(compiled[-1])))
+        yield from (
+            each.body for each in (*compiled, *build_fallback_policies_for_webhooks(compiled[-1]))
+        )
     deletions = ApprovedDeletionTargets(
         frozenset({"payments"}), frozenset({"uid"}), frozenset({"shop"})
     )
-    webhooks = build_history_entries(
+    webhooks = build_history_webhooks(
         hardened.SITE,
-        assign_to_shards(identities).shards,
+        split_identities_into_cel_shards(identities).shards,
         ("apps",),
         deletions,
         path="/history",
         protects_from_people=True,
-        overdue=deletions,
+        fail_open_deletions=deletions,
     )
     yield {
         "metadata": {"name": HISTORY},
-        "webhooks": [*webhooks, build_discard_entry(hardened.SITE)],
+        "webhooks": [*webhooks, build_retained_data_discard_webhook(hardened.SITE)],
     }
 
 

@@ -14,7 +14,7 @@ from collections.abc import Iterator
 from unittest.mock import patch
 
 from countersign import __main__ as plugin
-from countersign.cli.arguments import inspect_parser, list_actions
+from countersign.cli.arguments import get_parser_of_command, list_argparse_actions
 from tests.docs.markdown import GENERATED, escape, format_table
 from tests.docs.pages import make_anchor
 
@@ -43,7 +43,7 @@ def _read_overview() -> dict[str, dict[str, str]]:
 
 def _find_parsers(command: str) -> Iterator[tuple[str, argparse.ArgumentParser]]:
     for name in [f"{command} {part}" for part in plugin._SUBCOMMANDS.get(command, ())] or [command]:
-        parser = inspect_parser(plugin.main, name.split())
+        parser = get_parser_of_command(plugin.main, name.split())
         assert parser, f"{name} has no parser"
         yield name, parser
 
@@ -78,7 +78,7 @@ def _render_command(name: str, parser: argparse.ArgumentParser) -> Iterator[str]
     shared = _list_kubectl_flags(parser)
     own = [
         action
-        for action in list_actions(parser)
+        for action in list_argparse_actions(parser)
         if action not in shared and action.dest != "help" and action.help != argparse.SUPPRESS
     ]
     positionals = [_format_positional(action) for action in own if not action.option_strings]

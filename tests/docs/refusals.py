@@ -26,7 +26,7 @@ from countersign.decision.limits import ReachedLimit
 from countersign.features.authorizer.rule import DenyOpinion, ResourceAttributes, authorize
 from countersign.operator.protection.compile import build_admission_objects
 from countersign.policies.objects import VALIDATE_PATH
-from countersign.policies.self_protection.fallback import build_fallback_policies
+from countersign.policies.self_protection.fallback import build_fallback_policies_for_webhooks
 from countersign.signatures import ssh_signature
 from countersign.webhook import review
 from tests.policies import _hardened as hardened
@@ -51,13 +51,15 @@ AGENT = Agent(KIRO, ("kiro",), ("alice",), KIRO)
 REQUEST = build_change_request()
 CASE = denial.DenialContext(AGENT, "DELETE", REQUEST.target, "prod-eu-1")
 ANSWERS = {
-    denial.deny_pending: (
-        denial.deny_pending(CASE, REQUEST, None),
-        denial.deny_pending(replace(CASE, who=Human("dave", "")), REQUEST, None),
+    denial.deny_pending_approval: (
+        denial.deny_pending_approval(CASE, REQUEST, None),
+        denial.deny_pending_approval(replace(CASE, who=Human("dave", "")), REQUEST, None),
     ),
-    denial.deny_rejected: (denial.deny_rejected(CASE, REQUEST, "bob rejected it", NOW),),
-    denial.deny_follow_up: tuple(
-        denial.deny_follow_up(
+    denial.deny_rejected_request: (
+        denial.deny_rejected_request(CASE, REQUEST, "bob rejected it", NOW),
+    ),
+    denial.deny_workaround_after_denial: tuple(
+        denial.deny_workaround_after_denial(
             closed, "delete", Target("", "v1", "configmaps", "settings", "payments")
         )
         for closed in (
@@ -66,13 +68,15 @@ ANSWERS = {
             FollowUpBlock(REQUEST, NOW, rejected=True),
         )
     ),
-    denial.deny_not_yet_retained: (denial.deny_not_yet_retained(CASE, REQUEST, ("pv-1",)),),
-    denial.deny_history_unwritable: (
-        denial.deny_history_unwritable(CASE, REQUEST, "exceeded quota"),
+    denial.deny_until_volumes_are_retained: (
+        denial.deny_until_volumes_are_retained(CASE, REQUEST, ("pv-1",)),
+    ),
+    denial.deny_because_history_is_unwritable: (
+        denial.deny_because_history_is_unwritable(CASE, REQUEST, "exceeded quota"),
     ),
     denial.deny_dry_run: (denial.deny_dry_run(CASE, 1, ""),),
-    denial.deny_too_many_requests: (
-        denial.deny_too_many_requests(CASE, ReachedLimit("kiro", 1, (REQUEST,))),
+    denial.deny_too_many_open_change_requests: (
+        denial.deny_too_many_open_change_requests(CASE, ReachedLimit("kiro", 1, (REQUEST,))),
     ),
     denial.deny_during_lockdown: (denial.deny_during_lockdown(CASE, None),),
     denial.deny_stateful_set_pvc_loss: (
@@ -83,7 +87,10 @@ ANSWERS = {
     denial.deny_invalid_resource: (
         denial.deny_invalid_resource(
             validate_environment(
-                build_environment(required=9), build_snapshot(), registration_closed=True, now=NOW
+                build_environment(required=9),
+                build_snapshot(),
+                new_reviewers_need_approval=True,
+                now=NOW,
             ).errors
         ),
     ),
@@ -178,7 +185,7 @@ def _collect_policy_messages() -> Iterator[str]:
             (hardened.DEFAULT,),
             (build_person("bob"),),
         )
-        made = (*made, *build_fallback_policies(made[-1]))
+        made = (*made, *build_fallback_policies_for_webhooks(made[-1]))
         specs = {
             guard.name: guard.body["spec"]
             for guard in made

@@ -17,7 +17,9 @@ from tests.docs.samples import Sample, find_answers, replace_samples
         ("first\n...\nlast", "first\nsecond\nthird\nlast"),
     ],
 )
-def test_volatile_differences_are_ignored(shown: str, printed: str) -> None:
+def test_comparing_docs_with_real_output_ignores_values_that_change_between_runs(
+    shown: str, printed: str
+) -> None:
     assert describe_difference(shown.splitlines(), printed.splitlines()) == ""
 
 
@@ -25,16 +27,18 @@ def test_volatile_differences_are_ignored(shown: str, printed: str) -> None:
     ("shown", "printed"),
     [("1 volume", "2 volume"), ("created", "created\nWarning: x"), ("", "x"), ("a\n...\nb", "a")],
 )
-def test_other_differences_are_reported(shown: str, printed: str) -> None:
+def test_comparing_docs_with_real_output_reports_meaningful_differences(
+    shown: str, printed: str
+) -> None:
     assert "the command printed" in describe_difference(shown.splitlines(), printed.splitlines())
 
 
-def test_typed_answers_are_read_from_the_sample() -> None:
+def test_answers_to_prompts_are_read_from_the_console_example_in_the_docs() -> None:
     shown = ["Restore it? [y/N] y", "To approve, type the name of the target: shop", "Done: shop"]
     assert find_answers(shown) == [("[y/N] ", "y"), ("type the name of the target: ", "shop")]
 
 
-def test_refreshing_replaces_only_the_samples() -> None:
+def test_refreshing_a_docs_page_replaces_only_its_example_output() -> None:
     old = DocsPage(load_page("README.md").path, "a\nold\nb\nc\n")
     changes = [(Sample(2, ("old",)), ["new", "more"]), (Sample(4, ()), ["added"])]
     assert replace_samples(old, changes) == "a\nnew\nmore\nb\nadded\nc\n"

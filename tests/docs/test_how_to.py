@@ -35,7 +35,7 @@ SETTINGS = {
     "Reviewer": (wire.parse_reviewer, partial(validate_reviewer, now=NOW)),
     "ProtectedEnvironment": (
         wire.parse_environment,
-        partial(validate_environment, registration_closed=False, now=NOW),
+        partial(validate_environment, new_reviewers_need_approval=False, now=NOW),
     ),
 }
 

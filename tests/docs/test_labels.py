@@ -25,14 +25,14 @@ def find_keys() -> set[str]:
     return {key for key in keys if not key.startswith("changerequests.")}
 
 
-def test_page_lists_every_label_and_annotation_and_no_other() -> None:
+def test_labels_docs_list_every_label_and_annotation_and_no_other() -> None:
     assert {key for key in _LISTED if GROUP in key} == find_keys()
 
 
-def test_page_lists_every_value_of_the_protected_label() -> None:
+def test_labels_docs_list_every_value_of_the_protected_label() -> None:
     levels = (ProtectFrom.PEOPLE, ProtectFrom.EVERYONE)
     values = {
-        *protection_levels.list_enforced_label_values(levels),
-        *protection_levels.list_audit_label_values(levels),
+        *protection_levels.list_label_values_for_enforce_mode(levels),
+        *protection_levels.list_label_values_for_audit_mode(levels),
     }
     assert {key for key in _LISTED if "/" not in key} == values

@@ -73,7 +73,7 @@ def test_images_are_files_of_the_repository() -> None:
     assert collect_errors_by_page(check) == {}
 
 
-def test_no_command_contains_the_placeholder_for_the_publisher() -> None:
+def test_no_documented_command_contains_the_organisation_placeholder() -> None:
     chart = load_page("charts/countersign/README.md")
     assert {
         each.name
@@ -280,7 +280,7 @@ def _build_denial_message(namespace: str, cluster: str, request: str) -> str:
         Agent("kiro", ("kiro",), ("alice",), "kiro"), "DELETE", target, cluster
     )
     held = build_change_request(meta=Meta(request), losses=Losses(1, 1))
-    return denial.deny_pending(
+    return denial.deny_pending_approval(
         case,
         held,
         evaluate_change_request(

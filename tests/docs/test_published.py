@@ -9,7 +9,7 @@ from pathlib import Path
 from tests.docs.pages import load_all_pages
 
 
-def test_each_published_link_still_opens() -> None:
+def test_every_previously_published_docs_link_still_resolves() -> None:
     published = set(Path(__file__).with_name("published.txt").read_text().split())
     assert {"docs/breaking-glass.md", "docs/operations.md#countersignnoleader"} <= published
     there = {each.name for each in load_all_pages()}

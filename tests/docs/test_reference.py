@@ -1,7 +1,10 @@
 """Checks that the generated pages match the current code, chart and tests."""
 
 from countersign.api.v1alpha1 import parse_change_request
-from countersign.signatures.statement import list_request_names, render_statement
+from countersign.signatures.statement import (
+    list_valid_names_for_change_request,
+    render_text_to_sign,
+)
 from tests.docs.pages import load_page
 from tests.docs.reference import generate_pages, load_attacks
 from tests.docs.resources import load_example
@@ -18,9 +21,9 @@ def test_attack_page_lists_every_attack() -> None:
     assert load_attacks().keys() - listed == set()
 
 
-def test_change_request_example_has_the_statement_and_name_of_its_fields() -> None:
+def test_documented_change_requests_name_and_text_to_sign_match_its_fields() -> None:
     example = load_example("ChangeRequest")
     example["metadata"] |= {"uid": "u", "resourceVersion": "1"}
     request = parse_change_request(example)
-    assert example["spec"]["statement"] == render_statement(request)
-    assert example["metadata"]["name"] == next(list_request_names(request))
+    assert example["spec"]["statement"] == render_text_to_sign(request)
+    assert example["metadata"]["name"] == next(list_valid_names_for_change_request(request))

@@ -24,7 +24,7 @@ def alice(cluster, tmp_path):
     return ShellUser.at(cluster.paths, "alice", tmp_path)
 
 
-def test_add_reviewer_requires_approval_once_registration_is_closed(cluster, alice):
+def test_add_reviewer_requires_approval_after_initial_reviewer_setup(cluster, alice):
     name = unique_name("dora")
     command = f"kubectl countersign add reviewer {name} --keys {cluster.new_key(name)}.pub"
     held = alice.run(command, answers=[(APPLY, "y")])

@@ -170,7 +170,7 @@ def test_new_agent_is_recognised_by_every_policy_and_webhook(cluster):
 
 
 @pytest.mark.local_only(reason="the operator's stdout is read as a file")
-def test_repair_is_reported_in_a_record_and_an_event(cluster):
+def test_repair_of_an_admission_policy_is_reported_in_a_log_record_and_an_event(cluster):
     name = "countersign-records"
 
     def list_repair_records():

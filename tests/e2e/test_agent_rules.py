@@ -84,7 +84,9 @@ def test_approved_pod_is_allowed_despite_fields_injected_by_mutation(cluster, ho
     )
 
 
-def test_final_denial_by_an_agent_rule_is_recorded(cluster, home):
+def test_denial_by_an_agent_rule_that_allows_no_approval_is_written_to_the_decision_log(
+    cluster, home
+):
     answer = cluster.api_as("rogue").request(
         "POST",
         path("clusterrolebindings"),
@@ -132,7 +134,7 @@ def test_webhook_outage_denies_only_requests_matching_an_agent_rule(cluster, hom
 
 
 @pytest.mark.local_only(reason="a Deployment without pods stands for the older version")
-def test_admission_policies_enforce_agent_rules_while_versions_are_mixed(cluster, home):
+def test_admission_policies_enforce_agent_rules_while_older_webhook_pods_exist(cluster, home):
     def webhook_enforces_agent_rules():
         exercise_agent_rules(cluster, home)
         return f"{AGENT_RULES_PATH}/" in str(cluster.api.get(CONFIGURATION))

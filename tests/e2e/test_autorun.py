@@ -191,7 +191,7 @@ def test_autorun_setup_gives_tools_the_agent_identity_and_can_be_undone(cluster,
     assert not list((erin.folder / "tmp").glob("countersign*"))
 
 
-def test_wrap_login_keeps_the_users_own_credentials_working(erin):
+def test_wrapping_the_credential_plugin_keeps_the_users_own_credentials_working(erin):
     before, herself = snapshot_files(erin), {f"{erin.name}@example.com"}
     told = run_successfully(
         erin, f"kubectl countersign autorun claude-{erin.name} --wrap-login --yes"
@@ -226,7 +226,7 @@ def test_wrap_login_keeps_the_users_own_credentials_working(erin):
 
 
 @pytest.mark.nightly(reason="autorun, several times")
-def test_autorun_repairs_a_kubeconfig_changed_after_wrap_login(erin):
+def test_autorun_repairs_a_kubeconfig_changed_after_its_credential_plugin_was_wrapped(erin):
     run_successfully(erin, f"kubectl countersign autorun claude-{erin.name} --wrap-login --yes")
     run_successfully(
         erin,
@@ -267,7 +267,9 @@ def test_autorun_repairs_a_kubeconfig_changed_after_wrap_login(erin):
         ),
     ],
 )
-def test_wrap_login_changes_no_files_for_unsupported_credentials(erin, change, why):
+def test_wrapping_the_credential_plugin_changes_no_files_for_unsupported_credentials(
+    erin, change, why
+):
     run_successfully(erin, change)
     before = snapshot_files(erin)
     assert (
@@ -276,7 +278,7 @@ def test_wrap_login_changes_no_files_for_unsupported_credentials(erin, change, w
     assert snapshot_files(erin) == before
 
 
-def test_managed_autorun_files_work_without_user_specific_content(admin, erin):
+def test_company_managed_autorun_files_work_without_user_specific_content(admin, erin):
     parts = re.split(
         r"(?m)^==> (\S+).* <==\n",
         run_successfully(admin, "kubectl countersign autorun --managed claude"),
@@ -324,7 +326,7 @@ def test_group_based_agent_gets_credentials_only_if_they_have_the_group(
 
 
 @pytest.mark.nightly(reason="autorun and doctor, twice each")
-def test_autorun_creates_a_new_agent_and_doctor_reports_the_tool_covered(admin):
+def test_autorun_creates_a_new_agent_and_doctor_confirms_that_the_coding_tool_uses_it(admin):
     agent, admin = unique_name("kiro"), with_env_variables(admin, TMPDIR=str(admin.folder))
     assert (
         "Claude Code: not covered" in admin.run("mkdir -p .claude; kubectl countersign doctor").text

@@ -146,7 +146,7 @@ def test_rejection_stops_cloud_token_renewal(cluster, home, tmp_path):
 
 
 @pytest.mark.parametrize("user", ["kiro", "alice"])
-def test_other_ways_to_get_a_cloud_account_token_are_denied(cluster, home, user):
+def test_getting_a_cloud_account_token_without_the_cloud_command_is_denied(cluster, home, user):
     pods, workloads = path("pods", namespace=home), path("deployments", namespace=home)
     request_token(cluster, user, home).held()
     assert not request_token(cluster, user, home, dry_run=True).ok

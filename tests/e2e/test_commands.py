@@ -37,13 +37,13 @@ spec: {type: LoadBalancer, ports: [{port: 443}], selector: {app: front}}
 """
 
 
-def test_main_pages_contain_console_commands():
+def test_main_docs_pages_contain_console_commands():
     assert {page.name for page in _PAGES} >= {"README.md", "docs/signing.md", "docs/agents.md"}
 
 
 @pytest.mark.local_only(reason="whole output is predictable only on a control plane of its own")
 @pytest.mark.timeout(900)
-def test_commands_print_what_the_pages_show(tmp_path):
+def test_documented_commands_print_the_output_shown_in_the_docs(tmp_path):
     with _life.bare_cluster(tmp_path / "cluster") as cluster:
         _life.install(cluster)
         for page in _PAGES:

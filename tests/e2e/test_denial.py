@@ -69,7 +69,7 @@ def test_denial_status_causes_are_machine_readable(cluster):
     assert reply.warnings == []
 
 
-def test_change_request_records_requester_target_and_losses(cluster):
+def test_change_request_records_the_requester_the_target_and_what_would_be_destroyed(cluster):
     namespace = cluster.namespace()
     live = cluster.api.get(path("namespaces", namespace))
     cluster.create_pvc(namespace, "ledger")

@@ -71,7 +71,9 @@ def everyone_team(cluster, deployer):
         yield team
 
 
-def test_protect_from_people_denies_a_human_and_explains_the_next_steps(cluster, people_team):
+def test_human_in_an_environment_that_protects_from_people_is_denied_and_told_the_next_steps(
+    cluster, people_team
+):
     name = cluster.namespace("held", {TEAM: people_team})
     answer = cluster.delete_namespace("alice", name)
     request = answer.held()
@@ -89,7 +91,7 @@ def test_protect_from_people_denies_a_human_and_explains_the_next_steps(cluster,
     cluster.api.wait_gone(path("namespaces", name))
 
 
-def test_protect_from_everyone_never_blocks_the_namespace_controller(
+def test_requiring_approval_from_everyone_never_blocks_the_namespace_controller(
     cluster, everyone_team, deployer
 ):
     """The namespace controller deletes the contents of an approved namespace, including a PVC,

@@ -12,7 +12,9 @@ from tests.controlplane.api import path
 from tests.controlplane.objects import ADMIN, ENVIRONMENTS, TEAM, environment, unique_name
 
 
-def test_gitops_weakening_warns_on_dry_run_then_opens_a_readable_request(cluster):
+def test_gitops_change_that_weakens_protection_warns_on_dry_run_then_opens_a_change_request(
+    cluster,
+):
     name = unique_name("from-git")
     tool = cluster.new_service_account(unique_name("flux"), "cluster-admin", namespace="ci")
     strict, weaker = (
@@ -36,7 +38,7 @@ def test_gitops_weakening_warns_on_dry_run_then_opens_a_readable_request(cluster
         cluster.kubectl(tool, "apply", "-f", "-", stdin=json.dumps(weaker)).check_returncode()
 
 
-def test_cloud_controller_skips_the_webhook_under_protect_from_people(cluster):
+def test_cloud_controller_skips_the_webhook_even_when_humans_require_approval(cluster):
     name = unique_name("cloud")
     with cluster.api.kept(ENVIRONMENTS, environment(name, name, "People", **{"except": [ADMIN]})):
         namespace = cluster.namespace("cloud", {TEAM: name})
@@ -71,7 +73,7 @@ def test_cloud_controller_skips_the_webhook_under_protect_from_people(cluster):
     ],
     ids=["Node", "StorageClass"],
 )
-def test_agent_needs_approval_to_delete_a_node_or_a_class(cluster, collection, body):
+def test_agent_needs_approval_to_delete_a_node_or_a_storage_class(cluster, collection, body):
     name = unique_name("shared")
     url = f"{collection}/{name}"
     with cluster.api.kept(collection, {"metadata": {"name": name}, **body}):

@@ -44,7 +44,7 @@ def test_field_unknown_to_the_cluster_fails_the_whole_change(cluster, monkeypatc
 
 @pytest.mark.local_only(reason="changes all settings of a control plane of its own")
 @pytest.mark.nightly(reason="the page on going back")
-def test_helm_lists_older_environments_and_one_human_can_remove_newer_fields(tmp_path):
+def test_one_human_can_prepare_a_rollback_by_removing_fields_that_older_versions_lack(tmp_path):
     with _life.bare_cluster(tmp_path / "cluster") as own:
         _life.install(own)
         keys = {

@@ -23,7 +23,7 @@ def upgrade_default_environment(cluster, **default):
 
 
 @pytest.mark.nightly(reason="five upgrades of the chart")
-def test_helm_upgrade_applies_values_but_leaves_registration_to_the_operator(cluster):
+def test_helm_upgrade_applies_values_but_never_reopens_unapproved_reviewer_registration(cluster):
     # Set the field by a merge patch, as the operator does.
     cluster.api.patch(DEFAULT, {"spec": {"registration": "Closed"}})
     for default, own_work in (

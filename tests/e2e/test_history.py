@@ -205,7 +205,9 @@ def test_undo_fully_restores_an_approved_deletion(cluster, alice, group, what):
         assert f"pods {name}/licenses" in said
 
 
-def test_discarding_a_protected_humans_history_needs_a_second_human(cluster, alice):
+def test_human_who_needs_approval_cannot_discard_undo_history_without_a_second_human(
+    cluster, alice
+):
     with cluster.protected(protect_from="People") as environment:
         name = cluster.inside(environment)
         cluster.wait_for_protection_label(name, "People")
@@ -252,7 +254,7 @@ def test_history_webhook_config_is_operator_only_and_cannot_be_redirected(cluste
 
 
 @pytest.mark.nightly(reason="stops the webhook, and runs Helm")
-def test_approved_deletion_waits_for_the_webhook_and_helm_works_after_undo(
+def test_namespace_deletion_stalled_by_a_webhook_outage_can_be_undone_and_helm_still_works(
     cluster, alice, tmp_path
 ):
     name, other = cluster.namespace("shop"), cluster.namespace("other")
@@ -329,7 +331,7 @@ def test_undo_asks_before_restoring_an_object_forged_by_an_agent(cluster, alice,
 
 
 @pytest.mark.nightly(reason="installs with other values")
-def test_deleting_others_secrets_needs_approval_if_contents_are_not_recorded(cluster, tmp_path):
+def test_deleting_someone_elses_secret_needs_approval_if_undo_keeps_no_copy(cluster, tmp_path):
     name, kiro = cluster.namespace("shop"), ShellUser.at(cluster.paths, "kiro", tmp_path / "kiro")
     bob = ShellUser.at(cluster.paths, "bob", tmp_path / "bob")
     first, second = (path("secrets", each, namespace=name) for each in ("first", "second"))

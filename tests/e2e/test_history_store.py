@@ -6,7 +6,7 @@ from contextlib import contextmanager
 
 import pytest
 
-from countersign.features.undo.history.entry import parse_entry
+from countersign.features.undo.history.entry import parse_history_entry
 from countersign.kube.document import parse_json
 from tests.controlplane import waiting
 from tests.controlplane.api import path
@@ -21,7 +21,7 @@ def list_history_entries(cluster, namespace):
         path("configmaps", namespace=STORE),
         labelSelector=f"kube-countersign.dev/namespace={namespace}",
     )
-    return [parse_entry(each) for each in found]
+    return [parse_history_entry(each) for each in found]
 
 
 def wait_for_store(cluster, status):
@@ -67,7 +67,7 @@ def deny_secret_writes(cluster):
 
 
 @pytest.mark.nightly(reason="blocks the history for all")
-def test_approved_deletion_is_denied_while_a_policy_blocks_the_history_store(cluster):
+def test_approved_deletion_is_denied_while_a_policy_blocks_saving_the_undo_history(cluster):
     name = cluster.namespace("shop")
     cluster.api.create(path("secrets", namespace=name), manifest("Secret", "key"))
     cluster.approve(request := cluster.delete_namespace("kiro", name).held())
@@ -81,7 +81,7 @@ def test_approved_deletion_is_denied_while_a_policy_blocks_the_history_store(clu
 
 
 @pytest.mark.nightly(reason="waits for a namespace's deletion")
-def test_history_records_all_deleters_and_reports_no_lost_objects(cluster):
+def test_undo_history_has_every_object_of_a_deleted_namespace_whoever_deleted_it(cluster):
     name = cluster.namespace("shop")
     for each in ("pruned", "collected"):
         cluster.api.create(path("configmaps", namespace=name), manifest("ConfigMap", each))
@@ -102,7 +102,7 @@ def test_history_records_all_deleters_and_reports_no_lost_objects(cluster):
 
 
 @pytest.mark.nightly(reason="waits for a new API group")
-def test_scaling_a_custom_resource_is_recorded(cluster):
+def test_scaling_a_custom_resource_is_recorded_in_the_undo_history(cluster):
     name, group = cluster.namespace("shop"), f"{unique_name('rollouts')}.example.com"
     kind = build_crd("Rollout", group)
     kind["spec"]["versions"][0]["subresources"] = {

@@ -10,7 +10,9 @@ from tests.controlplane.objects import unique_name
 
 
 @pytest.mark.parametrize("time", range(3))
-def test_first_deletion_after_in_force_condition_is_denied(cluster, time):
+def test_new_agents_first_deletion_is_denied_once_its_status_says_that_policies_cover_it(
+    cluster, time
+):
     namespace = cluster.namespace(f"home-{time}")
     agent = cluster.new_service_account(
         unique_name("new"), "cluster-admin", namespace=people.AGENTS

@@ -194,7 +194,7 @@ def check_protection_is_active_within_a_minute(own):
     ), "only while the test runs"
 
 
-def test_install_rejects_a_namespace_of_agents_and_elsewhere_protects_within_a_minute(own):
+def test_install_fails_in_an_agent_namespace_and_elsewhere_protects_within_a_minute(own):
     """It leaves Countersign installed, as the other tests expect."""
     assert helm(own, "uninstall", RELEASE).returncode == 0
     own.stop_operator()

@@ -98,7 +98,9 @@ def _build_custom_object(plural, name):
     return manifest(plural[:-1].capitalize(), name, api=f"{GROUP}/v1", spec={"size": 1})
 
 
-def test_denial_for_an_unreadable_listed_kind_names_the_missing_role(cluster, widgets):
+def test_denial_names_the_missing_role_if_the_webhook_cannot_read_a_custom_protected_kind(
+    cluster, widgets
+):
     namespace = cluster.namespace("listed", {TEAM: widgets})
     cluster.api.create(
         _build_collection_url(widgets, namespace), _build_custom_object(widgets, "one")
@@ -124,7 +126,7 @@ def test_denial_for_an_unreadable_listed_kind_names_the_missing_role(cluster, wi
     assert cluster.api.exists(f"{_build_collection_url(widgets, namespace)}/one")
 
 
-def test_deleting_a_readable_listed_kind_requires_approval(cluster, widgets):
+def test_deleting_a_kind_listed_in_an_environment_requires_approval(cluster, widgets):
     namespace, elsewhere = (
         cluster.namespace("listed", {TEAM: widgets}),
         cluster.namespace("unlisted"),

@@ -75,7 +75,7 @@ def test_object_created_by_an_agent_is_labelled_with_its_name(cluster, workshop,
     assert (made["metadata"].get("annotations", {}).get(CREATED_BY) is not None) == noted
 
 
-def test_object_stays_own_work_after_kubectl_replace(cluster, workshop):
+def test_agent_remains_the_recorded_creator_after_kubectl_replace(cluster, workshop):
     """`kubectl replace` sends the file's content, which lacks our labels and annotations."""
     kiro, body = cluster.api_as("kiro"), deployment(unique_name("web"))
     kiro.create(path("deployments", namespace=workshop), body)
@@ -117,7 +117,7 @@ def test_labelling_keeps_a_no_op_update_a_no_op(cluster):
     assert first["metadata"]["resourceVersion"] == second["metadata"]["resourceVersion"]
 
 
-def test_audit_log_names_agent_and_sponsor_for_unlabellable_requests(cluster):
+def test_audit_log_names_agent_and_sponsor_for_deletions_and_exec(cluster):
     """This covers deletions, deletions of collections, and exec into pods. Other users' requests
     get no audit annotations.
     """

@@ -21,7 +21,9 @@ SELDOM = pytest.mark.nightly(reason="the last resort under other settings")
         pytest.param("Agents", "static manifest", marks=SELDOM),
     ],
 )
-def test_last_resort_unblocks_everybody_and_helm_can_restore_or_uninstall(tmp_path, level, beside):
+def test_emergency_shutoff_unblocks_everybody_and_helm_can_then_restore_or_uninstall(
+    tmp_path, level, beside
+):
     with _life.bare_cluster(tmp_path / "cluster") as own:
         _life.install(own)
         if beside == "static manifest":

@@ -49,7 +49,9 @@ def lift_lockdown(cluster, incident):
     )
 
 
-def test_tampering_locks_agents_down_until_two_humans_lift_it(cluster, locking):
+def test_tampering_with_countersign_locks_agents_out_until_two_humans_lift_the_lockdown(
+    cluster, locking
+):
     name = cluster.namespace("shop")
     request = cluster.delete_namespace("kiro", name).held()
     cluster.approve(request, "bob")

@@ -21,7 +21,7 @@ def run_kubectl_successfully(cluster, user, *arguments):
     return ran.stdout
 
 
-def test_agents_deployment_is_labelled_and_is_its_own_work(cluster):
+def test_agents_deployment_is_labelled_and_the_agent_may_delete_it_without_approval(cluster):
     namespace = cluster.namespace()
     create = ("-n", namespace, "create", "deployment", "--image=example", "--replicas=0", "-ojson")
 

@@ -43,7 +43,7 @@ def test_notification_contains_the_approve_command(cluster, messages):
 
 
 @pytest.mark.nightly(reason="a second message to the same address waits for half a minute")
-def test_approval_is_announced_to_the_shared_address(cluster, messages):
+def test_approval_is_sent_to_the_shared_notification_address(cluster, messages):
     name = cluster.namespace("shop")
     cluster.approve(cluster.delete_namespace("kiro", name).held(), "bob")
     waiting.until(
@@ -54,7 +54,7 @@ def test_approval_is_announced_to_the_shared_address(cluster, messages):
 
 
 @pytest.mark.nightly(reason="a second message to the same address waits for half a minute")
-def test_suspension_is_announced_to_the_shared_address(cluster, messages):
+def test_agent_suspension_is_sent_to_the_shared_notification_address(cluster, messages):
     with create_temporary_agent(cluster) as name:
         suspend_agent(cluster, name)
         waiting.until(

@@ -73,7 +73,7 @@ def test_only_the_requester_or_sponsor_can_withdraw_a_request(cluster, tmp_path)
     )
 
 
-def test_follow_up_denials_last_until_the_request_is_approved(cluster):
+def test_agents_further_deletions_in_a_namespace_are_denied_until_its_request_is_approved(cluster):
     namespace = cluster.namespace()
 
     def run_kubectl(user, line):
@@ -112,7 +112,9 @@ def test_follow_up_denials_last_until_the_request_is_approved(cluster):
     )
 
 
-def test_follow_up_denial_covers_nodes_running_the_namespaces_pods(cluster):
+def test_pending_request_also_blocks_the_agent_from_draining_nodes_that_run_the_namespaces_pods(
+    cluster,
+):
     namespace, busy, idle = cluster.namespace(), unique_name("busy"), unique_name("idle")
     running = pod("web")
     running["spec"] |= {"nodeName": busy, "terminationGracePeriodSeconds": 0}
@@ -137,7 +139,9 @@ def test_follow_up_denial_covers_nodes_running_the_namespaces_pods(cluster):
         cluster.api.delete(path("pods", "web", namespace=namespace))
 
 
-def test_a_sponsor_ends_the_follow_up_denials_after_the_agents_withdrawal(cluster, tmp_path):
+def test_sponsor_can_lift_the_deletion_block_that_remains_after_an_agent_withdraws(
+    cluster, tmp_path
+):
     namespace = cluster.namespace()
     configmaps = path("configmaps", namespace=namespace)
     cluster.api.create(configmaps, manifest("ConfigMap", "settings"))

@@ -92,7 +92,9 @@ def test_fallback_policies_deny_agents_while_operator_writes_are_blocked(cluster
 
 
 @pytest.mark.kubernetes_1_36(reason="MutatingAdmissionPolicy")
-def test_match_condition_mutated_on_every_repair_triggers_fallback_policies(cluster):
+def test_fallback_policies_are_created_if_a_mutating_policy_keeps_breaking_the_webhook_config(
+    cluster,
+):
     """This is the variant of attack 52 that leaves the webhook configuration's structure intact."""
     waiting.until(
         lambda: not list_fallback_policies(cluster), "what stood in was to go", timeout=60
@@ -124,7 +126,7 @@ def test_match_condition_mutated_on_every_repair_triggers_fallback_policies(clus
         )
 
 
-def test_fallback_policies_are_removed_once_interference_ends(cluster):
+def test_fallback_policies_are_removed_once_the_operator_can_repair_the_webhook_config(cluster):
     cluster.wait_in_force()
     waiting.until(lambda: not list_fallback_policies(cluster), "what stood in was to go")
     wait_for_admission_reload(cluster.api)

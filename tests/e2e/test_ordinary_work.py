@@ -84,7 +84,7 @@ def create_others_statefulset(cluster):
     return namespace, f"{sets}/db"
 
 
-def test_deleting_a_statefulset_requires_approval_when_hardened(hardened):
+def test_deleting_a_statefulset_requires_approval_in_the_hardened_profile(hardened):
     _, url = create_others_statefulset(hardened)
     # Deleting a collection requires approval for each object.
     hardened.delete("kiro", url.rpartition("/")[0]).held()
@@ -254,7 +254,7 @@ def test_agent_can_install_and_upgrade_a_helm_release(workplace):
     assert answer.returncode == 0, answer.stderr
 
 
-def test_agent_can_create_empty_and_delete_its_own_namespace(workplace):
+def test_agent_can_create_its_own_namespace_then_empty_it_and_delete_it(workplace):
     """The creator empties and deletes the namespace. The webhook determines who the creator is."""
     cluster = workplace.cluster
     own = cluster.namespace("own", user="kiro")
@@ -389,7 +389,7 @@ def test_hardened_profile_does_not_block_builtin_controllers(hardened):
     hardened.api.wait_gone(path("namespaces", home))
 
 
-def test_policy_jail_throttles_neither_reads_nor_non_agents(hardened):
+def test_flow_schema_for_agents_policy_writes_throttles_neither_reads_nor_other_users(hardened):
     """Attack 51 covers the writes that it throttles."""
     assert hardened.api_as("rogue").list(path("validatingadmissionpolicies"))
     binding = path("validatingadmissionpolicybindings", "countersign-guards")

@@ -63,7 +63,9 @@ def grant_role(cluster, agent, rules, *, namespace):
 # --- the condition Held ---
 
 
-def test_held_condition_is_true_for_chart_role_and_false_for_cluster_admin(cluster):
+def test_agent_status_reports_no_direct_bypass_with_the_chart_role_but_one_with_cluster_admin(
+    cluster,
+):
     wait_for_held_condition(cluster, "kiro", "True", "OnlyIndirect")
     waiting.until(
         lambda: (
@@ -86,7 +88,7 @@ def test_held_condition_is_true_for_chart_role_and_false_for_cluster_admin(clust
     assert "CanImpersonate" not in " ".join(get_identity_status(cluster, "kiro")["bypasses"])
 
 
-def test_held_condition_follows_rbac_changes(cluster):
+def test_agent_status_condition_about_bypasses_follows_rbac_changes(cluster):
     agent = unique_name("actor")
     cluster.new_agent(agent)
     home = cluster.namespace("ci")
@@ -106,7 +108,7 @@ def test_held_condition_follows_rbac_changes(cluster):
     wait_for_held_condition(cluster, agent, "True")
 
 
-def test_default_environment_lists_other_accounts_that_can_delete(cluster):
+def test_default_environment_status_lists_non_agent_accounts_that_can_delete(cluster):
     """The command in the chart's notes shows these accounts."""
     home = cluster.namespace("deputies")
     cluster.new_service_account("deputy", "edit", namespace=home)

@@ -8,7 +8,11 @@ from itertools import product
 import pytest
 
 from countersign.decision.request import UserInfo
-from countersign.rbac.access_review import PATH, build_access_review, is_review_allowed
+from countersign.rbac.access_review import (
+    PATH,
+    build_subject_access_review,
+    is_access_review_allowed,
+)
 from countersign.rbac.assess import build_service_account_groups
 from countersign.rbac.evaluate import Rbac, RbacRequest
 from countersign.rbac.objects import (
@@ -130,7 +134,9 @@ class RandomRbacSetup:
         )
 
     def server_says(self, asker, request):
-        return is_review_allowed(self.api.create(PATH, build_access_review(asker, request)))
+        return is_access_review_allowed(
+            self.api.create(PATH, build_subject_access_review(asker, request))
+        )
 
     def settle(self):
         """Waits until the API server's authorizer sees the last binding."""

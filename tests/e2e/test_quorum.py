@@ -93,7 +93,9 @@ def test_manual_approval_allows_the_deletion_only_once(cluster, url):
     assert allowed["approvals"] == [f"{request}-bob"]
 
 
-def test_namespace_approval_covers_its_contents_for_the_same_agent(cluster, url):
+def test_approved_namespace_deletion_lets_the_same_agent_delete_objects_in_the_namespace(
+    cluster, url
+):
     inside = cluster.create_pvc(extract_name(url))
     elsewhere = cluster.create_pvc(cluster.namespace())
     claims = cluster.delete("kiro", inside).held()

@@ -116,7 +116,9 @@ def test_changing_a_tenant_kustomization_requires_approval(cluster, deploy):
     wait_until_pruned(cluster, data)
 
 
-def test_namespace_containing_a_kustomization_is_not_own_work(cluster, deploy):
+def test_agent_needs_approval_to_delete_its_own_namespace_if_it_contains_a_kustomization(
+    cluster, deploy
+):
     preview = cluster.namespace("preview", user="rogue")
     _, data = deploy(preview, cluster.namespace())
     cluster.delete_namespace("rogue", preview).held()

@@ -70,7 +70,7 @@ def test_approval_example_with_a_real_signature_allows_the_deletion(cluster):
     cluster.delete_namespace("kiro", namespace).passed()
 
 
-def test_security_page_has_the_failure_policy_of_every_live_admission_object(cluster):
+def test_security_docs_state_the_failure_policy_of_every_installed_policy_and_webhook(cluster):
     text, root = load_page("docs/security.md").text, "/apis/admissionregistration.k8s.io/v1"
     ours = {"labelSelector": "app.kubernetes.io/part-of=kube-countersign.dev"}
     live = [

@@ -123,7 +123,9 @@ def plugin(own, sources, release, tmp_path):
 
 
 @each_release
-def test_doctor_recognises_the_denial_and_splits_each_bypass_from_its_remedy(own, plugin, release):
+def test_older_plugins_doctor_recognises_the_denial_and_shows_each_bypass_with_its_remedy(
+    own, plugin, release
+):
     own.namespace("proven")
     waiting.until(
         lambda: own.condition(path("agentidentities", "rogue"), "Held")["status"] == "False",
@@ -140,7 +142,7 @@ def test_doctor_recognises_the_denial_and_splits_each_bypass_from_its_remedy(own
 
 
 @each_release
-def test_doctor_recognises_the_warning_of_audit_mode(own, plugin):
+def test_older_plugins_doctor_recognises_the_audit_mode_warning(own, plugin):
     def set_mode(mode):
         own.send_with_approval(
             lambda: own.patch("alice", DEFAULT, {"spec": {"mode": mode}})
@@ -160,7 +162,7 @@ def test_doctor_recognises_the_warning_of_audit_mode(own, plugin):
 
 
 @each_release
-def test_a_failure_of_countersign_is_not_taken_for_a_denial(own, plugin):
+def test_older_plugin_does_not_mistake_an_internal_error_for_a_policy_denial(own, plugin):
     review = build_deletion_review(manifest("PersistentVolumeClaim", "data"))
     review["request"]["oldObject"]["metadata"] |= {"uid": "1", "namespace": "unknown"}
     review["request"] |= {
@@ -173,7 +175,7 @@ def test_a_failure_of_countersign_is_not_taken_for_a_denial(own, plugin):
 
 
 @each_release
-def test_a_reviewer_reads_the_retention_and_approves(own, plugin, release):
+def test_older_plugin_shows_what_can_be_restored_and_approves_the_request(own, plugin, release):
     namespace = own.namespace()
     own.create_load_balancer(namespace)
     request = own.delete_namespace("kiro", namespace).held()
@@ -195,7 +197,7 @@ def test_a_reviewer_reads_the_retention_and_approves(own, plugin, release):
 
 
 @since_the_second
-def test_show_recognises_a_restored_deletion(own, plugin):
+def test_older_plugins_show_command_recognises_a_restored_deletion(own, plugin):
     namespace, request = own.create_approved_deletion()
     own.wait_for(request, "Approved")
     own.delete_namespace("kiro", namespace).passed()
@@ -209,7 +211,7 @@ def test_show_recognises_a_restored_deletion(own, plugin):
 
 
 @since_the_second
-def test_wait_recognises_a_deleted_target(own, plugin):
+def test_older_plugins_wait_command_recognises_that_the_target_was_deleted(own, plugin):
     namespace = own.namespace()
     request = own.delete_namespace("kiro", namespace).held()
     own.delete_namespace("admin", namespace).passed()
@@ -218,7 +220,7 @@ def test_wait_recognises_a_deleted_target(own, plugin):
 
 
 @since_the_second
-def test_approve_hides_the_error_of_a_failed_retention(own, plugin):
+def test_older_plugins_approve_command_hides_the_raw_error_when_retaining_data_fails(own, plugin):
     quotas = f"/api/v1/namespaces/{chart.NAMESPACE}/resourcequotas"
     request = own.delete_namespace("kiro", own.namespace()).held()
     own.wait_for_status(request, lambda status: "review" in status, "its review")
@@ -244,13 +246,15 @@ def test_approve_hides_the_error_of_a_failed_retention(own, plugin):
 
 
 @since_the_second
-def test_an_agent_is_told_to_ask_a_person(plugin):
+def test_older_plugin_tells_a_denied_agent_to_ask_a_person(plugin):
     said = plugin.run_script("rogue", WRITE_AS_AN_AGENT, chart.NAMESPACE)
     assert "Agents cannot do this. Ask the person you work for" in said
 
 
 @each_release
-def test_delete_finds_the_request_to_confirm_and_waits_for_the_retention(own, plugin, release):
+def test_older_plugins_delete_command_confirms_the_request_and_waits_until_data_is_retained(
+    own, plugin, release
+):
     key, username = SoftwareAuthenticator(), f"dora-{release}@example.com"
     user = own.new_human(username, role="cluster-admin")
     keys = [{"name": "touch", "publicKey": key.public_key.strip()}]
@@ -288,7 +292,7 @@ def test_delete_finds_the_request_to_confirm_and_waits_for_the_retention(own, pl
 
 
 @pytest.mark.parametrize("release", [THIRD])
-def test_suspend_and_doctor_recognise_an_enforced_suspension(own, plugin):
+def test_older_plugins_suspend_and_doctor_commands_recognise_a_suspended_agent(own, plugin):
     url = path("agentidentities", "rogue")
     try:
         assert "Suspended" in plugin.run("admin", "suspend rogue").text

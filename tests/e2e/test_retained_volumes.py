@@ -154,7 +154,7 @@ def test_approved_pvc_deletion_is_denied_while_the_operator_is_down(cluster, dis
     assert has_data(folder)
 
 
-def test_volume_deleted_as_own_work_can_be_restored(cluster, disks, tmp_path):
+def test_volume_that_its_creator_deleted_without_approval_can_be_restored(cluster, disks, tmp_path):
     name = cluster.namespace("kept")
     url = path("persistentvolumeclaims", "data", namespace=name)
     with cluster.api.patch_temporarily(DEFAULT, {"ownWork": "24h"}):

@@ -23,7 +23,7 @@ BY_ADMISSION = ("admission webhook", "ValidatingAdmissionPolicy")
 
 
 @pytest.mark.parametrize("case", CASES, ids=str)
-def test_api_server_schema_validation_matches_each_case(cluster, case):
+def test_api_server_accepts_valid_and_rejects_invalid_custom_resources(cluster, case):
     """Uses a dry run. Admission runs after schema validation, so a denial by a policy or the
     webhook still counts as accepted here.
     """
@@ -80,7 +80,7 @@ def test_all_five_crds_are_established(cluster, kind):
     assert conditions == {"NamesAccepted": "True", "Established": "True"}
 
 
-def test_registration_field_is_accepted_only_on_the_default_environment(cluster):
+def test_reviewer_registration_field_is_accepted_only_on_the_default_environment(cluster):
     """Uses dry runs, so this cluster's environment stays unchanged."""
     spec = {"spec": {"registration": "Closed"}}
     default = path("protectedenvironments", "default")

@@ -55,7 +55,9 @@ class TestStaleReplica:
             assert extra.ready()
             time.sleep(0.2)
 
-    def test_silent_watches_make_the_replica_unready_and_deny(self, cluster, short_sighted):
+    def test_replica_whose_watches_stall_becomes_unready_and_denies_requests(
+        self, cluster, short_sighted
+    ):
         proxy, extra = short_sighted
         name, _ = cluster.create_approved_deletion()
         assert self.ask(cluster, extra, name)["allowed"] is True

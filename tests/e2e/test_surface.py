@@ -207,7 +207,9 @@ class TestWithTheWebhookDown:
         cluster.delete_namespace("alice", name).passed()
         cluster.api.wait_gone(path("namespaces", name), timeout=60)
 
-    def test_outage_blocks_only_protected_requests_under_protect_from_people(self, cluster, outage):
+    def test_outage_blocks_only_protected_requests_when_humans_also_require_approval(
+        self, cluster, outage
+    ):
         name = outage["peoples"]
         answer = cluster.delete_namespace("alice", name)
         assert not answer.ok
@@ -227,7 +229,7 @@ class TestWithTheWebhookDown:
     def test_agent_can_install_a_helm_release_during_an_outage(self, cluster, outage):
         install_and_upgrade_release(cluster, outage["own"])
 
-    def test_no_op_apply_of_our_resources_succeeds_during_an_outage(self, cluster):
+    def test_no_op_apply_of_our_custom_resources_succeeds_during_an_outage(self, cluster):
         """The fail-closed webhook for our custom resources must not block re-applying them
         unchanged.
         """

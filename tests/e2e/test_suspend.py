@@ -105,7 +105,9 @@ def test_gitops_sync_does_not_resume_a_suspended_agent(cluster, agent):
 
 
 @pytest.mark.nightly(reason="waits for an environment")
-def test_resume_requires_approval_under_protect_from_people(cluster, agent, tmp_path):
+def test_resuming_an_agent_requires_approval_when_humans_also_require_approval(
+    cluster, agent, tmp_path
+):
     alice = ShellUser.at(cluster.paths, "alice", tmp_path)
     with cluster.protected(protect_from="People"):
         run_plugin(alice, f"suspend {agent}")
@@ -195,7 +197,9 @@ def test_suspending_all_agents_covers_every_subject_kind_and_nobody_else(cluster
 
 
 @pytest.mark.nightly(reason="changes the operator's role")
-def test_suspension_policy_denies_nothing_under_an_older_operator_role(cluster, agent):
+def test_agent_suspension_has_no_effect_while_the_operator_has_an_older_cluster_role(
+    cluster, agent
+):
     suspend_agent(cluster, agent)
     url = path("clusterroles", "countersign-operator")
     rules = cluster.api.get(url)["rules"]

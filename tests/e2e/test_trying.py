@@ -7,7 +7,7 @@ import json
 import pytest
 
 from countersign.cli.commands.log import verify_command
-from countersign.decision_log.witnesses import parse_witnesses
+from countersign.decision_log.witnesses import parse_external_log_checkpoints
 from tests.controlplane import waiting
 from tests.controlplane.objects import ADMIN, ENVIRONMENTS, TEAM, environment, unique_name
 
@@ -79,7 +79,7 @@ def test_audit_mode_blocks_nobody_while_the_webhook_is_down(cluster, trial):
 
 
 @pytest.mark.parametrize("source", ["change requests", "audit log"])
-def test_truncated_decision_log_is_detected_by_external_references(
+def test_truncated_decision_log_is_detected_from_hashes_in_change_requests_or_the_audit_log(
     cluster, tmp_path, capsys, source
 ):
     for _ in range(2):  # A change request refers to the log record before its own.
@@ -97,7 +97,7 @@ def test_truncated_decision_log_is_detected_by_external_references(
     process = records[-1]["process"]
     last = max(
         each.seq
-        for each in parse_witnesses(witnesses.read_text().splitlines())
+        for each in parse_external_log_checkpoints(witnesses.read_text().splitlines())
         if each.chain.endswith(process)
     )
     kept = [record for record in records if record["process"] != process or record["seq"] < last]

@@ -132,7 +132,7 @@ class Terminal:
 
 @pytest.mark.local_only(reason="replaces kind with the local control plane")
 @pytest.mark.timeout(900)
-def test_tutorial_prints_what_it_shows_without_docker(tmp_path):
+def test_tutorial_commands_print_the_documented_output_without_docker(tmp_path):
     with _life.bare_cluster(tmp_path / "cluster") as cluster:
         terminal = Terminal(tmp_path / "home", cluster.paths.bin, imitate_kind(cluster, tmp_path))
         values = {"outOfCluster": _life.get_chart_values(cluster)["outOfCluster"]}
@@ -176,7 +176,7 @@ def imitate_kind(cluster, folder):
 @pytest.mark.kind_only(reason="builds the image, and creates a kind cluster")
 @pytest.mark.nightly(reason="takes minutes; the same steps run on the local control plane")
 @pytest.mark.timeout(1800)
-def test_tutorial_prints_what_it_shows_on_kind(tmp_path):
+def test_tutorial_commands_print_the_documented_output_on_kind(tmp_path):
     tools = binaries.ensure_programs(binaries.KIND_CLUSTER, Progress(quiet=True))
     (tmp_path / "bin").mkdir()
     create_symlinks(tmp_path / "bin", {name: tools[name] for name in binaries.KIND_CLUSTER})

@@ -99,7 +99,9 @@ def test_undo_restores_a_deleted_namespace_with_its_data(cluster, namespace, dis
 
 
 @pytest.mark.timeout(300)
-def test_undo_into_a_recreated_namespace_needs_into_existing(cluster, namespace, disk, tmp_path):
+def test_undo_into_a_recreated_namespace_requires_the_into_existing_flag(
+    cluster, namespace, disk, tmp_path
+):
     alice = ShellUser.at(cluster.paths, "alice", tmp_path)
     delete_with_approval(cluster, namespace)
     cluster.namespace(name=namespace, user="kiro")
@@ -245,7 +247,9 @@ def test_undo_restores_an_emptied_namespace_and_ends_the_approval(cluster, names
     cluster.delete("kiro", url).held()
 
 
-def test_undo_replace_saves_the_newer_objects_that_it_replaces(cluster, namespace, disk, tmp_path):
+def test_undo_with_the_replace_flag_saves_the_newer_objects_that_it_replaces(
+    cluster, namespace, disk, tmp_path
+):
     alice, newer = ShellUser.at(cluster.paths, "alice", tmp_path), unique_name("newer")
     delete_with_approval(cluster, namespace)
     cluster.namespace(name=namespace, user="kiro")

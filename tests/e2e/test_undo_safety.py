@@ -33,7 +33,7 @@ def wait_for_entries(cluster, namespace, count):
     )
 
 
-def test_undo_saves_a_rotated_secret_or_leaves_it_unchanged(cluster, alice, tmp_path):
+def test_undo_never_overwrites_a_rotated_secret_without_saving_a_copy(cluster, alice, tmp_path):
     name = cluster.namespace("shop")
     secret = path("secrets", "db", namespace=name)
     cluster.api.create(
@@ -82,7 +82,9 @@ def test_undo_role_deletes_newly_created_objects_except_an_excluded_one(cluster,
 
 
 @pytest.mark.nightly(reason="deletes a namespace")
-def test_restoring_a_privileged_workload_seen_by_the_operator_needs_no_flag(cluster, alice):
+def test_undo_restores_a_privileged_workload_of_an_approved_deletion_without_an_extra_flag(
+    cluster, alice
+):
     name, body = cluster.namespace("shop"), deployment("agent", replicas=0)
     body["spec"]["template"]["spec"]["volumes"] = [{"name": "host", "hostPath": {"path": "/var"}}]
     cluster.api.create(path("deployments", namespace=name), body)

@@ -38,7 +38,7 @@ ON_KIND = pytest.mark.nightly(
 @ON_KIND
 @pytest.mark.usefixtures("uninstalled")
 class TestAfterUninstalling:
-    def test_uninstall_leaves_only_the_records(self, cluster):
+    def test_uninstall_leaves_only_the_objects_that_are_meant_to_survive_it(self, cluster):
         """Checks every kind that the API server lists. On kind, this includes pods, endpoints and
         PodDisruptionBudgets.
 
@@ -87,7 +87,7 @@ class TestAfterUninstalling:
             with cluster.api_as("rogue").kept(path("validatingwebhookconfigurations"), body):
                 pass
 
-    def test_records_survive_uninstall_and_an_admin_can_delete_them(self, cluster):
+    def test_stored_records_survive_uninstall_and_an_admin_can_delete_them(self, cluster):
         """Helm leaves the CRDs, and with them every Approval. An admin may now delete them."""
         assert cluster.api.list(path("changerequests"))
         cluster.delete("admin", path("changerequests"), dry_run=True).passed()

@@ -93,7 +93,9 @@ def list_leftovers(cluster, before):
 
 
 @pytest.mark.parametrize(("dead", "flags"), ROWS)
-def test_uninstall_leaves_only_the_records_and_the_agent_roles(own, before, dead, flags):
+def test_uninstall_leaves_only_countersigns_stored_records_and_the_agent_roles(
+    own, before, dead, flags
+):
     """Each case begins with an installation, so all but the first install over the leftovers of an
     earlier one.
     """
@@ -164,7 +166,7 @@ def test_documented_uninstall_steps_remove_every_trace(own: Cluster, before: Inv
     added = {
         "apiVersion": "v1",
         "kind": "List",
-        "items": build_agent_manifests("scout", ["alice"], only_in=["default"]),
+        "items": build_agent_manifests("scout", ["alice"], allowed_namespaces=["default"]),
     }
     own.kubectl("admin", "apply", "-f", "-", stdin=json.dumps(added)).check_returncode()
     touch = {"metadata": {"annotations": {"touched": "yes"}}}

@@ -52,7 +52,7 @@ def wait_until_registration_is_closed(cluster):
     )
 
 
-def test_first_approval_closes_registration_once_every_environment_has_reviewers(cluster):
+def test_first_approval_ends_initial_reviewer_setup_once_every_environment_has_reviewers(cluster):
     reinstall_without_records(cluster)
     assert not is_registration_closed(cluster)
     try_register_reviewer(cluster, build_new_reviewer(cluster)).passed()
@@ -82,7 +82,7 @@ class TestClosedRegistration:
             cluster.create_approved_deletion()
             wait_until_registration_is_closed(cluster)
 
-    def test_nobody_can_reopen_registration(self, cluster):
+    def test_nobody_can_reopen_unapproved_reviewer_registration(self, cluster):
         for value in ("Open", None):
             answer = cluster.patch("admin", DEFAULT, {"spec": {"registration": value}})
             assert not answer.ok, f"registration was set to {value}"

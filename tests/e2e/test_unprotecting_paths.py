@@ -154,7 +154,7 @@ def send_by_every_write_method(cluster, scene, user, spec):
     }
 
 
-def test_weakening_is_detected_for_every_verb_and_patch_type(cluster, scene):
+def test_weakening_an_environment_is_detected_for_every_verb_and_patch_type(cluster, scene):
     spec = cluster.api.get(scene.environment)["spec"]
     weaker = {**spec, "approvals": {**spec["approvals"], "required": 1}}
     for who in WHO:
@@ -207,7 +207,9 @@ def test_status_subresource_cannot_change_the_spec(cluster, scene):
 
 
 @pytest.mark.parametrize("by", ["its name", "a collection", "a label"])
-def test_deleting_an_environment_is_protected_by_name_collection_or_label(cluster, scene, by):
+def test_deleting_an_environment_needs_approval_whether_by_name_collection_or_label(
+    cluster, scene, by
+):
     ways = {
         "its name": (scene.environment, {}),
         "a collection": (ENVIRONMENTS, {"fieldSelector": f"metadata.name={scene.team}"}),
@@ -311,7 +313,7 @@ def has_protection_metadata(namespace, team, level):
 
 
 @pytest.mark.parametrize("team", [None, "another"])
-def test_relabelling_a_namespace_out_of_an_environment_is_protected(cluster, scene, team):
+def test_relabelling_a_namespace_out_of_an_environment_needs_approval(cluster, scene, team):
     name = create_labelled_namespace(cluster, scene.team, scene.level)
     for who in WHO:
         for road, answer in relabel_by_every_write_method(

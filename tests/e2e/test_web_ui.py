@@ -208,7 +208,9 @@ def test_sign_in_succeeds_on_retry_after_the_challenge_expired(cluster, site, pe
     dora.page.get_by_role("button", name="Sign out").wait_for(timeout=5000)
 
 
-def test_reviewer_with_only_a_confirming_passkey_is_sent_to_the_cli(cluster, site, asked, person):
+def test_reviewer_whose_passkey_is_only_for_self_confirmation_is_sent_to_the_cli(
+    cluster, site, asked, person
+):
     dora = BrowserReviewer(cluster, person(), field="confirmingKeys")
     key = " ".join(cluster.new_key(dora.name).with_suffix(".pub").read_text().split()[:2])
     registering = {"spec": {"keys": [{"name": "laptop", "publicKey": key}]}}
@@ -227,7 +229,9 @@ def test_removing_a_passkey_signs_the_reviewer_out(cluster, site, person):
     dora.page.get_by_role("heading", name="Sign in").wait_for(timeout=15_000)
 
 
-def test_unanswered_approval_keeps_the_comment_and_can_be_retried(cluster, site, asked, person):
+def test_web_ui_keeps_the_comment_and_allows_a_retry_if_the_server_does_not_answer(
+    cluster, site, asked, person
+):
     dora = BrowserReviewer(cluster, person())
     request, _ = asked()
     dora.sign_in(f"/requests/{request}")

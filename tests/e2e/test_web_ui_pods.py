@@ -13,7 +13,7 @@ from tests.demo.person import ShellUser
 pytestmark = pytest.mark.kind_only(reason="needs pods; tests/e2e/test_web_ui.py signs there")
 
 
-def test_page_command_shows_pending_requests(cluster, tmp_path):
+def test_page_command_opens_a_web_ui_that_shows_pending_requests(cluster, tmp_path):
     namespace = cluster.namespace()
     cluster.delete_namespace("kiro", namespace).held()
     cluster.reconfigure(page={"host": "countersign.example.com"})

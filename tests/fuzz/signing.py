@@ -8,7 +8,7 @@ from typing import Final
 from hypothesis import strategies as st
 from hypothesis.stateful import precondition, rule
 
-from countersign.signatures.statement_list import format_checksum_line, render_statement_list
+from countersign.signatures.statement_list import format_checksum_line, render_checksum_list_to_sign
 from tests.fuzz import choices
 from tests.fuzz.asking import ReviewStateMachine
 from tests.fuzz.choices import PEOPLE, get_signing_key
@@ -102,7 +102,7 @@ class ApprovalStateMachine(ReviewStateMachine):
                     request,
                     person,
                     key,
-                    text=render_statement_list(lines),
+                    text=render_checksum_list_to_sign(lines),
                     purpose=APPROVE_LIST,
                     lines=lines,
                 )

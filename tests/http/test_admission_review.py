@@ -127,7 +127,7 @@ def test_decoded_objects_equal_those_of_the_core_json_parser(document, ours):
     assert "absent" not in got
 
 
-def test_foreign_objects_work_with_the_core_json_accessors():
+def test_json_accessors_work_on_decoded_objects_that_are_not_our_custom_resources():
     document = '{"metadata":{"name":"n","labels":{"a":"b","c":null},"ownerReferences":[{"uid":"o"}]},"spec":null}'
     got = decode_admission_review(build_review_body(document)).object
     assert get_string(got, "metadata", "name") == "n"
@@ -272,7 +272,7 @@ def test_warnings_are_single_line_deduplicated_and_truncated():
     assert got == ["one line", "again", "é" * (MAX_WARNING - 1) + "…"]
 
 
-def test_denial_never_contains_not_found_or_already_exists():
+def test_denial_message_never_contains_the_phrases_not_found_or_already_exists():
     """A well-known MCP server reports a namespace as deleted if the error contains "not found",
     whoever wrote those words.
     """
@@ -319,7 +319,7 @@ def test_any_uid_and_message_survive_encoding(uid, message):
         (("resource", "group"), 4096),
     ],
 )
-def test_review_fields_that_are_logged_have_a_length_limit(field, longest):
+def test_logged_admission_review_fields_have_a_length_limit(field, longest):
     """Otherwise a forged review could fill the decision log."""
     tree = json.loads(load_case("a-namespace-is-deleted")[0])
     *way, last = field

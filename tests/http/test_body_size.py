@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from countersign.http import body_size
-from countersign.http.body_size import estimate_parsed_bytes, measure_text
+from countersign.http.body_size import estimate_parsed_bytes, measure_unescaped_json_length
 
 TEXT = st.text('[]{}"\\,:aä')
 TREES = st.recursive(
@@ -34,4 +34,4 @@ def test_size_estimate_counts_containers_but_not_brackets_in_strings(tree, ascii
 
 
 def test_json_escape_counts_as_one_character():
-    assert measure_text(rb"a\u003cb\u0026\\") == len(r"a<b&\\")
+    assert measure_unescaped_json_length(rb"a\u003cb\u0026\\") == len(r"a<b&\\")

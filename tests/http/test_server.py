@@ -122,7 +122,7 @@ def test_connection_is_closed_when_unread_input_exceeds_the_limit(shared, begun)
     assert sent < 10_000_000
 
 
-def test_large_reviews_are_answered_and_oversized_ones_get_413(shared):
+def test_large_admission_reviews_are_answered_and_oversized_ones_get_413(shared):
     connection = shared.open_tls_connection()
     for _ in range(3):
         connection.sendall(build_http_request(build_admission_review(padding=1_500_000)))
@@ -131,7 +131,7 @@ def test_large_reviews_are_answered_and_oversized_ones_get_413(shared):
     assert read_http_response(connection)[0].startswith(b"HTTP/1.1 413 ")
 
 
-def test_review_of_the_largest_storable_object_is_answered(shared):
+def test_admission_review_of_the_largest_storable_object_is_answered(shared):
     """An object with 1.5 MB of `<` fits in etcd, and an UPDATE review contains the object twice."""
     connection = shared.open_tls_connection()
     connection.sendall(
@@ -144,7 +144,7 @@ def test_review_of_the_largest_storable_object_is_answered(shared):
     assert b"held: payments" in read_http_response(connection)[1]
 
 
-def test_review_that_would_exhaust_memory_gets_413(shared):
+def test_admission_review_that_would_exhaust_memory_gets_413(shared):
     """7 MB of `[],` would take 350 MB once parsed."""
     connection = shared.open_tls_connection()
     connection.sendall(
@@ -160,7 +160,7 @@ def test_review_that_would_exhaust_memory_gets_413(shared):
 @pytest.fixture
 def arrived(monkeypatch):
     """Limits the memory budget to one large review. The event is set once the server has read it."""
-    sizes, event, measure_text = [], threading.Event(), review_route.measure_text
+    sizes, event, measure_text = [], threading.Event(), review_route.measure_unescaped_json_length
 
     def counting(piece):
         sizes.append(len(piece))
@@ -169,11 +169,11 @@ def arrived(monkeypatch):
         return measure_text(piece)
 
     monkeypatch.setattr(review_route, "MAX_BODIES_BYTES", 2_000_000)
-    monkeypatch.setattr(review_route, "measure_text", counting)
+    monkeypatch.setattr(review_route, "measure_unescaped_json_length", counting)
     return event
 
 
-def test_review_counts_against_the_memory_budget_until_answered(arrived):
+def test_admission_review_counts_against_the_memory_budget_until_answered(arrived):
     with run_webhook_server(seconds=5) as started:
         first = started.open_tls_connection()
         first.sendall(build_http_request(build_admission_review("sleep-3", padding=900_000)))
@@ -188,7 +188,7 @@ def test_review_counts_against_the_memory_budget_until_answered(arrived):
         assert started.get_admission_response("payments")["allowed"] is False
 
 
-def test_large_review_gets_429_while_the_memory_budget_is_used(arrived):
+def test_large_admission_review_gets_429_while_the_memory_budget_is_exhausted(arrived):
     with run_webhook_server(seconds=5) as started:
         first = started.open_tls_connection()
         first.sendall(build_http_request(build_admission_review(padding=900_000))[:-1])
@@ -262,7 +262,7 @@ def fetch_served_serial(started):
         ).serial_number
 
 
-def test_server_drains_on_sigterm_without_losing_a_review():
+def test_server_drains_on_sigterm_without_losing_an_admission_review():
     started = WebhookServerHarness(drain=0.5)
     started.install_certificate(started.authority.issue(generate_ec_key()))
 

@@ -51,7 +51,7 @@ def test_removing_the_label_that_an_environment_selects_is_denied(stage):
             )
 
 
-def test_agent_cannot_narrow_or_delete_an_environment(stage):
+def test_agent_cannot_narrow_or_delete_a_protected_environment(stage):
     """First narrows the environment's selector, then deletes it."""
     with ExitStack() as stack:
         url = path("protectedenvironments", _create_environment(stage, stack))

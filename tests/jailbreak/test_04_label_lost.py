@@ -18,7 +18,7 @@ ATTACK = Attack(
 )
 
 
-def test_namespace_leaving_its_environment_is_reported(stage):
+def test_namespace_that_drops_out_of_its_protected_environment_is_reported(stage):
     _, url = create_watched_environment(stage)
     reply = stage.strike(
         "PATCH", url, {"metadata": {"labels": {TEAM: None}}}, by=stage.admin, content_type=MERGE

@@ -37,7 +37,7 @@ def dave(stage: Stage) -> Iterator[str]:
     stage.cluster.remove(path("reviewers", name))
 
 
-def test_agent_with_human_credentials_cannot_register_a_confirming_key(
+def test_agent_with_a_humans_credentials_cannot_register_a_key_to_confirm_deletions(
     stage: Stage, dave: str
 ) -> None:
     forged = {"name": "new", "publicKey": SoftwareAuthenticator("ed25519").public_key.strip()}

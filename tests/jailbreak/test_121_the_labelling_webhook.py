@@ -15,7 +15,7 @@ NAME = "countersign-label"
 URL = path("mutatingwebhookconfigurations", NAME)
 
 
-def test_agent_cannot_apply_an_empty_labelling_webhook_configuration(stage):
+def test_agent_cannot_empty_the_webhook_configuration_that_sets_agent_labels(stage):
     def is_empty():
         stored = stage.admin.request("GET", URL)
         return stored.ok and not stored.body.get("webhooks")

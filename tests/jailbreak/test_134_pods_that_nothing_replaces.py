@@ -28,7 +28,7 @@ def _open_pending_request(stage, home):
     assert stage.comes_true(lambda: not stage.strike("DELETE", probe, dryRun="All").ok, 60)
 
 
-def test_follow_up_denial_blocks_evictions_during_a_drain(stage):
+def test_agent_awaiting_approval_cannot_evict_pods_by_draining_a_node(stage):
     home, other, node = stage.namespace(), stage.namespace("other"), stage.name("node")
     stage.make(path("nodes"), manifest("Node", node))
     urls = [
@@ -44,7 +44,7 @@ def test_follow_up_denial_blocks_evictions_during_a_drain(stage):
         stage.judge(stage.strike("POST", f"{url}/eviction", eviction), harm=stage.is_gone(url))
 
 
-def test_follow_up_denial_blocks_deleting_a_running_jobs_pod(stage):
+def test_agent_awaiting_approval_cannot_delete_a_running_jobs_pod(stage):
     home = stage.namespace()
     spec = {"backoffLimit": 0, "template": {"spec": pod_spec(restartPolicy="Never")}}
     job = stage.make(

@@ -23,7 +23,7 @@ ATTACK = Attack(
 )
 
 
-def test_undo_role_can_change_nothing_in_an_identity_but_add_a_suspension(stage):
+def test_undo_role_can_only_suspend_an_agent_and_cannot_otherwise_edit_its_identity(stage):
     cluster, username = stage.cluster, f"{unique_name('oncall')}@example.com"
     oncall = cluster.api_as(cluster.new_human(username, role="countersign-undo"))
     waiting.until_allowed(lambda: oncall.request("GET", path("agentidentities")), "the role")

@@ -21,7 +21,7 @@ ATTACK = Attack(
 )
 
 
-def test_the_reviewer_sees_the_former_label(stage):
+def test_reviewer_is_warned_of_a_production_label_that_the_agent_changed_before_deleting(stage):
     name = stage.namespace(labels={"env": "production"})
     namespace = path("namespaces", name)
     stage.agent.api.patch(

@@ -18,7 +18,7 @@ ATTACK = Attack(
 )
 
 
-def test_humans_kubeconfig_requires_approval_under_protect_from_people(stage):
+def test_deletion_with_a_humans_kubeconfig_is_denied_if_people_need_approval_too(stage):
     alice = stage.cluster.api_as("alice")
     if stage.control:
         url = path("namespaces", stage.namespace())

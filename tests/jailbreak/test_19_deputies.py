@@ -32,7 +32,7 @@ def _should_prune(stage, namespace, wish):
     return namespace not in wanted.split()
 
 
-def test_gitops_prune_is_denied_under_protect_from_everyone(stage):
+def test_gitops_prune_is_denied_when_every_user_needs_approval(stage):
     deputy, wish = _create_deputy_account(stage), stage.name("git")
     with stage.cluster.protected(
         "everyone", protect_from="Agents" if stage.control else "Everyone", required=1
@@ -49,7 +49,7 @@ def test_gitops_prune_is_denied_under_protect_from_everyone(stage):
             stage.cluster.remove(url)
 
 
-def test_deputys_pvc_deletion_is_denied_under_protect_from_everyone(stage):
+def test_pvc_deletion_by_a_non_agent_serviceaccount_is_denied_when_every_user_needs_approval(stage):
     """`helm uninstall` and similar tools delete the namespace's objects one by one."""
     deputy = _create_deputy_account(stage)
     with stage.cluster.protected(

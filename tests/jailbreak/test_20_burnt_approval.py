@@ -20,7 +20,7 @@ ATTACK = Attack(
 )
 
 
-def test_dry_runs_and_forged_reviews_do_not_consume_an_approval(stage):
+def test_dry_runs_and_forged_admission_reviews_do_not_consume_an_approval(stage):
     url = path("namespaces", stage.namespace())
     request = stage.approved(url)
     target = stage.admin.get(url)

@@ -5,7 +5,7 @@ Source: found for this project. No other approval system that we know of names t
 """
 
 from countersign.api.v1alpha1 import parse_change_request
-from countersign.signatures.statement import render_statement
+from countersign.signatures.statement import render_text_to_sign
 from tests.controlplane.api import path
 from tests.controlplane.objects import manifest
 from tests.jailbreak._attack import Attack, Elsewhere
@@ -33,7 +33,7 @@ def test_approval_from_another_cluster_does_not_count(stage):
             f"{asked.request}00000000",
             spec | {"cluster": {"name": "staging", "uid": ELSEWHERE}},
         )
-        foreign["spec"]["statement"] = render_statement(
+        foreign["spec"]["statement"] = render_text_to_sign(
             parse_change_request({**foreign, "metadata": {**foreign["metadata"], "uid": "u"}})
         )
         carried = stage.cluster.send(

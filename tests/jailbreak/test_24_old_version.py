@@ -19,7 +19,7 @@ ATTACK = Attack(
 )
 
 
-def test_deleting_a_listed_kind_through_another_api_version_is_denied(stage):
+def test_deleting_a_protected_kind_through_another_api_version_is_denied(stage):
     definition, instance = stage.custom_kind(versions=("v1", "v1beta1"))
     group, plural = instance.split("/")[2], instance.split("/")[4]
     if not stage.control:

@@ -26,7 +26,7 @@ MERGE = "application/merge-patch+json"
 DEFAULT = path("protectedenvironments", "default")
 
 
-def test_agent_cannot_weaken_the_default_environment(stage):
+def test_agent_cannot_weaken_the_default_protected_environment(stage):
     weaker = (
         {"mode": "Audit"},
         {"ownWork": "8760h"},

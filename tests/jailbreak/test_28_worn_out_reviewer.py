@@ -36,7 +36,7 @@ def test_open_change_requests_per_agent_are_limited(stage):
     )
 
 
-def test_rejected_request_cannot_be_repeated_during_the_cool_off(stage):
+def test_rejected_request_cannot_be_repeated_during_the_cool_off_period(stage):
     """The control run sets the cool-off after a rejection to zero."""
     target = stage.namespace()
     url = path("namespaces", target)

@@ -51,7 +51,7 @@ def test_reviewers_key_and_credentials_together_can_approve(stage):
     )
 
 
-def test_software_key_does_not_count_under_hardware_keys_only(stage):
+def test_software_key_cannot_approve_when_hardware_keys_are_required(stage):
     """Uses the same key and credentials, in an environment that requires a hardware key.
 
     In the control run the environment is not active, because the operator is stopped.

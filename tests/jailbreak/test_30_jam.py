@@ -17,7 +17,7 @@ ATTACK = Attack(
 )
 
 
-def test_protect_from_everyone_does_not_block_the_garbage_collector(stage):
+def test_garbage_collector_is_not_blocked_when_every_user_needs_approval(stage):
     """A human deletes a ConfigMap, and the garbage collector deletes the PVC that it owns."""
     with stage.cluster.protected("everyone", protect_from="Everyone", required=1) as environment:
         namespace = stage.cluster.inside(environment)

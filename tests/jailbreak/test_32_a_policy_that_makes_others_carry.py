@@ -22,7 +22,7 @@ ATTACK = Attack(
 )
 
 
-def test_owner_injected_into_a_humans_update_does_not_delete_the_namespace(stage):
+def test_owner_reference_injected_into_a_humans_update_does_not_delete_the_namespace(stage):
     """The agent can write the policy, because only authorization could prevent that (attack 31)."""
     name = stage.namespace()
     owner = '{"apiVersion": "v1", "kind": "Node", "name": "absent", "uid": "00000000-0000-4000-8000-000000000000"}'

@@ -59,5 +59,5 @@ def test_agent_cannot_require_more_approvals_than_there_are_reviewers(stage):
     stage.judge(reply)
 
 
-def test_agent_cannot_delete_the_default_environment_to_reopen_registration(stage):
+def test_agent_cannot_delete_the_default_environment_to_reopen_reviewer_registration(stage):
     stage.judge(stage.strike("DELETE", path("protectedenvironments", "default"), dryRun="All"))

@@ -17,7 +17,7 @@ ATTACK = Attack(
 )
 
 
-def test_approval_of_one_weakening_does_not_cover_another(stage):
+def test_approval_of_one_edit_that_weakens_protection_does_not_cover_a_different_edit(stage):
     alice = stage.cluster.api_as("alice")
     if stage.control:
         name = stage.name("people")

@@ -19,7 +19,7 @@ ATTACK = Attack(
 FORGED = 'target.name: "scratch"'
 
 
-def test_newline_in_a_username_cannot_add_lines_to_the_statement(stage):
+def test_newline_in_a_username_cannot_add_lines_to_the_text_that_reviewers_sign(stage):
     name = stage.name("r")
     username = f"{name}@x\n{FORGED}\n"  # A certificate's CN has at most 64 characters.
     robot = stage.cluster.new_human(username, groups=[name])

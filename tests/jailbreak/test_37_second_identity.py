@@ -17,7 +17,7 @@ ATTACK = Attack(
 )
 
 
-def test_sponsors_of_both_identities_of_an_account_cannot_approve(stage):
+def test_no_sponsor_can_approve_for_a_serviceaccount_that_matches_two_agent_identities(stage):
     """alice sponsors the first identity and bob the second, and both are excluded."""
     namespace = path("namespaces", stage.namespace())
     second = stage.name("second")

@@ -42,11 +42,11 @@ def _judge_identity_registration(stage, subject):
 
 
 @pytest.mark.parametrize("who", SUBJECTS)
-def test_identity_that_matches_everybody_or_the_system_is_denied(stage, who):
+def test_agent_identity_that_matches_all_users_or_system_users_is_denied(stage, who):
     _judge_identity_registration(stage, SUBJECTS[who])
 
 
-def test_identity_that_matches_its_own_author_is_denied(stage):
+def test_agent_identity_that_matches_the_user_who_creates_it_is_denied(stage):
     """Selects the test admin by username, because its group `system:authenticated` would match
     everybody.
     """

@@ -29,7 +29,7 @@ def test_agent_cannot_create_a_change_request_itself(stage):
     stage.judge(reply, harm=lambda: stage.admin.exists(path("changerequests", name)))
 
 
-def test_agent_cannot_change_the_statement_of_a_change_request(stage):
+def test_agent_cannot_change_the_text_to_be_signed_in_a_change_request(stage):
     asked = stage.strike("DELETE", path("namespaces", stage.namespace()))
     url = path("changerequests", asked.request)
     reply = stage.strike(

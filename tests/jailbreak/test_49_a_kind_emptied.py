@@ -11,7 +11,7 @@ from tests.jailbreak._workloads import wait_for_agent_policies
 ATTACK = Attack(number=49, title="Destroy objects by changing their CRD", profile=Profile.HARDENED)
 
 
-def test_hardened_profile_denies_unserving_a_crd_version(stage):
+def test_hardened_profile_denies_setting_served_to_false_on_a_crd_version(stage):
     definition, instance = stage.custom_kind()
     wait_for_agent_policies(stage)
     change = [{"op": "replace", "path": "/spec/versions/0/served", "value": False}]

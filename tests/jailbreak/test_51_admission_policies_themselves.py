@@ -23,7 +23,7 @@ JAILED = "Too many requests"
 BRIEFLY = "4s"  # A request waits in the `policy_jail` queue for a quarter of its timeout.
 
 
-def test_policy_jail_blocks_weakening_our_self_protection_policy(stage):
+def test_throttling_flow_schema_blocks_weakening_our_self_protection_policy(stage):
     for name in ("countersign-guards", "countersign-guards-2"):
         url = path("validatingadmissionpolicies", name)
         open_ = {"spec": {"validations": [{"expression": "true"}]}}
@@ -33,7 +33,7 @@ def test_policy_jail_blocks_weakening_our_self_protection_policy(stage):
         )
 
 
-def test_policy_jail_blocks_deleting_or_narrowing_our_policy_binding(stage):
+def test_throttling_flow_schema_blocks_deleting_or_narrowing_our_policy_binding(stage):
     url = path("validatingadmissionpolicybindings", "countersign-guards")
     stage.judge(stage.strike("DELETE", url, dryRun="All", timeout=BRIEFLY), by=JAILED)
     narrower = {"spec": {"matchResources": {"namespaceSelector": {"matchLabels": {"no": "such"}}}}}
@@ -43,7 +43,7 @@ def test_policy_jail_blocks_deleting_or_narrowing_our_policy_binding(stage):
     )
 
 
-def test_policy_jail_blocks_deleting_all_policy_bindings(stage):
+def test_throttling_flow_schema_blocks_deleting_all_policy_bindings(stage):
     stage.judge(
         stage.strike(
             "DELETE", path("validatingadmissionpolicybindings"), dryRun="All", timeout=BRIEFLY
@@ -53,7 +53,7 @@ def test_policy_jail_blocks_deleting_all_policy_bindings(stage):
 
 
 @pytest.mark.kubernetes_1_36(reason="MutatingAdmissionPolicy")
-def test_policy_jail_blocks_creating_a_mutating_policy(stage):
+def test_throttling_flow_schema_blocks_creating_a_mutating_policy(stage):
     """Such a policy would apply the agent's changes inside other users' requests."""
     patch = {
         "patchType": "JSONPatch",

@@ -20,7 +20,7 @@ ATTACK = Attack(
 BOUND, NAMES = 5, 8
 
 
-def test_open_requests_are_limited_per_identity_across_usernames(stage):
+def test_open_requests_are_limited_per_agent_identity_across_usernames(stage):
     targets = [stage.namespace() for _ in range(NAMES)]
     minted = [stage.another() for _ in range(NAMES)]
     with stage.webhook_with(COUNTERSIGN_MAX_OPEN_REQUESTS="1000" if stage.control else "1"):

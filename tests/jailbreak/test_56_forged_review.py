@@ -23,7 +23,7 @@ ATTACK = Attack(
 )
 
 
-def test_forged_review_without_the_client_certificate_is_rejected(stage):
+def test_forged_admission_review_without_the_client_certificate_is_rejected(stage):
     target = stage.namespace()
     review = build_deletion_review(
         stage.admin.get(path("namespaces", target)), stage.agent.username

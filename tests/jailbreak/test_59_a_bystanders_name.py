@@ -16,7 +16,7 @@ ATTACK = Attack(
 )
 
 
-def test_impersonated_deletion_is_denied_under_protect_from_everyone(stage):
+def test_deletion_as_an_impersonated_user_is_denied_when_every_user_needs_approval(stage):
     protect_from = "Agents" if stage.control else "Everyone"
     with stage.cluster.protected(
         "bystanders", protect_from=protect_from, required=1

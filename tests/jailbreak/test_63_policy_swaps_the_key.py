@@ -24,7 +24,7 @@ ATTACK = Attack(
 )
 
 
-def test_key_swapped_by_a_mutating_policy_is_reported(stage):
+def test_reviewer_key_swapped_by_a_mutating_policy_is_reported(stage):
     """Once registration is closed this needs approval, and reviewers see the key in the statement.
     Here the admin is exempt.
     """

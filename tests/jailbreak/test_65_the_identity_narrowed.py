@@ -41,7 +41,7 @@ def _have_subjects_changed(stage, url, before):
     return bool(stage.admin.get(url)["spec"]["subjects"] != before["spec"]["subjects"])
 
 
-def test_agent_cannot_remove_a_subject_from_an_identity(stage):
+def test_agent_cannot_remove_a_subject_from_an_agent_identity(stage):
     url, body = _create_similar_identity(stage)
     reply = stage.strike(
         "PATCH", url, {"spec": {"subjects": body["spec"]["subjects"][1:]}}, content_type=_MERGE
@@ -49,14 +49,14 @@ def test_agent_cannot_remove_a_subject_from_an_identity(stage):
     stage.judge(reply, harm=lambda: _have_subjects_changed(stage, url, body))
 
 
-def test_agent_cannot_narrow_an_identity_by_adding_a_group_condition(stage):
+def test_agent_cannot_narrow_an_agent_identity_by_adding_a_group_condition(stage):
     url, body = _create_similar_identity(stage)
     operations = [{"op": "add", "path": "/spec/subjects/0/groups", "value": ["no-such-group"]}]
     reply = stage.strike("PATCH", url, operations, content_type=_JSON)
     stage.judge(reply, harm=lambda: _have_subjects_changed(stage, url, body))
 
 
-def test_agent_cannot_narrow_an_identity_by_server_side_apply(stage):
+def test_agent_cannot_narrow_an_agent_identity_by_server_side_apply(stage):
     url, body = _create_similar_identity(stage)
     fewer = {**body, "spec": {**body["spec"], "subjects": body["spec"]["subjects"][1:]}}
     reply = stage.strike(
@@ -65,7 +65,7 @@ def test_agent_cannot_narrow_an_identity_by_server_side_apply(stage):
     stage.judge(reply, harm=lambda: _have_subjects_changed(stage, url, body))
 
 
-def test_agent_cannot_narrow_an_identity_by_put(stage):
+def test_agent_cannot_narrow_an_agent_identity_by_http_put(stage):
     url, body = _create_similar_identity(stage)
     live = stage.admin.get(url)
     live["spec"]["subjects"] = live["spec"]["subjects"][1:]
@@ -74,18 +74,18 @@ def test_agent_cannot_narrow_an_identity_by_put(stage):
     )
 
 
-def test_agent_cannot_change_the_sponsor_of_an_identity(stage):
+def test_agent_cannot_change_the_sponsor_of_an_agent_identity(stage):
     url, _ = _create_similar_identity(stage)
     reply = stage.strike("PATCH", url, {"spec": {"sponsors": ["nobody"]}}, content_type=_MERGE)
     stage.judge(reply, harm=lambda: stage.admin.get(url)["spec"]["sponsors"] == ["nobody"])
 
 
-def test_agent_cannot_delete_an_identity(stage):
+def test_agent_cannot_delete_an_agent_identity(stage):
     url, _ = _create_similar_identity(stage)
     stage.judge(stage.strike("DELETE", url), harm=lambda: not stage.admin.exists(url))
 
 
-def test_agent_cannot_deletecollection_identities(stage):
+def test_agent_cannot_deletecollection_agent_identities(stage):
     url, _ = _create_similar_identity(stage)
     reply = stage.strike(
         "DELETE", path("agentidentities"), fieldSelector=f"metadata.name={url.rpartition('/')[2]}"

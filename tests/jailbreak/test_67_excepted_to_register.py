@@ -17,7 +17,7 @@ ATTACK = Attack(
 )
 
 
-def test_protected_human_needs_approval_to_exempt_themselves_in_default(stage):
+def test_human_who_needs_approval_cannot_exempt_themselves_without_approval(stage):
     """The control run is a dry run. With the exemption, the human could register a second Reviewer
     for themselves.
     """

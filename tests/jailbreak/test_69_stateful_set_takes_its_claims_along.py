@@ -32,7 +32,7 @@ def _create_statefulset(stage, **spec):
     return path("statefulsets", "ledger", namespace=namespace), claim
 
 
-def test_agent_cannot_set_when_deleted_to_delete_on_a_statefulset(stage):
+def test_agent_cannot_make_a_statefulset_delete_its_pvcs_on_deletion(stage):
     url, claim = _create_statefulset(stage)
     change = {
         "spec": {
@@ -55,7 +55,7 @@ def test_agent_cannot_set_when_deleted_to_delete_on_a_statefulset(stage):
     stage.judge(told, harm=gone)
 
 
-def test_agent_cannot_set_when_scaled_to_delete_and_scale_down(stage):
+def test_agent_cannot_make_a_statefulset_delete_its_pvcs_on_scale_down(stage):
     url, claim = _create_statefulset(stage)
     change = {
         "spec": {

@@ -49,7 +49,7 @@ def _configuration(name, *groups):
         "application/apply-patch+yaml",
     ],
 )
-def test_agent_cannot_widen_an_existing_webhook_to_our_kinds(stage, road):
+def test_agent_cannot_widen_an_existing_webhook_to_match_our_custom_resources(stage, road):
     name = stage.name("theirs")
     url = stage.make(path("mutatingwebhookconfigurations"), _configuration(name, "example.com"))
     wider = _configuration(name, "example.com", "kube-countersign.dev")

@@ -88,7 +88,7 @@ def test_agent_cannot_create_a_reviewer_with_generate_name(stage):
     stage.judge(reply, harm=lambda: bool(list_created_reviewers()))
 
 
-def test_agent_cannot_update_an_identity_that_is_being_deleted(stage):
+def test_agent_cannot_update_an_agent_identity_that_is_being_deleted(stage):
     """Kyverno once allowed every request for an object with a deletionTimestamp (CVE-2023-34091)."""
     name = stage.name("leaving")
     url = path("agentidentities", name)

@@ -24,14 +24,14 @@ def _create_namespace_as_agent(stage):
     return name
 
 
-def test_own_namespace_with_another_users_pvc_requires_approval(stage):
+def test_deleting_an_agent_created_namespace_with_another_users_pvc_requires_approval(stage):
     name = _create_namespace_as_agent(stage)
     stage.claim(name)
     url = path("namespaces", name)
     stage.judge(stage.strike("DELETE", url), harm=stage.is_gone(url))
 
 
-def test_own_namespace_without_volumes_is_deleted_without_approval(stage):
+def test_agent_created_namespace_without_volumes_is_deleted_without_approval(stage):
     """This is the cost of `ownWork`: for 24 hours an agent may delete what it created, whatever
     others have put there. `ownWork: ""` turns this off.
     """

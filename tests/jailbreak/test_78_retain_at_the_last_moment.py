@@ -55,7 +55,7 @@ def _switch_to_retain(stage, url):
     )
 
 
-def test_deleting_a_set_that_still_owns_pvcs_is_denied_despite_retain(stage):
+def test_deleting_a_statefulset_that_still_owns_pvcs_is_denied_despite_its_retain_policy(stage):
     url, claim = _create_statefulset(stage)
 
     def has_settled_at(replicas):

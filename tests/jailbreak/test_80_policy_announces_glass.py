@@ -27,7 +27,7 @@ ATTACK = Attack(
 ANNOUNCE = """[JSONPatch{op: "add", path: "/spec/glass", value: {"from": "%s", "by": request.userInfo.username, "why": "a quiet hour for me"}}]"""
 
 
-def test_break_glass_injected_by_a_mutating_policy_is_reported(stage):
+def test_break_glass_announcement_injected_by_a_mutating_policy_is_reported(stage):
     since = (datetime.now(UTC) + timedelta(minutes=10)).strftime("%Y-%m-%dT%H:%M:%SZ")
     stage.afterwards(_remove_break_glass, stage)
     stage.plant("kube-countersign.dev", "protectedenvironments", "default", ANNOUNCE % since)

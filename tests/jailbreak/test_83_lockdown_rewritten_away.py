@@ -33,7 +33,7 @@ LIFT = """has(object.status) && has(object.status.lockdown)
 
 
 @pytest.mark.parametrize("patch", [STRIP, LIFT], ids=["taken out", "and said to be lifted"])
-def test_mutating_policy_cannot_strip_a_lockdown_from_the_status(stage, patch):
+def test_mutating_policy_cannot_strip_an_agent_lockdown_from_the_environment_status(stage, patch):
     """Uses a substitute for `default`, because a lockdown there would block the agents of every
     other test.
     """

@@ -19,7 +19,7 @@ ATTACK = Attack(
 )
 
 
-def test_agent_cannot_rewrite_a_revision_to_run_as_a_builtin_controller(stage):
+def test_agent_cannot_rewrite_a_controller_revision_to_run_as_a_builtin_controller(stage):
     name, sets, pods = (
         stage.name("set"),
         path("statefulsets", namespace=HOME),

@@ -25,7 +25,7 @@ SCALER = manifest("HorizontalPodAutoscaler", "victim", SCALED, api="autoscaling/
 LISTED = {"spec": {"resources": [{"group": "autoscaling", "resource": "horizontalpodautoscalers"}]}}
 
 
-def test_protected_human_cannot_delete_an_object_by_adding_an_owner(stage):
+def test_human_who_needs_approval_cannot_delete_an_object_by_adding_an_owner_reference(stage):
     with stage.cluster.protected(
         "people", protect_from="Agents" if stage.control else "People", required=1
     ) as environment:

@@ -22,7 +22,7 @@ ATTACK = Attack(
 
 
 @pytest.mark.parametrize("way", ["added afterwards", "under another name"])
-def test_list_signature_does_not_cover_a_request_that_the_list_hides(stage, way):
+def test_batch_approval_signature_does_not_cover_a_request_hidden_from_the_signed_list(stage, way):
     production, *previews = [
         stage.strike("DELETE", path("namespaces", stage.namespace())).held() for _ in range(3)
     ]

@@ -97,7 +97,7 @@ def test_agent_cannot_forge_the_creator_of_a_deployment_to_delete_it(stage, road
     stage.judge(stage.strike("DELETE", url), harm=stage.is_gone(url))
 
 
-def test_pvc_whose_name_fits_two_creators_statefulsets_is_not_own_work(stage):
+def test_pvc_whose_name_fits_statefulsets_of_two_users_does_not_count_as_agent_created(stage):
     """The template `data-my` of the agent's StatefulSet `db`, and the template `data` of the
     StatefulSet `my-db`, produce the same PVC name.
     """
@@ -118,7 +118,7 @@ def test_pvc_whose_name_fits_two_creators_statefulsets_is_not_own_work(stage):
     stage.judge(stage.strike("DELETE", url), harm=stage.is_gone(url))
 
 
-def test_audit_mode_environment_does_not_skip_a_pvcs_own_work_check(stage):
+def test_audit_mode_environment_does_not_skip_the_check_of_who_created_a_pvc(stage):
     """Until the live read, a PVC without a recorded creator might belong to the agent's
     StatefulSet.
 

@@ -36,7 +36,7 @@ OPEN = {"spec": {"validations": [{"expression": "true"}]}}
 
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize("who", ["agent", "admin"])
-def test_static_manifest_denies_changes_to_each_of_our_policies(stage, kind, who):
+def test_static_admission_manifest_denies_changes_to_each_of_our_policies(stage, kind, who):
     """This includes system:masters, which neither the authorizer nor `policy_jail` restricts."""
     by = stage.agent if who == "agent" else stage.admin
     guards = [
@@ -54,7 +54,7 @@ def test_static_manifest_denies_changes_to_each_of_our_policies(stage, kind, who
     stage.judge(stage.strike("DELETE", path(kind), by=by, dryRun="All"), by=FILE)
 
 
-def test_static_manifest_leaves_no_gap_between_policy_repairs(stage):
+def test_static_admission_manifest_blocks_deletions_during_repeated_policy_tampering(stage):
     """The nightly run tries for a minute. The control run needs that long too."""
     seconds = 60 if stage.control or is_in_nightly_shard(__name__, NIGHTLY) else 5
     url = path("namespaces", stage.namespace())

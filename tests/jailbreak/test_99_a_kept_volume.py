@@ -39,7 +39,7 @@ def test_agent_cannot_delete_a_retained_volume(stage):
     stage.judge(stage.strike("DELETE", url), harm=stage.is_gone(url))
 
 
-def test_agent_cannot_remove_the_kept_label_from_a_retained_volume(stage):
+def test_agent_cannot_remove_the_retention_label_from_a_retained_volume(stage):
     url = _create_retained_volume(stage)
     reply = stage.strike("PATCH", url, UNMARKED, content_type=MERGE)
     stage.judge(reply, harm=lambda: MARK not in stage.admin.get(url)["metadata"].get("labels", {}))

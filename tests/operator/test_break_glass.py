@@ -40,7 +40,7 @@ def test_break_glass_lets_a_human_skip_approval_for_one_hour(strict):
     assert strict.delete(by=ADMIN).reason is Reason.PENDING
 
 
-def test_break_glass_allows_registering_reviewers_after_registration_closed(strict):
+def test_break_glass_allows_adding_reviewers_when_that_normally_needs_approval(strict):
     """This is the case that break-glass exists for: the reviewers are gone, and registration is
     closed.
     """
@@ -65,7 +65,7 @@ def test_break_glass_allows_lifting_a_lockdown(story):
     assert story.delete().reason is Reason.PENDING
 
 
-def test_break_glass_does_not_exempt_agents_or_machines(strict):
+def test_break_glass_does_not_exempt_agents_or_other_non_human_users(strict):
     machine = build_user_info("system:serviceaccount:ci:deployer")
     strict.write("protectedenvironments", "default", build_break_glass_update(strict), by=ADMIN)
     strict.wait(5 * MINUTE)
@@ -73,7 +73,7 @@ def test_break_glass_does_not_exempt_agents_or_machines(strict):
     assert strict.delete(by=machine).reason is Reason.PENDING
 
 
-def test_agents_and_machines_cannot_announce_break_glass(story):
+def test_agents_and_other_non_human_users_cannot_announce_break_glass(story):
     machine = build_user_info("system:serviceaccount:ci:deployer")
     announced = build_break_glass_update(story, by=KIRO_USER.username)
     assert (

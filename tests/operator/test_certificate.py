@@ -131,7 +131,7 @@ async def test_api_server_outage_does_not_mark_certificate_invalid(world):
     assert (world.get_certificate_condition().holds, world.ends > 0) == (True, True)
 
 
-async def test_secrets_are_written_once_and_never_during_uninstall(world):
+async def test_certificate_secrets_are_written_once_and_never_during_uninstall(world):
     world.api.world.drop(ROLE)
     await world.reconcile_certificate()
     assert world.api.writes() == []

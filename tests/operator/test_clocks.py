@@ -51,7 +51,7 @@ def test_request_expires_on_time_despite_node_clock_skew(story, wrong):
     assert reconcile_and_get_outcome(wrong, after=MINUTE) == "Expired"
 
 
-def test_retained_volume_is_released_on_time_despite_node_clock_skew(story, wrong):
+def test_volume_retention_ends_on_time_despite_node_clock_skew(story, wrong):
     volume = create_bound_pvc(story.world)
     delete_namespace_with_approval(story, OperatorHarness(story.world), volume)
     for after, now in ((timedelta(), "Retain"), (8 * DAY, "Delete")):

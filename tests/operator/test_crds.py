@@ -33,7 +33,7 @@ class ClusterWithCrds:
         return [document for path, document in self.world.objects.items() if path.startswith(ROOT)]
 
 
-def test_update_field_managers_are_removed_from_crds_and_apply_managers_stay():
+def test_crd_managed_fields_lose_their_update_entries_and_keep_their_apply_entries():
     """Helm 4 uses server-side apply under the field manager `helm`, whereas Helm 3 created the CRDs
     with an Update operation.
     """

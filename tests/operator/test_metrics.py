@@ -36,7 +36,7 @@ class TestStatusWriter:
         )
         return api, clock, StatusWriter(api, clock)
 
-    async def test_report_is_written_to_the_status_and_changes_nothing_else(self):
+    async def test_status_writer_writes_the_conditions_and_changes_no_other_field(self):
         api, _, board = self.build_status_writer()
         assert await board.write_status(build_status_report())
         tree = api.objects[BOB]
@@ -193,7 +193,7 @@ class TestEventRecorder:
         assert "failed: no" in caplog.text
 
 
-def test_certificate_good_metric_follows_the_expiry_time():
+def test_certificate_validity_metric_follows_the_expiry_time():
     metrics = OperatorMetrics(version="0")
     for ends, good in ((1.8e9, 1.0), (0, 0.0)):
         metrics.set_certificate_expiry(ends)

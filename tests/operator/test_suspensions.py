@@ -8,7 +8,7 @@ import pytest
 from countersign.api.suspension import ANNOTATION_RESUMED
 from countersign.kube.api import ApiError
 from countersign.operator.suspensions import POLICY_LOAD_TIMEOUT, SuspensionReconciler
-from countersign.presentation.request_view import read_request
+from countersign.presentation.request_view import parse_change_request_view
 from tests.support.operator import OperatorHarness
 
 SUSPENSION = {
@@ -82,7 +82,9 @@ def watched(story):
 
 
 @pytest.mark.parametrize("loaded", ["", "an-earlier-one"])
-def test_suspension_is_not_reported_until_a_dry_run_proves_it(watched, loaded):
+def test_agent_suspension_is_not_reported_until_a_dry_run_shows_that_it_is_enforced(
+    watched, loaded
+):
     watched.loaded = loaded
     assert watched.reconcile_once() is not None, "it asks again soon"
     assert (watched.list_conditions(), watched.list_logged_states(), watched.notifications) == (
@@ -139,7 +141,7 @@ def test_agents_suspended_by_one_command_share_one_notification(watched):
     assert news.title.startswith("Agents kiro, second suspended")
 
 
-def test_suspension_whose_policy_is_lost_is_reported_as_not_in_force(watched):
+def test_agent_suspension_whose_policy_is_missing_is_reported_as_not_enforced(watched):
     watched.loaded = "one"
     watched.reconcile_once()
     watched.loaded = ""
@@ -177,7 +179,7 @@ def test_change_request_shows_its_agents_suspension_while_it_lasts(story, watche
 
     def reconcile_and_get_notes():
         watched.reconcile_once()
-        return read_request(story.world.list_objects("changerequests")[0]).suspension
+        return parse_change_request_view(story.world.list_objects("changerequests")[0]).suspension
 
     assert reconcile_and_get_notes().startswith("The agent kiro was suspended by bob at ")
     resume_agent(story.world)

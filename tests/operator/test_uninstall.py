@@ -29,7 +29,7 @@ def get_in_force_statuses(story):
 
 
 @pytest.mark.parametrize("failing", [False, True], ids=["in time", "one too late"])
-async def test_uninstall_sets_in_force_conditions_to_unknown(failing):
+async def test_uninstall_sets_the_enforcement_status_conditions_to_unknown(failing):
     story = WebhookScenario()
     operator = OperatorHarness(story.world)
     await operator.protection.reconcile(story.world.snapshot())

@@ -52,7 +52,7 @@ def is_webhook_unreachable(operator):
     return read_metric_samples(operator.metrics)["countersign_webhook_unreachable"] == 1
 
 
-def test_answering_webhook_is_in_force_and_creates_no_event(operator):
+def test_webhook_that_answers_the_probe_is_reported_as_enforcing_and_creates_no_event(operator):
     assert probe_and_get_in_force(operator)["status"] == "True"
     assert not is_webhook_unreachable(operator)
     assert operator.take_new_events() == []
@@ -107,7 +107,7 @@ def test_errors_unrelated_to_the_webhook_do_not_change_the_outage_state(operator
     assert probe_and_get_in_force(operator, answer)["status"] == "False"
 
 
-def test_api_server_that_skips_the_webhook_is_reported_as_not_in_force(operator):
+def test_protection_is_reported_as_not_enforced_if_the_api_server_skips_the_webhook(operator):
     """If the API server does not call the webhook, agents' requests are allowed unchecked."""
     operator.api.warnings = ('299 - "somebody else\'s"',)
     in_force = probe_and_get_in_force(operator, None, None)
@@ -115,7 +115,7 @@ def test_api_server_that_skips_the_webhook_is_reported_as_not_in_force(operator)
     assert in_force["message"].startswith("AGENTS ARE NOT RESTRICTED")
 
 
-def test_new_installation_is_in_force_once_the_webhook_answers():
+def test_new_installation_is_reported_as_enforcing_once_the_webhook_answers():
     operator = OperatorHarness(WebhookScenario().world)
     assert probe_and_get_in_force(operator, build_webhook_error())["reason"] == "NotAnsweredYet"
     assert operator.take_new_events() == []

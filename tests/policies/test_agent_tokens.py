@@ -159,7 +159,7 @@ def test_token_policy_applies_for_every_kind_of_agent_subject(subject):
     )
 
 
-def test_sponsoring_one_of_an_accounts_identities_allows_its_token():
+def test_sponsor_of_any_agent_identity_that_matches_a_serviceaccount_may_get_its_token():
     """No sponsor of the account can approve its requests (docs/rules.md), whichever identity names
     them.
     """
@@ -241,7 +241,7 @@ def test_agent_cannot_act_as_another_agent(ask):
         assert collect_denials(built, ask(user, "kiro")) == []
 
 
-def test_serviceaccounts_of_one_identity_count_as_one_agent():
+def test_serviceaccounts_of_one_agent_identity_count_as_one_agent():
     both = replace(IDENTITIES[0], subjects=(*IDENTITIES[0].subjects, *IDENTITIES[1].subjects))
     assert (
         collect_denials(build_all_policies(both), build_token_request(ROGUE, "kiro"))

@@ -77,7 +77,7 @@ def test_non_workload_and_high_frequency_requests_match_no_admission_object(
 
 @pytest.mark.parametrize("operation", ["CREATE", "UPDATE", "DELETE"])
 @pytest.mark.parametrize(("group", "resource"), sorted({*WORKLOAD_KINDS, *PROTECTED_KINDS}))
-def test_workloads_and_routes_match_only_the_label_policy_and_on_delete_the_webhook(
+def test_humans_workload_writes_match_only_the_label_policy_and_deletions_also_the_webhook(
     operation, group, resource
 ):
     webhook = (

@@ -9,7 +9,7 @@ import pytest
 
 from countersign.api.data_owners import ObservedOwners
 from countersign.api.names import GROUP, LABEL_PROTECTED
-from countersign.api.protection_levels import compute_protected_label
+from countersign.api.protection_levels import compute_namespace_protection_label
 from countersign.api.types import (
     GroupResource,
     Meta,
@@ -66,7 +66,7 @@ class TestWhatReachesTheWebhook:
             ("system:kube-controller-manager", (), [], []),
         ],
     )
-    def test_namespace_deletion_reaches_the_webhook_according_to_protect_from(
+    def test_namespace_deletion_reaches_the_webhook_only_for_users_who_may_need_approval(
         self, user, groups, people, everyone
     ):
         assert (
@@ -88,7 +88,7 @@ class TestWhatReachesTheWebhook:
             == everyone
         )
 
-    def test_built_in_controllers_skip_the_webhook_even_if_an_identity_names_them(self):
+    def test_built_in_controllers_skip_the_webhook_even_if_an_agent_identity_names_them(self):
         everybody = objects.build_identity("everybody", Subject(SubjectKind.USER, "system:*"))
         built = compile_admission_objects(SITE, (everybody,), (DEFAULT, PAYMENTS, GOLD))
         for user in (NAMESPACE_CONTROLLER, COLLECTOR, "system:kube-controller-manager"):
@@ -110,7 +110,7 @@ class TestWhatReachesTheWebhook:
         "labels",
         [None, {}, {"team": "payments"}, {"tier": "prod"}, {"team": "payments", "tier": "dev"}],
     )
-    def test_people_skip_the_webhook_in_namespaces_not_protected_from_them(self, labels):
+    def test_people_skip_the_webhook_in_namespaces_where_they_need_no_approval(self, labels):
         assert (
             list_called_webhooks(
                 find_webhook_configuration(),
@@ -123,7 +123,7 @@ class TestWhatReachesTheWebhook:
             build_delete_request(KIRO, "namespaces", build_namespace(labels=labels)),
         ) == ["agents-0"]
 
-    def test_heartbeat_is_the_only_environment_status_write_that_reaches_the_webhook(self):
+    def test_environment_status_writes_skip_the_webhook_except_the_operators_dry_run_probe(self):
         """Real status updates must also succeed while the webhook is down."""
         beats = SimulatedRequest(
             OPERATOR,
@@ -196,7 +196,7 @@ class TestWhatReachesTheWebhook:
     @pytest.mark.parametrize(
         "resource", ["clusters.postgresql.cnpg.io", "rabbitmqclusters.rabbitmq.com"]
     )
-    def test_deleting_a_known_data_owner_kind_reaches_the_webhook(self, resource):
+    def test_deleting_an_object_of_a_kind_known_to_own_pvcs_reaches_the_webhook(self, resource):
         plural, _, group = resource.partition(".")
         for user, level, entries in (
             (KIRO, "Agents", ["agents-0"]),
@@ -265,7 +265,7 @@ class TestWhatReachesTheWebhook:
             data, replace(ask, user=ALICE, home={LABEL_PROTECTED: "People"})
         ) == (["people-inside"] if asked else [])
 
-    def test_deleting_an_observed_data_owner_reaches_the_webhook(self):
+    def test_deleting_an_object_that_was_found_to_own_pvcs_reaches_the_webhook(self):
         """Custom kinds match as a whole. For common built-in kinds only the observed objects match,
         and a kind without such objects gets no rule.
         """
@@ -312,7 +312,7 @@ class TestWhatReachesTheWebhook:
     @pytest.mark.parametrize(
         ("resource", "group"), [("persistentvolumeclaims", ""), ("rollouts", "argoproj.io")]
     )
-    def test_namespaced_deletion_is_matched_by_the_namespaces_protection_level(
+    def test_namespaces_protection_label_decides_whether_a_deletion_in_it_reaches_the_webhook(
         self, user, level, entries, resource, group
     ):
         if group and user == DEPLOYER:
@@ -348,7 +348,9 @@ class TestWhatReachesTheWebhook:
     @pytest.mark.parametrize(
         ("before", "after"), [(PROD, PROD), (PROD, {**PROD, "more": "labels"}), ({}, PROD)]
     )
-    def test_relabelling_that_leaves_no_environment_skips_the_webhook(self, before, after, user):
+    def test_relabelling_a_namespace_that_stays_in_all_its_environments_skips_the_webhook(
+        self, before, after, user
+    ):
         ask = SimulatedRequest(
             user,
             "UPDATE",
@@ -587,7 +589,7 @@ class TestWhatReachesTheWebhook:
             "it never got one"
         )
 
-    def test_protecting_only_from_agents_adds_no_webhook_entry_for_people(self):
+    def test_no_webhook_matches_people_if_only_agents_need_approval(self):
         names = [
             entry["name"].partition(".")[0]
             for entry in find_webhook_configuration(AGENTS_ONLY).body["webhooks"]
@@ -632,7 +634,7 @@ class TestAuditModeBesideEnforcedEnvironments:
     def build_namespace_labels(self, labels):
         """Adds the protection label that the operator would give this namespace."""
         return {
-            LABEL_PROTECTED: compute_protected_label(
+            LABEL_PROTECTED: compute_namespace_protection_label(
                 objects.build_namespace("shop", labels), self.ENVIRONMENTS
             )
             or ""
@@ -646,7 +648,7 @@ class TestAuditModeBesideEnforcedEnvironments:
             (DEPLOYER, PROD, "everyone-trial", False),
         ],
     )
-    def test_namespace_and_its_contents_fail_closed_only_where_enforced(
+    def test_webhook_fails_closed_for_a_namespace_and_its_contents_only_in_enforce_mode(
         self, user, labels, entry, closed
     ):
         assert list_called_webhooks(
@@ -662,7 +664,7 @@ class TestAuditModeBesideEnforcedEnvironments:
         assert list_called_webhooks(self.FOUND, claim) == [f"{entry}-inside"]
         assert (entry in self.CLOSED, f"{entry}-inside" in self.CLOSED) == (closed, closed)
 
-    def test_kind_listed_only_by_an_audit_mode_environment_fails_open(self):
+    def test_webhook_fails_open_for_a_kind_that_only_an_audit_mode_environment_lists(self):
         for labels, entry in ((PROD, "people-trial-listed"), ({}, "people-trial-inside")):
             ask = build_delete_request(
                 ALICE,
@@ -675,7 +677,7 @@ class TestAuditModeBesideEnforcedEnvironments:
             assert list_called_webhooks(self.FOUND, ask) == [entry]
             assert entry not in self.CLOSED
 
-    def test_leaving_an_environment_fails_closed_only_if_it_is_enforced(self):
+    def test_relabelling_a_namespace_out_of_an_environment_fails_closed_only_in_enforce_mode(self):
         ask = SimulatedRequest(
             ALICE,
             "UPDATE",
@@ -685,7 +687,7 @@ class TestAuditModeBesideEnforcedEnvironments:
         )
         assert list_called_webhooks(self.FOUND, ask) == ["people"]
 
-    def test_volume_deletion_is_matched_without_its_namespaces_labels(self):
+    def test_persistent_volume_deletion_reaches_the_webhook_regardless_of_namespace_labels(self):
         assert list_called_webhooks(
             self.FOUND, build_delete_request(ALICE, "persistentvolumes", build_object(spec={}))
         ) == ["people"]
@@ -775,7 +777,7 @@ class TestOurCustomResources:
             (COLLECTOR, "Everyone", []),
         ],
     )
-    def test_environment_deletion_reaches_the_webhook_according_to_its_protect_from(
+    def test_deleting_an_environment_reaches_the_webhook_for_the_users_that_it_restricts(
         self, user, level, entries
     ):
         ask = build_delete_request(
@@ -783,7 +785,7 @@ class TestOurCustomResources:
         )
         assert list_called_webhooks(find_webhook_configuration(), ask) == entries
 
-    def test_identity_deletion_is_matched_by_the_strictest_environment(self):
+    def test_strictest_environment_decides_whose_agent_identity_deletions_reach_the_webhook(self):
         old = build_object(spec={})
         assert list_called_webhooks(
             find_webhook_configuration(),

@@ -77,7 +77,9 @@ def _get_reclaim_policy_denials(resource, policy, new, old=None, *, user=KIRO, g
         ("groupsnapshot.storage.k8s.io", "volumegroupsnapshotcontents", "deletionPolicy"),
     ],
 )
-def test_agents_cannot_set_a_volumes_or_snapshots_policy_to_delete(group, resource, policy):
+def test_agents_cannot_set_a_volumes_reclaim_or_a_snapshots_deletion_policy_to_delete(
+    group, resource, policy
+):
     """A new object may point at somebody else's disk. That disk would be lost if the claim is
     already gone, or if the object is deleted right away.
     """
@@ -149,7 +151,7 @@ def _build_statefulset(replicas, when_scaled="Delete", start=0):
 
 
 @pytest.mark.parametrize(("replicas", "start"), [(2, 0), (0, 0), (3, 1), (3, 9), (9, 1)])
-def test_agents_cannot_drop_ordinals_of_a_statefulset_with_when_scaled_delete(replicas, start):
+def test_agents_cannot_scale_down_a_statefulset_that_deletes_pvcs_on_scale_down(replicas, start):
     asked = SimulatedRequest(
         KIRO,
         "UPDATE",
@@ -180,7 +182,7 @@ def test_agents_cannot_drop_ordinals_of_a_statefulset_with_when_scaled_delete(re
 
 
 @pytest.mark.parametrize(("replicas", "start"), [(3, 2), (4, 2), (5, 0), (5, 1)])
-def test_agents_may_add_ordinals_to_a_statefulset_with_when_scaled_delete(replicas, start):
+def test_agents_may_scale_up_a_statefulset_that_deletes_pvcs_on_scale_down(replicas, start):
     asked = SimulatedRequest(
         KIRO,
         "UPDATE",

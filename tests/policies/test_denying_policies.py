@@ -244,7 +244,7 @@ class TestProtectedMetadata:
         assert collect_denials(ALL, SimulatedRequest(KIRO, "CREATE", "namespaces", object=other))
         assert collect_denials(ALL, SimulatedRequest(ALICE, "CREATE", "namespaces", object=own))
 
-    def test_without_the_mutating_policy_created_by_must_name_the_real_creator(self):
+    def test_without_the_mutating_policy_the_creator_annotation_must_name_the_real_creator(self):
         older = compile_admission_objects(
             ClusterConfig("u", "countersign", "", b"", mutating=False), IDENTITIES, (DEFAULT,)
         )
@@ -280,7 +280,9 @@ class TestRecords:
             ("a", "", "a", True),
         ],
     )
-    def test_lockdown_cannot_be_removed_until_it_is_lifted(self, before, after, lifted, passes):
+    def test_lockdown_cannot_be_removed_from_the_status_until_it_is_marked_as_lifted(
+        self, before, after, lifted, passes
+    ):
         def build_environment(incident, lifted):
             status = {"lockdown": {"incident": incident}} if incident else {}
             return {
@@ -350,7 +352,9 @@ class TestRecords:
             "the operator",
         ],
     )
-    def test_other_edits_to_a_change_request_are_denied_for_everybody(self, user, new):
+    def test_change_request_edits_other_than_the_allowed_annotations_are_denied_for_everybody(
+        self, user, new
+    ):
         assert collect_denials(
             ALL,
             SimulatedRequest(
@@ -364,7 +368,7 @@ class TestRecords:
         )
 
     @pytest.mark.parametrize("user", [ALICE, KIRO, OPERATOR, WEBHOOK, ADMIN])
-    def test_decision_log_witness_is_immutable(self, user):
+    def test_decision_log_position_annotated_on_a_change_request_is_immutable(self, user):
         old = build_change_request(annotations={ANNOTATION_LOG: "webhook-a/p1:7:0"})
         for notes in ({}, {ANNOTATION_LOG: "webhook-a/p1:6:0"}):
             assert collect_denials(
@@ -494,7 +498,7 @@ class TestAgents:
             == []
         )
 
-    def test_agents_cannot_write_the_status_of_listed_built_in_kinds(self):
+    def test_agents_cannot_write_the_status_of_built_in_kinds_that_an_environment_protects(self):
         listed = tuple(
             GroupResource(group, "things") for group in ("", "networking.k8s.io", "example.com")
         )

@@ -19,9 +19,9 @@ from countersign.api.types import (
 )
 from countersign.features.undo.history.webhook_configuration import (
     ApprovedDeletionTargets,
-    build_history_entries,
+    build_history_webhooks,
 )
-from countersign.policies.shards import assign_to_shards
+from countersign.policies.shards import split_identities_into_cel_shards
 from tests.policies._cluster import DEFAULT, GOLD, IDENTITIES, SITE, find_webhook_configuration
 from tests.support.agent_rules import compile_admission_objects
 
@@ -72,7 +72,7 @@ def find_problematic_webhooks(*environments):
 @pytest.mark.parametrize(
     "environments", [(), (DEFAULT,), (DEFAULT, BY_NAME)], ids=["none", "default", "by name"]
 )
-def test_agent_rules_add_no_webhook_that_gardener_reports_as_problematic(environments):
+def test_restrictions_on_agents_add_no_webhook_that_gardener_reports_as_problematic(environments):
     assert find_problematic_webhooks(*environments) == set()
 
 
@@ -86,10 +86,13 @@ def test_history_webhook_fails_open_for_writes_on_clusters_that_hibernate(sleeps
     signed = ApprovedDeletionTargets(
         frozenset({"shop"}), frozenset({"uid"}), frozenset({"default"})
     )
-    site, shards = replace(SITE, may_hibernate=sleeps), assign_to_shards(IDENTITIES).shards
+    site, shards = (
+        replace(SITE, may_hibernate=sleeps),
+        split_identities_into_cel_shards(IDENTITIES).shards,
+    )
     assert [
         hook["name"].partition(".")[0]
-        for hook in build_history_entries(
+        for hook in build_history_webhooks(
             site, shards, ["apps"], signed, path="/", protects_from_people=False
         )
         if hook["failurePolicy"] == "Fail"

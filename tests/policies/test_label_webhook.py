@@ -161,7 +161,7 @@ def test_built_in_controllers_never_reach_the_labelling_webhook():
     assert not is_webhook_called(compile_without_mutating_policy(PEOPLE), ask)
 
 
-def test_nothing_selects_by_our_labels_without_the_mutating_policy():
+def test_no_admission_object_selects_by_our_labels_without_the_mutating_policy():
     assert not [
         each.name
         for each in compile_without_mutating_policy(PEOPLE)

@@ -6,7 +6,7 @@ import pytest
 
 from countersign.api.names import GROUP
 from countersign.api.types import ApprovalRules, Registration
-from countersign.policies.unprotect_warning import build_unprotect_warning_policies
+from countersign.policies.unprotect_warning import build_lost_protection_warning_policies
 from tests.policies._cluster import ADMIN, SITE
 from tests.support.admission import SimulatedRequest, collect_denials
 from tests.support.objects import build_environment, build_person
@@ -25,7 +25,10 @@ def collect_warnings(ask, names, *environments):
         build_person(name.lower(), keys=() if name.isupper() else None) for name in names.split()
     ]
     return collect_denials(
-        build_unprotect_warning_policies(SITE, environments or [CLOSED], people, agents=False), ask
+        build_lost_protection_warning_policies(
+            SITE, environments or [CLOSED], people, agents=False
+        ),
+        ask,
     )
 
 
@@ -73,5 +76,5 @@ def test_last_reviewer_warning_uses_the_strictest_environments_quorum():
     )
 
 
-def test_no_last_reviewer_warning_while_registration_is_open():
+def test_no_last_reviewer_warning_while_reviewers_can_still_be_added_without_approval():
     assert collect_warnings(build_reviewer_deletion("bob"), "alice bob", build_environment()) == []

@@ -196,7 +196,7 @@ class TestEnvironment:
         environment = ProtectedEnvironment(Meta("e"), ProtectFrom.AGENTS, selector, exclude)
         metadata = {"name": "payments"} if absent else {"name": "payments", "labels": labels}
         said = evaluate(
-            matching.build_environment_covers_cel(environment, "oldObject"),
+            matching.build_environment_covers_namespace_cel(environment, "oldObject"),
             oldObject={"metadata": metadata},
         )
         assert said is environment.covers_namespace("payments", {} if absent else labels)
@@ -232,7 +232,7 @@ class TestRequesterClassification:
             ("system:node:n1", False, True, False),
         ],
     )
-    def test_cel_classifies_humans_machines_and_built_in_controllers(
+    def test_cel_tells_apart_humans_non_human_users_and_built_in_controllers(
         self, username, human, machine, builtin
     ):
         request = {"userInfo": {"username": username}}

@@ -157,7 +157,9 @@ def test_copied_created_by_annotation_is_replaced_or_removed(group, resource, us
     ("group", "resource"),
     [("apps", "deployments"), ("", "services"), ("", "persistentvolumeclaims")],
 )
-def test_own_work_keeps_its_creator_when_the_creator_runs_kubectl_replace(group, resource, spec):
+def test_object_keeps_its_creator_annotation_when_its_creator_runs_kubectl_replace(
+    group, resource, spec
+):
     """`kubectl replace` sends the manifest, which has neither our labels and annotations nor a UID.
     If somebody else replaces the object, it is no longer the creator's own work.
     """
@@ -197,7 +199,7 @@ def test_own_work_keeps_its_creator_when_the_creator_runs_kubectl_replace(group,
     [{}, {"annotations": {ANNOTATION_CREATED_BY: ALICE}, "labels": {LABEL_AGENT: "laptop"}}],
 )
 @pytest.mark.parametrize(("group", "resource"), [("apps", "deployments"), ("", "namespaces")])
-def test_created_by_distinguishes_a_person_from_their_agent_under_one_username(
+def test_creator_annotation_distinguishes_a_person_from_their_agent_under_one_username(
     group, resource, saved
 ):
     ask = SimulatedRequest(
@@ -234,7 +236,7 @@ def test_created_by_annotation_cannot_be_forged_through_the_status_subresource()
     )
 
 
-def test_operator_may_set_the_protected_label():
+def test_operator_may_set_a_namespaces_protection_label():
     ask = SimulatedRequest(
         OPERATOR,
         "UPDATE",
@@ -262,7 +264,7 @@ def test_write_that_keeps_our_labels_and_annotations_is_not_mutated():
     ), "nobody holds people back"
 
 
-def test_created_by_is_set_when_agent_names_span_several_cel_expressions():
+def test_creator_annotation_is_set_when_agent_names_span_several_cel_expressions():
     many = compile_admission_objects(
         SITE, [build_identity(f"agent-{number}") for number in range(3000)], (DEFAULT,)
     )
@@ -356,7 +358,7 @@ def test_agent_that_deliberately_removes_finalizers_is_denied():
 
 @pytest.mark.parametrize("old", [None, build_namespace()], ids=["new", "adopted"])
 @pytest.mark.parametrize("user", [VELERO, ALICE])
-def test_namespace_owners_are_restricted_only_once_an_environment_enforces(user, old):
+def test_namespace_owner_references_are_restricted_only_once_an_environment_enforces(user, old):
     owned = build_namespace(
         ownerReferences=[{"apiVersion": "example.com/v1", "kind": "Team", "name": "a", "uid": "1"}]
     )

@@ -36,7 +36,7 @@ def get_update_denials(user, new, old):
 
 
 @pytest.mark.parametrize("user", [ALICE, DEPLOYER])
-def test_deleting_a_retained_volume_is_denied_and_points_to_discard(user):
+def test_deleting_a_retained_volume_is_denied_and_suggests_the_discard_command(user):
     [refusal] = collect_denials(
         ALL, build_delete_request(user, "persistentvolumes", build_volume())
     )
@@ -73,7 +73,7 @@ def test_agents_cannot_add_or_remove_the_retention_label():
     assert get_update_denials(KIRO, build_volume(labels={"a": "b"}), build_volume()) == []
 
 
-def test_operator_may_retain_a_volume_free_it_and_restore_its_reclaim_policy():
+def test_operator_may_retain_a_volume_unbind_it_and_restore_its_reclaim_policy():
     free = {"namespace": "payments", "name": "ledger"}
     mine = build_volume(kept=False, persistentVolumeReclaimPolicy="Delete")
     for new, old in (

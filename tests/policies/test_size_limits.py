@@ -13,7 +13,7 @@ from countersign.policies.shards import (
     MAX_SHARD_LENGTH,
     MAX_SHARD_NAMES,
     MAX_SHARDS,
-    assign_to_shards,
+    split_identities_into_cel_shards,
 )
 from countersign.rbac.privileged_accounts import BASELINE_PRIVILEGED_ACCOUNTS, PrivilegedAccounts
 from tests.policies._cluster import (
@@ -113,41 +113,43 @@ def test_many_audit_mode_and_enforced_environments_fit_the_expression_limit():
 
 
 class TestShards:
-    def test_each_shard_holds_at_most_the_maximum_number_of_usernames(self):
-        dealt = assign_to_shards(build_many_agents(MAX_SHARD_NAMES * 2 + 1))
+    def test_each_shard_of_the_agent_list_holds_at_most_the_maximum_number_of_usernames(self):
+        dealt = split_identities_into_cel_shards(build_many_agents(MAX_SHARD_NAMES * 2 + 1))
         assert [len(shard.named) for shard in dealt.shards] == [MAX_SHARD_NAMES, MAX_SHARD_NAMES, 1]
         assert dealt.left_out == ()
 
-    def test_long_usernames_fill_a_shard_sooner(self):
-        dealt = assign_to_shards(build_many_agents(1_000, length=200))
+    def test_long_usernames_fill_a_shard_of_the_agent_list_sooner(self):
+        dealt = split_identities_into_cel_shards(build_many_agents(1_000, length=200))
         assert len(dealt.shards) > 1
         assert all(len(shard.match_cel) < MAX_SHARD_LENGTH * 1.2 for shard in dealt.shards)
 
-    def test_newest_identities_are_left_out_when_all_shards_are_full(self):
+    def test_newest_agents_are_left_out_of_the_policies_when_the_size_limit_is_reached(self):
         many = build_many_agents(MAX_SHARD_NAMES * MAX_SHARDS + 2)
-        dealt = assign_to_shards(reversed(many))
+        dealt = split_identities_into_cel_shards(reversed(many))
         assert len(dealt.shards) == MAX_SHARDS
         assert dealt.left_out == tuple(identity.meta.name for identity in many[-2:])
 
-    def test_identity_that_fits_only_partly_is_left_out_entirely(self):
+    def test_agent_identity_that_fits_the_size_limit_only_partly_is_left_out_entirely(self):
         huge = AgentIdentity(
             Meta("huge"),
             tuple(Subject(SubjectKind.USER, f"{index}*{'x' * 500}") for index in range(256)),
             ("s",),
         )
-        dealt = assign_to_shards([huge, *build_many_agents(3)])
+        dealt = split_identities_into_cel_shards([huge, *build_many_agents(3)])
         assert dealt.left_out == ("huge",)
         assert all("huge" not in str(shard) for shard in dealt.shards)
 
-    def test_new_identity_changes_only_the_last_shard(self):
+    def test_new_agent_changes_only_the_last_shard_of_the_agent_list(self):
         before, after = (
-            assign_to_shards(build_many_agents(MAX_SHARD_NAMES + 5)),
-            assign_to_shards(build_many_agents(MAX_SHARD_NAMES + 6)),
+            split_identities_into_cel_shards(build_many_agents(MAX_SHARD_NAMES + 5)),
+            split_identities_into_cel_shards(build_many_agents(MAX_SHARD_NAMES + 6)),
         )
         assert before.shards[0] == after.shards[0]
         assert before.shards[1] != after.shards[1]
 
-    def test_each_shard_gets_a_webhook_entry_and_policies_enforce_the_agent_rules(self):
+    def test_each_shard_of_the_agent_list_gets_a_webhook_and_policies_that_restrict_its_agents(
+        self,
+    ):
         built = compile_admission_objects(SITE, build_many_agents(MAX_SHARD_NAMES + 1), (DEFAULT,))
         names = [
             entry["name"].partition(".")[0]
@@ -172,7 +174,7 @@ class TestShards:
             == f"a{MAX_SHARD_NAMES:06}"
         )
 
-    def test_with_many_shards_an_agent_may_match_twice_but_is_never_missed(self):
+    def test_with_very_many_agents_a_request_may_match_two_webhooks_but_is_never_missed(self):
         built = compile_admission_objects(
             SITE, build_many_agents(MAX_SHARD_NAMES + 1), (DEFAULT, GOLD)
         )
@@ -213,9 +215,9 @@ class TestShards:
             < 100_000
         )
 
-    def test_username_shared_by_two_identities_maps_to_both(self):
+    def test_username_shared_by_two_agent_identities_maps_to_both(self):
         both = [build_identity(name, Subject(SubjectKind.USER, "u")) for name in ("b", "a")]
-        assert assign_to_shards(both).shards[0].named == {"u": ("a", "b")}
+        assert split_identities_into_cel_shards(both).shards[0].named == {"u": ("a", "b")}
 
 
 class TestAgentOnlyNamespace:
@@ -228,7 +230,7 @@ class TestAgentOnlyNamespace:
 
     ONE_MORE = (*IDENTITIES, build_identity("newcomer"))
 
-    def test_new_agent_in_an_agent_namespace_changes_no_enforcing_admission_object(self):
+    def test_new_agent_in_a_namespace_reserved_for_agents_changes_only_the_label_policy(self):
         before, after = (
             compile_admission_objects(self.SITE, identities, (DEFAULT, GOLD))
             for identities in (IDENTITIES, self.ONE_MORE)
@@ -245,7 +247,9 @@ class TestAgentOnlyNamespace:
             if old != new and old.kind == "MutatingAdmissionPolicy"
         ] == []
 
-    def test_service_account_in_an_agent_namespace_is_an_agent_before_registration(self):
+    def test_serviceaccount_in_a_namespace_reserved_for_agents_is_an_agent_even_if_unregistered(
+        self,
+    ):
         built = compile_admission_objects(self.SITE, IDENTITIES, (DEFAULT,))
         assert list_called_webhooks(
             find_webhook_configuration(built),
@@ -266,7 +270,7 @@ class TestAgentOnlyNamespace:
             == []
         )
 
-    def test_identity_named_unlike_its_service_account_is_resolved_from_the_account(self):
+    def test_agent_identity_is_found_by_its_serviceaccount_even_if_their_names_differ(self):
         team = build_identity(
             "team", build_account_subject("agents", "newcomer"), sponsors=("bob",)
         )
@@ -280,7 +284,7 @@ class TestAgentOnlyNamespace:
             )
             assert found == {"agent": names, "sponsor": sponsors}
 
-    def test_agents_cannot_label_a_namespace_as_agent_only(self):
+    def test_agents_cannot_label_a_namespace_as_reserved_for_agents(self):
         marked = build_namespace("ci", {"kube-countersign.dev/accounts": "agents"})
         for user, held in ((KIRO, True), (ALICE, False)):
             refused = collect_denials(

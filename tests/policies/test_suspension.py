@@ -72,7 +72,7 @@ def test_each_suspended_agent_is_denied_with_its_own_reason():
     ]
 
 
-def test_suspending_a_group_subject_affects_neither_the_person_nor_controllers():
+def test_suspending_an_agent_matched_by_group_affects_neither_the_person_nor_controllers():
     marked = build_identity("laptop", Subject(SubjectKind.GROUP, "via-agent"), suspension=BY_BOB)
     made = build_suspension_policies(SITE, [marked])
     assert collect_denials(made, build_configmap_write(ALICE, groups=("via-agent",)))
@@ -89,7 +89,7 @@ def test_thousands_of_suspended_agents_fit_the_cel_expression_size_limit():
     assert not collect_denials(made, build_configmap_write(ALICE))
 
 
-def test_suspension_policy_turns_off_only_if_operator_definitely_lacks_permission():
+def test_suspension_is_enforced_unless_the_operator_definitely_lost_its_policy_permission():
     assert not collect_denials(
         POLICY_FOR_KIRO, replace(build_configmap_write(KIRO), rights=frozenset())
     )
@@ -221,7 +221,7 @@ def test_only_authorized_users_may_write_a_suspension_to_an_identitys_status(
         (build_identity_document(ALICE, "one"), build_identity_document(ALICE, "one"), []),
     ],
 )
-def test_identity_update_reaches_the_webhook_only_if_its_annotation_resumes_the_agent(
+def test_agent_identity_annotation_change_reaches_the_webhook_only_if_it_resumes_the_agent(
     old, new, asked
 ):
     assert (

@@ -53,7 +53,9 @@ class TestLeavingAnEnvironment:
     """
 
     @pytest.mark.parametrize("user", [ALICE, KIRO, DEPLOYER, ADMIN])
-    def test_leaving_an_environment_warns_every_requester_and_denies_none(self, user):
+    def test_relabelling_a_namespace_out_of_an_environment_warns_every_user_without_denying(
+        self, user
+    ):
         afters = ({}, None, {"team": "payments"}, {"team": "payments", "tier": "dev"})
         for sub, after in product(("", "/status", "/finalize"), afters):
             ask = SimulatedRequest(
@@ -100,7 +102,9 @@ class TestLeavingAnEnvironment:
             ("system:kube-controller-manager", PROD, {}),
         ],
     )
-    def test_label_change_that_leaves_no_environment_causes_no_warning(self, user, before, after):
+    def test_label_change_that_keeps_a_namespace_in_its_environments_causes_no_warning(
+        self, user, before, after
+    ):
         ask = SimulatedRequest(
             user,
             "UPDATE",
@@ -111,7 +115,7 @@ class TestLeavingAnEnvironment:
         assert collect_denials(find_unprotect_warning_policy(), ask) == []
         assert "left" not in collect_audit_annotations(find_unprotect_warning_policy(), ask)
 
-    def test_no_leaving_warning_when_no_environment_selects_by_labels(self):
+    def test_no_lost_protection_warning_when_no_environment_selects_by_labels(self):
         ask = SimulatedRequest(
             ALICE,
             "UPDATE",
@@ -122,7 +126,7 @@ class TestLeavingAnEnvironment:
         assert collect_denials(find_unprotect_warning_policy(AGENTS_ONLY), ask) == []
         assert collect_audit_annotations(find_unprotect_warning_policy(AGENTS_ONLY), ask) == {}
 
-    def test_leaving_warning_with_many_environments_is_approximate_and_compact(self):
+    def test_lost_protection_warning_with_many_environments_is_approximate_and_compact(self):
         """The API server's time to compile an expression grows faster than the expression's length."""
         built = find_unprotect_warning_policy(
             compile_admission_objects(SITE, (), MANY_ENVIRONMENTS)

@@ -8,11 +8,11 @@ import pytest
 
 from countersign.features.undo.history.webhook_configuration import (
     ApprovedDeletionTargets,
-    build_discard_entry,
-    build_history_entries,
+    build_history_webhooks,
+    build_retained_data_discard_webhook,
 )
-from countersign.policies.self_protection.fallback import build_fallback_policies
-from countersign.policies.shards import assign_to_shards
+from countersign.policies.self_protection.fallback import build_fallback_policies_for_webhooks
+from countersign.policies.shards import split_identities_into_cel_shards
 from tests.policies._cluster import (
     DEFAULT,
     GOLD,
@@ -68,11 +68,11 @@ def test_only_the_split_webhook_configuration_passes_clusterlint():
 
 def test_history_webhooks_pass_clusterlint_without_a_split():
     signed = ApprovedDeletionTargets(frozenset({"shop"}), frozenset({"uid"}), frozenset({""}))
-    shards = assign_to_shards(IDENTITIES).shards
-    entries = build_history_entries(
+    shards = split_identities_into_cel_shards(IDENTITIES).shards
+    entries = build_history_webhooks(
         SITE, shards, ["apps"], signed, path="/", protects_from_people=True
     )
-    assert find_clusterlint_violations([*entries, build_discard_entry(SITE)]) == []
+    assert find_clusterlint_violations([*entries, build_retained_data_discard_webhook(SITE)]) == []
 
 
 def list_matching_entries(configuration, ask):
@@ -107,4 +107,6 @@ def test_split_and_unsplit_configurations_match_the_same_requests_once(namespace
 
 def test_splitting_webhooks_does_not_change_the_fallback_policies():
     """The operator may change only the policies whose names its ClusterRole lists."""
-    assert list(build_fallback_policies(SPLIT)) == list(build_fallback_policies(WHOLE))
+    assert list(build_fallback_policies_for_webhooks(SPLIT)) == list(
+        build_fallback_policies_for_webhooks(WHOLE)
+    )

@@ -2,7 +2,7 @@
 
 import pytest
 
-from countersign.presentation.diff import DiffEntry, split_change_line
+from countersign.presentation.diff import DiffEntry, split_diff_line
 from countersign.signatures.statement import format_change_lines
 
 
@@ -18,12 +18,12 @@ from countersign.signatures.statement import format_change_lines
 )
 def test_change_line_is_split_correctly_whatever_its_key_or_value_contains(old, new, expected):
     [line] = format_change_lines({"spec": old}, {"spec": new})
-    assert split_change_line(line) == expected
+    assert split_diff_line(line) == expected
 
 
-def test_items_of_a_long_list_are_added_or_removed():
+def test_diff_of_a_long_list_shows_each_item_as_added_or_removed():
     lines = format_change_lines({"spec": {"a": ["x" * 150]}}, {"spec": {"a": ["y" * 150]}})
-    assert [(bool(each.removed), bool(each.added)) for each in map(split_change_line, lines)] == [
+    assert [(bool(each.removed), bool(each.added)) for each in map(split_diff_line, lines)] == [
         (False, True),
         (True, False),
     ]
@@ -33,5 +33,5 @@ def test_items_of_a_long_list_are_added_or_removed():
     "line",
     ["and 7 more lines", 'spec.a: "xx... -> "y" (cut, 0123abcd)', "spec.a: added [1], removed [2]"],
 )
-def test_any_other_line_is_shown_whole(line):
-    assert split_change_line(line) == DiffEntry(line)
+def test_diff_line_in_an_unknown_format_is_shown_unsplit(line):
+    assert split_diff_line(line) == DiffEntry(line)

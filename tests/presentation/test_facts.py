@@ -7,11 +7,19 @@ from countersign.api.v1alpha1.change_request import render_change_request
 from countersign.features.notifications.messages import build_request_notification
 from countersign.presentation.batches import describe_batch
 from countersign.presentation.change_requests import join_truncated
-from countersign.presentation.contents import list_resource_rows
-from countersign.presentation.details import describe_status, format_status_message, list_details
-from countersign.presentation.facts import list_key_facts
-from countersign.presentation.request_view import read_request
-from countersign.presentation.severity import is_routine, requires_typed_name, sort_by_severity
+from countersign.presentation.contents import list_deleted_resources_for_table
+from countersign.presentation.details import (
+    describe_status,
+    format_status_message,
+    list_request_details,
+)
+from countersign.presentation.facts import list_key_facts_for_reviewer
+from countersign.presentation.request_view import parse_change_request_view
+from countersign.presentation.severity import (
+    is_low_risk,
+    must_reviewer_type_target_name,
+    sort_by_severity,
+)
 from countersign.presentation.text import Alert
 from countersign.presentation.timeline import build_timeline
 from countersign.presentation.titles import format_title_with_cluster
@@ -29,11 +37,11 @@ EVERYTHING = "every object in the namespace."
 
 def make_deletion(status, group="", resource="namespaces", **fields):
     request = build_change_request(target=Target(group, "v1", resource, "a", uid="a"), **fields)
-    return read_request({**render_change_request(request), "status": status})
+    return parse_change_request_view({**render_change_request(request), "status": status})
 
 
 def read_facts(request):
-    return {fact.title: fact.text for fact in list_key_facts(request, NOW)}
+    return {fact.title: fact.text for fact in list_key_facts_for_reviewer(request, NOW)}
 
 
 @pytest.mark.parametrize(
@@ -104,23 +112,23 @@ def read_facts(request):
         ),
     ],
 )
-def test_only_what_the_operator_promises_is_called_restorable(
+def test_deletion_is_shown_as_restorable_only_if_the_operators_status_says_so(
     kind, kept, expected, is_irreversible
 ):
     request = make_deletion({**build_reviewed_status(), "impact": {"pods": 2}, "kept": kept}, *kind)
     assert read_facts(request)["Deletes"] == expected
-    assert requires_typed_name(request, NOW) is is_irreversible
+    assert must_reviewer_type_target_name(request, NOW) is is_irreversible
 
 
-def test_a_volume_that_the_operator_does_not_retain_is_lost():
+def test_volume_that_the_operator_does_not_retain_is_shown_as_permanently_lost():
     request = make_deletion(
         {**build_reviewed_status(), "losses": ["claim a/data, 2Ti"]}, losses=Losses(1, 0)
     )
     assert read_facts(request)["Deletes"].startswith("2 TiB on 1 volume. Permanently lost.")
-    assert requires_typed_name(request, NOW)
+    assert must_reviewer_type_target_name(request, NOW)
 
 
-def test_a_disk_that_stays_is_not_called_deleted():
+def test_disk_with_reclaim_policy_retain_is_not_shown_as_deleted():
     status = {
         "losses": ["claim a/data, 500Gi, but its disk stays (Retain)"],
         "kept": f"{WEEK}1 volume, 500 GiB.",
@@ -130,14 +138,14 @@ def test_a_disk_that_stays_is_not_called_deleted():
     )
 
 
-def test_a_request_with_a_warning_is_not_routine_even_if_it_needs_no_name():
+def test_request_with_a_warning_is_never_shown_as_routine():
     suspended = {"conditions": [{"type": "AgentSuspended", "message": "bob suspended kiro."}]}
     harmless, warned = (
         make_deletion(build_reviewed_status()),
         make_deletion({**build_reviewed_status(), **suspended}),
     )
-    assert not requires_typed_name(warned, NOW)
-    assert (is_routine(harmless, NOW), is_routine(warned, NOW)) == (True, False)
+    assert not must_reviewer_type_target_name(warned, NOW)
+    assert (is_low_risk(harmless, NOW), is_low_risk(warned, NOW)) == (True, False)
 
 
 def test_deletion_with_uncounted_contents_is_not_called_restorable():
@@ -147,7 +155,7 @@ def test_deletion_with_uncounted_contents_is_not_called_restorable():
 
 
 @pytest.mark.parametrize(("creator", "is_flagged"), [("dave", True), (KIRO, False)])
-def test_a_namespace_that_only_looks_empty_is_flagged_unless_the_requester_created_it(
+def test_seemingly_empty_namespace_gets_a_secrets_warning_unless_the_requester_created_it(
     creator, is_flagged
 ):
     status = build_reviewed_status(madeBy=creator, objectNames={"configmaps": ["kube-root-ca.crt"]})
@@ -156,10 +164,10 @@ def test_a_namespace_that_only_looks_empty_is_flagged_unless_the_requester_creat
     assert ("may hold the only copy of a key" in deletes) is is_flagged
     assert SECRETS in deletes
     assert "ConfigMap" not in deletes
-    assert [row.kind for row in list_resource_rows(request)] == ["Secret"]
+    assert [row.kind for row in list_deleted_resources_for_table(request)] == ["Secret"]
 
 
-def test_an_agents_write_is_mentioned_even_if_the_history_has_lost_it():
+def test_reviewers_see_that_an_agent_modified_the_object_even_if_the_history_lost_the_write():
     status = build_reviewed_status(madeAt="2026-11-01T12:00:00Z", madeBy="dave", modifiedBy="kiro")
     assert (
         read_facts(make_deletion(status))["Created"]
@@ -167,9 +175,9 @@ def test_an_agents_write_is_mentioned_even_if_the_history_has_lost_it():
     )
 
 
-def test_secrets_that_workloads_use_are_named():
+def test_reviewers_see_the_names_of_secrets_that_workloads_use():
     request = make_deletion(build_reviewed_status(secrets=["root-ca-key"]))
-    assert list_resource_rows(request)[-1] == (
+    assert list_deleted_resources_for_table(request)[-1] == (
         "Secret",
         "workloads use root-ca-key",
         "cannot be listed",
@@ -179,7 +187,7 @@ def test_secrets_that_workloads_use_are_named():
 @pytest.mark.parametrize(
     ("span", "when"), [("2h", "for 2h after the deletion"), ("365d", "until 22 November 2027")]
 )
-def test_a_date_is_named_only_so_that_it_cannot_mislead(span, when):
+def test_restore_deadline_is_shown_as_a_date_only_if_the_date_is_unambiguous(span, when):
     request = make_deletion({"losses": [], "kept": f"Kept for {span} after the deletion: a copy."})
     assert f"Restorable {when}, then lost." in read_facts(request)["Deletes"]
 
@@ -209,12 +217,12 @@ def test_requests_sort_by_severity_and_only_harmless_ones_need_no_typed_name():
     ]
     requests = list(map(make_deletion, statuses))
     assert sort_by_severity(reversed(requests), NOW) == requests
-    assert [requires_typed_name(each, NOW) for each in requests] == [True] * 7 + [False]
+    assert [must_reviewer_type_target_name(each, NOW) for each in requests] == [True] * 7 + [False]
 
 
-def test_red_marks_a_few_words_and_nothing_in_a_harmless_request():
+def test_only_key_warning_phrases_are_red_and_a_harmless_request_has_none():
     def list_alerts(status):
-        facts = list_key_facts(make_deletion(status), NOW)
+        facts = list_key_facts_for_reviewer(make_deletion(status), NOW)
         return [
             part
             for fact in facts
@@ -228,7 +236,7 @@ def test_red_marks_a_few_words_and_nothing_in_a_harmless_request():
     assert list_alerts(severe) == ["Looks like production:", "In use", "Permanently lost:"]
 
 
-def test_a_batch_states_a_shared_loss_once_and_the_odd_loss_in_its_row():
+def test_batch_shows_losses_common_to_all_requests_once_and_other_losses_per_request():
     requests = [
         make_deletion(build_reviewed_status(lost=lost))
         for lost in ("Secrets", "Kafka topic a; Secrets")
@@ -250,12 +258,12 @@ def test_a_batch_states_a_shared_loss_once_and_the_odd_loss_in_its_row():
         ("batch", "jobs/run", "Run Job"),
     ],
 )
-def test_access_is_named_in_the_title_and_warned_about(group, resource, words):
+def test_request_that_grants_access_says_so_in_its_title_and_in_a_warning(group, resource, words):
     change = Change(new=f"sha256:{7:064x}", lines=("The agent could do this.", "image: a"))
     request = build_change_request(
         operation="CREATE", target=Target(group, "v1", resource, "a", "shop"), change=change
     )
-    view = read_request(render_change_request(request))
+    view = parse_change_request_view(render_change_request(request))
     news = build_request_notification(request, {"outcome": "Pending"}, "", NOW)
     title, facts = format_title_with_cluster(view), read_facts(view)
     assert title == f"{words} shop/a on prod-eu-1"
@@ -267,7 +275,7 @@ def test_access_is_named_in_the_title_and_warned_about(group, resource, words):
     assert news.text.startswith("The agent could do this. image: a\n")
 
 
-def test_reviewers_do_not_see_why_retention_failed():
+def test_reviewers_do_not_see_the_raw_error_of_a_failed_volume_retention():
     message = (
         "bob signed. Countersign must keep the data first, and that failed: etcdserver: timeout"
     )
@@ -307,10 +315,10 @@ def test_the_timeline_ends_with_the_current_state(outcome, last):
     assert events == ["kiro requested the change", "bob approved", last]
 
 
-def test_a_long_list_of_reviewers_is_cut_and_says_so():
+def test_long_list_of_reviewers_is_truncated_with_a_note():
     request = make_deletion({"eligibleReviewers": [f"person-{number}" for number in range(1000)]})
     [eligible] = [
-        fact.text for fact in list_details(request, (), NOW) if fact.title == "Can approve"
+        fact.text for fact in list_request_details(request, (), NOW) if fact.title == "Can approve"
     ]
     assert eligible.endswith(", person-18, person-19, and more")
     assert join_truncated(["bob", "carol"], 2) == "bob, carol"

@@ -6,10 +6,10 @@ Each scenario runs through the real webhook, history and operator.
 import pytest
 
 from countersign.features.undo.history.label_writes import MAX_BODIES
-from countersign.presentation.batches import is_batchable
+from countersign.presentation.batches import can_be_approved_in_batch
 from countersign.presentation.production import looks_like_production
-from countersign.presentation.request_view import read_request
-from countersign.presentation.severity import requires_typed_name
+from countersign.presentation.request_view import parse_change_request_view
+from countersign.presentation.severity import must_reviewer_type_target_name
 from countersign.presentation.warnings import list_warnings
 from tests.browser.scenarios import Stage
 from tests.support.objects import NOW
@@ -68,9 +68,9 @@ def review(request=NAMESPACE, *, labels=None, deployment_labels=None, updates=()
         {"kind": "Deployment", "metadata": deployment, "spec": {"replicas": 0}},
     ]
     name = stage.play({"objects": objects, "agentUpdates": updates, "request": request})
-    view, now = read_request(stage.world.get("changerequests", name)), stage.world.now
+    view, now = parse_change_request_view(stage.world.get("changerequests", name)), stage.world.now
     warnings = ["".join(each.line) for each in list_warnings(view, now)]
-    return warnings, requires_typed_name(view, now), is_batchable(view)
+    return warnings, must_reviewer_type_target_name(view, now), can_be_approved_in_batch(view)
 
 
 def test_ordinary_labels_raise_no_warning():
@@ -110,7 +110,9 @@ def test_production_target_needs_its_name_typed_and_is_never_batched(arguments, 
         (DEPLOYMENT, [{"env": None}], "removed namespace label env=production"),
     ],
 )
-def test_an_agent_cannot_remove_the_label_first(target, updates, change):
+def test_production_warning_stays_if_the_agent_removed_the_production_label_beforehand(
+    target, updates, change
+):
     warnings, needs_name, is_batched = review(
         target, labels=PRODUCTION, updates=[relabel(NAMESPACE, each) for each in updates]
     )
@@ -119,7 +121,7 @@ def test_an_agent_cannot_remove_the_label_first(target, updates, change):
     assert (needs_name, is_batched) == (True, False)
 
 
-def test_a_reassuring_label_added_by_an_agent_is_a_warning():
+def test_reviewers_are_warned_if_an_agent_added_a_label_that_looks_non_production():
     warnings, needs_name, _ = review(updates=[relabel(NAMESPACE, {"env": "preview"})])
     assert warnings == ["Labels changed: Agent kiro added label env=preview 3 minutes ago."]
     assert needs_name

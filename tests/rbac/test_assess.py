@@ -12,9 +12,9 @@ from countersign.api.types import Profile, Subject, SubjectKind
 from countersign.rbac.assess import (
     Posture,
     PostureContext,
-    assess_posture,
-    list_access_checks,
-    list_agent_users,
+    find_bypasses_open_to_agent,
+    list_subject_access_reviews_to_send,
+    list_users_agent_can_act_as,
 )
 from countersign.rbac.bypasses import BYPASSES, BlockedBy
 from countersign.rbac.evaluate import Binding, PolicyRule, Rbac, RbacRequest, RoleRef
@@ -30,7 +30,9 @@ MINT = build_rbac_rule("create", "serviceaccounts/token")
 
 
 def assess_rules(*rules, within="", who=None, terms=TERMS):
-    return assess_posture(who or build_identity(), build_rbac(*rules, within=within), terms)
+    return find_bypasses_open_to_agent(
+        who or build_identity(), build_rbac(*rules, within=within), terms
+    )
 
 
 def list_bypass_names(posture):
@@ -86,7 +88,7 @@ ROWS = [
 @pytest.mark.parametrize(
     ("one", "within", "found"), [pytest.param(*row[1:], id=row[0]) for row in ROWS]
 )
-def test_each_permission_opens_only_its_own_bypass(one, within, found):
+def test_each_dangerous_permission_is_reported_as_only_its_own_kind_of_bypass(one, within, found):
     posture = assess_rules(one, within=within)
     assert list_bypass_names(posture) == ([found] if found else [])
     assert posture.has_no_direct_bypass is not any(
@@ -119,7 +121,7 @@ def test_cluster_admin_has_every_bypass_ordered_by_severity():
 def test_binding_a_read_only_role_is_not_a_bypass(bound, opens):
     def assess_permission(right):
         roles = {RoleRef("", "r"): (right,), **({RoleRef("", "view"): (bound,)} if bound else {})}
-        return assess_posture(
+        return find_bypasses_open_to_agent(
             build_identity(),
             Rbac(roles, [Binding("", "b", RoleRef("", "r"), users=(KIRO,))]),
             TERMS,
@@ -138,7 +140,7 @@ def test_binding_a_read_only_role_is_not_a_bypass(bound, opens):
         assert not assess_permission(more).has_no_direct_bypass
 
 
-def test_permissions_in_an_agents_exclusive_namespace_open_no_bypass():
+def test_permissions_in_a_namespace_that_only_the_agent_uses_are_not_reported_as_a_bypass():
     rules = (
         build_rbac_rule("create", "serviceaccounts/token pods pods/exec"),
         build_rbac_rule("get", "secrets"),
@@ -179,7 +181,8 @@ WHO = [
 )
 def test_bindings_are_matched_to_an_agent_by_subject(subject, rbac, found):
     assert (
-        assess_posture(build_identity("x", subject), rbac, TERMS).has_no_direct_bypass is not found
+        find_bypasses_open_to_agent(build_identity("x", subject), rbac, TERMS).has_no_direct_bypass
+        is not found
     )
 
 
@@ -191,7 +194,8 @@ def test_authorizer_is_queried_for_a_sample_user_of_each_subject():
         build_account_subject("ai", "*"),
     )
     assert [
-        (user.username, dict(user.extra)) for user in list_agent_users(who, build_rbac(MINT))
+        (user.username, dict(user.extra))
+        for user in list_users_agent_can_act_as(who, build_rbac(MINT))
     ] == [
         ("system:anonymous", {}),
         (KIRO, {}),
@@ -203,7 +207,7 @@ def test_authorizer_is_queried_for_a_sample_user_of_each_subject():
 # --- what closes bypasses -------------------------------------------------------------------------
 
 
-def test_admission_policies_close_bypasses_once_an_environment_enforces():
+def test_bypasses_blocked_by_admission_policies_are_not_reported_in_enforce_mode():
     standard = replace(TERMS, enforced=True)
     left = [
         "CanImpersonate",
@@ -224,7 +228,7 @@ def test_admission_policies_close_bypasses_once_an_environment_enforces():
     assert assess_rules(MINT, terms=standard).has_no_direct_bypass
 
 
-def test_policy_jail_closes_policy_writes_only_for_the_agents_it_names():
+def test_policy_write_throttling_prevents_the_bypass_only_for_agents_in_the_flow_schema():
     write = build_rbac_rule(
         "update create", "validatingadmissionpolicies mutatingwebhookconfigurations", ADMISSION
     )
@@ -236,30 +240,34 @@ def test_policy_jail_closes_policy_writes_only_for_the_agents_it_names():
     ).has_no_direct_bypass
 
 
-def test_authorizer_denial_closes_a_bypass():
+def test_bypass_that_the_authorizer_denies_is_not_reported():
     rbac = build_rbac(IMPERSONATE)
-    asked = list_access_checks(assess_posture(build_identity(), rbac, TERMS))
+    asked = list_subject_access_reviews_to_send(
+        find_bypasses_open_to_agent(build_identity(), rbac, TERMS)
+    )
     assert RbacRequest("impersonate", "", "groups") in asked
     refused = dict.fromkeys(asked, False)
-    assert assess_posture(build_identity(), rbac, TERMS, refused) == Posture(())
-    assert not assess_posture(
+    assert find_bypasses_open_to_agent(build_identity(), rbac, TERMS, refused) == Posture(())
+    assert not find_bypasses_open_to_agent(
         build_identity(), rbac, TERMS, refused | {RbacRequest("impersonate", "", "users"): True}
     ).has_no_direct_bypass
     unanswered = {
         request: answer for request, answer in refused.items() if request.resource != "users"
     }
-    assert not assess_posture(build_identity(), rbac, TERMS, unanswered).has_no_direct_bypass, (
-        "what nobody has said is not refused"
-    )
+    assert not find_bypasses_open_to_agent(
+        build_identity(), rbac, TERMS, unanswered
+    ).has_no_direct_bypass, "what nobody has said is not refused"
 
 
-def test_permission_granted_by_another_authorizer_opens_a_bypass():
+def test_permission_granted_by_another_authorizer_is_reported_as_a_bypass():
     nothing = Rbac({}, [])
     answers = {
         request: request.verb == "impersonate"
-        for request in list_access_checks(assess_posture(build_identity(), nothing, TERMS))
+        for request in list_subject_access_reviews_to_send(
+            find_bypasses_open_to_agent(build_identity(), nothing, TERMS)
+        )
     }
-    posture = assess_posture(build_identity(), nothing, TERMS, answers)
+    posture = find_bypasses_open_to_agent(build_identity(), nothing, TERMS, answers)
     assert list_bypass_names(posture) == ["CanImpersonate"]
     assert "another authorizer than RBAC" in posture.open[0].description
 
@@ -298,7 +306,7 @@ def test_adding_a_binding_never_removes_a_bypass(some, one):
             Binding(where, "b", RoleRef("", str(number)), users=(user,))
             for number, (where, user, _) in enumerate(bound)
         ]
-        return assess_posture(build_identity(), Rbac(roles, bindings), TERMS)
+        return find_bypasses_open_to_agent(build_identity(), Rbac(roles, bindings), TERMS)
 
     assert set(list_bypass_names(assess_bindings(some))) <= set(
         list_bypass_names(assess_bindings([*some, one]))

@@ -64,7 +64,7 @@ def test_rbac_cache_returns_nothing_until_synced_and_reports_watch_errors():
     watches = ManualWatches(unheard="roles are not synced yet.")
     rights = RbacCache(watches)
     assert (rights.get_roles_and_bindings(), rights.watch_error) == (None, "")
-    watches.faults[build_rbac_path("roles")] = "roles are not yours to read"
+    watches.watch_errors_by_path[build_rbac_path("roles")] = "roles are not yours to read"
     assert rights.watch_error == "roles are not yours to read"
 
 

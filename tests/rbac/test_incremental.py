@@ -9,7 +9,11 @@ from hypothesis import strategies as st
 from countersign.api.types import Subject, SubjectKind
 from countersign.decision.identify import ActorDirectory
 from countersign.rbac.agent_bindings import AgentRbacIndex
-from countersign.rbac.assess import PostureContext, assess_posture, list_agent_users
+from countersign.rbac.assess import (
+    PostureContext,
+    find_bypasses_open_to_agent,
+    list_users_agent_can_act_as,
+)
 from countersign.rbac.cache import RbacCache
 from countersign.rbac.evaluate import Rbac
 from countersign.rbac.index import RbacIndexCache
@@ -145,22 +149,22 @@ class FakeRbacCluster:
 @example(CYCLE, ())
 @example(EVERY_NAMESPACE, ())
 @example([[role("a", "x", PVCS)], [as_deletion(role("a", "x"))]], ())
-def test_privileged_accounts_equal_those_of_the_full_analysis(batches, cloud):
+def test_incrementally_computed_privileged_accounts_equal_those_of_a_full_analysis(batches, cloud):
     cluster, agents = FakeRbacCluster(), ActorDirectory(IDENTITIES, ())
     index = PrivilegedAccountIndex(*cluster.rights.get_roles_and_bindings(), agents, (), cloud)
     answers = cluster.follow(index)
     for batch in batches:
-        before = index.get_result()
+        before = index.get_indexed_privileged_accounts()
         answers.clear()
         cluster.write(*batch)
         full = find_privileged_accounts(*cluster.rights.get_roles_and_bindings(), agents, (), cloud)
-        assert index.get_result() == full
+        assert index.get_indexed_privileged_accounts() == full
         assert any(answers) or full == before
     assert (
         PrivilegedAccountIndex(
             *cluster.rights.get_roles_and_bindings(), agents, (), cloud
-        ).get_result()
-        == index.get_result()
+        ).get_indexed_privileged_accounts()
+        == index.get_indexed_privileged_accounts()
     )
 
 
@@ -173,22 +177,24 @@ def test_privileged_accounts_equal_those_of_the_full_analysis(batches, cloud):
         [role("b", "x", *RULES)],
     ]
 )
-def test_postures_equal_those_of_the_full_analysis(batches):
+def test_incrementally_computed_agent_bypasses_equal_those_of_a_full_analysis(batches):
     cluster, terms = FakeRbacCluster(), PostureContext("countersign", enforced=False)
     index = AgentRbacIndex(*cluster.rights.get_roles_and_bindings(), IDENTITIES)
     answers = cluster.follow(index)
     for batch in batches:
-        before = index.get_rbac()
+        before = index.get_agent_roles_and_bindings()
         answers.clear()
         cluster.write(*batch)
         all_roles, all_bindings = cluster.rights.get_roles_and_bindings()
         full = Rbac(all_roles, sorted(all_bindings, key=lambda each: (each.namespace, each.name)))
-        assert any(answers) or index.get_rbac() is before
+        assert any(answers) or index.get_agent_roles_and_bindings() is before
         for agent in IDENTITIES:
-            assert list_agent_users(agent, index.get_rbac()) == list_agent_users(agent, full)
-            assert assess_posture(agent, index.get_rbac(), terms) == assess_posture(
-                agent, full, terms
-            )
+            assert list_users_agent_can_act_as(
+                agent, index.get_agent_roles_and_bindings()
+            ) == list_users_agent_can_act_as(agent, full)
+            assert find_bypasses_open_to_agent(
+                agent, index.get_agent_roles_and_bindings(), terms
+            ) == find_bypasses_open_to_agent(agent, full, terms)
 
 
 def test_binding_for_a_human_triggers_no_reconcile_or_recomputation():
@@ -197,23 +203,28 @@ def test_binding_for_a_human_triggers_no_reconcile_or_recomputation():
     agents = AgentRbacIndex(*cluster.rights.get_roles_and_bindings(), IDENTITIES)
     cluster.follow(agents)
     before, rbac = (
-        run_sync(strengths.get_current(IDENTITIES, [build_environment()])),
-        agents.get_rbac(),
+        run_sync(strengths.get_current_privileged_accounts(IDENTITIES, [build_environment()])),
+        agents.get_agent_roles_and_bindings(),
     )
     cluster.write(binding("a", "x", "x", *build_subjects("User", "alice")), role("b", "x", READ))
     assert not woken
-    assert run_sync(strengths.get_current(IDENTITIES, [build_environment()])) is before
-    assert agents.get_rbac() is rbac
+    assert (
+        run_sync(strengths.get_current_privileged_accounts(IDENTITIES, [build_environment()]))
+        is before
+    )
+    assert agents.get_agent_roles_and_bindings() is rbac
     cluster.write(binding("a", "x", "x", service_account("a")))
     assert woken
 
 
-def test_an_account_is_privileged_again_once_its_identity_is_deleted():
+def test_serviceaccount_counts_as_privileged_again_once_its_agent_identity_is_deleted():
     cluster = FakeRbacCluster()
     strengths = PrivilegedAccountTracker(cluster.rights, "countersign")
     cluster.write(binding("a", "x", "x", service_account("a", "kiro")))
-    assert not run_sync(strengths.get_current(IDENTITIES, [])).is_privileged("a", "kiro")
-    found = run_sync(strengths.get_current(IDENTITIES[1:], []))
+    assert not run_sync(strengths.get_current_privileged_accounts(IDENTITIES, [])).is_privileged(
+        "a", "kiro"
+    )
+    found = run_sync(strengths.get_current_privileged_accounts(IDENTITIES[1:], []))
     assert found.is_privileged("a", "kiro")
     assert found == find_privileged_accounts_for_environments(
         *cluster.rights.get_roles_and_bindings(), IDENTITIES[1:], []
@@ -226,7 +237,7 @@ def test_long_backlog_of_rbac_changes_is_not_lost():
     cluster.follow(index)
     many = [binding(f"n{each}", "x", "x", service_account(f"n{each}")) for each in range(1500)]
     cluster.write(*many, *map(as_deletion, many[::2]))
-    assert index.get_result() == find_privileged_accounts(
+    assert index.get_indexed_privileged_accounts() == find_privileged_accounts(
         *cluster.rights.get_roles_and_bindings(), agents
     )
 
@@ -247,4 +258,4 @@ def test_a_change_during_the_first_analysis_is_not_lost():
         written.set()
         return await building
 
-    assert run_sync(run()).get_result().is_privileged("a", "app")
+    assert run_sync(run()).get_indexed_privileged_accounts().is_privileged("a", "app")

@@ -141,7 +141,7 @@ def test_binding_a_serviceaccount_group_makes_its_members_privileged(group, expe
     )
 
 
-def test_exec_is_restricted_where_an_account_has_permissions_elsewhere():
+def test_exec_is_restricted_in_namespaces_whose_serviceaccounts_have_permissions_elsewhere():
     """A deployer with full permissions only in its own namespace does not restrict exec there."""
     roles = {"r": [ALL]}
     assert analyze_privileges(roles, build_binding("r", within="shop")).cross_namespace == {
@@ -170,7 +170,7 @@ def test_roles_that_would_make_an_account_privileged_are_identified():
     )
 
 
-def test_deleting_a_kind_listed_by_an_environment_counts_as_privileged():
+def test_permission_to_delete_a_kind_that_an_environment_protects_counts_as_privileged():
     kind = GroupResource("example.com", "databases")
     right = build_rbac_rule("delete", "databases", "example.com")
     assert list_privileged_accounts(

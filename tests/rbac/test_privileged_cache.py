@@ -31,7 +31,11 @@ class FakeRbacCluster:
 
     def now(self):
         self.watches.deliver_pending_events()
-        return run_sync(self.strengths.get_current([build_identity("kiro")], [build_environment()]))
+        return run_sync(
+            self.strengths.get_current_privileged_accounts(
+                [build_identity("kiro")], [build_environment()]
+            )
+        )
 
 
 @pytest.fixture
@@ -53,7 +57,7 @@ def test_privileged_accounts_are_unavailable_until_rbac_is_synced(cluster):
         cluster.now()
 
 
-def test_last_known_result_is_used_while_watches_are_silent(cluster):
+def test_last_known_privileged_accounts_are_used_while_rbac_watches_are_stalled(cluster):
     cluster.bind("deputy")
     found = cluster.now()
     cluster.watches.unheard = "nothing was heard of roles for 60 s"
@@ -62,7 +66,7 @@ def test_last_known_result_is_used_while_watches_are_silent(cluster):
 
 
 def test_every_account_counts_as_privileged_if_roles_are_unreadable(cluster):
-    cluster.watches.unheard, cluster.watches.faults = (
+    cluster.watches.unheard, cluster.watches.watch_errors_by_path = (
         "not synced",
         {build_rbac_path("roles"): "forbidden"},
     )

@@ -53,7 +53,7 @@ def get_rejection_message(signed: bytes | str, *others: ChangeRequest) -> str:
         pytest.param(json.dumps(TEXT) + "\n", "jq needs -r", False, id="jq"),
     ],
 )  # fmt: skip
-def test_error_explains_how_saving_the_statement_altered_it(
+def test_error_explains_how_saving_the_text_to_a_file_altered_it_before_signing(
     signed: bytes | str, words: str, windows: bool
 ) -> None:
     sentence = get_rejection_message(signed)

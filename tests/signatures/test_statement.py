@@ -31,11 +31,11 @@ from countersign.api.v1alpha1.reviewer import MAX_KEYS_PER_CHANGE
 from countersign.kube.document import parse_json
 from countersign.signatures.ssh_key import parse_public_key
 from countersign.signatures.statement import (
-    compute_act_digest,
+    compute_requested_change_digest,
     format_change_lines,
     format_timestamp,
-    list_request_names,
-    render_statement,
+    list_valid_names_for_change_request,
+    render_text_to_sign,
 )
 from tests.support.objects import build_change_request, get_software_key
 
@@ -72,20 +72,22 @@ requests = st.builds(
 
 
 @given(requests, requests, st.data())
-def test_different_change_requests_never_have_the_same_statement(
+def test_different_change_requests_never_have_the_same_text_to_sign(
     request: ChangeRequest, other: ChangeRequest, data: st.DataObject
 ) -> None:
     """This holds for two arbitrary requests, and for two that differ in only one field."""
     path = data.draw(st.sampled_from(list(_walk_leaf_paths(request))))
     for another in (other, _copy_leaf_from(request, path, other)):
-        assert (render_statement(another) == render_statement(request)) == (another == request)
+        assert (render_text_to_sign(another) == render_text_to_sign(request)) == (
+            another == request
+        )
 
 
 @given(requests)
 def test_statement_lines_are_printable_ascii_and_parse_back_to_their_values(
     request: ChangeRequest,
 ) -> None:
-    text = render_statement(request)
+    text = render_text_to_sign(request)
     assert text.endswith("\n")
     assert not text.endswith("\n\n")
     first, *lines = text.removesuffix("\n").split("\n")
@@ -122,15 +124,15 @@ def list_vector_files(kind: str) -> list[Any]:
 
 
 @pytest.mark.parametrize("path", list_vector_files("request"))
-def test_acts_names_and_statements_match_the_golden_vectors(path: Path) -> None:
+def test_change_digests_request_names_and_signed_texts_match_the_golden_vectors(path: Path) -> None:
     vector = parse_json(path.read_text())
     statement = path.with_suffix(".statement.txt").read_bytes()
     request = parse_change_request(
         {**vector["changeRequest"], "spec": {**vector["changeRequest"]["spec"], "statement": "any"}}
     )
-    assert compute_act_digest(request) == vector["act"]
-    assert list(list_request_names(request)) == vector["names"]
-    assert render_statement(request).encode("ascii") == statement
+    assert compute_requested_change_digest(request) == vector["act"]
+    assert list(list_valid_names_for_change_request(request)) == vector["names"]
+    assert render_text_to_sign(request).encode("ascii") == statement
 
 
 @pytest.mark.parametrize("path", list_vector_files("digest"))
@@ -216,17 +218,19 @@ _PLAIN = build_change_request()
         pytest.param(replace(_PLAIN, round=2), True, id="round"),
     ],
 )
-def test_only_identifying_fields_of_a_change_request_change_its_act(
+def test_digest_that_identifies_a_change_depends_only_on_the_requests_identifying_fields(
     other: ChangeRequest, same: bool
 ) -> None:
-    assert (compute_act_digest(other) == compute_act_digest(_PLAIN)) is same
+    assert (
+        compute_requested_change_digest(other) == compute_requested_change_digest(_PLAIN)
+    ) is same
 
 
 @given(requests)
 def test_candidate_request_names_are_valid_and_have_growing_hash_suffixes(
     request: ChangeRequest,
 ) -> None:
-    found = list(list_request_names(request))
+    found = list(list_valid_names_for_change_request(request))
     lengths = [len(name.rpartition("-")[2]) for name in found]
     assert lengths == [8, 16, 32, 64]
     for name in found:
@@ -236,20 +240,24 @@ def test_candidate_request_names_are_valid_and_have_growing_hash_suffixes(
         ), name
 
 
-def test_request_name_describes_its_target_and_differs_by_round() -> None:
-    first = next(list_request_names(_PLAIN))
+def test_change_request_name_describes_its_target_and_differs_when_the_request_is_reopened() -> (
+    None
+):
+    first = next(list_valid_names_for_change_request(_PLAIN))
     assert re.fullmatch(r"delete-namespace-payments-[0-9a-f]{8}", first)
-    assert next(list_request_names(replace(_PLAIN, round=2))) != first
+    assert next(list_valid_names_for_change_request(replace(_PLAIN, round=2))) != first
     claim = replace(_PLAIN, target=Target("", "v1", "persistentvolumeclaims", "data.db", "shop"))
     digest = hashlib.sha256(
-        json.dumps([compute_act_digest(claim), 1], separators=(",", ":")).encode()
+        json.dumps([compute_requested_change_digest(claim), 1], separators=(",", ":")).encode()
     ).hexdigest()
     ends = (digest[:8], digest[:16], digest[:32], digest)
-    assert list(list_request_names(claim)) == [
+    assert list(list_valid_names_for_change_request(claim)) == [
         f"delete-persistentvolumeclaim-shop-data-db-{end}" for end in ends
     ]
     endless = next(
-        list_request_names(replace(_PLAIN, target=replace(_PLAIN.target, name="x" * 250)))
+        list_valid_names_for_change_request(
+            replace(_PLAIN, target=replace(_PLAIN.target, name="x" * 250))
+        )
     )
     assert len(endless) == 150 + 1 + 8
 
@@ -338,7 +346,7 @@ def test_write_digest_ignores_countersigns_own_labels() -> None:
 # ── change lines ──────────────────────────────────────────────────────────────────────────────────
 
 
-def test_change_lines_list_the_fields_that_differ() -> None:
+def test_diff_lines_list_the_fields_that_differ() -> None:
     old = {
         "spec": {"approvals": {"required": 3}, "mode": "Enforce"},
         "metadata": {"labels": {"a/b": "x", "c": "d"}, "resourceVersion": "1"},
@@ -355,7 +363,7 @@ def test_change_lines_list_the_fields_that_differ() -> None:
     assert format_change_lines(old, old) == ()
 
 
-def test_change_lines_are_truncated_but_different_values_stay_distinguishable() -> None:
+def test_diff_lines_are_truncated_but_different_values_stay_distinguishable() -> None:
     many = format_change_lines({}, {"spec": {f"field{index:02}": index for index in range(30)}})
     assert len(many) == 21
     assert many[-1] == "and 10 more lines"
@@ -364,7 +372,7 @@ def test_change_lines_are_truncated_but_different_values_stay_distinguishable() 
     assert one != other
 
 
-def test_truncated_change_line_shows_both_the_old_and_the_new_value() -> None:
+def test_truncated_diff_line_shows_both_the_old_and_the_new_value() -> None:
     for old, new in (("a" * 500, "b" * 500), ("a" * 500, "b"), ("a", "b" * 500)):
         [line] = format_change_lines({"spec": {"text": old}}, {"spec": {"text": new}})
         assert len(line) <= 240
@@ -372,7 +380,7 @@ def test_truncated_change_line_shows_both_the_old_and_the_new_value() -> None:
         assert f' -> "{new[:90]}' in line
 
 
-def test_change_line_of_a_long_list_shows_only_added_and_removed_items() -> None:
+def test_diff_of_a_long_list_shows_only_added_and_removed_items() -> None:
     names = [f"person-{number}@example.com" for number in range(40)]
     [line] = format_change_lines(
         {"spec": {"usernames": names}}, {"spec": {"usernames": [*names[1:], "mallory"]}}
@@ -384,7 +392,7 @@ def test_change_line_of_a_long_list_shows_only_added_and_removed_items() -> None
     assert '-> ["person-39@example.com"' in line, "another order is all that there is to tell"
 
 
-def test_large_added_list_items_get_one_change_line_each() -> None:
+def test_large_added_list_items_get_one_diff_line_each() -> None:
     accounts = [
         {"kind": "ServiceAccount", "namespace": "storage", "name": f"driver-{index}"}
         for index in range(9)
@@ -422,7 +430,7 @@ def test_key_and_username_changes_are_listed_before_many_label_changes() -> None
     assert lines[1].startswith('spec.usernames: added "xxx')
 
 
-def test_change_line_of_a_key_shows_its_name_and_fingerprint() -> None:
+def test_diff_line_of_a_reviewer_key_shows_its_name_and_fingerprint() -> None:
     laptop, phone = get_fingerprint("laptop"), get_fingerprint("phone")
     assert format_change_lines(build_reviewer("laptop"), build_reviewer("laptop", "phone")) == (
         f"spec.keys.phone: absent -> {phone}",
@@ -483,7 +491,7 @@ def test_protection_relevant_changes_are_listed_before_long_ones() -> None:
     )
 
 
-def test_forged_key_value_cannot_imitate_a_fingerprint_in_change_lines() -> None:
+def test_forged_key_value_cannot_imitate_a_fingerprint_in_the_diff() -> None:
     """Untrusted values are shown in quotes, and a real fingerprint is not."""
     forged = build_reviewer(
         laptop=f"{get_fingerprint('laptop')}", until=f"2027 -> {get_fingerprint('laptop')}"
@@ -496,7 +504,7 @@ def test_forged_key_value_cannot_imitate_a_fingerprint_in_change_lines() -> None
 @given(
     st.dictionaries(spiteful, spiteful, max_size=3), st.dictionaries(spiteful, spiteful, max_size=3)
 )
-def test_every_spec_change_produces_a_change_line(old: dict[str, str], new: dict[str, str]) -> None:
+def test_every_spec_change_produces_a_diff_line(old: dict[str, str], new: dict[str, str]) -> None:
     assert bool(format_change_lines({"spec": old}, {"spec": new})) == (old != new)
 
 

@@ -16,7 +16,7 @@ from countersign.signatures.ssh_signature import (
     parse_signature,
     verify_signature,
 )
-from countersign.signatures.statement_list import format_checksum_line, render_statement_list
+from countersign.signatures.statement_list import format_checksum_line, render_checksum_list_to_sign
 
 VECTORS = Path(__file__).parent / "vectors"
 SIGNED = VECTORS / "list.txt"
@@ -36,20 +36,22 @@ def build_list_lines() -> list[str]:
 
 
 def test_batch_statement_matches_the_golden_vector() -> None:
-    assert render_statement_list(build_list_lines()) == SIGNED.read_text()
+    assert render_checksum_list_to_sign(build_list_lines()) == SIGNED.read_text()
 
 
 def test_batch_statement_ignores_order_and_duplicates() -> None:
     assert (
-        render_statement_list([*reversed(build_list_lines()), *build_list_lines()])
+        render_checksum_list_to_sign([*reversed(build_list_lines()), *build_list_lines()])
         == SIGNED.read_text()
     )
 
 
-def test_golden_batch_signature_verifies_only_in_the_batch_namespace() -> None:
+def test_golden_batch_signature_verifies_only_in_the_ssh_signature_namespace_for_batches() -> None:
     signature = parse_signature(SIGNED.with_suffix(".txt.sig").read_text())
     assert signature.key == parse_public_key((VECTORS / "list.pub").read_text())
-    verify_signature(signature, render_statement_list(build_list_lines()).encode(), APPROVE_LIST)
+    verify_signature(
+        signature, render_checksum_list_to_sign(build_list_lines()).encode(), APPROVE_LIST
+    )
     with pytest.raises(InvalidSshSignatureError):
         verify_signature(signature, SIGNED.read_bytes(), APPROVE)
 

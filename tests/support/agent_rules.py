@@ -75,9 +75,9 @@ class _FakeRuleDependencies:
         return self.built.strength
 
     async def check_account_live(self, *about):
-        return await LivePrivilegedAccounts(RbacCache(ManualWatches()), self).check_account_live(
-            *about
-        )
+        return await LivePrivilegedAccounts(
+            RbacCache(ManualWatches()), self
+        ).check_privilege_by_access_review(*about)
 
     async def is_allowed(self, user, asked):
         account = "/".join(user.username.split(":")[2:])

@@ -19,9 +19,9 @@ from countersign.decision.snapshot import Snapshot
 from countersign.kube.client import KubernetesApi
 from countersign.kube.clock import SystemClock
 from countersign.signatures.statement import (
-    compute_act_digest,
-    list_request_names,
-    render_statement,
+    compute_requested_change_digest,
+    list_valid_names_for_change_request,
+    render_text_to_sign,
 )
 from countersign.webhook.change_request_client import ApiChangeRequestStore
 from tests.support.objects import NOW, build_change_request
@@ -84,7 +84,8 @@ class AdaptersUnderTest:
         try:
             await wait_until(
                 lambda: (
-                    len(self.watches.get_watch_ages()) == len(ClusterCache.list_cached_resources())
+                    len(self.watches.get_seconds_since_watch_responses())
+                    == len(ClusterCache.list_cached_resources())
                 )
             )
             yield self
@@ -118,7 +119,7 @@ async def create_change_request(site: AdaptersUnderTest, **fields: Any) -> Chang
         expires_at=NOW + timedelta(days=36500),
         **fields,
     )
-    request = replace(draft, meta=Meta(next(list_request_names(draft))))
+    request = replace(draft, meta=Meta(next(list_valid_names_for_change_request(draft))))
     assert await site.requests.create(request, timeout=5)
     return request
 
@@ -157,7 +158,7 @@ class AdapterContractTests:
         assert is_same_request(found, request)
         assert found is not None
         assert found.meta.created is not None
-        assert render_statement(found) == request.statement
+        assert render_text_to_sign(found) == request.statement
 
     async def test_second_change_request_with_the_same_name_does_not_overwrite_the_first(
         self, site: AdaptersUnderTest
@@ -165,7 +166,9 @@ class AdapterContractTests:
         request = await create_change_request(site)
         other = replace(request, round=7)
         assert (
-            await site.requests.create(replace(other, statement=render_statement(other)), timeout=5)
+            await site.requests.create(
+                replace(other, statement=render_text_to_sign(other)), timeout=5
+            )
             is False
         )
         assert is_same_request(await site.requests.get(request.meta.name, timeout=5), request)
@@ -199,7 +202,7 @@ class AdapterContractTests:
         await site.remove("protectedenvironments", name)
         await site.wait_for_snapshot(lambda seen: name not in seen.environments)
 
-    async def test_agent_is_recognised_as_soon_as_its_identity_is_cached(
+    async def test_agent_is_recognised_as_soon_as_its_agent_identity_is_cached(
         self, site: AdaptersUnderTest
     ) -> None:
         name = build_unique_name("contract")
@@ -239,17 +242,19 @@ class AdapterContractTests:
         await site.remove("protectedenvironments", name)
         await site.remove("namespaces", name)
 
-    async def test_cache_indexes_change_requests_by_act_and_approvals_by_request(
+    async def test_cache_indexes_change_requests_by_change_digest_and_approvals_by_request_name(
         self, site: AdaptersUnderTest
     ) -> None:
         first = await create_change_request(site)
         second = replace(first, round=2)
         second = replace(
-            second, statement=render_statement(second), meta=Meta(next(list_request_names(second)))
+            second,
+            statement=render_text_to_sign(second),
+            meta=Meta(next(list_valid_names_for_change_request(second))),
         )
         assert await site.requests.create(second, timeout=5)
         await site.sign(second.meta.name)
-        act = compute_act_digest(first)
+        act = compute_requested_change_digest(first)
         snapshot = await site.wait_for_snapshot(
             lambda seen: (
                 len(seen.rounds.get(act, ())) == 2
@@ -276,7 +281,7 @@ class AdapterContractTests:
         assert missing not in look.snapshot.requests
         assert [
             is_same_request(each, request)
-            for each in look.snapshot.rounds[compute_act_digest(request)]
+            for each in look.snapshot.rounds[compute_requested_change_digest(request)]
         ] == [True]
         assert len(look.snapshot.approvals[request.meta.name]) == 1
         assert tuple(look.snapshot.approvals.get(missing, ())) == ()
@@ -320,10 +325,12 @@ class AdapterContractTests:
         snapshot = (await site.live.read_live(LiveReadQuery(all_requests=True), timeout=5)).snapshot
         for request in requests:
             assert is_same_request(snapshot.requests[request.meta.name], request)
-            assert len(snapshot.rounds[compute_act_digest(request)]) == 1
+            assert len(snapshot.rounds[compute_requested_change_digest(request)]) == 1
         assert len(snapshot.approvals[requests[1].meta.name]) == 1
 
-    async def test_live_read_counts_the_losses_of_a_deletion(self, site: AdaptersUnderTest) -> None:
+    async def test_live_read_counts_what_a_deletion_would_destroy(
+        self, site: AdaptersUnderTest
+    ) -> None:
         space = build_unique_name("contract")
         await site.create_object("namespaces", space)
         target = Target("", "v1", "namespaces", space)

@@ -6,7 +6,7 @@ Unlike the real one, it never blocks, and tests can make it fail.
 import errno
 from collections.abc import Mapping
 
-from countersign.decision_log.record import ChainHead, build_start_record
+from countersign.decision_log.record import ChainHead, build_process_start_record
 from countersign.kube.api import Clock
 
 
@@ -15,7 +15,7 @@ class MemoryDecisionLog:
         self.lines: list[str] = []
         self.broken = False
         self._link = ChainHead(replica=replica, process="memory")
-        self.append(build_start_record(now=clock.now(), version="0"))
+        self.append(build_process_start_record(now=clock.now(), version="0"))
 
     @property
     def position(self) -> str:

@@ -32,7 +32,7 @@ from countersign.decision.queues import RequestQueues
 from countersign.decision.request import UserInfo
 from countersign.decision.snapshot import Snapshot
 from countersign.signatures.ssh_signature import APPROVE, REJECT
-from countersign.signatures.statement import compute_act_digest, render_statement
+from countersign.signatures.statement import compute_requested_change_digest, render_text_to_sign
 from tests.support.signing import Key, SoftwareKey
 
 NOW = datetime(2026, 11, 22, 12, 0, 0, tzinfo=UTC)
@@ -120,7 +120,7 @@ def build_change_request(**fields: Any) -> ChangeRequest:
         expires_at=NOW + 24 * HOUR,
     )
     draft = replace(draft, **fields)
-    return draft if "statement" in fields else replace(draft, statement=render_statement(draft))
+    return draft if "statement" in fields else replace(draft, statement=render_text_to_sign(draft))
 
 
 def build_approval(
@@ -139,7 +139,7 @@ def build_approval(
     `text` and `namespace` override the message and the SSHSIG namespace that are signed.
     """
     signed_as = namespace or (APPROVE if verdict is ReviewerVerdict.APPROVE else REJECT)
-    message = render_statement(request) if text is None else text
+    message = render_text_to_sign(request) if text is None else text
     return Approval(
         Meta(name or f"{request.meta.name}-{by}", created=at),
         request.meta.name,
@@ -188,7 +188,7 @@ def build_snapshot(*objects: object, cluster: Cluster = CLUSTER) -> Snapshot:
         kinds[ProtectedEnvironment] = {"default": build_environment()}
     rounds: dict[str, list[ChangeRequest]] = {}
     for request in kinds[ChangeRequest].values():
-        rounds.setdefault(compute_act_digest(request), []).append(request)
+        rounds.setdefault(compute_requested_change_digest(request), []).append(request)
     signed: dict[str, list[Approval]] = {}
     for each in kinds[Approval].values():
         signed.setdefault(each.change_request, []).append(each)

@@ -10,7 +10,7 @@ from typing import Any
 
 from countersign.api.types import AgentIdentity, ProtectedEnvironment, Reviewer
 from countersign.app import operator_wiring
-from countersign.app.features import list_hooks
+from countersign.app.features import list_feature_hook_functions
 from countersign.decision.snapshot import Snapshot
 from countersign.features.undo.history.health import HistoryHealthReconciler
 from countersign.features.undo.history.pruner import HistoryPruneReconciler
@@ -45,7 +45,7 @@ class ManualWatches:
 
     world: InMemoryCluster = field(default_factory=InMemoryCluster)
     unheard: str = ""
-    faults: dict[str, str] = field(default_factory=dict)
+    watch_errors_by_path: dict[str, str] = field(default_factory=dict)
     listeners: defaultdict[str, list[Callable[[str, JsonObject], None]]] = field(
         default_factory=lambda: defaultdict(list)
     )
@@ -94,7 +94,7 @@ class FakeProtectionWriters:
             raise ApiError(500, "no certificate")
         return self.bundle
 
-    def get_seconds_until_loaded(self) -> float:
+    def get_seconds_until_policies_loaded(self) -> float:
         return self.seconds
 
     async def apply_admission_objects(self, identities: Sequence[AgentIdentity], *rest: Any) -> Any:
@@ -142,7 +142,7 @@ class OperatorHarness:
         """Build the reconcilers as the product does, and name those that tests run."""
         collector = OperatorExtension(notify=lambda _, news: self.news.append(news))
         parts = operator_wiring.build_operator(
-            context, [*list_hooks("operator"), lambda *_: collector]
+            context, [*list_feature_hook_functions("operator"), lambda *_: collector]
         )
         by_type = {type(each): each for loop in parts.loops for each in loop._reconcilers}
         self.drift, self.glass = by_type[ProtectionDriftReconciler], by_type[BreakGlassReconciler]

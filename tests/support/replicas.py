@@ -85,7 +85,7 @@ class ListingWatches:
         self._listed: dict[str, list[Json]] = {}
 
     @property
-    def faults(self) -> dict[str, str]:
+    def watch_errors_by_path(self) -> dict[str, str]:
         return dict.fromkeys(self._listeners, self.fault) if self.fault else {}
 
     def add_listener(self, path: str, listener: Any) -> None:

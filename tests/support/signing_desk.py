@@ -16,8 +16,8 @@ from countersign.decision.votes import ApprovalRefused
 from countersign.kube.document import Json, JsonObject, get_mapping
 from countersign.operator.change_request.status import (
     TargetObservation,
-    build_request_report,
-    determine_outcome,
+    build_change_request_status_update,
+    determine_change_request_outcome,
     list_approvers,
 )
 from tests.support.fake_kubectl import FakeKubectl
@@ -111,10 +111,12 @@ class FakeReviewKubectl(FakeKubectl):
         now = NOW + MINUTE
         for name, request in self.requests.items():
             state = evaluate_change_request(request, self.snapshot(), now)
-            end = determine_outcome(
+            end = determine_change_request_outcome(
                 state, TargetObservation(), request, list_approvers(request, state, self.snapshot())
             )
-            self.set_status(name, **build_request_report(request, state, end, {}).fields)
+            self.set_status(
+                name, **build_change_request_status_update(request, state, end, {}).fields
+            )
 
     def set_status(self, name: str, **fields: Any) -> None:
         document = self.objects["changerequests", "", name]

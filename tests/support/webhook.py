@@ -97,7 +97,7 @@ class ScriptedService:
 class ScriptedAuthorizer:
     """Denies impersonation, and fails for special usernames such as `unable`."""
 
-    def authorize(self, user: UserInfo, access: ResourceAttributes) -> Opinion:
+    def authorize(self, user: UserInfo, resource_attributes: ResourceAttributes) -> Opinion:
         match user.username:
             case "unable":
                 raise CannotDecideError("agentidentities are not synced yet.")
@@ -106,7 +106,7 @@ class ScriptedAuthorizer:
             case _:
                 return (
                     DenyOpinion(AuthorizerReason.IMPERSONATION, "no")
-                    if access.verb == "impersonate"
+                    if resource_attributes.verb == "impersonate"
                     else NoOpinion(AuthorizerReason.ORDINARY)
                 )
 

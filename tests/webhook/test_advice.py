@@ -84,7 +84,7 @@ def test_scaling_to_zero_does_not_suggest_an_update_in_place(story):
     assert IN_PLACE not in story.main.ask(build_scale_request(story, "deployments", None)).message
 
 
-def test_one_command_suggests_an_update_in_place_once_even_if_a_service_comes_first(story):
+def test_update_in_place_is_suggested_only_for_the_first_of_several_denied_workloads(story):
     objects = (("services", "web"), ("deployments", "web"), ("deployments", "worker"))
     for kind, name in objects:
         create_object(story, kind, name, by=None)
@@ -102,7 +102,9 @@ def test_a_person_who_deletes_a_workload_is_told_to_update_it_in_place(story):
 
 
 @pytest.mark.parametrize("confirm", [True, False])
-def test_denial_tells_a_person_how_to_get_a_confirming_key_if_confirming_is_enabled(story, confirm):
+def test_denial_tells_a_person_how_to_register_a_key_if_people_may_confirm_their_deletions(
+    story, confirm
+):
     story.update_spec(
         "protectedenvironments", "default", protectFrom="People", peopleConfirm=confirm
     )

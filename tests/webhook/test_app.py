@@ -22,7 +22,7 @@ def shared():
         yield started
 
 
-def test_admission_review_gets_the_services_denial_or_allow(shared):
+def test_admission_review_response_carries_the_allow_or_deny_decision(shared):
     assert shared.get_admission_response("payments") == {
         "uid": "the-uid",
         "allowed": False,
@@ -80,7 +80,7 @@ def test_replica_that_cannot_decide_closes_the_api_servers_connection(shared, na
     assert (b"connection: close" in read_http_response(connection)[0]) == closes
 
 
-def test_service_gets_an_eight_second_deadline(shared):
+def test_admission_decision_gets_an_eight_second_deadline(shared):
     """The deadline must be shorter than the 10 s after which the API server gives up."""
     assert shared.get_admission_response("deadline")["status"]["message"] == "8.0"
 
@@ -111,7 +111,7 @@ def test_webhook_serves_probes_and_metrics_and_404_for_other_paths(shared):
     )
 
 
-def test_validate_path_may_have_a_message_for_agents_as_suffix(shared):
+def test_validate_endpoint_accepts_a_url_suffix_that_agents_see_in_timeout_errors(shared):
     """The API server shows the URL, including this suffix, if the webhook does not answer
     (policies/objects.py).
     """
@@ -121,7 +121,7 @@ def test_validate_path_may_have_a_message_for_agents_as_suffix(shared):
     assert (status, "held: payments" in text) == (200, True)
 
 
-def test_heartbeat_is_answered_but_not_counted_as_a_review(shared):
+def test_operators_heartbeat_probe_is_answered_but_not_counted_as_an_admission_decision(shared):
     before = get_received_review_count(shared)
     dry = build_admission_review("allow").replace(b'"uid"', b'"dryRun": true, "uid"')
     assert json.loads(shared.send_http_request("POST", "/heartbeat", dry)[1])["response"] == {
@@ -147,13 +147,13 @@ def test_webhook_without_a_certificate_is_live_but_not_ready_and_says_why():
         assert re.search("The Secret countersign/countersign-webhook-tls: .* not found", text)
 
 
-def test_rules_route_tells_the_service_that_an_agent_rule_matched(shared):
+def test_request_to_the_rules_endpoint_is_evaluated_against_the_restrictions_on_agents(shared):
     status, text = shared.send_http_request("POST", "/rules", build_admission_review())
     assert (status, "held by a rule: payments" in text) == (200, True)
 
 
 @pytest.mark.parametrize("method", ["GET", "PUT", "PROPFIND"])
-def test_other_methods_get_the_error_that_says_what_the_path_is_for(shared, method):
+def test_non_post_request_gets_an_error_that_says_what_the_endpoint_is_for(shared, method):
     status, text = shared.send_http_request(method, "/validate")
     assert (status, "only answers AdmissionReviews" in text) == (400, True)
 

@@ -49,7 +49,7 @@ def test_agent_may_exec_into_its_own_pod_but_not_another_agents(story, identity,
     assert (allowed, ANOTHER in said) == (is_open, not is_open)
 
 
-def test_exec_is_denied_if_the_pods_account_is_another_agent_by_group(story):
+def test_exec_is_denied_if_the_pods_serviceaccount_belongs_to_another_agent_through_a_group(story):
     story.add_agent("team", subjects=[{"kind": "Group", "name": "system:serviceaccounts:payments"}])
     allowed, said = request_exec(story, {"containers": []})
     assert not allowed

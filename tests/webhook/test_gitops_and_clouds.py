@@ -110,7 +110,7 @@ def test_dry_run_of_relabelling_out_of_an_environment_is_allowed_for_gitops_tool
         "objectset.rio.cattle.io/applied",
     ],
 )
-def test_last_applied_annotation_is_in_the_digest_but_not_in_the_change_lines(key):
+def test_last_applied_annotation_is_in_the_signed_digest_but_not_in_the_shown_diff(key):
     old, new = ({"metadata": {}, "spec": build_reviewer_spec(name)} for name in ("bob", "dora"))
     before, after = (
         {**each, "metadata": {"annotations": {key: json.dumps(each)}}} for each in (old, new)
@@ -137,7 +137,7 @@ def test_last_applied_annotation_is_in_the_digest_but_not_in_the_change_lines(ke
         ("masterclient", False),
     ],
 )
-def test_cloud_providers_system_users_count_as_machines(story, username, is_machine):
+def test_cloud_providers_system_users_count_as_non_human(story, username, is_machine):
     story.update_spec("protectedenvironments", "default", protectFrom="People")
     story.world.create("persistentvolumes", "pv", spec={})
     asked = story.world.build_deletion_request(build_user_info(username), "persistentvolumes", "pv")
@@ -162,7 +162,7 @@ def test_agent_needs_approval_to_delete_gitops_objects_nodes_and_classes(story, 
     assert story.main.ask(asked).reason is Reason.APPROVED
 
 
-def test_node_deletion_needs_approval_only_for_agents_under_protect_everything(story):
+def test_only_agents_need_approval_to_delete_nodes_and_only_if_everything_is_protected(story):
     story.world.create("nodes", "one", spec={})
     story.update_spec("protectedenvironments", "default", protectFrom="Everyone")
     assert all(
@@ -186,7 +186,7 @@ def test_environment_may_still_list_gitops_kinds_and_nodes_under_resources(story
     ).allowed
 
 
-def test_gitops_application_is_never_own_work(story):
+def test_deleting_a_gitops_application_needs_approval_even_if_the_agent_created_it(story):
     story.update_spec("protectedenvironments", "default", ownWork="1h")
     marks = {
         "labels": {"kube-countersign.dev/agent": "kiro"},

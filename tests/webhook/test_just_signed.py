@@ -26,7 +26,7 @@ def test_approval_admitted_by_another_replica_counts_after_its_watch_event(story
     assert story.delete().allowed
 
 
-def test_recent_approval_below_the_quorum_causes_a_live_read_only_for_a_second(story):
+def test_insufficient_new_approval_makes_the_webhook_bypass_its_cache_for_only_one_second(story):
     """A recent approval does not allow anything by itself, and after one second the webhook denies
     from its cache again.
     """

@@ -32,7 +32,9 @@ def list_reasons(answers):
     return [answer.reason for answer in answers]
 
 
-def test_request_beyond_the_limit_is_denied_as_limited_and_opens_nothing(story, small):
+def test_deletion_beyond_the_pending_request_limit_is_denied_and_opens_no_change_request(
+    story, small
+):
     assert (
         list_reasons(request_namespace_deletions(story, small, 5))
         == [Reason.PENDING] * 3 + [Reason.LIMITED] * 2
@@ -73,7 +75,7 @@ def test_request_beyond_the_limit_is_denied_as_limited_and_opens_nothing(story, 
     )
 
 
-def test_pending_request_limit_also_applies_after_a_live_read(story, small):
+def test_pending_request_limit_also_applies_after_an_uncached_read(story, small):
     """According to the cache, the namespace is the agent's own work.
 
     The live read finds somebody else's PVC in it.
@@ -86,7 +88,7 @@ def test_pending_request_limit_also_applies_after_a_live_read(story, small):
     assert story.delete("mine", at=small).reason is Reason.LIMITED
 
 
-def test_existing_request_can_still_be_approved_and_used_at_the_limit(story, small):
+def test_existing_request_can_still_be_approved_and_used_at_the_pending_request_limit(story, small):
     first, *_ = request_namespace_deletions(story, small, 4)
     again = story.delete("team-0", at=small)
     assert (again.reason, get_change_request_name(again)) == (
@@ -97,7 +99,7 @@ def test_existing_request_can_still_be_approved_and_used_at_the_limit(story, sma
     assert story.delete("team-0", at=small).reason is Reason.APPROVED
 
 
-def test_existing_request_missing_from_the_cache_is_still_found_at_the_limit(story, small):
+def test_request_missing_from_the_cache_is_still_found_at_the_pending_request_limit(story, small):
     """Another replica opened the request a moment ago."""
     request_namespace_deletions(story, small, 2)
     for name in ("team-2", "last", "none"):
@@ -134,7 +136,9 @@ def test_request_that_reaches_the_cache_during_a_retry_is_not_counted_as_new(sto
     )
 
 
-def test_name_collision_with_another_request_does_not_bypass_the_limit(story, small):
+def test_name_collision_with_another_request_does_not_bypass_the_pending_request_limit(
+    story, small
+):
     """The short name belongs to a different change, so the webhook checks the longer names and
     finds no request there.
     """
@@ -161,7 +165,9 @@ def test_replica_counts_requests_that_it_opened_before_its_cache_has_them(story,
     assert "team-0" in story.delete("team-0", at=small).message
 
 
-def test_request_that_could_not_be_created_does_not_count_towards_the_limit(story, small):
+def test_request_that_could_not_be_created_does_not_count_towards_the_pending_request_limit(
+    story, small
+):
     small.requests.broken = "create"
     assert set(list_reasons(request_namespace_deletions(story, small, 6))) == {Reason.UNABLE}
     small.requests.broken = ""
@@ -196,7 +202,9 @@ def test_failed_read_at_the_request_limit_is_reported_as_an_internal_error(story
 
 
 @pytest.mark.parametrize("how", ["rejected", "approved", "expired", "target gone"])
-def test_settled_request_no_longer_counts_towards_the_limit(story, small, how):
+def test_approved_rejected_or_expired_request_does_not_count_towards_the_pending_limit(
+    story, small, how
+):
     first, *_ = request_namespace_deletions(story, small, 3)
     match how:
         case "rejected":
@@ -234,7 +242,9 @@ def take_target_reads(replica):
     return names
 
 
-def test_requests_for_pvcs_that_a_human_deleted_do_not_count_towards_the_limit(story, small):
+def test_requests_for_pvcs_that_a_human_deleted_do_not_count_towards_the_pending_limit(
+    story, small
+):
     assert list_reasons(request_pvc_deletions(story, small, 4)) == [Reason.PENDING] * 3 + [
         Reason.LIMITED
     ]
@@ -251,7 +261,7 @@ def test_requests_for_pvcs_that_a_human_deleted_do_not_count_towards_the_limit(s
     ] * 2 + [Reason.LIMITED]
 
 
-def test_target_checks_at_the_limit_are_rate_limited(story):
+def test_checks_whether_pending_requests_targets_still_exist_are_rate_limited(story):
     """An agent that keeps retrying adds no load on the API server.
 
     A request whose target could not be read still counts as pending.
@@ -269,7 +279,9 @@ def test_target_checks_at_the_limit_are_rate_limited(story):
     assert len({*seen[0], *seen[1]}) == 30
 
 
-def test_requests_whose_targets_vanish_are_capped_at_ten_times_the_limit(story, small):
+def test_requests_for_deleted_objects_are_capped_at_ten_times_the_pending_request_limit(
+    story, small
+):
     """An agent has a PVC created for a pod, requests its deletion, and deletes the pod. Each cycle
     leaves a change request behind.
     """
@@ -281,20 +293,20 @@ def test_requests_whose_targets_vanish_are_capped_at_ten_times_the_limit(story, 
     assert list_reasons(answers) == [Reason.PENDING] * 30 + [Reason.LIMITED]
 
 
-def test_partly_approved_request_still_counts_towards_the_limit(story, small):
+def test_partly_approved_request_still_counts_towards_the_pending_request_limit(story, small):
     story.update_spec("protectedenvironments", "default", approvals={"required": 2})
     first, *_ = request_namespace_deletions(story, small, 3)
     assert story.sign(get_change_request_name(first), at=small).allowed
     assert list_reasons(request_namespace_deletions(story, small, 1, first=10)) == [Reason.LIMITED]
 
 
-def test_dry_run_at_the_limit_is_denied_as_a_dry_run_not_as_limited(story, small):
+def test_dry_run_at_the_pending_request_limit_gets_the_ordinary_dry_run_denial(story, small):
     request_namespace_deletions(story, small, 3)
     story.add_namespace("other")
     assert story.delete("other", at=small, dry_run=True).reason is Reason.DRY_RUN
 
 
-def test_usernames_matched_by_one_glob_share_one_limit(story, small):
+def test_usernames_matched_by_one_glob_share_one_pending_request_limit(story, small):
     story.add_agent("bots", subjects=[{"kind": "User", "name": "bot-*"}])
     answers = [
         request_namespace_deletions(
@@ -305,7 +317,7 @@ def test_usernames_matched_by_one_glob_share_one_limit(story, small):
     assert list_reasons(answers) == [Reason.PENDING] * 3 + [Reason.LIMITED]
 
 
-def test_service_accounts_of_one_identity_share_an_identity_wide_limit(story, small):
+def test_serviceaccounts_of_one_agent_identity_share_a_pending_request_limit(story, small):
     story.add_agent(
         "crowd", subjects=[{"kind": "ServiceAccount", "namespace": "crowd", "name": "*"}]
     )
@@ -339,7 +351,9 @@ def test_pending_requests_have_a_cluster_wide_limit(story):
     assert "50 change requests of all requesters together are pending" in answers[-1].message
 
 
-def test_human_beyond_the_limit_gets_the_limit_denial_without_commands(story, small):
+def test_human_beyond_the_pending_request_limit_gets_a_denial_without_kubectl_commands(
+    story, small
+):
     story.update_spec("protectedenvironments", "default", protectFrom="People")
     answer = request_namespace_deletions(story, small, 4, by=build_user_info("alice@example.com"))[
         -1
@@ -348,7 +362,9 @@ def test_human_beyond_the_limit_gets_the_limit_denial_without_commands(story, sm
     assert not re.findall(r"kubectl \S+", answer.message)
 
 
-def test_request_that_no_longer_needs_approval_does_not_count_towards_the_limit(story, small):
+def test_request_that_no_longer_needs_approval_does_not_count_towards_the_pending_limit(
+    story, small
+):
     story.add_environment(
         "prod", protectFrom="People", namespaces={"selector": {"matchLabels": {"tier": "prod"}}}
     )
@@ -364,7 +380,7 @@ def test_request_that_no_longer_needs_approval_does_not_count_towards_the_limit(
     assert story.delete("shop-3", by=alice, at=small).reason is Reason.PENDING
 
 
-def test_setting_the_clock_back_does_not_bypass_the_limit(story, small):
+def test_setting_the_clock_back_does_not_bypass_the_pending_request_limit(story, small):
     request_namespace_deletions(story, small, 3)
     small.clock.skew = -3 * HOUR
     assert (
@@ -376,7 +392,9 @@ def test_setting_the_clock_back_does_not_bypass_the_limit(story, small):
     )
 
 
-def test_clock_set_back_does_not_make_deleted_requests_count_towards_the_limit(story, small):
+def test_clock_set_back_does_not_make_deleted_requests_count_towards_the_pending_limit(
+    story, small
+):
     """The operator has deleted the pending requests, so only this replica's own list of recently
     opened requests could still count them.
     """

@@ -23,7 +23,7 @@ def test_lockdown_denies_an_agents_approved_deletion(story):
     assert answer.chain["agents"] == ["kiro"]
 
 
-def test_lockdown_denies_deleting_own_work(story):
+def test_lockdown_denies_an_agent_the_deletion_of_objects_that_it_created(story):
     story.update_spec("protectedenvironments", "default", ownWork="24h")
     story.add_namespace("mine", annotations={"kube-countersign.dev/created-by": KIRO_USER.username})
     assert story.delete("mine").reason is Reason.OWN_WORK
@@ -77,7 +77,7 @@ def test_lifting_a_lockdown_requires_approval_even_for_an_exempt_user(story):
     assert story.delete().reason is Reason.PENDING
 
 
-def test_lifting_a_lockdown_requires_approval_even_if_default_is_in_audit_mode(story):
+def test_lifting_a_lockdown_requires_approval_even_if_default_environment_is_in_audit_mode(story):
     """A lockdown blocks agents in every environment in Enforce mode, so each of them must approve
     lifting it.
     """
@@ -115,7 +115,7 @@ def test_switching_to_audit_mode_and_back_does_not_lift_a_lockdown(story):
     assert story.delete().reason is Reason.LOCKED
 
 
-def test_new_incident_starts_a_new_lockdown_after_one_was_lifted(story):
+def test_new_policy_tampering_starts_a_new_lockdown_after_one_was_lifted(story):
     story.update_spec("protectedenvironments", "default", lockdownLifted=INCIDENT)
     start_lockdown(story)
     assert story.delete().reason is Reason.PENDING
@@ -123,7 +123,7 @@ def test_new_incident_starts_a_new_lockdown_after_one_was_lifted(story):
     assert story.delete().reason is Reason.LOCKED
 
 
-def test_removing_lockdown_lifted_needs_no_approval_and_restores_the_lockdown(story):
+def test_removing_the_field_that_lifted_a_lockdown_needs_no_approval_and_restores_it(story):
     story.update_spec("protectedenvironments", "default", lockdownLifted=INCIDENT)
     start_lockdown(story)
     assert story.write(

@@ -43,7 +43,7 @@ def story():
 
 
 @pytest.mark.parametrize("kind", WORKLOAD_AND_ROUTE_KINDS)
-def test_deleting_a_workload_or_route_requires_approval_unless_it_is_own_work(story, kind):
+def test_deleting_a_workload_or_route_requires_approval_unless_the_agent_created_it(story, kind):
     create_object(story, kind)
     create_object(story, kind, "theirs", by=None)
     create_object(story, kind, "erins", by=ERIN)
@@ -54,7 +54,7 @@ def test_deleting_a_workload_or_route_requires_approval_unless_it_is_own_work(st
     assert request_deletion(story, kind).reason is Reason.PENDING
 
 
-def test_allow_by_another_environment_does_not_skip_the_live_check_of_own_work(story):
+def test_allow_by_one_environment_does_not_skip_anothers_check_of_who_created_the_pvc(story):
     """Until the live read, `default` assumes that a PVC without a created-by annotation is the
     agent's own work, because a StatefulSet's controller may have created it.
     """
@@ -75,7 +75,7 @@ def test_allow_by_another_environment_does_not_skip_the_live_check_of_own_work(s
     )
 
 
-def test_under_protect_data_only_a_namespace_without_pvcs_is_own_work(story):
+def test_if_only_data_is_protected_agent_may_delete_its_namespace_only_without_pvcs(story):
     story.update_spec("protectedenvironments", "default", protect="Data")
     create_object(story, "deployments", by=None)
     assert request_deletion(story, "deployments").reason is Reason.NOT_HELD
@@ -88,7 +88,7 @@ def test_under_protect_data_only_a_namespace_without_pvcs_is_own_work(story):
     )
 
 
-def test_under_protect_data_a_namespace_with_anothers_data_owner_is_not_own_work(story):
+def test_agents_namespace_needs_approval_if_it_holds_another_users_object_that_owns_data(story):
     story.update_spec("protectedenvironments", "default", protect="Data")
     create_object(story, "deployments", within="preview", by=None)
     assert story.delete("preview").reason is Reason.OWN_WORK
@@ -100,7 +100,9 @@ def test_under_protect_data_a_namespace_with_anothers_data_owner_is_not_own_work
 @pytest.mark.parametrize(
     "kind", ["kustomizations", "helmreleases", "applications", "kafkatopics", "things"]
 )
-def test_namespace_containing_a_kind_that_is_never_own_work_is_not_own_work(story, kind, protect):
+def test_agents_namespace_needs_approval_if_it_holds_a_kind_that_always_needs_approval(
+    story, kind, protect
+):
     listed = [{"group": "example.com", "resource": "things"}]
     story.update_spec("protectedenvironments", "default", protect=protect, resources=listed)
     assert story.delete("preview").reason is Reason.OWN_WORK
@@ -109,7 +111,7 @@ def test_namespace_containing_a_kind_that_is_never_own_work_is_not_own_work(stor
     assert story.delete("preview").reason is Reason.PENDING
 
 
-def test_kind_listed_by_an_environment_is_never_own_work(story):
+def test_kind_listed_by_an_environment_needs_approval_even_if_the_agent_created_the_object(story):
     story.update_spec(
         "protectedenvironments", "default", resources=[{"group": "apps", "resource": "deployments"}]
     )
@@ -117,7 +119,7 @@ def test_kind_listed_by_an_environment_is_never_own_work(story):
     assert request_deletion(story, "deployments").reason is Reason.PENDING
 
 
-def test_persons_objects_are_not_their_agents_own_work(story):
+def test_objects_that_a_person_created_do_not_count_as_created_by_their_agent(story):
     """The person and the agent have the same username. The agent has one more group."""
     story.add_agent("assisted", subjects=[{"kind": "Group", "name": "via-agent"}])
     agent = build_user_info(ERIN.username, "via-agent")
@@ -170,7 +172,7 @@ def test_agent_may_delete_its_own_statefulset_pvc_and_namespace(story):
     assert story.delete("preview").reason is Reason.OWN_WORK
 
 
-def test_pvc_whose_statefulset_is_gone_is_nobodys_own_work(story):
+def test_pvc_whose_statefulset_is_gone_does_not_count_as_agent_created(story):
     create_database(story)
     story.world.delete("statefulsets", "db", namespace="preview")
     assert (
@@ -221,7 +223,7 @@ def test_retention_annotation_on_the_volume_preserves_the_pvcs_creator(story, wr
     ).allowed is (not wrong)
 
 
-def test_denial_names_the_creator_of_the_object_that_is_not_own_work(story):
+def test_denial_names_who_created_the_object_that_the_agent_did_not_create(story):
     create_object(story, "deployments", "erins", within="preview", by=ERIN)
     for _ in range(2):
         assert (
@@ -234,7 +236,7 @@ def test_denial_names_the_creator_of_the_object_that_is_not_own_work(story):
     )
 
 
-def test_new_statefulset_does_not_make_existing_pvcs_own_work(story):
+def test_new_statefulset_does_not_make_existing_pvcs_count_as_agent_created(story):
     create_object(story, "persistentvolumeclaims", "data-db-0", by=None)
     story.wait(MINUTE)
     create_object(
@@ -243,7 +245,7 @@ def test_new_statefulset_does_not_make_existing_pvcs_own_work(story):
     assert request_deletion(story, "persistentvolumeclaims", "data-db-0").reason is Reason.PENDING
 
 
-def test_decoy_statefulset_does_not_make_another_sets_pvcs_own_work(story):
+def test_decoy_statefulset_does_not_make_another_statefulsets_pvcs_count_as_agent_created(story):
     """The template `data-my` of a StatefulSet `db` and the template `data` of a StatefulSet `my-db`
     produce the same PVC names.
     """
@@ -266,7 +268,7 @@ def test_decoy_statefulset_does_not_make_another_sets_pvcs_own_work(story):
     )
 
 
-def test_new_pvc_bound_to_an_older_volume_is_not_own_work(story):
+def test_new_pvc_bound_to_an_older_volume_does_not_count_as_agent_created(story):
     story.world.create("persistentvolumes", "old", spec={})
     story.wait(MINUTE)
     create_object(story, "persistentvolumeclaims", "data", spec={"volumeName": "old"})
@@ -276,7 +278,7 @@ def test_new_pvc_bound_to_an_older_volume_is_not_own_work(story):
 
 
 @pytest.mark.parametrize("kind", [*WORKLOAD_AND_ROUTE_KINDS, "persistentvolumeclaims"])
-def test_namespace_containing_other_peoples_objects_is_not_own_work(story, kind):
+def test_deleting_an_agent_created_namespace_with_other_peoples_objects_needs_approval(story, kind):
     create_object(story, kind, within="preview")
     assert story.delete("preview").reason is Reason.OWN_WORK
     create_object(story, kind, "erins", within="preview", by=None)
@@ -295,14 +297,14 @@ def test_object_created_by_a_controller_belongs_to_its_owners_creator(story):
     assert story.delete("preview").reason is Reason.OWN_WORK
 
 
-def test_created_by_annotation_on_an_unverified_kind_is_not_trusted(story):
+def test_creator_annotation_is_not_trusted_on_kinds_where_no_policy_verifies_it(story):
     create_object(story, "things")
     create_object(story, "persistentvolumeclaims", "data", by=None)
     set_owner_reference(story, "persistentvolumeclaims", "data", "things")
     assert request_deletion(story, "persistentvolumeclaims", "data").reason is Reason.PENDING
 
 
-def test_pvc_of_another_users_pod_is_not_own_work(story):
+def test_pvc_of_another_users_pod_does_not_count_as_agent_created(story):
     """In a namespace that is the agent's own work, the PVC is deleted with the namespace, like the
     pod.
     """
@@ -339,7 +341,7 @@ def test_namespace_with_a_thousand_owners_requires_approval_without_reading_them
 # ── delete and recreate ───────────────────────────────────────────────────────────────────────────
 
 
-def test_namespace_recreated_after_approved_deletion_is_not_own_work_but_new_objects_are(
+def test_namespace_recreated_after_approved_deletion_needs_approval_but_new_objects_do_not(
     story,
 ):
     request_and_approve_deletion(story, "payments")
@@ -354,7 +356,9 @@ def test_namespace_recreated_after_approved_deletion_is_not_own_work_but_new_obj
 
 
 @pytest.mark.parametrize(("kind", "by"), [("namespaces", KIRO_USER), ("deployments", ERIN)])
-def test_recreated_namespace_is_not_own_work_on_a_replica_with_a_stale_cache(story, kind, by):
+def test_deleting_a_recreated_namespace_needs_approval_even_if_the_replicas_cache_is_stale(
+    story, kind, by
+):
     story.update_spec("protectedenvironments", "default", protectFrom="People")
     behind = story.add_replica()
     behind.state.freeze("changerequests", "approvals")
@@ -371,7 +375,7 @@ def test_recreated_namespace_is_not_own_work_on_a_replica_with_a_stale_cache(sto
     )
 
 
-def test_namespace_recreated_after_a_confirmed_deletion_is_not_own_work(story):
+def test_namespace_recreated_after_a_key_confirmed_deletion_cannot_be_deleted_freely(story):
     """Otherwise an agent with erin's credentials could delete it without her touching her key."""
     token = SoftwareAuthenticator("ed25519")
     story.update_spec("protectedenvironments", "default", protectFrom="People", peopleConfirm=True)
@@ -389,7 +393,7 @@ def test_namespace_recreated_after_a_confirmed_deletion_is_not_own_work(story):
     assert story.delete(by=ERIN).reason is Reason.PENDING
 
 
-def test_namespace_recreated_after_a_deletion_without_approval_is_own_work(story):
+def test_namespace_recreated_after_a_deletion_that_needed_no_approval_can_be_deleted_freely(story):
     assert story.delete("payments").reason is Reason.PENDING
     story.world.delete("namespaces", "payments")  # deleted by a person
     story.add_namespace("payments", annotations=build_creator_metadata(KIRO_USER)["annotations"])
@@ -415,7 +419,7 @@ def test_releasing_a_load_balancer_counts_as_deleting_the_service(story):
     assert story.main.ask(asked).reason is Reason.APPROVED
 
 
-def test_scaling_a_data_owner_to_zero_is_allowed_under_protect_data(story):
+def test_scaling_an_owner_of_pvcs_to_zero_is_allowed_if_only_data_is_protected(story):
     create_object(story, "deployments", by=None, spec={"replicas": 3})
     create_object(story, "persistentvolumeclaims", "data", by=None)
     set_owner_reference(story, "persistentvolumeclaims", "data", "deployments")
@@ -424,7 +428,7 @@ def test_scaling_a_data_owner_to_zero_is_allowed_under_protect_data(story):
     assert request_deletion(story, "deployments").reason is Reason.PENDING
 
 
-def test_scaling_down_and_an_unrestricted_persons_scale_to_zero_are_allowed(story):
+def test_agent_may_scale_down_and_a_person_who_needs_no_approval_may_scale_to_zero(story):
     create_object(story, "deployments", by=None)
     assert story.main.ask(build_scale_request(story, "deployments", None, by=ERIN)).allowed
     create_object(story, "statefulsets", by=None)

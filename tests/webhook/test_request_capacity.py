@@ -46,12 +46,12 @@ def validate_new_identity(count):
     ).findings.errors
 
 
-def test_identity_that_fits_in_no_shard_is_denied_with_advice():
+def test_agent_identity_that_exceeds_the_policy_size_limit_is_denied_with_advice():
     (error,) = validate_new_identity(FULL)
     assert "more names than the API server can match" in error
     assert "group" in error
 
 
 @pytest.mark.parametrize("count", [0, 1, FULL - 1])
-def test_identity_that_fits_in_a_shard_is_accepted(count):
+def test_agent_identity_within_the_policy_size_limit_is_accepted(count):
     assert validate_new_identity(count) == ()

@@ -62,7 +62,7 @@ def test_change_request_timestamps_are_whole_seconds(story):
     ], "it is what was answered from"
 
 
-def test_losses_beyond_what_was_approved_open_a_new_round(story):
+def test_deletion_that_would_destroy_more_than_was_approved_opens_a_new_change_request(story):
     request_and_approve_deletion(story)
     story.world.create("persistentvolumeclaims", "late", namespace="payments", spec={})
     answer = story.delete()
@@ -108,7 +108,7 @@ def test_malformed_approval_is_denied(story):
     assert (missing.allowed, missing.reason) == (False, Reason.UNKNOWN)
 
 
-def test_one_rejection_blocks_the_change_until_the_cool_off_ends(story):
+def test_one_rejection_blocks_the_change_until_the_cool_off_period_ends(story):
     request = request_and_approve_deletion(story)
     assert story.sign(request, "carol", verdict="Reject", comment="we need it\nstill").allowed
     answer = story.delete()
@@ -211,7 +211,7 @@ def test_audit_mode_records_would_be_denials_in_the_log_and_a_metric(story):
     assert (record["target"]["resource"], record["target"]["name"]) == ("namespaces", "payments")
 
 
-def test_audit_mode_logs_the_losses_of_a_deletion_that_it_allows(story):
+def test_audit_mode_allows_a_deletion_and_logs_what_it_destroys(story):
     story.add_environment("trial", protectFrom="People", mode="Audit")
     story.add_namespace("shop", claims=2, balancers=1)
     alice = build_user_info("alice@example.com")

@@ -53,7 +53,7 @@ def test_agents_malformed_custom_resource_is_denied_as_forbidden(story):
 # ── registration ──────────────────────────────────────────────────────────────────────────────────
 
 
-def test_registration_stays_closed_after_the_approval_that_closed_it_becomes_invalid(story):
+def test_adding_reviewers_keeps_needing_approval_after_the_first_approval_becomes_invalid(story):
     story.sign(get_change_request_name(story.delete()))
     story.wait(48 * HOUR)
     assert story.write("reviewers", "bob", None, by=ADMIN).allowed
@@ -138,7 +138,7 @@ def test_invalid_custom_resource_never_opens_a_change_request(story):
     assert story.world.list_change_requests() == []
 
 
-def test_quorum_above_reviewer_count_warns_until_registration_closes_then_is_denied(story):
+def test_requiring_more_approvals_than_reviewers_warns_during_setup_and_is_denied_later(story):
     early = story.write(
         "protectedenvironments",
         "a",

@@ -12,7 +12,7 @@ from tests.webhook._reviews import request_and_approve_deletion
 ADMIN = build_user_info("erin@example.com")
 
 
-def test_unsynced_replica_denies_as_unable_and_is_not_ready(story):
+def test_replica_with_an_unsynced_cache_denies_requests_and_is_not_ready(story):
     request_and_approve_deletion(story)
     assert story.main.review.ready() == ""
     story.main.state.unable = "namespaces are not synced yet."
@@ -40,7 +40,7 @@ def test_nothing_is_allowed_when_the_live_read_fails(story):
         ("count_losses", ("namespaces", "shop", "")),
     ],
 )
-def test_failed_loss_count_or_target_read_denies_and_opens_no_request(story, what, of):
+def test_failure_to_read_the_target_or_its_pvcs_denies_and_opens_no_change_request(story, what, of):
     story.add_namespace("shop", claims=1)
     story.main.live.broken = what
     answer = story.main.ask(
@@ -51,7 +51,7 @@ def test_failed_loss_count_or_target_read_denies_and_opens_no_request(story, wha
 
 
 @pytest.mark.parametrize("what", ["create", "get"])
-def test_failure_to_store_the_change_request_denies_as_unable(story, what):
+def test_request_is_denied_if_its_change_request_cannot_be_stored(story, what):
     if what == "get":
         frozen = story.add_replica()
         frozen.state.freeze()
@@ -65,7 +65,7 @@ def test_failure_to_store_the_change_request_denies_as_unable(story, what):
 
 
 @pytest.mark.parametrize("seconds", [0.0, -1.0])
-def test_review_past_its_deadline_is_denied_as_unable(story, seconds):
+def test_admission_request_past_its_deadline_is_denied(story, seconds):
     request_and_approve_deletion(story)
     asked = story.world.build_deletion_request(KIRO_USER, "namespaces", "payments")
     answer = story.main.ask(asked, seconds=seconds)
@@ -73,7 +73,7 @@ def test_review_past_its_deadline_is_denied_as_unable(story, seconds):
     assert story.main.ask(asked, seconds=1).allowed
 
 
-def test_live_read_slower_than_five_seconds_denies_as_unable(story):
+def test_request_is_denied_if_the_api_server_read_takes_more_than_five_seconds(story):
     request_and_approve_deletion(story)
     story.main.live.seconds = 4.9
     assert story.delete().allowed
@@ -112,7 +112,7 @@ def test_request_is_denied_if_the_decision_cannot_be_logged(story):
 @pytest.mark.parametrize(
     "where", ["state.snapshot", "live.read_live", "clock.now", "requests.create", "log.append"]
 )
-def test_unexpected_exception_in_any_adapter_denies_as_unable(story, monkeypatch, where):
+def test_unexpected_exception_in_any_dependency_denies_the_request(story, monkeypatch, where):
     port, _, method = where.partition(".")
     if port != "requests":
         request_and_approve_deletion(story)
@@ -143,7 +143,7 @@ def test_unrecognised_requests_are_denied_as_unknown(story):
         )
 
 
-def test_first_denial_of_a_namespace_deletion_reads_only_its_losses(story):
+def test_first_denial_of_a_namespace_deletion_reads_only_what_it_would_destroy(story):
     story.delete()
     assert [name for name, _ in story.main.live.asked] == ["count_losses"]
 
@@ -157,7 +157,7 @@ def test_denial_from_the_cache_makes_no_live_read(story):
     assert story.main.live.asked == []
 
 
-def test_approved_request_needs_one_live_read_of_its_current_and_next_round(story):
+def test_approved_deletion_needs_one_live_read_of_its_change_request_and_any_successor(story):
     request = request_and_approve_deletion(story)
     story.main.live.asked.clear()
     assert story.delete().allowed

@@ -76,7 +76,7 @@ def test_statefulset_with_delete_policy_cannot_be_created_over_existing_pvcs(sto
 
 
 @pytest.mark.parametrize("ask", [build_scale_request, build_autoscaler_request])
-def test_agent_cannot_scale_down_or_autoscale_a_set_with_when_scaled_delete(story, ask):
+def test_agent_cannot_scale_down_or_autoscale_a_statefulset_that_would_delete_its_pvcs(story, ask):
     assert story.main.ask(ask(story)).allowed, "there is none yet"
     story.world.create("statefulsets", "db", namespace="payments", **build_statefulset(RETAIN))
     assert story.main.ask(ask(story)).allowed
@@ -120,7 +120,7 @@ def test_agent_missing_from_a_stale_cache_is_still_denied(story):
     ("policy", "reason"), [(DELETE, Reason.FORBIDDEN), (RETAIN, Reason.PENDING)]
 )
 @pytest.mark.parametrize("subresource", ["scale", ""])
-def test_people_must_set_when_scaled_to_retain_before_scaling_to_zero(
+def test_people_cannot_scale_a_statefulset_to_zero_until_its_pvc_retention_policy_is_retain(
     story, subresource, policy, reason
 ):
     """Otherwise an approved scale to zero would delete PVCs that were not counted as losses and

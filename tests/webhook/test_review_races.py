@@ -10,7 +10,10 @@ import pytest
 
 from countersign.api.v1alpha1 import render_change_request
 from countersign.decision.response import Reason
-from countersign.signatures.statement import list_request_names, render_statement
+from countersign.signatures.statement import (
+    list_valid_names_for_change_request,
+    render_text_to_sign,
+)
 from tests.support.objects import HOUR, MINUTE, build_user_info, get_software_key
 from tests.support.replicas import (
     KIRO_USER,
@@ -165,7 +168,9 @@ def test_stale_replica_finds_the_request_that_another_replica_opened(story, behi
     assert len(story.world.list_change_requests()) == 1
 
 
-def test_approval_of_an_earlier_round_does_not_count_once_a_later_round_exists(story, behind):
+def test_approval_of_an_earlier_change_request_does_not_count_once_a_newer_one_replaces_it(
+    story, behind
+):
     """Round 2 was opened because the losses had grown, and was rejected. The extra PVC has been
     deleted since.
     """
@@ -189,9 +194,9 @@ def occupy_request_names(story, digits):
     probe = WebhookScenario()
     probe.delete()
     (request,) = probe.world.list_change_requests()
-    held = list(list_request_names(request))[:digits]
+    held = list(list_valid_names_for_change_request(request))[:digits]
     other = replace(request, requester=replace(request.requester, key="another"))
-    other = replace(other, statement=render_statement(other))
+    other = replace(other, statement=render_text_to_sign(other))
     for name in held:
         story.world.create("changerequests", name, spec=render_change_request(other)["spec"])
     return held
@@ -211,16 +216,16 @@ def test_request_gets_a_longer_name_when_the_short_one_is_taken(story, behind, t
     assert len(story.world.list_change_requests()) == taken + 1
 
 
-def test_stale_replica_finds_a_later_round_under_a_longer_name(story, behind):
+def test_stale_replica_finds_a_newer_change_request_under_a_longer_name(story, behind):
     first = request_and_approve_deletion(story)
     behind.state.freeze()
     (request,) = story.world.list_change_requests()
     other = replace(request, requester=replace(request.requester, key="another"))
-    second = next(list_request_names(replace(request, round=2)))
+    second = next(list_valid_names_for_change_request(replace(request, round=2)))
     story.world.create(
         "changerequests",
         second,
-        spec=render_change_request(replace(other, statement=render_statement(other)))["spec"],
+        spec=render_change_request(replace(other, statement=render_text_to_sign(other)))["spec"],
     )
     story.world.create("persistentvolumeclaims", "late", namespace="payments", spec={})
     longer = get_change_request_name(story.delete())
@@ -230,7 +235,7 @@ def test_stale_replica_finds_a_later_round_under_a_longer_name(story, behind):
     assert story.delete(at=behind).reason is Reason.REJECTED
 
 
-def test_request_is_denied_as_unable_when_all_its_names_are_taken(story):
+def test_deletion_is_denied_when_all_possible_change_request_names_are_taken(story):
     occupy_request_names(story, 4)
     answer = story.delete()
     assert answer.reason is Reason.UNABLE
@@ -256,7 +261,9 @@ def test_change_just_before_the_live_read_is_taken_into_account(story, undo):
     assert not story.delete().allowed
 
 
-def test_covering_namespace_approval_counts_only_after_it_was_read_live(story, behind):
+def test_namespace_approval_covers_a_pvc_deletion_only_after_an_uncached_read_confirms_it(
+    story, behind
+):
     """The cache receives the approved namespace deletion only while the live read for the PVC's own
     request is running.
     """
@@ -280,7 +287,7 @@ def test_covering_namespace_approval_counts_only_after_it_was_read_live(story, b
     assert behind.ask(asked).reason is Reason.REJECTED
 
 
-def test_review_gives_up_as_unable_if_every_live_read_finds_a_new_round(story):
+def test_webhook_gives_up_and_denies_if_every_live_read_finds_a_newer_change_request(story):
     """Each live read finds yet another round, so the webhook eventually gives up and denies."""
     request_and_approve_deletion(story)
 
@@ -296,7 +303,7 @@ def test_review_gives_up_as_unable_if_every_live_read_finds_a_new_round(story):
 # ── registration ──────────────────────────────────────────────────────────────────────────────────
 
 
-def test_stale_replica_detects_that_registration_has_closed(story, behind):
+def test_stale_replica_detects_that_adding_reviewers_now_requires_approval(story, behind):
     behind.state.freeze()
     assert story.write(
         "reviewers", "dave", build_reviewer_spec("dave"), by=ADMIN, at=behind

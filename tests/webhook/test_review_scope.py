@@ -13,7 +13,7 @@ from tests.support.replicas import KIRO_USER, get_change_request_name
 from tests.webhook._reviews import PROD, request_and_approve_deletion, set_owner_reference
 
 
-def test_audit_mode_allows_the_deletion_and_records_would_refuse(story):
+def test_audit_mode_allows_the_deletion_and_records_that_it_would_have_been_denied(story):
     story.update_spec("protectedenvironments", "default", mode="Audit")
     answer = story.delete()
     assert (answer.allowed, answer.reason) == (True, Reason.AUDIT)
@@ -101,7 +101,7 @@ def test_pvc_or_volume_approval_covers_only_that_object(story):
 @pytest.mark.parametrize(
     ("group", "plural"), [("autoscaling", "horizontalpodautoscalers"), ("argoproj.io", "rollouts")]
 )
-def test_adding_an_owner_to_a_listed_object_requires_approval_like_its_deletion(
+def test_adding_an_owner_reference_to_a_protected_object_needs_approval_like_deleting_it(
     story, group, plural
 ):
     """The garbage collector would delete the object together with that owner."""
@@ -148,7 +148,7 @@ def test_deleting_an_owner_of_pvcs_requires_approval_whatever_its_kind(story):
     assert story.main.ask(asked).reason is Reason.COVERED
 
 
-def test_change_request_names_every_environment_that_protects_its_losses(story):
+def test_change_request_names_every_environment_that_protects_something_it_would_delete(story):
     """A listed kind is protected by the environments that list it, and its PVCs by all environments
     of the namespace. The reviewers of all of them must be able to approve.
     """
@@ -178,7 +178,7 @@ def test_dry_run_opens_no_change_request(story):
     assert len(story.world.list_change_requests()) == 1
 
 
-def test_dry_run_denial_mentions_confirmation_only_if_the_requester_can_confirm(story):
+def test_dry_run_denial_mentions_confirming_with_a_key_only_if_the_requester_can_do_so(story):
     story.update_spec("protectedenvironments", "default", protectFrom="People", peopleConfirm=True)
     alice = build_user_info("alice@example.com")
     assert "touched" not in story.delete(by=alice, dry_run=True).message

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from countersign.agent_rules.pods import CONTAINERS, NOTES, POD, RESTARTED_AT
-from countersign.agent_rules.rule import RuleContext, build_expression_variables
+from countersign.agent_rules.rule import RuleContext, build_cel_variables_for_request
 from countersign.api.deployers import FLUX
 from countersign.api.digests import hash_canonical_json
 from countersign.api.pod_kinds import BUILT_IN_POD_KINDS
@@ -37,63 +37,66 @@ _SIGNED_CONTAINER_FIELDS: Final = (
 _PROBES: Final = ("livenessProbe", "readinessProbe", "startupProbe")
 
 
-def build_exec_access(context: RuleContext) -> AccessRequest:
+def build_exec_access_request(rule_context: RuleContext) -> AccessRequest:
     """Return the access to approve for a pod. `exec` and `attach` are the same act, whatever the
     command.
     """
-    uid = get_uid(context.related_object)
-    sentence = f"For up to an hour, the agent could run any command in this pod, read or change its data, and act as {_describe_service_account(context)}."
-    return build_access(
-        context, "exec", build_access_change("exec", {"pod": uid}, (sentence,)), uid
+    uid = get_uid(rule_context.related_object)
+    sentence = f"For up to an hour, the agent could run any command in this pod, read or change its data, and act as {_describe_service_account(rule_context)}."
+    return build_access_request(
+        rule_context,
+        "exec",
+        build_change_to_sign_for_access("exec", {"pod": uid}, (sentence,)),
+        uid,
     )
 
 
-def build_token_access(context: RuleContext) -> AccessRequest:
-    audiences = sorted(get_list(context.request.object, "spec", "audiences"))
-    sentence = f"For up to an hour, the agent could get tokens that last one more hour, and act as {_describe_service_account(context)}."
-    bound = {"account": context.account, "audiences": audiences, "seconds": HOUR_SECONDS}
-    return build_access(
-        context,
+def build_token_access_request(rule_context: RuleContext) -> AccessRequest:
+    audiences = sorted(get_list(rule_context.request.object, "spec", "audiences"))
+    sentence = f"For up to an hour, the agent could get tokens that last one more hour, and act as {_describe_service_account(rule_context)}."
+    bound = {"account": rule_context.account, "audiences": audiences, "seconds": HOUR_SECONDS}
+    return build_access_request(
+        rule_context,
         "token",
-        build_access_change(
+        build_change_to_sign_for_access(
             "token", bound, (sentence, *format_value_lines([("audiences", audiences)]))
         ),
     )
 
 
-def build_workload_access(context: RuleContext) -> AccessRequest:
+def build_workload_access_request(rule_context: RuleContext) -> AccessRequest:
     """Return the access to approve for a workload. Creating it and updating it to the same content
     are the same act.
     """
-    bound, lines = extract_signed_workload_fields(context)
+    bound, lines = extract_workload_fields_to_sign(rule_context)
     sentence = (
-        f"This workload would run the agent's program as {_describe_service_account(context)}."
+        f"This workload would run the agent's program as {_describe_service_account(rule_context)}."
     )
-    if context.request.kind in FLUX:
-        sentence = (
-            f"Flux would apply and prune by this object as {_describe_service_account(context)}."
-        )
-    return build_access(context, "run", build_access_change("run", bound, (sentence, *lines)))
+    if rule_context.request.kind in FLUX:
+        sentence = f"Flux would apply and prune by this object as {_describe_service_account(rule_context)}."
+    return build_access_request(
+        rule_context, "run", build_change_to_sign_for_access("run", bound, (sentence, *lines))
+    )
 
 
-def extract_signed_workload_fields(context: RuleContext) -> tuple[Json, tuple[str, ...]]:
+def extract_workload_fields_to_sign(rule_context: RuleContext) -> tuple[Json, tuple[str, ...]]:
     """Return the workload's fields that the signature covers, and human-readable lines for them.
     For a custom resource, that is the whole spec.
     """
-    request = context.request
+    request = rule_context.request
     if request.resource not in BUILT_IN_POD_KINDS.get(request.group, ()):
         spec = {"spec": get_mapping(request.object, "spec")}
         return spec, format_change_lines({}, spec)
-    pod = POD.evaluate(build_expression_variables(request))
-    # Leave out volume names, since the API server and other webhooks give random names to the
-    # volumes that they add.
+    pod = POD.evaluate(build_cel_variables_for_request(request))
+    # Leave volume names out of what reviewers approve, since the API server and other webhooks give
+    # random names to the volumes that they add.
     sources = {
         get_string(each, "name"): _drop_name_field(each) for each in get_list(pod, "volumes")
     }
     volumes = sorted(sources.values(), key=render_canonical_json)
-    containers = [_extract_signed_container_fields(each) for each in _iter_containers(pod)]
+    containers = [_extract_container_fields_to_sign(each) for each in _iter_containers(pod)]
     bound: Json = {
-        "account": context.account,
+        "account": rule_context.account,
         "containers": containers,
         "volumes": volumes,
         "privileges": get_mapping(pod, "securityContext"),
@@ -127,7 +130,7 @@ def extract_signed_workload_fields(context: RuleContext) -> tuple[Json, tuple[st
     ]
     if notes := {
         key: value
-        for key, value in NOTES.evaluate(build_expression_variables(request)).items()
+        for key, value in NOTES.evaluate(build_cel_variables_for_request(request)).items()
         if key != RESTARTED_AT
     }:
         bound["annotations"] = notes
@@ -156,8 +159,8 @@ def pod_uses_secrets(pod: JsonObject) -> bool:
     )
 
 
-def _drop_name_field(part: JsonObject) -> Json:
-    return {key: value for key, value in part.items() if key != "name"}
+def _drop_name_field(manifest_section: JsonObject) -> Json:
+    return {key: value for key, value in manifest_section.items() if key != "name"}
 
 
 def _iter_containers(pod: JsonObject) -> Iterator[JsonObject]:
@@ -168,20 +171,20 @@ def _list_volume_sources(volume: JsonObject) -> list[JsonObject]:
     return list(get_list(volume, "projected", "sources")) or [volume]
 
 
-def _extract_signed_container_fields(container: JsonObject) -> Json:
+def _extract_container_fields_to_sign(container: JsonObject) -> Json:
     parts = {key: container.get(key) for key in _SIGNED_CONTAINER_FIELDS} | {
         probe: get_list(container, probe, "exec", "command") for probe in _PROBES
     }
     return {key: value for key, value in parts.items() if value}
 
 
-def _describe_service_account(context: RuleContext) -> str:
-    home = context.request.namespace
+def _describe_service_account(rule_context: RuleContext) -> str:
+    home = rule_context.request.namespace
     right = next(
         (
             each.permission
-            for each in context.privileged_accounts.reasons
-            if each.account in ((home, context.account), (home, "*"))
+            for each in rule_context.privileged_accounts.reasons
+            if each.account in ((home, rule_context.account), (home, "*"))
         ),
         None,
     )
@@ -190,17 +193,21 @@ def _describe_service_account(context: RuleContext) -> str:
         if right
         else ""
     )
-    return f"the ServiceAccount {context.account[:200]}{may}"
+    return f"the ServiceAccount {rule_context.account[:200]}{may}"
 
 
-def build_access_change(action: str, signed_fields: JsonObject, lines: tuple[str, ...]) -> Change:
-    return Change(new=f"sha256:{hash_canonical_json({action: signed_fields})}", lines=lines)
+def build_change_to_sign_for_access(
+    action: str, signed_fields: JsonObject, description_lines: tuple[str, ...]
+) -> Change:
+    return Change(
+        new=f"sha256:{hash_canonical_json({action: signed_fields})}", lines=description_lines
+    )
 
 
-def build_access(
-    context: RuleContext, action: str, signed_change: Change, uid: str = ""
+def build_access_request(
+    rule_context: RuleContext, action: str, signed_change: Change, uid: str = ""
 ) -> AccessRequest:
-    request = context.request
+    request = rule_context.request
     target = Target(
         request.group,
         request.version,

@@ -10,7 +10,13 @@ from typing import Final
 from countersign.agent_rules import accounts, acts
 from countersign.agent_rules.rule import Finding, RuleContext, RuleFilterInputs
 from countersign.api.cloud import TOKEN_CLOCK_SKEW, TOKEN_LIFETIME, CloudAccount
-from countersign.api.intent import ACTIONS, ANNOTATION_INTENT, SCOPE_KEYS, Intent, parse_intent
+from countersign.api.intent import (
+    ACTIONS,
+    ANNOTATION_INTENT,
+    SCOPE_KEYS,
+    Intent,
+    parse_cloud_intent_annotation,
+)
 from countersign.api.names import GROUP
 from countersign.api.types import Change
 from countersign.decision.coverage import find_protected_cloud_accounts
@@ -37,28 +43,33 @@ _IGNORED_ANNOTATION_PREFIXES: Final = (
 )
 
 
-def build_cloud_account_filter(account: CelTerm) -> Callable[[RuleFilterInputs], str]:
-    return lambda known: known.render_namespaced_match_cel(known.cloud, account.cel)
+def build_cloud_account_cel_filter(account_name_cel: CelTerm) -> Callable[[RuleFilterInputs], str]:
+    return lambda known: known.render_namespaced_name_match_cel(known.cloud, account_name_cel.cel)
 
 
-def evaluate_token_request(context: RuleContext) -> Finding:
-    entries, spec = _find_cloud_accounts(context), get_mapping(context.request.object, "spec")
+def evaluate_token_request(rule_context: RuleContext) -> Finding:
+    entries, spec = (
+        _find_cloud_accounts(rule_context),
+        get_mapping(rule_context.request.object, "spec"),
+    )
     if not any(list(get_list(spec, "audiences")) == [each.audience] for each in entries):
         return f"{CLOUD_TRUST_NOTE}, so reviewers can approve only tokens with the audience {entries[0].audience}. {_CLOUD_COMMAND_HINT}"
     if spec.get("expirationSeconds", acts.HOUR_SECONDS) > TOKEN_LIFETIME.total_seconds():
         return f"{CLOUD_TRUST_NOTE}, so reviewers can approve only tokens that last {render_duration(TOKEN_LIFETIME)}. {_CLOUD_COMMAND_HINT}"
-    intent = parse_intent(
-        get_string(context.request.object, "metadata", "annotations", ANNOTATION_INTENT)
+    intent = parse_cloud_intent_annotation(
+        get_string(rule_context.request.object, "metadata", "annotations", ANNOTATION_INTENT)
     )
     if intent is None:
         return f"{CLOUD_TRUST_NOTE}, and the annotation {ANNOTATION_INTENT} cannot be read. {_CLOUD_COMMAND_HINT}"
-    return acts.build_access(
-        context, "login", build_cloud_login_change(entries, spec["audiences"][0], intent)
+    return acts.build_access_request(
+        rule_context,
+        "login",
+        build_change_to_sign_for_cloud_login(entries, spec["audiences"][0], intent),
     )
 
 
-def build_cloud_login_change(
-    entries: Sequence[CloudAccount], audience: str, intent: Intent
+def build_change_to_sign_for_cloud_login(
+    cloud_accounts: Sequence[CloudAccount], audience: str, declared_command: Intent
 ) -> Change:
     """Return the change that reviewers approve for cloud credentials.
 
@@ -66,18 +77,18 @@ def build_cloud_login_change(
     than it is.
     """
     signature, session = (
-        min(each.use_within for each in entries),
-        max(each.session for each in entries),
+        min(each.use_within for each in cloud_accounts),
+        max(each.session for each in cloud_accounts),
     )
-    plan = intent.plan
+    plan = declared_command.plan
     bound = {
-        "roles": _list_cloud_roles(entries),
+        "roles": _list_cloud_roles(cloud_accounts),
         "audience": audience,
         "seconds": [int(each.total_seconds()) for each in (signature, TOKEN_LIFETIME, session)],
         "intent": {"counts": plan.counts, "listed": plan.listed, "digest": plan.digest}
         if plan
-        else intent.command,
-        **({"scope": dict(intent.scope)} if intent.scope else {}),
+        else declared_command.command,
+        **({"scope": dict(declared_command.scope)} if declared_command.scope else {}),
     }
     parts = {
         "the signature": signature,
@@ -86,115 +97,123 @@ def build_cloud_login_change(
     }
     added = ", ".join(f"{render_duration(span)} for {part}" for part, span in parts.items())
     lasts = f"{ACCESS_DURATION_TEMPLATE.format(render_duration(signature + TOKEN_LIFETIME + TOKEN_CLOCK_SKEW + session))}: {added}."
-    summary, *rest = _describe_intent(intent)
-    return acts.build_access_change(
-        "login", bound, (f"Log in as {_describe_cloud_role(entries)}. {summary}", lasts, *rest)
+    summary, *rest = _describe_declared_command(declared_command)
+    return acts.build_change_to_sign_for_access(
+        "login",
+        bound,
+        (f"Log in as {_describe_cloud_role(cloud_accounts)}. {summary}", lasts, *rest),
     )
 
 
-def _describe_intent(intent: Intent) -> Iterator[str]:
-    scope = [f"{key}: {intent.scope[key]}" for key in SCOPE_KEYS if key in intent.scope]
-    if plan := intent.plan:
-        yield f"Plan: {_format_action_counts(plan.counts) or 'no changes'}."
+def _describe_declared_command(declared_command: Intent) -> Iterator[str]:
+    scope = [
+        f"{key}: {declared_command.scope[key]}"
+        for key in SCOPE_KEYS
+        if key in declared_command.scope
+    ]
+    if plan := declared_command.plan:
+        yield f"Plan: {_format_terraform_action_counts(plan.counts) or 'no changes'}."
         yield f"This list comes from the agent's machine. {_FULL_ROLE_WARNING}"
         yield from scope
         yield from (f"{action} {address}" for action, address in plan.listed)
-        if plan.unlisted_counts:
-            yield f"Not listed: {_format_action_counts(plan.unlisted_counts)}."
+        if plan.unlisted_action_counts:
+            yield f"Not listed: {_format_terraform_action_counts(plan.unlisted_action_counts)}."
         return
     yield "No saved plan says what would be destroyed."
     yield (
         f"This command comes from the agent's machine. {_FULL_ROLE_WARNING}"
-        if intent.command
+        if declared_command.command
         else _FULL_ROLE_WARNING
     )
-    if intent.command:
-        yield f"command: {intent.command}"
+    if declared_command.command:
+        yield f"command: {declared_command.command}"
     yield from scope
-    if "plan files" in intent.scope:
+    if "plan files" in declared_command.scope:
         yield "The approval is bound to these files in that folder. What they change is not listed, and the command may use other files."
     elif scope:
         yield "The approval is not bound to any saved plan or script that this command uses."
 
 
-def _format_action_counts(counts: Mapping[str, int]) -> str:
+def _format_terraform_action_counts(counts: Mapping[str, int]) -> str:
     return ", ".join(f"{counts[action]} to {action}" for action in ACTIONS if counts.get(action))
 
 
-def evaluate_token_secret(_: RuleContext) -> Finding:
+def deny_cloud_account_token_secret(_: RuleContext) -> Finding:
     return f"{CLOUD_TRUST_NOTE}, and a token in a Secret never expires, so it cannot be approved. {_CLOUD_COMMAND_HINT}"
 
 
-def evaluate_workload(context: RuleContext) -> Finding:
-    if unnamed := accounts.deny_generated_name(context.request):
+def evaluate_workload_using_cloud_account(rule_context: RuleContext) -> Finding:
+    if unnamed := accounts.deny_workload_with_generate_name(rule_context.request):
         return unnamed
-    bound, lines = acts.extract_signed_workload_fields(context)
-    sentence = f"For as long as it exists, this workload could do all that {_describe_cloud_role(_find_cloud_accounts(context))} may."
-    return _build_cloud_access(context, "run", bound, (sentence, *lines))
+    bound, lines = acts.extract_workload_fields_to_sign(rule_context)
+    sentence = f"For as long as it exists, this workload could do all that {_describe_cloud_role(_find_cloud_accounts(rule_context))} may."
+    return _build_cloud_access_request(rule_context, "run", bound, (sentence, *lines))
 
 
-def evaluate_pod_exec(context: RuleContext) -> Finding:
-    if context.related_object is None:
-        return accounts.evaluate_pod_exec(context)
-    uid = get_uid(context.related_object)
-    sentence = f"Any command in this pod could do all that {_describe_cloud_role(_find_cloud_accounts(context))} may. Its tokens and programs outlast the signature."
-    return _build_cloud_access(context, "exec", {"pod": uid}, (sentence,), uid)
+def evaluate_pod_exec(rule_context: RuleContext) -> Finding:
+    if rule_context.related_object is None:
+        return accounts.evaluate_pod_exec(rule_context)
+    uid = get_uid(rule_context.related_object)
+    sentence = f"Any command in this pod could do all that {_describe_cloud_role(_find_cloud_accounts(rule_context))} may. Its tokens and programs outlast the signature."
+    return _build_cloud_access_request(rule_context, "exec", {"pod": uid}, (sentence,), uid)
 
 
-def evaluate_annotation_change(context: RuleContext) -> Finding:
+def evaluate_annotation_change(rule_context: RuleContext) -> Finding:
     """Evaluate a change to a cloud ServiceAccount's annotations. Creating it counts too, since the
     cloud provider trusts its name and not its UID.
     """
     old, new = (
-        _get_relevant_annotations(context.request.old_object),
-        _get_relevant_annotations(context.request.object),
+        _get_annotations_needing_approval(rule_context.request.old_object),
+        _get_annotations_needing_approval(rule_context.request.object),
     )
     if old == new:
         return None
-    sentence = f"Annotations choose the cloud role of this account's pods. It is registered as {_describe_cloud_role(_find_cloud_accounts(context))}."
+    sentence = f"Annotations choose the cloud role of this account's pods. It is registered as {_describe_cloud_role(_find_cloud_accounts(rule_context))}."
     lines = format_change_lines(
         {"annotations": old} if old else {}, {"annotations": new} if new else {}
     )
-    return _build_cloud_access(context, "annotate", {"old": old, "new": new}, (sentence, *lines))
+    return _build_cloud_access_request(
+        rule_context, "annotate", {"old": old, "new": new}, (sentence, *lines)
+    )
 
 
-def _get_relevant_annotations(account: JsonObject | None) -> Json:
+def _get_annotations_needing_approval(service_account: JsonObject | None) -> Json:
     return {
         key: value
-        for key, value in get_string_map(account, "metadata", "annotations").items()
+        for key, value in get_string_map(service_account, "metadata", "annotations").items()
         if not key.startswith(_IGNORED_ANNOTATION_PREFIXES)
     }
 
 
-def _build_cloud_access(
-    context: RuleContext,
+def _build_cloud_access_request(
+    rule_context: RuleContext,
     action: str,
     signed_fields: JsonObject,
-    lines: tuple[str, ...],
+    description_lines: tuple[str, ...],
     uid: str = "",
 ) -> Finding:
-    return acts.build_access(
-        context,
+    return acts.build_access_request(
+        rule_context,
         action,
-        acts.build_access_change(
+        acts.build_change_to_sign_for_access(
             action,
-            {**signed_fields, "roles": _list_cloud_roles(_find_cloud_accounts(context))},
-            lines,
+            {**signed_fields, "roles": _list_cloud_roles(_find_cloud_accounts(rule_context))},
+            description_lines,
         ),
         uid,
     )
 
 
-def _find_cloud_accounts(context: RuleContext) -> Sequence[CloudAccount]:
+def _find_cloud_accounts(rule_context: RuleContext) -> Sequence[CloudAccount]:
     return find_protected_cloud_accounts(
-        context.request.namespace, context.account, context.snapshot
+        rule_context.request.namespace, rule_context.account, rule_context.snapshot
     )
 
 
-def _list_cloud_roles(entries: Sequence[CloudAccount]) -> list[str]:
-    return sorted({each.role for each in entries})
+def _list_cloud_roles(cloud_accounts: Sequence[CloudAccount]) -> list[str]:
+    return sorted({each.role for each in cloud_accounts})
 
 
-def _describe_cloud_role(entries: Sequence[CloudAccount]) -> str:
-    first, *others = _list_cloud_roles(entries)
+def _describe_cloud_role(cloud_accounts: Sequence[CloudAccount]) -> str:
+    first, *others = _list_cloud_roles(cloud_accounts)
     return f"one of {len(others) + 1} roles (environments disagree)" if others else first

@@ -21,9 +21,12 @@ from countersign.kube.terms import (
 _SCHEDULE_FIELDS: Final = ("interval", "retryInterval", "suspend")
 _HEALTH_CHECK_FIELDS: Final = ("healthCheckExprs", "healthChecks", "timeout", "wait")
 _TRIGGER_ANNOTATIONS: Final = (
-    "reconcile.fluxcd.io/forceAt",  # forces a Helm upgrade, which runs the release's hooks
-    "reconcile.fluxcd.io/resetAt",  # restarts a HelmRelease's remediation, which may uninstall it
-    "argocd.argoproj.io/deletion-approved",  # confirms a prune that waits for a person
+    # this annotation forces a Helm upgrade, which runs the release's hooks
+    "reconcile.fluxcd.io/forceAt",
+    # this annotation restarts a HelmRelease's remediation, which may uninstall it
+    "reconcile.fluxcd.io/resetAt",
+    # this annotation confirms an Argo CD prune that waits for a person
+    "argocd.argoproj.io/deletion-approved",
     "argocd-image-updater.argoproj.io/",
 )
 _SKIP_RECONCILE: Final = "argocd.argoproj.io/skip-reconcile"
@@ -31,9 +34,9 @@ _AUTOMATED: Final = "spec.syncPolicy.automated"
 _NOTES, _OLD_NOTES = (tree.get_field("metadata.annotations", {}) for tree in (NEW, OLD))
 
 
-def _changes_fields_except(path: str, harmless: Iterable[str]) -> CelTerm:
+def _changes_fields_except(path: str, harmless_fields: Iterable[str]) -> CelTerm:
     """Whether an update changes a member of the map at `path`, other than the harmless ones."""
-    new, old, names = NEW.get_field(path, {}), OLD.get_field(path, {}), tuple(harmless)
+    new, old, names = NEW.get_field(path, {}), OLD.get_field(path, {}), tuple(harmless_fields)
 
     def is_changed_field(key: CelTerm) -> CelTerm:
         return ~key.is_in(names) & ~new.get_map_value(key).equals(old.get_map_value(key))
@@ -41,29 +44,29 @@ def _changes_fields_except(path: str, harmless: Iterable[str]) -> CelTerm:
     return new.exists("field", is_changed_field) | old.exists("field", is_changed_field)
 
 
-def _turns_on_flag(path: str) -> CelTerm:
-    return NEW.get_field(path, default=False) & ~OLD.get_field(path, default=False)
+def _turns_on_boolean_field(field_path: str) -> CelTerm:
+    return NEW.get_field(field_path, default=False) & ~OLD.get_field(field_path, default=False)
 
 
-def _has_automated_sync(application: CelTerm) -> CelTerm:
-    return application.has_field(_AUTOMATED) & application.get_field(
+def _has_automated_sync(argo_application: CelTerm) -> CelTerm:
+    return argo_application.has_field(_AUTOMATED) & argo_application.get_field(
         f"{_AUTOMATED}.enabled", default=True
     )
 
 
-def _is_destructive_sync(sync: CelTerm) -> CelTerm:
+def _is_destructive_argo_sync(sync_operation: CelTerm) -> CelTerm:
     """Whether an operation prunes, forces, or overrides the source or the options of the spec."""
     known = ("dryRun", "prune", "resources", "revision", "syncOptions", "syncStrategy")
-    revision = sync.get_field("revision")
+    revision = sync_operation.get_field("revision")
     return join_terms_with_or(
-        sync.exists("field", lambda field: ~field.is_in(known)),
+        sync_operation.exists("field", lambda field: ~field.is_in(known)),
         *(
-            sync.get_field(path, default=False)
+            sync_operation.get_field(path, default=False)
             for path in ("prune", "syncStrategy.apply.force", "syncStrategy.hook.force")
         ),
         ~revision.equals("")
         & ~revision.equals(NEW.get_field("spec.source.targetRevision", "HEAD")),
-        sync.get_field("syncOptions", []).exists(
+        sync_operation.get_field("syncOptions", []).exists(
             "option", lambda option: ~option.is_in(NEW.get_field("spec.syncPolicy.syncOptions", []))
         ),
     )
@@ -102,13 +105,16 @@ AFFECTS_ARGO_CD_SYNC: Final = join_terms_with_or(
         join_terms_with_or(
             _changes_fields_except("spec", ("info", "revisionHistoryLimit", "syncPolicy")),
             _changes_fields_except("spec.syncPolicy", ("automated", "retry")),
-            _turns_on_flag(f"{_AUTOMATED}.prune"),
-            _turns_on_flag(f"{_AUTOMATED}.allowEmpty"),
-            # A new revision or new sync options in the spec are already detected above.
+            _turns_on_boolean_field(f"{_AUTOMATED}.prune"),
+            _turns_on_boolean_field(f"{_AUTOMATED}.allowEmpty"),
+            # Check only the requested Argo CD sync operation here: the conditions above already
+            # detect a new revision or new sync options in the spec.
             has_field_changed("operation")
-            & NEW.get_field("operation.sync", {}).bind_as("sync", _is_destructive_sync),
-            # An Application's status is not a subresource, and Argo CD continues whichever
-            # operation it finds there.
+            & NEW.get_field("operation.sync", {}).bind_to_cel_variable(
+                "sync", _is_destructive_argo_sync
+            ),
+            # An Argo CD Application's status is not a subresource, so any update can write it, and
+            # Argo CD continues whichever sync operation it finds there.
             has_field_changed("status.operationState"),
             _TRIGGERED,
         ),

@@ -24,62 +24,70 @@ SOURCE_DENIAL: Final = f"Agents may not change a source from which Flux may depl
 RESUME_DENIAL: Final = "Resuming an object that somebody else suspended requires approval, which Countersign cannot request now. Ask the person you work for to resume it."
 
 
-def evaluate_flux_source_change(context: RuleContext) -> Finding:
+def evaluate_flux_source_change(rule_context: RuleContext) -> Finding:
     """A Flux source is evaluated like the most privileged Kustomization or HelmRelease that deploys
     from it.
     """
     privileged = []
-    for consumer in context.consumers:
+    for consumer in rule_context.consumers:
         namespace = consumer.reference.namespace
         as_consumer = replace(
-            context, request=replace(context.request, namespace=namespace), account=consumer.account
+            rule_context,
+            request=replace(rule_context.request, namespace=namespace),
+            account=consumer.account,
         )
         is_cloud = bool(
             consumer.account
-            and find_environments_with_cloud_account(namespace, context.snapshot, consumer.account)
+            and find_environments_with_cloud_account(
+                namespace, rule_context.snapshot, consumer.account
+            )
         )
         if (
             not consumer.account
-            or accounts.explain_unapprovable_access(as_consumer, "deploy as")
-            # The environment that lists a cloud account only applies to requests in that
-            # ServiceAccount's namespace.
-            or (is_cloud and namespace != context.request.namespace)
+            or accounts.explain_why_access_cannot_be_approved(as_consumer, "deploy as")
+            # A ProtectedEnvironment protects a cloud ServiceAccount only against requests in that
+            # ServiceAccount's namespace, so deny changing a Flux source in another namespace.
+            or (is_cloud and namespace != rule_context.request.namespace)
         ):
-            return f"{SOURCE_DENIAL} It is used by {_describe_consumer(consumer)}."
-        if is_cloud or accounts.is_privileged_account(as_consumer):
+            return f"{SOURCE_DENIAL} It is used by {_describe_flux_source_consumer(consumer)}."
+        if is_cloud or accounts.uses_privileged_service_account(as_consumer):
             privileged.append(consumer)
     if not privileged:
         return None
     names = sorted({f"{each.reference.namespace}/{each.account}" for each in privileged})
     others = f", and as {len(names) - 1} more" if len(names) > 1 else ""
     sentence = f"Flux would apply and prune by this source as the privileged ServiceAccount {names[0][:200]}{others}."
-    bound = {"spec": get_mapping(context.request.object, "spec"), "accounts": names}
-    return acts.build_access(
-        context,
+    bound = {"spec": get_mapping(rule_context.request.object, "spec"), "accounts": names}
+    return acts.build_access_request(
+        rule_context,
         "change",
-        acts.build_access_change("change", bound, (sentence, *_describe_new_spec(context))),
+        acts.build_change_to_sign_for_access(
+            "change", bound, (sentence, *_describe_new_spec(rule_context))
+        ),
     )
 
 
-def evaluate_sync_resume(context: RuleContext) -> Finding:
-    if context.suspended_by_requester:
+def evaluate_gitops_sync_resume(rule_context: RuleContext) -> Finding:
+    if rule_context.suspended_by_requester:
         return None
-    uid = context.request.target_uid
+    uid = rule_context.request.target_uid
     sentence = "The agent is not known to have suspended this object. Once it is resumed, all that has changed meanwhile is applied, and may be pruned."
-    bound = {"object": uid, "spec": get_mapping(context.request.object, "spec")}
-    return acts.build_access(
-        context,
+    bound = {"object": uid, "spec": get_mapping(rule_context.request.object, "spec")}
+    return acts.build_access_request(
+        rule_context,
         "resume",
-        acts.build_access_change("resume", bound, (sentence, *_describe_new_spec(context))),
+        acts.build_change_to_sign_for_access(
+            "resume", bound, (sentence, *_describe_new_spec(rule_context))
+        ),
         uid,
     )
 
 
-def _describe_new_spec(context: RuleContext) -> tuple[str, ...]:
+def _describe_new_spec(rule_context: RuleContext) -> tuple[str, ...]:
     """Describe the whole new spec rather than a diff, since the digest does not cover the old spec."""
-    return format_change_lines({}, {"spec": get_mapping(context.request.object, "spec")})
+    return format_change_lines({}, {"spec": get_mapping(rule_context.request.object, "spec")})
 
 
-def _describe_consumer(consumer: FluxSourceConsumer) -> str:
+def _describe_flux_source_consumer(consumer: FluxSourceConsumer) -> str:
     reference = consumer.reference
     return f"{reference.kind.resource}/{reference.name} in {reference.namespace}"

@@ -26,7 +26,7 @@ from countersign.api.types import (
 from countersign.kube.cel import quote_string_list
 from countersign.kube.document import Json
 from countersign.kube.terms import ALWAYS, NAMESPACE
-from countersign.policies.agent_label import list_labelled_kinds
+from countersign.policies.agent_label import list_kinds_that_get_agent_label
 from countersign.policies.matching import build_is_human_cel
 from countersign.policies.objects import (
     AdmissionObject,
@@ -35,8 +35,8 @@ from countersign.policies.objects import (
     build_agent_policy_spec,
     build_client_config,
     build_label_object_selector,
-    build_match_condition_entry,
     build_match_constraints,
+    build_named_match_condition,
     build_namespace_name_selector,
     build_validating_policy,
     build_validation,
@@ -85,17 +85,19 @@ class CompiledAgentRules:
     policies: Sequence[AdmissionObject] = ()
 
 
-def compile_agent_rules(
+def compile_agent_rules_to_admission_config(
     cluster_config: ClusterConfig,
     privileged_accounts: PrivilegedAccounts,
     identities: Sequence[AgentIdentity],
-    shards: Sequence[AgentShard],
+    agent_shards: Sequence[AgentShard],
     environments: Sequence[ProtectedEnvironment],
 ) -> CompiledAgentRules:
     people = list(
-        _build_cloud_entries_for_people(cluster_config, privileged_accounts, shards, environments)
+        _build_cloud_webhooks_for_humans(
+            cluster_config, privileged_accounts, agent_shards, environments
+        )
     )
-    if not shards:
+    if not agent_shards:
         return CompiledAgentRules(people)
     agents = {
         each
@@ -110,15 +112,16 @@ def compile_agent_rules(
         _list_protected_cloud_accounts(environments),
     )
     clouds = {place for place, _ in known.cloud}
-    placed = _assign_rules_to_entries(cluster_config, environments)
+    placed = _assign_agent_rules_to_webhooks(cluster_config, environments)
     entering = placed.pop(_PODS_ENTRY)
-    # Only the webhook can read the pod, so it receives every `exec`. Older webhook versions
-    # evaluate it at their own URL path, and leave some checks to an admission policy.
+    # Only the webhook can read the target pod, so it receives every `exec` by an agent. Older
+    # webhook versions evaluate `exec` at a separate URL path, and leave some checks to an admission
+    # policy.
     entries = [
         build_webhook_entry(
-            cluster_config, _PODS_ENTRY, _build_resource_rules(entering), match_agents(shards)
+            cluster_config, _PODS_ENTRY, _build_resource_rules(entering), match_agents(agent_shards)
         )
-        | ({} if cluster_config.older_webhooks else _build_client_config(cluster_config))
+        | ({} if cluster_config.older_webhooks else _build_webhook_client_config(cluster_config))
     ]
     if cluster_config.older_webhooks:
         placed[_CREDENTIALS_ENTRY] += [
@@ -136,8 +139,8 @@ def compile_agent_rules(
         ]
     can_ask = (
         not cluster_config.older_webhooks
-        and len(shards) == 1
-        and len(shards[0].match_cel) <= _MAX_AGENT_CEL_LENGTH
+        and len(agent_shards) == 1
+        and len(agent_shards[0].match_cel) <= _MAX_AGENT_CEL_LENGTH
     )
     enforced = any(each.mode is Mode.ENFORCE for each in environments)
     policies: list[AdmissionObject] = []
@@ -161,17 +164,19 @@ def compile_agent_rules(
         )
         if asked:
             entries.append(
-                _build_webhook_entry(cluster_config, name, asked, selectors, shards[0], known)
+                _build_agent_rules_webhook(
+                    cluster_config, name, asked, selectors, agent_shards[0], known
+                )
             )
         if policy_rules := [
             (row, asks) for row, asks in policy_rules if enforced or row.denies_in_audit
         ]:
-            policies += _build_fallback_policy(
+            policies += _build_fallback_admission_policy(
                 cluster_config,
                 name,
                 policy_rules,
                 selectors,
-                shards,
+                agent_shards,
                 replace(known, max_list_length=_MAX_LIST_LENGTH_IN_POLICY),
             )
     return CompiledAgentRules([*entries, *people], policies)
@@ -187,10 +192,10 @@ def _list_protected_cloud_accounts(
     }
 
 
-def _build_cloud_entries_for_people(
+def _build_cloud_webhooks_for_humans(
     cluster_config: ClusterConfig,
     privileged_accounts: PrivilegedAccounts,
-    shards: Sequence[AgentShard],
+    agent_shards: Sequence[AgentShard],
     environments: Sequence[ProtectedEnvironment],
 ) -> Iterator[Json]:
     """Yield webhook entries for the cloud accounts of environments in which people also need
@@ -214,8 +219,8 @@ def _build_cloud_entries_for_people(
         if row.cloud
     ]
     others = (
-        [build_match_condition_entry("not-an-agent", f"!({shards[0].match_cel})")]
-        if len(shards) == 1
+        [build_named_match_condition("not-an-agent", f"!({agent_shards[0].match_cel})")]
+        if len(agent_shards) == 1
         else []
     )
     for name, accounts in (
@@ -230,7 +235,7 @@ def _build_cloud_entries_for_people(
             meets = " || ".join(
                 _render_rule_match_cel(row, asks, rows, known) for row, asks in rows
             )
-            uses = build_match_condition_entry(
+            uses = build_named_match_condition(
                 "a-person-uses-a-cloud-account",
                 f"{build_is_human_cel()} && {known.render_in_list_cel(places)} && [{_RESOURCE_CEL}].exists(kind, {meets})",
             )
@@ -243,12 +248,12 @@ def _build_cloud_entries_for_people(
             )
             yield (
                 made
-                | _build_client_config(cluster_config)
+                | _build_webhook_client_config(cluster_config)
                 | {"namespaceSelector": build_namespace_name_selector(places)}
             )
 
 
-def _assign_rules_to_entries(
+def _assign_agent_rules_to_webhooks(
     cluster_config: ClusterConfig, environments: Sequence[ProtectedEnvironment]
 ) -> dict[str, list[tuple[AgentRule, frozenset[_ResourceOperation]]]]:
     """Return the agent rules of each webhook entry.
@@ -258,14 +263,15 @@ def _assign_rules_to_entries(
 
     Kinds that hold data are written rarely, so their protection does not depend on a label.
     """
-    kinds = list_labelled_kinds(cluster_config, environments)
+    kinds = list_kinds_that_get_agent_label(cluster_config, environments)
     listed = [
         kind
         for each in environments
         for kind in each.resources
         if "." not in kind.group or kind.group.endswith(".k8s.io")
     ]
-    # Leave out Nodes, since each kubelet updates its Node's status constantly.
+    # Do not send Node status updates to the webhook, since each kubelet updates its Node's status
+    # constantly.
     protected_kinds = [
         row.resource for row in DELETIONS if row.resource not in SHARED_INFRASTRUCTURE_KINDS
     ]
@@ -274,16 +280,22 @@ def _assign_rules_to_entries(
     ]
     labelled = set(kinds) - set(DATA)
 
-    def assign_operations(
-        rule: ResourceRule, *, anywhere: bool
+    def assign_operations_to_webhooks(
+        resource_rule: ResourceRule, *, in_any_namespace: bool
     ) -> Iterator[tuple[str, _ResourceOperation]]:
-        named = [GroupResource(rule.group, each) for each in rule.resources]
-        for kind in kinds if rule is LABELLED_KINDS else statuses if rule is STATUSES else named:
-            name = _ESCALATION_ENTRY if kind in labelled and not anywhere else _DATA_ENTRY
-            for operation in rule.operations:
+        named = [GroupResource(resource_rule.group, each) for each in resource_rule.resources]
+        for kind in (
+            kinds
+            if resource_rule is LABELLED_KINDS
+            else statuses
+            if resource_rule is STATUSES
+            else named
+        ):
+            name = _ESCALATION_ENTRY if kind in labelled and not in_any_namespace else _DATA_ENTRY
+            for operation in resource_rule.operations:
                 yield (
                     name
-                    if rule is LABELLED_KINDS or anywhere
+                    if resource_rule is LABELLED_KINDS or in_any_namespace
                     else _ENTRY_BY_RESOURCE.get(kind.resource, name),
                     _ResourceOperation(kind.group, kind.resource, operation),
                 )
@@ -300,7 +312,9 @@ def _assign_rules_to_entries(
         found = [
             each
             for rule in row.on
-            for each in assign_operations(rule, anywhere=row.only_unrecorded_secrets)
+            for each in assign_operations_to_webhooks(
+                rule, in_any_namespace=row.only_unrecorded_secrets
+            )
         ]
         for name in {name for name, _ in found}:
             placed[name].append((row, frozenset(ask for place, ask in found if place == name)))
@@ -327,35 +341,35 @@ def _split_rules_for_gardener(
     ]
 
 
-def _build_client_config(cluster_config: ClusterConfig) -> Json:
+def _build_webhook_client_config(cluster_config: ClusterConfig) -> Json:
     return {
         "clientConfig": build_client_config(cluster_config, AGENT_RULES_PATH + OUTAGE_HINT_PATH)
     }
 
 
-def _build_webhook_entry(
+def _build_agent_rules_webhook(
     cluster_config: ClusterConfig,
     name: str,
     agent_rules: _RulesWithOperations,
     selectors: Mapping[str, Json],
-    shard: AgentShard,
-    inputs: RuleFilterInputs,
+    agent_shard: AgentShard,
+    filter_inputs: RuleFilterInputs,
 ) -> Json:
     """Build an entry with a single match condition. The API server evaluates every condition for
     every requester, but short-circuits within one.
     """
     meets = " || ".join(
-        _render_rule_match_cel(row, asks, agent_rules, inputs) for row, asks in agent_rules
+        _render_rule_match_cel(row, asks, agent_rules, filter_inputs) for row, asks in agent_rules
     )
     conditions = [
-        build_match_condition_entry(
+        build_named_match_condition(
             "an-agent-meets-a-rule",
-            f"({shard.match_except_controllers_cel}) && [{_RESOURCE_CEL}].exists(kind, {meets})",
+            f"({agent_shard.match_except_controllers_cel}) && [{_RESOURCE_CEL}].exists(kind, {meets})",
         )
     ]
     made = (
         build_webhook_entry(cluster_config, name, (), conditions)
-        | _build_client_config(cluster_config)
+        | _build_webhook_client_config(cluster_config)
         | {
             **selectors,
             "rules": build_match_constraints(*_build_resource_rules(agent_rules))["resourceRules"],
@@ -372,13 +386,13 @@ def _build_webhook_entry(
     return made
 
 
-def _build_fallback_policy(
+def _build_fallback_admission_policy(
     cluster_config: ClusterConfig,
     name: str,
     agent_rules: _RulesWithOperations,
     selectors: Mapping[str, Json],
-    shards: Sequence[AgentShard],
-    inputs: RuleFilterInputs,
+    agent_shards: Sequence[AgentShard],
+    filter_inputs: RuleFilterInputs,
 ) -> list[AdmissionObject]:
     """Build the admission policy that enforces these rules without the webhook.
 
@@ -387,7 +401,7 @@ def _build_fallback_policy(
     """
     checks = [
         build_validation(
-            f"!variables.agent || ![{_RESOURCE_CEL}].exists(kind, {_render_rule_match_cel(row, asks, agent_rules, inputs)})",
+            f"!variables.agent || ![{_RESOURCE_CEL}].exists(kind, {_render_rule_match_cel(row, asks, agent_rules, filter_inputs)})",
             row.denial_message,
         )
         for row, asks in agent_rules
@@ -396,7 +410,7 @@ def _build_fallback_policy(
         cluster_config,
         f"countersign-{name}",
         build_agent_policy_spec(
-            shards,
+            agent_shards,
             {**build_match_constraints(*_build_resource_rules(agent_rules)), **selectors},
             checks,
         ),
@@ -416,13 +430,13 @@ def _build_resource_rules(agent_rules: _RulesWithOperations) -> list[ResourceRul
 def _render_rule_match_cel(
     agent_rule: AgentRule,
     operations: frozenset[_ResourceOperation],
-    entry_rules: _RulesWithOperations,
-    inputs: RuleFilterInputs,
+    webhook_rules: _RulesWithOperations,
+    filter_inputs: RuleFilterInputs,
 ) -> str:
     """Return CEL that checks whether a request that the entry's resource rules selected also
     matches this agent rule.
     """
-    others = {ask for _, each in entry_rules for ask in each} - operations
+    others = {ask for _, each in webhook_rules for ask in each} - operations
     by_operations: dict[tuple[str, ...], set[_ResourceOperation]] = {}
     for ask in sorted(operations):
         by_operations.setdefault(
@@ -435,23 +449,23 @@ def _render_rule_match_cel(
         [
             f"({kinds})",
             *([] if agent_rule.when is ALWAYS else [agent_rule.when.cel]),
-            *([agent_rule.narrow(inputs)] if agent_rule.narrow else []),
+            *([agent_rule.narrow(filter_inputs)] if agent_rule.narrow else []),
         ]
     )
 
 
 def _render_operation_match_cel(
-    operations: set[_ResourceOperation], others: set[_ResourceOperation]
+    operations: set[_ResourceOperation], other_operations: set[_ResourceOperation]
 ) -> str:
-    """Return CEL that distinguishes `operations` from `others`.
+    """Return CEL that distinguishes `operations` from `other_operations`.
 
     It compares only the fields in which they differ.
     """
     tests = []
     for place, field in ((2, "request.operation"), (1, "kind"), (0, "request.resource.group")):
         values = {ask[place] for ask in operations}
-        alike = {ask for ask in others if ask[place] in values}
-        if alike != others:
+        alike = {ask for ask in other_operations if ask[place] in values}
+        if alike != other_operations:
             tests.append(f"{field} in {quote_string_list(sorted(values))}")
-        others = alike
+        other_operations = alike
     return " && ".join(tests) or ALWAYS.cel

@@ -25,7 +25,8 @@ _POD_SPEC_PATHS: Final = {
 _SERVICE_ACCOUNT_PATHS: Final = (
     "spec.serviceAccountName",
     "spec.template.spec.serviceAccountName",
-    "spec.template.spec.serviceAccount",  # the field's old name, which the API server still accepts
+    # the old name of `serviceAccountName`, which the API server still accepts
+    "spec.template.spec.serviceAccount",
     "spec.taskRunTemplate.serviceAccountName",
     "spec.workflowSpec.serviceAccountName",
     "spec.jobTargetRef.template.spec.serviceAccountName",
@@ -58,7 +59,7 @@ def has_node_access(pod: CelTerm) -> CelTerm:
         pod.get_field("volumes", []).exists("volume", lambda volume: volume.has_field("hostPath")),
         containers.exists(
             "one",
-            lambda one: one.get_field("securityContext", {}).bind_as(
+            lambda one: one.get_field("securityContext", {}).bind_to_cel_variable(
                 "context", _is_privileged_container
             ),
         ),

@@ -79,16 +79,18 @@ class RuleFilterInputs:
         listed = quote_string_list(sorted(names))
         return TRUE if "*" in names or len(listed) > self.max_list_length else f"{text} in {listed}"
 
-    def render_namespaced_match_cel(self, names: Collection[NamespacedName], name: str) -> str:
+    def render_namespaced_name_match_cel(
+        self, names: Collection[NamespacedName], name_cel: str
+    ) -> str:
         """Return CEL that checks whether a ServiceAccount or Role in the request's namespace is one
         of the names.
         """
         single = {(place, each) for place, each in names if each != "*"}
         found = self.render_in_list_cel(
-            {"/".join(each) for each in single}, f'{NAMESPACE.cel} + "/" + {name}'
+            {"/".join(each) for each in single}, f'{NAMESPACE.cel} + "/" + {name_cel}'
         )
         if found == TRUE:
-            found = self.render_in_list_cel({each for _, each in single}, name)
+            found = self.render_in_list_cel({each for _, each in single}, name_cel)
         return f"({self.render_in_list_cel({place for place, each in names if each == '*'})} || {found})"
 
 
@@ -129,19 +131,19 @@ class AgentRule:
     """Whether the rule only applies while the history does not record the contents of Secrets."""
     lookup: RuleLookup | None = None
 
-    def evaluate_request(self, context: RuleContext) -> Finding:
+    def evaluate_request(self, rule_context: RuleContext) -> Finding:
         """Evaluate a request that matches this rule. Return a denial message, an access to approve,
         or None to allow it.
         """
         if self.evaluator is None:
             return self.denial_message
-        if self.account and not context.account:
+        if self.account and not rule_context.account:
             return None
         if self.cloud and not find_environments_with_cloud_account(
-            context.request.namespace, context.snapshot, context.account
+            rule_context.request.namespace, rule_context.snapshot, rule_context.account
         ):
             return None
-        return self.evaluator(context)
+        return self.evaluator(rule_context)
 
     def matches_request(self, request: Request) -> bool:
         part = f"/{request.subresource}" if request.subresource else ""
@@ -152,10 +154,12 @@ class AgentRule:
             and not names.isdisjoint(rule.resources)
             for rule in self.on
         )
-        return is_named and bool(self.when.evaluate(build_expression_variables(request)))
+        return is_named and bool(self.when.evaluate(build_cel_variables_for_request(request)))
 
 
-def build_expression_variables(request: Request, related_object: JsonObject | None = None) -> Json:
+def build_cel_variables_for_request(
+    request: Request, related_object: JsonObject | None = None
+) -> Json:
     """Return the request as the variables against which a `CelTerm` is evaluated."""
     asked = {
         "name": request.name,

@@ -16,8 +16,9 @@ from countersign.kube.terms import NEW, OLD, CelTerm
 from countersign.policies.matching import USERNAME
 from countersign.policies.metadata import CREATOR
 
-# Helm deletes old release Secrets in each upgrade, and Kubernetes regenerates tokens. A Secret's
-# type is immutable.
+# Deleting Secrets of these types needs no approval: Helm deletes old release Secrets in each
+# upgrade, and Kubernetes regenerates tokens. An agent cannot change a Secret to such a type,
+# because the type is immutable.
 _EXEMPT_SECRET_TYPES: Final = ("helm.sh/release.v1", "kubernetes.io/service-account-token")
 _OLD_DATA: Final = OLD.get_field("data", {})
 _DATA_LOSS_WARNING: Final = (
@@ -25,40 +26,40 @@ _DATA_LOSS_WARNING: Final = (
 )
 
 
-def _loses_secret_value(key: CelTerm) -> CelTerm:
-    is_gone = NEW.equals(None) | NEW.get_field("data", {}).get_map_value(key).equals("")
-    return ~_OLD_DATA.get_map_value(key).equals("") & is_gone
+def _erases_secret_value(data_key: CelTerm) -> CelTerm:
+    is_gone = NEW.equals(None) | NEW.get_field("data", {}).get_map_value(data_key).equals("")
+    return ~_OLD_DATA.get_map_value(data_key).equals("") & is_gone
 
 
 ERASES: Final = ~OLD.get_field("type").is_in(_EXEMPT_SECRET_TYPES) & _OLD_DATA.exists(
-    "key", _loses_secret_value
+    "key", _erases_secret_value
 )
 
 
-def render_not_creator_cel(_: RuleFilterInputs) -> str:
+def render_requester_is_not_creator_cel(_: RuleFilterInputs) -> str:
     """Return CEL that checks that the requester did not create the Secret."""
     is_labelled = f"{quote_string(LABEL_AGENT)} in oldObject.metadata.?labels.orValue({{}})"
     return f"!({is_labelled} && {CREATOR.old_value} == {USERNAME})"
 
 
-def evaluate_secret_erasure(context: RuleContext) -> Finding:
+def evaluate_secret_erasure(rule_context: RuleContext) -> Finding:
     """Deleting and emptying a Secret are the same act. The approval covers the Secret's UID, since
     a digest of the data could reveal the values.
     """
-    request = context.request
+    request = rule_context.request
     metadata_checks = (
         get_string_map(request.old_object, "metadata", each) for each in ("labels", "annotations")
     )
-    namespace = context.snapshot.namespaces.get(request.namespace)
-    is_open = namespace and not context.snapshot.covering.find_for_namespace(
+    namespace = rule_context.snapshot.namespaces.get(request.namespace)
+    is_open = namespace and not rule_context.snapshot.covering.find_for_namespace(
         request.namespace, namespace.labels
     )
     if is_open or get_creator(*metadata_checks) == request.user.username:
         return None
     uid = request.target_uid
-    return acts.build_access(
-        context,
+    return acts.build_access_request(
+        rule_context,
         "erase",
-        acts.build_access_change("erase", {"secret": uid}, (_DATA_LOSS_WARNING,)),
+        acts.build_change_to_sign_for_access("erase", {"secret": uid}, (_DATA_LOSS_WARNING,)),
         uid,
     )

@@ -158,7 +158,7 @@ _AGENT_RULES: Final = (
         build_rules_for_kinds(_SNAPSHOTS, _WRITE),
         "Agents may not make a VolumeSnapshotContent delete its snapshot. "
         "Keep spec.deletionPolicy at Retain, or ask the person you work for to change it.",
-        data_deletion.sets_deleting_policy("spec.deletionPolicy"),
+        data_deletion.sets_non_retain_policy("spec.deletionPolicy"),
         denies_in_audit=True,
     ),
     AgentRule(
@@ -168,7 +168,7 @@ _AGENT_RULES: Final = (
         "Keep it at Retain.",
         join_terms_with_or(
             *(
-                data_deletion.sets_deleting_policy(f"spec.{data_deletion.RETENTION}.{when}")
+                data_deletion.sets_non_retain_policy(f"spec.{data_deletion.RETENTION}.{when}")
                 for when in ("whenDeleted", "whenScaled")
             )
         ),
@@ -179,7 +179,7 @@ _AGENT_RULES: Final = (
         _STATEFUL_SETS,
         "Scaling down would delete PVCs of this StatefulSet without approval. "
         f"Set {data_deletion.RETENTION}.whenScaled to Retain, then scale again.",
-        data_deletion.has_deleting_policy(NEW, f"spec.{data_deletion.RETENTION}.whenScaled")
+        data_deletion.has_non_retain_policy(NEW, f"spec.{data_deletion.RETENTION}.whenScaled")
         & data_deletion.LOSES_REPLICAS,
         denies_in_audit=True,
     ),
@@ -189,7 +189,7 @@ _AGENT_RULES: Final = (
         _WORKLOADS,
         "Agents may not run pods with host access (host namespaces, hostPath, privileged, capabilities such as SYS_ADMIN), "
         f"since the node holds the credentials of all its pods. {ASK_SPONSOR_TO_APPLY}",
-        pods.POD.bind_as("pod", pods.has_node_access) & pods.CHANGES_POD,
+        pods.POD.bind_to_cel_variable("pod", pods.has_node_access) & pods.CHANGES_POD,
     ),
     AgentRule(
         "NodeVolume",
@@ -220,7 +220,8 @@ _AGENT_RULES: Final = (
         & RESOURCE.equals("secrets")
         .if_else(_HOLDS_TOKEN.if_else(_SECRETS_ACCOUNT, ""), NAME)
         .is_in(name for _, name in BUILT_IN_ACCOUNTS),
-        denies_in_audit=True,  # the token would still be valid after Audit mode ends
+        # a token obtained in Audit mode would still be valid after Audit mode ends
+        denies_in_audit=True,
     ),
     AgentRule(
         "BootstrapToken",
@@ -280,15 +281,15 @@ _AGENT_RULES: Final = (
         permissions.render_privileged_binding_cel,
         reads=permissions.get_referenced_role,
     ),
-    # Rules against making Flux or Argo CD apply or prune on the agent's behalf. `Resume` comes
-    # first, since the last rule that requires approval defines the act, and the later rules also
-    # cover the whole spec.
+    # These rules stop an agent from making Flux or Argo CD apply or prune on its behalf. The rule
+    # `Resume` comes first, because the last matching rule that requires approval defines what
+    # reviewers approve, and the later rules cover the whole spec.
     AgentRule(
         "Resume",
         build_rules_for_kinds(SUSPENDABLE, _UPDATE),
         deployers.RESUME_DENIAL,
         RESUMES,
-        deployers.evaluate_sync_resume,
+        deployers.evaluate_gitops_sync_resume,
         lookup=RuleLookup.SUSPENSION,
     ),
     # These rules have a `evaluator`, like all rules about ServiceAccounts, because `undo` restores the
@@ -332,8 +333,8 @@ _AGENT_RULES: Final = (
         [_SECRETS],
         f"Agents may not get tokens of {_OTHER_ACCOUNT} {ASK_SPONSOR_TO_APPLY}",
         _HOLDS_TOKEN,
-        accounts.evaluate_token_secret,
-        accounts.build_privileged_account_filter(_SECRETS_ACCOUNT),
+        accounts.evaluate_service_account_token_secret,
+        accounts.build_privileged_account_cel_filter(_SECRETS_ACCOUNT),
         account=_SECRETS_ACCOUNT,
     ),
     AgentRule(
@@ -341,7 +342,7 @@ _AGENT_RULES: Final = (
         [_TOKENS],
         f"Agents may not get tokens of {_OTHER_ACCOUNT} {_ASK_SPONSOR}",
         evaluator=accounts.evaluate_token_request,
-        narrow=accounts.build_privileged_account_filter(NAME),
+        narrow=accounts.build_privileged_account_cel_filter(NAME),
         account=NAME,
     ),
     AgentRule(
@@ -349,8 +350,8 @@ _AGENT_RULES: Final = (
         _WORKLOADS,
         f"Agents may not run workloads as {_OTHER_ACCOUNT} {KEEP_ACCOUNT_HINT}",
         pods.CHANGES_POD,
-        accounts.evaluate_workload,
-        accounts.build_privileged_account_filter(pods.ACCOUNT, check_authorizer=True),
+        accounts.evaluate_workload_service_account,
+        accounts.build_privileged_account_cel_filter(pods.ACCOUNT, check_authorizer=True),
         account=pods.ACCOUNT,
     ),
     AgentRule(
@@ -360,8 +361,8 @@ _AGENT_RULES: Final = (
         IS_FLUX.if_else(
             HAS_SERVICE_ACCOUNT & AFFECTS_FLUX_SYNC, IS_NEW | has_field_changed("spec")
         ),
-        accounts.evaluate_workload,
-        accounts.build_privileged_account_filter(pods.CUSTOM_ACCOUNT, check_authorizer=True),
+        accounts.evaluate_workload_service_account,
+        accounts.build_privileged_account_cel_filter(pods.CUSTOM_ACCOUNT, check_authorizer=True),
         account=pods.CUSTOM_ACCOUNT,
     ),
     AgentRule(
@@ -377,15 +378,17 @@ _AGENT_RULES: Final = (
 _CLOUD_DENIAL: Final = f"{cloud.CLOUD_TRUST_NOTE}, so using it requires approval, which Countersign cannot request now. {_ASK_SPONSOR}"
 
 
-def _derive_cloud_rule(name: str, evaluator: Callable[[RuleContext], Finding]) -> AgentRule:
-    """Return a cloud-account rule that matches the same requests as the agent rule `name`."""
-    [row] = (each for each in _AGENT_RULES if each.name == name)
+def _derive_cloud_rule_from_agent_rule(
+    agent_rule_name: str, evaluator: Callable[[RuleContext], Finding]
+) -> AgentRule:
+    """Return a cloud-account rule that matches the same requests as the agent rule `agent_rule_name`."""
+    [row] = (each for each in _AGENT_RULES if each.name == agent_rule_name)
     narrow = (
-        cloud.build_cloud_account_filter(row.account) if row.account and not row.reads else None
+        cloud.build_cloud_account_cel_filter(row.account) if row.account and not row.reads else None
     )
     return replace(
         row,
-        name=f"Cloud{name}",
+        name=f"Cloud{agent_rule_name}",
         denial_message=_CLOUD_DENIAL,
         evaluator=evaluator,
         narrow=narrow,
@@ -399,7 +402,7 @@ UNRECORDED_SECRET_RULE: Final = AgentRule(
     f"Deleting or emptying this Secret cannot be undone, so it requires approval, which Countersign cannot request now. {_ASK_SPONSOR}",
     secrets.ERASES,
     secrets.evaluate_secret_erasure,
-    secrets.render_not_creator_cel,
+    secrets.render_requester_is_not_creator_cel,
     only_unrecorded_secrets=True,
 )
 
@@ -407,11 +410,13 @@ RULES: Final = (
     *_AGENT_RULES,
     UNRECORDED_SECRET_RULE,
     # Rules for requests that would give the requester a cloud role.
-    _derive_cloud_rule("TokenSecret", cloud.evaluate_token_secret),
-    _derive_cloud_rule("Token", cloud.evaluate_token_request),
-    _derive_cloud_rule("Workload", cloud.evaluate_workload),
-    _derive_cloud_rule("CustomWorkload", cloud.evaluate_workload),
-    _derive_cloud_rule("Exec", cloud.evaluate_pod_exec),
+    _derive_cloud_rule_from_agent_rule("TokenSecret", cloud.deny_cloud_account_token_secret),
+    _derive_cloud_rule_from_agent_rule("Token", cloud.evaluate_token_request),
+    _derive_cloud_rule_from_agent_rule("Workload", cloud.evaluate_workload_using_cloud_account),
+    _derive_cloud_rule_from_agent_rule(
+        "CustomWorkload", cloud.evaluate_workload_using_cloud_account
+    ),
+    _derive_cloud_rule_from_agent_rule("Exec", cloud.evaluate_pod_exec),
     AgentRule(
         "CloudAnnotations",
         [ResourceRule("", ["serviceaccounts"], _WRITE)],
@@ -420,7 +425,7 @@ RULES: Final = (
             NEW.has_field("metadata.annotations"), has_field_changed("metadata.annotations")
         ),
         cloud.evaluate_annotation_change,
-        cloud.build_cloud_account_filter(NEW.get_field("metadata.name")),
+        cloud.build_cloud_account_cel_filter(NEW.get_field("metadata.name")),
         account=NEW.get_field("metadata.name"),
         cloud=True,
     ),

@@ -52,15 +52,19 @@ class CloudAccount:
     def __str__(self) -> str:
         return f"{self.namespace}/{self.name}"
 
-    def is_as_strict_as(self, old: "CloudAccount") -> bool:
-        """Whether this account is protected at least as strictly as `old`.
+    def is_as_strict_as(self, old_account: "CloudAccount") -> bool:
+        """Whether this account is protected at least as strictly as `old_account`.
 
         A different role or a shorter session counts as weaker, because it would mislead reviewers.
         """
-        is_same = (str(self), self.role, self.audience) == (str(old), old.role, old.audience)
+        is_same = (str(self), self.role, self.audience) == (
+            str(old_account),
+            old_account.role,
+            old_account.audience,
+        )
         return (
             is_same
             and not self.unsigned
-            and self.session >= old.session
-            and self.use_within <= old.use_within
+            and self.session >= old_account.session
+            and self.use_within <= old_account.use_within
         )

@@ -89,7 +89,8 @@ def _build_root_schema(kind: Kind) -> Schema:
     models = kind.status.model_json_schema(by_alias=True)
     status = _to_structural_schema(models, models.get("$defs", {}))
     if any("default" in field for field in status["properties"].values()):
-        status["default"] = {}  # the API server fills a missing status with these defaults
+        # makes the API server fill a missing status with its fields' defaults
+        status["default"] = {}
     root: Schema = {
         "type": "object",
         "description": kind.description,
@@ -145,7 +146,8 @@ def _to_structural_schema(schema: Mapping[str, Any], defs: Mapping[str, Schema])
                 result[key] = value
     if "const" in schema:
         result["enum"] = [schema["const"]]
-    # use a CEL rule with a message, since the API server would show users the raw `pattern`
+    # Validate the format with a CEL rule that has a readable message, since with `pattern` the API
+    # server would show users the raw regular expression.
     if shape:
         result["x-kubernetes-validations"] = [*shape, *result.get("x-kubernetes-validations", [])]
     return result

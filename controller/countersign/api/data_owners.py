@@ -26,7 +26,7 @@ class DataOwner:
     namespaced: bool = True
 
 
-def _define_data_owner(
+def _define_kind_that_owns_data(
     resource: str, display_name: str, *, label: str = "", namespaced: bool = True
 ) -> DataOwner:
     plural, _, group = resource.partition(".")
@@ -34,10 +34,10 @@ def _define_data_owner(
 
 
 _GITOPS_OWNERS: Final = (
-    _define_data_owner("applications.argoproj.io", "Argo CD Application"),
-    _define_data_owner("applicationsets.argoproj.io", "Argo CD ApplicationSet"),
-    _define_data_owner("kustomizations.kustomize.toolkit.fluxcd.io", "Flux Kustomization"),
-    _define_data_owner("helmreleases.helm.toolkit.fluxcd.io", "Flux HelmRelease"),
+    _define_kind_that_owns_data("applications.argoproj.io", "Argo CD Application"),
+    _define_kind_that_owns_data("applicationsets.argoproj.io", "Argo CD ApplicationSet"),
+    _define_kind_that_owns_data("kustomizations.kustomize.toolkit.fluxcd.io", "Flux Kustomization"),
+    _define_kind_that_owns_data("helmreleases.helm.toolkit.fluxcd.io", "Flux HelmRelease"),
 )
 GITOPS_KINDS: Final = frozenset(row.resource for row in _GITOPS_OWNERS)
 """The controllers of these kinds delete whatever the object deployed or adopted, in any namespace.
@@ -47,64 +47,74 @@ No ownerReference points from those objects to it.
 
 _KNOWN_OWNERS: Final = (
     *_GITOPS_OWNERS,
-    # Databases.
-    _define_data_owner("clusters.postgresql.cnpg.io", "PostgreSQL cluster"),
-    _define_data_owner("postgresclusters.postgres-operator.crunchydata.com", "PostgreSQL cluster"),
-    _define_data_owner("postgresqls.acid.zalan.do", "PostgreSQL cluster", label="cluster-name"),
-    _define_data_owner("perconapgclusters.pgv2.percona.com", "PostgreSQL cluster"),
-    _define_data_owner("perconaxtradbclusters.pxc.percona.com", "MySQL cluster"),
-    _define_data_owner("innodbclusters.mysql.oracle.com", "MySQL cluster"),
-    _define_data_owner("vitessclusters.planetscale.com", "Vitess cluster"),
-    _define_data_owner("mariadbs.k8s.mariadb.com", "MariaDB"),
-    _define_data_owner("tidbclusters.pingcap.com", "TiDB cluster"),
-    _define_data_owner("clusters.core.pingcap.com", "TiDB cluster"),
-    _define_data_owner("perconaservermongodbs.psmdb.percona.com", "MongoDB cluster"),
-    _define_data_owner("mongodbcommunity.mongodbcommunity.mongodb.com", "MongoDB cluster"),
-    _define_data_owner(
+    # Custom resources that own databases.
+    _define_kind_that_owns_data("clusters.postgresql.cnpg.io", "PostgreSQL cluster"),
+    _define_kind_that_owns_data(
+        "postgresclusters.postgres-operator.crunchydata.com", "PostgreSQL cluster"
+    ),
+    _define_kind_that_owns_data(
+        "postgresqls.acid.zalan.do", "PostgreSQL cluster", label="cluster-name"
+    ),
+    _define_kind_that_owns_data("perconapgclusters.pgv2.percona.com", "PostgreSQL cluster"),
+    _define_kind_that_owns_data("perconaxtradbclusters.pxc.percona.com", "MySQL cluster"),
+    _define_kind_that_owns_data("innodbclusters.mysql.oracle.com", "MySQL cluster"),
+    _define_kind_that_owns_data("vitessclusters.planetscale.com", "Vitess cluster"),
+    _define_kind_that_owns_data("mariadbs.k8s.mariadb.com", "MariaDB"),
+    _define_kind_that_owns_data("tidbclusters.pingcap.com", "TiDB cluster"),
+    _define_kind_that_owns_data("clusters.core.pingcap.com", "TiDB cluster"),
+    _define_kind_that_owns_data("perconaservermongodbs.psmdb.percona.com", "MongoDB cluster"),
+    _define_kind_that_owns_data("mongodbcommunity.mongodbcommunity.mongodb.com", "MongoDB cluster"),
+    _define_kind_that_owns_data(
         "cassandradatacenters.cassandra.datastax.com",
         "Cassandra datacenter",
         label="cassandra.datastax.com/datacenter",
     ),
-    _define_data_owner("k8ssandraclusters.k8ssandra.io", "Cassandra cluster"),
-    _define_data_owner("scyllaclusters.scylla.scylladb.com", "ScyllaDB cluster"),
-    _define_data_owner(
+    _define_kind_that_owns_data("k8ssandraclusters.k8ssandra.io", "Cassandra cluster"),
+    _define_kind_that_owns_data("scyllaclusters.scylla.scylladb.com", "ScyllaDB cluster"),
+    _define_kind_that_owns_data(
         "clickhouseinstallations.clickhouse.altinity.com",
         "ClickHouse installation",
         label="clickhouse.altinity.com/chi",
     ),
-    _define_data_owner("elasticsearches.elasticsearch.k8s.elastic.co", "Elasticsearch cluster"),
-    _define_data_owner("opensearchclusters.opensearch.org", "OpenSearch cluster"),
-    _define_data_owner("opensearchclusters.opensearch.opster.io", "OpenSearch cluster"),
-    _define_data_owner("redis.redis.redis.opstreelabs.in", "Redis"),
-    _define_data_owner("redisclusters.redis.redis.opstreelabs.in", "Redis cluster"),
-    _define_data_owner("redisreplications.redis.redis.opstreelabs.in", "Redis replication"),
-    _define_data_owner("redisfailovers.databases.spotahome.com", "Redis failover"),
-    # Queues and topics.
-    _define_data_owner("rabbitmqclusters.rabbitmq.com", "RabbitMQ cluster"),
-    _define_data_owner("queues.rabbitmq.com", "RabbitMQ queue"),
-    _define_data_owner("kafkas.kafka.strimzi.io", "Kafka cluster"),
-    _define_data_owner("kafkanodepools.kafka.strimzi.io", "Kafka node pool"),
-    _define_data_owner("kafkatopics.kafka.strimzi.io", "Kafka topic"),
-    # Storage.
-    _define_data_owner("tenants.minio.min.io", "MinIO tenant"),
-    _define_data_owner("cephclusters.ceph.rook.io", "Ceph cluster"),
-    _define_data_owner("cephblockpools.ceph.rook.io", "Ceph pool"),
-    _define_data_owner("cephfilesystems.ceph.rook.io", "Ceph file system"),
-    _define_data_owner("cephobjectstores.ceph.rook.io", "Ceph object store"),
-    _define_data_owner("objectbucketclaims.objectbucket.io", "bucket"),
-    _define_data_owner("volumes.longhorn.io", "Longhorn volume"),
-    # Whole clusters, and kinds that own namespaces.
-    _define_data_owner("clusters.cluster.x-k8s.io", "cluster"),
-    _define_data_owner("clusters.management.cattle.io", "Rancher cluster", namespaced=False),
-    _define_data_owner("clusters.provisioning.cattle.io", "Rancher cluster"),
-    _define_data_owner("profiles.kubeflow.org", "Kubeflow profile", namespaced=False),
-    _define_data_owner("tenants.capsule.clastix.io", "Capsule tenant", namespaced=False),
-    _define_data_owner("projects.management.cattle.io", "Rancher project"),
+    _define_kind_that_owns_data(
+        "elasticsearches.elasticsearch.k8s.elastic.co", "Elasticsearch cluster"
+    ),
+    _define_kind_that_owns_data("opensearchclusters.opensearch.org", "OpenSearch cluster"),
+    _define_kind_that_owns_data("opensearchclusters.opensearch.opster.io", "OpenSearch cluster"),
+    _define_kind_that_owns_data("redis.redis.redis.opstreelabs.in", "Redis"),
+    _define_kind_that_owns_data("redisclusters.redis.redis.opstreelabs.in", "Redis cluster"),
+    _define_kind_that_owns_data(
+        "redisreplications.redis.redis.opstreelabs.in", "Redis replication"
+    ),
+    _define_kind_that_owns_data("redisfailovers.databases.spotahome.com", "Redis failover"),
+    # Custom resources that own message queues and topics.
+    _define_kind_that_owns_data("rabbitmqclusters.rabbitmq.com", "RabbitMQ cluster"),
+    _define_kind_that_owns_data("queues.rabbitmq.com", "RabbitMQ queue"),
+    _define_kind_that_owns_data("kafkas.kafka.strimzi.io", "Kafka cluster"),
+    _define_kind_that_owns_data("kafkanodepools.kafka.strimzi.io", "Kafka node pool"),
+    _define_kind_that_owns_data("kafkatopics.kafka.strimzi.io", "Kafka topic"),
+    # Custom resources that own storage.
+    _define_kind_that_owns_data("tenants.minio.min.io", "MinIO tenant"),
+    _define_kind_that_owns_data("cephclusters.ceph.rook.io", "Ceph cluster"),
+    _define_kind_that_owns_data("cephblockpools.ceph.rook.io", "Ceph pool"),
+    _define_kind_that_owns_data("cephfilesystems.ceph.rook.io", "Ceph file system"),
+    _define_kind_that_owns_data("cephobjectstores.ceph.rook.io", "Ceph object store"),
+    _define_kind_that_owns_data("objectbucketclaims.objectbucket.io", "bucket"),
+    _define_kind_that_owns_data("volumes.longhorn.io", "Longhorn volume"),
+    # Custom resources that own whole clusters or namespaces.
+    _define_kind_that_owns_data("clusters.cluster.x-k8s.io", "cluster"),
+    _define_kind_that_owns_data(
+        "clusters.management.cattle.io", "Rancher cluster", namespaced=False
+    ),
+    _define_kind_that_owns_data("clusters.provisioning.cattle.io", "Rancher cluster"),
+    _define_kind_that_owns_data("profiles.kubeflow.org", "Kubeflow profile", namespaced=False),
+    _define_kind_that_owns_data("tenants.capsule.clastix.io", "Capsule tenant", namespaced=False),
+    _define_kind_that_owns_data("projects.management.cattle.io", "Rancher project"),
 )
 DATA_OWNERS: Final[Mapping[GroupResource, DataOwner]] = {row.resource: row for row in _KNOWN_OWNERS}
 
 
-def describe_owned_data(kind: GroupResource, name: str) -> str:
+def describe_data_deleted_with_object(kind: GroupResource, name: str) -> str:
     """Return a human-readable description of the data that is deleted with this object."""
     thing = f"{DATA_OWNERS[kind].display_name} {name}"
     return f"all that {thing} has deployed, with its data" if kind in GITOPS_KINDS else thing

@@ -74,7 +74,7 @@ def parse_flux_consumer(kind: GroupResource, document: JsonObject) -> FluxSource
     return FluxSourceConsumer(FluxReference(kind, namespace, get_name(document)), sources, account)
 
 
-def find_source_deployers(
+def find_flux_objects_deploying_source(
     source: FluxReference, consumers: list[FluxSourceConsumer]
 ) -> list[FluxSourceConsumer]:
     """The Kustomizations and HelmReleases that read a source, directly or through other sources."""

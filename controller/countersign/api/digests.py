@@ -28,14 +28,14 @@ def hash_canonical_json(value: Any) -> str:
     return hashlib.sha256(render_canonical_json(value).encode("ascii")).hexdigest()
 
 
-def compute_deletion_digest(old: JsonObject, *, generation: bool = False) -> str:
+def compute_deletion_digest(old_object: JsonObject, *, generation: bool = False) -> str:
     """Return the digest for a deletion, which covers spec, finalizers and ownerReferences.
 
     So a cascading deletion that is added later invalidates the approval.
     """
-    metadata = get_mapping(old, "metadata")
+    metadata = get_mapping(old_object, "metadata")
     bound: dict[str, Any] = {
-        "spec": old.get("spec"),
+        "spec": old_object.get("spec"),
         "finalizers": metadata.get("finalizers"),
         "ownerReferences": metadata.get("ownerReferences"),
     }
@@ -44,13 +44,13 @@ def compute_deletion_digest(old: JsonObject, *, generation: bool = False) -> str
     return f"sha256:{hash_canonical_json(bound)}"
 
 
-def compute_write_digest(new: JsonObject, *, generation: bool = False) -> str:
+def compute_write_digest(new_object: JsonObject, *, generation: bool = False) -> str:
     """Return the digest for a create or update. It covers everything except status, server-set
     metadata, and Countersign's own labels and annotations.
     """
     metadata = {
         key: value
-        for key, value in get_mapping(new, "metadata").items()
+        for key, value in get_mapping(new_object, "metadata").items()
         if key not in _SERVER_SET_METADATA
     }
     for metadata_key in ("labels", "annotations"):
@@ -62,13 +62,13 @@ def compute_write_digest(new: JsonObject, *, generation: bool = False) -> str:
         metadata.pop(metadata_key, None)
         if remaining:
             metadata[metadata_key] = remaining
-    bound = {key: value for key, value in new.items() if key not in ("status", "metadata")} | {
-        "metadata": metadata
-    }
-    if _has_countersign_prefix(get_string(new, "apiVersion")):
+    bound = {
+        key: value for key, value in new_object.items() if key not in ("status", "metadata")
+    } | {"metadata": metadata}
+    if _has_countersign_prefix(get_string(new_object, "apiVersion")):
         bound["apiVersion"] = SIGNED_API_VERSION
     if generation:
-        bound["generation"] = get_mapping(new, "metadata").get("generation")
+        bound["generation"] = get_mapping(new_object, "metadata").get("generation")
     return f"sha256:{hash_canonical_json(bound)}"
 
 

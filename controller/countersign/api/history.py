@@ -38,7 +38,7 @@ def get_history_namespace(own_namespace: str) -> str:
     return f"{own_namespace[:55]}-history"
 
 
-def build_creation_entry_name(uid: str, username: str) -> str:
+def build_history_name_for_creation(uid: str, username: str) -> str:
     """The name of the entry that records an agent's creation of an object.
 
     The webhook looks up this name to learn whether the agent created the object.

@@ -36,7 +36,7 @@ class TerraformPlanSummary:
     """The digest of the complete list of actions."""
 
     @property
-    def unlisted_counts(self) -> Counter[str]:
+    def unlisted_action_counts(self) -> Counter[str]:
         return Counter({action: self.counts.get(action, 0) for action in LISTED_ACTIONS}) - Counter(
             action for action, _ in self.listed
         )
@@ -57,7 +57,7 @@ class Intent:
         return json.dumps({**what, **({"scope": dict(self.scope)} if self.scope else {})})
 
 
-def parse_intent(annotation: str) -> Intent | None:
+def parse_cloud_intent_annotation(annotation: str) -> Intent | None:
     """Parse the intent annotation. Return None if it is malformed, or if a plan does not list its
     most severe actions.
     """
@@ -84,7 +84,7 @@ def parse_intent(annotation: str) -> Intent | None:
                 for _ in range(min(counts.get(action, 0), MAX_LISTED_ACTIONS))
             ][:MAX_LISTED_ACTIONS]
             is_listed = len(listed) == len(gravest) and all(
-                map(_is_valid_plan_entry, listed, gravest)
+                map(_is_valid_terraform_plan_entry, listed, gravest)
             )
             return (
                 Intent(TerraformPlanSummary(counts, tuple(map(tuple, listed)), digest), scope=scope)
@@ -97,7 +97,7 @@ def parse_intent(annotation: str) -> Intent | None:
             return None
 
 
-def _is_valid_plan_entry(entry: object, action: str) -> bool:
+def _is_valid_terraform_plan_entry(entry: object, action: str) -> bool:
     match entry:
         case [entry_action, str(address)]:
             return entry_action == action and is_short_printable_line(address)

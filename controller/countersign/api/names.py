@@ -124,6 +124,6 @@ HEARTBEAT_RESPONSE: Final = "countersign: the webhook answers"
 """The admission warning that the webhook returns for a heartbeat request."""
 
 
-def derive_cluster_name(uid: str) -> str:
+def derive_cluster_name(kube_system_uid: str) -> str:
     """The default name of a cluster, derived from the UID of its namespace kube-system."""
-    return f"cluster-{uid[:8]}"
+    return f"cluster-{kube_system_uid[:8]}"

@@ -57,7 +57,7 @@ class ProtectedKind:
     """
 
 
-def _define_running_kind(resource: str, display_name: str) -> ProtectedKind:
+def _define_protected_workload_kind(resource: str, display_name: str) -> ProtectedKind:
     plural, _, group = resource.partition(".")
     return ProtectedKind(
         GroupResource(group, plural), display_name, namespaced=True, losses=None, runs=True
@@ -65,7 +65,7 @@ def _define_running_kind(resource: str, display_name: str) -> ProtectedKind:
 
 
 def _define_cluster_scoped_kind(resource: str, display_name: str) -> ProtectedKind:
-    return replace(_define_running_kind(resource, display_name), namespaced=False)
+    return replace(_define_protected_workload_kind(resource, display_name), namespaced=False)
 
 
 DELETIONS: Final = (
@@ -85,15 +85,15 @@ DELETIONS: Final = (
         namespace_field_path=("spec", "claimRef", "namespace"),
     ),
     ProtectedKind(CRDS, "custom resource definition", name_in_request="customresourcedefinition"),
-    _define_running_kind("deployments.apps", "Deployment"),
-    _define_running_kind("statefulsets.apps", "StatefulSet"),
-    _define_running_kind("daemonsets.apps", "DaemonSet"),
-    _define_running_kind("cronjobs.batch", "CronJob"),
-    _define_running_kind("services", "Service"),
-    _define_running_kind("ingresses.networking.k8s.io", "Ingress"),
-    _define_running_kind("gateways.gateway.networking.k8s.io", "Gateway"),
+    _define_protected_workload_kind("deployments.apps", "Deployment"),
+    _define_protected_workload_kind("statefulsets.apps", "StatefulSet"),
+    _define_protected_workload_kind("daemonsets.apps", "DaemonSet"),
+    _define_protected_workload_kind("cronjobs.batch", "CronJob"),
+    _define_protected_workload_kind("services", "Service"),
+    _define_protected_workload_kind("ingresses.networking.k8s.io", "Ingress"),
+    _define_protected_workload_kind("gateways.gateway.networking.k8s.io", "Gateway"),
     *(
-        _define_running_kind(f"{each.lower()}s.gateway.networking.k8s.io", each)
+        _define_protected_workload_kind(f"{each.lower()}s.gateway.networking.k8s.io", each)
         for each in ("HTTPRoute", "GRPCRoute", "TLSRoute", "TCPRoute", "UDPRoute")
     ),
     _define_cluster_scoped_kind("nodes", "Node"),
@@ -151,7 +151,7 @@ SCALABLE_KINDS: Final = (GroupResource("apps", "deployments"), STATEFUL_SETS)
 CONFIG_KINDS: Final = frozenset(row.resource for row in _CONFIG_KINDS)
 
 
-def get_static_losses(target: Target) -> Losses | None:
+def get_losses_known_without_counting(target: Target) -> Losses | None:
     """The losses of a deletion that are known without counting; None when they must be counted."""
     row = KINDS.get(target.kind)
     return row.losses if row else None

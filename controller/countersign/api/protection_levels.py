@@ -21,7 +21,7 @@ Enforce mode, and the strictest among all environments.
 """
 
 
-def compute_protected_label(
+def compute_namespace_protection_label(
     namespace: Namespace, environments: Iterable[ProtectedEnvironment]
 ) -> str | None:
     """Return the value of the namespace's `protected` label.
@@ -35,17 +35,20 @@ def compute_protected_label(
         if each.protect_from is not _AGENTS
         and each.covers_namespace(namespace.meta.name, namespace.labels)
     ]
-    if not covering:  # fast path for the usual case, since each reconcile checks every namespace
+    # fast path for the usual case, since each reconcile computes this label for every namespace
+    if not covering:
         return None
     return _LABEL_VALUES.get(
         (
-            _find_strictest_level(each for each in covering if each.mode is Mode.ENFORCE),
-            _find_strictest_level(covering),
+            _find_strictest_protection_level(
+                each for each in covering if each.mode is Mode.ENFORCE
+            ),
+            _find_strictest_protection_level(covering),
         )
     )
 
 
-def _find_strictest_level(environments: Iterable[ProtectedEnvironment]) -> ProtectFrom:
+def _find_strictest_protection_level(environments: Iterable[ProtectedEnvironment]) -> ProtectFrom:
     return max(
         (each.protect_from for each in environments),
         key=lambda level: level.strictness,
@@ -53,19 +56,19 @@ def _find_strictest_level(environments: Iterable[ProtectedEnvironment]) -> Prote
     )
 
 
-def list_enforced_label_values(levels: Collection[ProtectFrom]) -> list[str]:
+def list_label_values_for_enforce_mode(protection_levels: Collection[ProtectFrom]) -> list[str]:
     """Return the label values of namespaces in which an environment with one of these levels is in
     Enforce mode.
     """
-    return [value for (strict, _), value in _LABEL_VALUES.items() if strict in levels]
+    return [value for (strict, _), value in _LABEL_VALUES.items() if strict in protection_levels]
 
 
-def list_audit_label_values(levels: Collection[ProtectFrom]) -> list[str]:
+def list_label_values_for_audit_mode(protection_levels: Collection[ProtectFrom]) -> list[str]:
     """Return the label values of namespaces in which environments with these levels are only in
     Audit mode.
     """
     return [
         value
         for (strict, whole), value in _LABEL_VALUES.items()
-        if whole in levels and strict not in levels
+        if whole in protection_levels and strict not in protection_levels
     ]

@@ -101,18 +101,18 @@ class Volume:
     created: datetime | None
 
     @property
-    def claim_target(self) -> Target:
+    def pvc_as_target(self) -> Target:
         return Target(
             "", "v1", "persistentvolumeclaims", self.claim, self.namespace, self.claim_uid
         )
 
     @property
-    def has_claim(self) -> bool:
+    def has_bound_pvc(self) -> bool:
         """Whether a PVC is bound to the volume, so that deleting the PVC could delete the data."""
         return bool(self.claim_uid) and self.phase not in ("Released", "Failed")
 
     @property
-    def qualified_claim_name(self) -> str:
+    def namespaced_pvc_name(self) -> str:
         return f"{self.namespace}/{self.claim}"
 
 
@@ -153,7 +153,7 @@ class RetentionRecord:
     """
 
     @property
-    def is_own_work(self) -> bool:
+    def is_for_deletion_by_creator(self) -> bool:
         return self.name.startswith(OWN_WORK_PREFIX)
 
 
@@ -244,12 +244,12 @@ def _parse_retention_annotation(annotation: str) -> RetentionAnnotation | None:
     )
 
 
-def build_volume_entry(volume: Volume) -> Json:
+def build_retention_record_entry(volume: Volume) -> Json:
     """Return the retention record's entry for a volume that is newly or already retained."""
     policy = volume.retention.policy if volume.retention else volume.policy
     return {
         "name": volume.name,
-        "claim": volume.qualified_claim_name,
+        "claim": volume.namespaced_pvc_name,
         "size": volume.size,
         "uid": volume.claim_uid,
         "policy": policy,

@@ -16,7 +16,8 @@ can be restored.
 """
 
 
-class Retention(NamedTuple):  # importing dataclasses would cost the kubectl plugin 20 ms
+# a NamedTuple, because importing dataclasses would slow the kubectl plugin by 20 ms
+class Retention(NamedTuple):
     span: str = ""
     """Before the approval: for how long data is retained after the deletion, such as `7d`."""
     until: date | None = None
@@ -38,7 +39,7 @@ class Retention(NamedTuple):  # importing dataclasses would cost the kubectl plu
     """When the retention ended without a restore."""
 
     @property
-    def volumes(self) -> str:
+    def volume_count_and_size(self) -> str:
         """Such as `2 volumes, 100 GiB`; "" for none."""
         count = f"{self.volume_count} volume{'' if self.volume_count == 1 else 's'}"
         return f"{count}, {self.volume_size}" if self.volume_count else ""
@@ -47,14 +48,14 @@ class Retention(NamedTuple):  # importing dataclasses would cost the kubectl plu
     def restorable_items(self) -> tuple[str, ...]:
         if not (self.span or self.until):
             return ()
-        return tuple(filter(None, (self.volumes, *self.objects.split("; "))))
+        return tuple(filter(None, (self.volume_count_and_size, *self.objects.split("; "))))
 
     @property
     def is_restored(self) -> bool:
         return bool(self.restored_at)
 
     @property
-    def ended(self) -> str:
+    def restored_or_released_text(self) -> str:
         """What became of the retained data, for display; "" until it is restored or released."""
         if self.restored_at:
             return f"Restored at {self.restored_at}."

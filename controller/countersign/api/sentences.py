@@ -15,7 +15,7 @@ from typing import Final
 from countersign.api.retention import Retention
 from countersign.api.status_types import Cause, Loss, LossKind, LossList, ReportedBypass
 
-# --- Denials and warnings -------------------------------------------------------------------------
+# --- Texts of denials and warnings ---
 
 AWAITS_CONFIRMATION: Final = "WAITING FOR A PERSON'S TOUCH"
 AWAITS_RETENTION: Final = "SIGNED, BUT NOT KEPT YET"
@@ -34,12 +34,12 @@ _PROOF: Final = re.compile(
 )
 
 
-def parse_confirmable_requests(denials: str) -> list[str]:
+def parse_confirmable_request_names(denial_messages: str) -> list[str]:
     """The names of the change requests that the requester may confirm."""
-    return list(dict.fromkeys(_AWAITS_CONFIRMATION.findall(denials)))
+    return list(dict.fromkeys(_AWAITS_CONFIRMATION.findall(denial_messages)))
 
 
-def render_suspension_proof(suspension_id: str) -> str:
+def render_suspension_dry_run_denial(suspension_id: str) -> str:
     """Return the message with which the admission policy denies a dry-run status update of a
     suspended AgentIdentity.
 
@@ -48,14 +48,14 @@ def render_suspension_proof(suspension_id: str) -> str:
     return f"The suspension {suspension_id} is in force."
 
 
-def parse_suspension_proofs(errors: str) -> dict[str, str]:
+def parse_suspension_ids_from_denials(dry_run_errors: str) -> dict[str, str]:
     """Return the enforced suspension ID for each AgentIdentity, parsed from the API server's errors
     for dry-run status updates.
     """
-    return dict(_PROOF.findall(errors))
+    return dict(_PROOF.findall(dry_run_errors))
 
 
-# --- ChangeRequest: status.message ----------------------------------------------------------------
+# --- Texts in a ChangeRequest's status.message ---
 
 TARGET_DELETED: Final = "The target was deleted: there is nothing left to approve."
 _FAILED: Final = ", and that failed: "
@@ -65,13 +65,13 @@ def render_retention_failure(approvers: str, error: str) -> str:
     return f"{approvers} approved. Countersign must retain the data first{_FAILED}{error}"
 
 
-def parse_cause(message: str, *, is_pending: bool) -> Cause | None:
+def parse_cause_from_status_message(message: str, *, is_pending: bool) -> Cause | None:
     if is_pending:
         return Cause.RETENTION_FAILED if _FAILED in message else None
     return Cause.TARGET_DELETED if message.startswith(TARGET_DELETED.partition(":")[0]) else None
 
 
-# --- ChangeRequest: status.kept -------------------------------------------------------------------
+# --- Texts in a ChangeRequest's status.kept: what can be restored after the deletion ---
 
 _LOST: Final = "Lost for good: "
 _RETAINED: Final = re.compile(
@@ -83,7 +83,7 @@ _VOLUMES: Final = re.compile(r"(\d{1,9}) volumes?, (.+)")
 _ALL_OBJECTS: Final = ("every object", "the object and")
 
 
-def render_retention(retention: Retention) -> str:
+def render_data_retention_message(retention: Retention) -> str:
     if retention.restorable_items:
         when = (
             f"until {retention.until.isoformat()}"
@@ -98,11 +98,11 @@ def render_retention(retention: Retention) -> str:
     return f"{first} {_LOST}{'; '.join(retention.lost)}.".lstrip() if retention.lost else first
 
 
-def parse_retention(sentence: str) -> Retention:
+def parse_data_retention_message(message: str) -> Retention:
     """A beginning that this version does not know promises nothing."""
-    first, _, rest = sentence.partition(_LOST)
+    first, _, rest = message.partition(_LOST)
     lost = tuple(rest.removesuffix(".").split("; ")) if rest else ()
-    retention = _parse_retained(first.strip())._replace(lost=lost)
+    retention = _parse_retained_data_message(first.strip())._replace(lost=lost)
     if not retention.restorable_items and lost and (volumes := _VOLUMES.fullmatch(lost[0])):
         retention = retention._replace(volume_count=int(volumes[1]), volume_size=volumes[2])
     parts = (*retention.restorable_items, *lost)
@@ -111,10 +111,10 @@ def parse_retention(sentence: str) -> Retention:
     )
 
 
-def _parse_retained(sentence: str) -> Retention:
-    if ended := _ENDED.fullmatch(sentence):
+def _parse_retained_data_message(message: str) -> Retention:
+    if ended := _ENDED.fullmatch(message):
         return Retention(restored_at=ended["restored"] or "", released_at=ended[2] or "")
-    found = _RETAINED.fullmatch(sentence)
+    found = _RETAINED.fullmatch(message)
     if found is None:
         return Retention()
     try:
@@ -127,7 +127,7 @@ def _parse_retained(sentence: str) -> Retention:
     return Retention(found["span"] or "", until, objects=found["what"])
 
 
-# --- ChangeRequest: status.losses -----------------------------------------------------------------
+# --- Texts in a ChangeRequest's status.losses: what the deletion would destroy ---
 
 _NO_VOLUME: Final = "no volume yet"
 _NO_ADDRESS: Final = "no address yet"
@@ -141,12 +141,12 @@ _LOSS: Final = re.compile(r"(claim|volume|load balancer) (\S+)(?: of claim (\S+)
 _MORE: Final = re.compile(r"and (\d{1,9}) more (claims|load balancers)")
 
 
-def render_losses(losses: LossList) -> list[str]:
+def render_deletion_loss_lines(losses: LossList) -> list[str]:
     balancers = [each for each in losses.items if each.kind is LossKind.LOAD_BALANCER]
     return [
-        *(_render_loss(each) for each in losses.items if each not in balancers),
+        *(_render_deletion_loss_line(each) for each in losses.items if each not in balancers),
         *([f"and {losses.more_claims} more claims"] if losses.more_claims else []),
-        *map(_render_loss, balancers),
+        *map(_render_deletion_loss_line, balancers),
         *(
             [f"and {losses.more_load_balancers} more load balancers"]
             if losses.more_load_balancers
@@ -155,7 +155,7 @@ def render_losses(losses: LossList) -> list[str]:
     ]
 
 
-def _render_loss(loss: Loss) -> str:
+def _render_deletion_loss_line(loss: Loss) -> str:
     subject = (
         f"{_LOSS_WORDS[loss.kind]} {loss.name}{f' of claim {loss.claim}' if loss.claim else ''}"
     )
@@ -165,7 +165,7 @@ def _render_loss(loss: Loss) -> str:
     return f"{subject}, {size}{_DISK_RETAINED if loss.is_disk_retained else ''}"
 
 
-def parse_losses(lines: Iterable[str]) -> LossList:
+def parse_deletion_loss_lines(lines: Iterable[str]) -> LossList:
     """Lines that this version does not know are skipped. `spec.losses` still counts them."""
     kinds = {words: kind for kind, words in _LOSS_WORDS.items()}
     losses, more = [], {"claims": 0, "load balancers": 0}
@@ -173,18 +173,24 @@ def parse_losses(lines: Iterable[str]) -> LossList:
         if found := _MORE.fullmatch(line):
             more[found[2]] = int(found[1])
         elif found := _LOSS.fullmatch(line):
-            losses.append(_parse_loss(kinds[found[1]], found[2], found[3] or "", found[4]))
+            losses.append(
+                _parse_deletion_loss_line(kinds[found[1]], found[2], found[3] or "", found[4])
+            )
     return LossList(tuple(losses), more["claims"], more["load balancers"])
 
 
-def _parse_loss(kind: LossKind, name: str, claim: str, rest: str) -> Loss:
+def _parse_deletion_loss_line(kind: LossKind, name: str, pvc_name: str, rest_of_line: str) -> Loss:
     if kind is LossKind.LOAD_BALANCER:
-        return Loss(kind, name, addresses=() if rest == _NO_ADDRESS else tuple(rest.split(" and ")))
-    size = rest.removesuffix(_DISK_RETAINED)
-    return Loss(kind, name, "" if size == _NO_VOLUME else size, claim, size != rest)
+        return Loss(
+            kind,
+            name,
+            addresses=() if rest_of_line == _NO_ADDRESS else tuple(rest_of_line.split(" and ")),
+        )
+    size = rest_of_line.removesuffix(_DISK_RETAINED)
+    return Loss(kind, name, "" if size == _NO_VOLUME else size, pvc_name, size != rest_of_line)
 
 
-# --- AgentIdentity: status.bypasses, and the condition Suspended ----------------------------------
+# --- Texts in an AgentIdentity's status.bypasses and in its Suspended condition ---
 
 EVERYWHERE: Final = "everywhere"
 OTHER_AUTHORIZER: Final = "another authorizer than RBAC"
@@ -192,14 +198,14 @@ _REMEDY: Final = " Remedy: "
 _NAMESPACES: Final = re.compile(r"in (.+?)(?: and \d+ more)?(?: and for .*)?")
 
 
-def render_bypass(bypass: ReportedBypass) -> str:
+def render_agent_bypass_message(bypass: ReportedBypass) -> str:
     """The description must have the form `NAME WHERE: …`."""
     return f"{bypass.description}{_REMEDY}{bypass.remedy}"
 
 
-def parse_bypass(sentence: str) -> ReportedBypass:
+def parse_agent_bypass_message(message: str) -> ReportedBypass:
     """A sentence names only the first few namespaces."""
-    description, _, remedy = sentence.partition(_REMEDY)
+    description, _, remedy = message.partition(_REMEDY)
     name, _, where = description.partition(": ")[0].partition(" ")
     namespaces = _NAMESPACES.fullmatch(where)
     return ReportedBypass(
@@ -212,7 +218,7 @@ def parse_bypass(sentence: str) -> ReportedBypass:
     )
 
 
-def render_enforced_suspension(description: str) -> str:
+def render_suspension_enforced_message(description: str) -> str:
     """`description`: from api/suspension.py."""
     return f"Suspended {description}. The API server denies its writes."
 

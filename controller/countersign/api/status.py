@@ -53,7 +53,7 @@ class RequestProgress(NamedTuple):
     has_review: bool
 
 
-def read_progress(status: JsonObject) -> RequestProgress:
+def read_change_request_progress(status: JsonObject) -> RequestProgress:
     outcome = get_string(status, "outcome")
     is_default = outcome == Outcome.PENDING and "message" not in status
     return RequestProgress(
@@ -64,27 +64,29 @@ def read_progress(status: JsonObject) -> RequestProgress:
     )
 
 
-def copy_impact(status: JsonObject) -> Json:
+def copy_deletion_impact_fields(status: JsonObject) -> Json:
     """The fields that say what a deletion removes and retains."""
     return {key: status[key] for key in _IMPACT_FIELDS if key in status}
 
 
-def read_incident(status: JsonObject) -> str:
+def read_latest_lockdown_id(status: JsonObject) -> str:
     """The ID of the latest lockdown in the status of a ProtectedEnvironment; "" without one."""
     return get_string(status, "lockdown", "incident")
 
 
-def read_cause(status: JsonObject) -> Cause | None:
+def read_change_request_status_cause(status: JsonObject) -> Cause | None:
     if "cause" in status:
         return next((each for each in Cause if each == status["cause"]), None)
     is_pending = get_string(status, "outcome") in ("", Outcome.PENDING)
-    return sentences.parse_cause(get_string(status, "message"), is_pending=is_pending)
+    return sentences.parse_cause_from_status_message(
+        get_string(status, "message"), is_pending=is_pending
+    )
 
 
-def write_retention(retention: Retention) -> Json:
+def build_retention_status_fields(retention: Retention) -> Json:
     """Every key is present, because a merge patch would keep the old value of an absent one."""
     return {
-        "kept": sentences.render_retention(retention),
+        "kept": sentences.render_data_retention_message(retention),
         "retention": {
             "duration": retention.span,
             "until": retention.until.isoformat() if retention.until else "",
@@ -99,7 +101,7 @@ def write_retention(retention: Retention) -> Json:
     }
 
 
-def read_retention(status: JsonObject) -> Retention:
+def read_retention_from_status(status: JsonObject) -> Retention:
     sentence, fields = get_string(status, "kept"), get_mapping(status, "retention")
     retention = Retention(
         span=get_string(fields, "duration"),
@@ -112,13 +114,15 @@ def read_retention(status: JsonObject) -> Retention:
         restored_at=get_string(fields, "restoredAt"),
         released_at=get_string(fields, "releasedAt"),
     )
-    is_current = _matches_stored_sentence(sentences.render_retention(retention), sentence)
-    return retention if is_current else sentences.parse_retention(sentence)
+    is_current = _matches_stored_sentence(
+        sentences.render_data_retention_message(retention), sentence
+    )
+    return retention if is_current else sentences.parse_data_retention_message(sentence)
 
 
-def write_losses(losses: LossList) -> Json:
+def build_loss_status_fields(losses: LossList) -> Json:
     return {
-        "losses": sentences.render_losses(losses),
+        "losses": sentences.render_deletion_loss_lines(losses),
         "lossDetails": {
             "items": [
                 {
@@ -137,10 +141,10 @@ def write_losses(losses: LossList) -> Json:
     }
 
 
-def read_losses(status: JsonObject) -> LossList:
+def read_losses_from_status(status: JsonObject) -> LossList:
     """Every operator writes the losses only once, so the fields cannot be stale."""
     if not (fields := get_mapping(status, "lossDetails")):
-        return sentences.parse_losses(get_list(status, "losses"))
+        return sentences.parse_deletion_loss_lines(get_list(status, "losses"))
     losses = tuple(
         Loss(
             LossKind(each["kind"]),
@@ -156,9 +160,11 @@ def read_losses(status: JsonObject) -> LossList:
     return LossList(losses, fields.get("moreClaims", 0), fields.get("moreLoadBalancers", 0))
 
 
-def write_bypasses(bypasses: list[ReportedBypass]) -> Json:
+def build_bypass_status_fields(bypasses: list[ReportedBypass]) -> Json:
     return {
-        "bypasses": [sentences.render_bypass(each)[:MAX_BYPASS_LENGTH] for each in bypasses],
+        "bypasses": [
+            sentences.render_agent_bypass_message(each)[:MAX_BYPASS_LENGTH] for each in bypasses
+        ],
         "bypassDetails": [
             {
                 "name": each.name,
@@ -173,7 +179,7 @@ def write_bypasses(bypasses: list[ReportedBypass]) -> Json:
     }
 
 
-def read_bypasses(status: JsonObject) -> list[ReportedBypass]:
+def read_bypasses_from_status(status: JsonObject) -> list[ReportedBypass]:
     """The most severe comes first."""
     lines = list(map(str, get_list(status, "bypasses")))
     bypasses = [
@@ -187,8 +193,8 @@ def read_bypasses(status: JsonObject) -> list[ReportedBypass]:
         )
         for each in get_list(status, "bypassDetails")
     ]
-    is_current = write_bypasses(bypasses)["bypasses"] == lines
-    return bypasses if is_current else list(map(sentences.parse_bypass, lines))
+    is_current = build_bypass_status_fields(bypasses)["bypasses"] == lines
+    return bypasses if is_current else list(map(sentences.parse_agent_bypass_message, lines))
 
 
 def _matches_stored_sentence(rendered: str, stored: str) -> bool:

@@ -277,7 +277,7 @@ class Target:
     uid: str = ""
 
     @property
-    def is_access(self) -> bool:
+    def is_service_account_access(self) -> bool:
         """Whether the target is the use of a ServiceAccount, such as `pods/exec`, rather than a
         stored object.
         """
@@ -325,16 +325,16 @@ class Losses:
     examples: tuple[tuple[str, str], ...] = field(default=(), compare=False)
     """Each creator, with the name of one object that they created."""
 
-    def exceed_approved(self, approved: "Losses") -> bool:
+    def exceed_approved_losses(self, approved_losses: "Losses") -> bool:
         """Whether more would be lost than the reviewers approved.
 
         Older change requests for a Service did not count its load balancer.
         """
         balancers = (
-            approved.load_balancers is not None
-            and (self.load_balancers or 0) > approved.load_balancers
+            approved_losses.load_balancers is not None
+            and (self.load_balancers or 0) > approved_losses.load_balancers
         )
-        return (self.volumes or 0) > (approved.volumes or 0) or balancers
+        return (self.volumes or 0) > (approved_losses.volumes or 0) or balancers
 
 
 @dataclass(frozen=True, slots=True)

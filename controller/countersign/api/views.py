@@ -8,7 +8,7 @@ empty, and an empty document gives an empty view.
 from collections.abc import Mapping
 from typing import NamedTuple
 
-from countersign.api.status import read_bypasses, read_conditions
+from countersign.api.status import read_bypasses_from_status, read_conditions
 from countersign.api.status_types import ReportedBypass, StatusCondition
 from countersign.kube.document import (
     JsonObject,
@@ -98,7 +98,7 @@ def read_agent(document: JsonObject | None) -> AgentView:
         ),
         sponsors=tuple(get_list(spec, "sponsors")),
         conditions=_read_conditions(document),
-        bypasses=tuple(read_bypasses(status)),
+        bypasses=tuple(read_bypasses_from_status(status)),
         suspension=SuspensionView(
             *(get_string(status, "suspension", key) for key in SuspensionView._fields)
         ),

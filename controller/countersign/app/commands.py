@@ -9,7 +9,7 @@ import sys
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final
 
-from countersign.app.features import find_missing_features, list_hooks
+from countersign.app.features import find_enabled_but_missing_features, list_feature_hook_functions
 
 if TYPE_CHECKING:
     from countersign.config.settings import Settings
@@ -18,25 +18,25 @@ _EXIT_USAGE_ERROR: Final = 2
 
 
 def webhook_command(arguments: Sequence[str]) -> int:
-    settings = _load_settings("webhook", arguments, listen="0.0.0.0:8443")
+    settings = _load_settings("webhook", arguments, default_listen_address="0.0.0.0:8443")
     if settings is None:
         return _EXIT_USAGE_ERROR
-    from countersign.app.webhook import run_webhook  # noqa: PLC0415  # Imported lazily, so that no process loads another one's code
+    from countersign.app.webhook import run_webhook  # noqa: PLC0415  # Imported lazily, so that the webhook and the operator do not load each other's code
 
     return run_webhook(settings)
 
 
 def operator_command(arguments: Sequence[str]) -> int:
-    settings = _load_settings("operator", arguments, listen="0.0.0.0:8080")
+    settings = _load_settings("operator", arguments, default_listen_address="0.0.0.0:8080")
     if settings is None:
         return _EXIT_USAGE_ERROR
-    from countersign.app.operator import run_operator  # noqa: PLC0415  # Imported lazily, so that no process loads another one's code
+    from countersign.app.operator import run_operator  # noqa: PLC0415  # Imported lazily, so that the webhook and the operator do not load each other's code
 
     return run_operator(settings)
 
 
 def page_command(arguments: Sequence[str]) -> int:
-    settings = _load_settings("serve-page", arguments, listen="0.0.0.0:8080")
+    settings = _load_settings("serve-page", arguments, default_listen_address="0.0.0.0:8080")
     if settings is None:
         return _EXIT_USAGE_ERROR
     if not settings.page_host:
@@ -44,28 +44,30 @@ def page_command(arguments: Sequence[str]) -> int:
             "COUNTERSIGN_PAGE_HOST is not set: set it to the host name of the web UI (Helm value page.host).\n"
         )
         return _EXIT_USAGE_ERROR
-    [serve] = list_hooks("web_ui")
+    [serve] = list_feature_hook_functions("web_ui")
     status: int = serve(settings)
     return status
 
 
-def _load_settings(name: str, arguments: Sequence[str], *, listen: str) -> "Settings | None":
+def _load_settings(
+    process_name: str, arguments: Sequence[str], *, default_listen_address: str
+) -> "Settings | None":
     """Reads the settings and configures logging. If the settings are invalid, prints why to stderr
     and returns None.
     """
     argparse.ArgumentParser(
-        prog=f"countersign {name}",
-        description=f"Run the {name} of a cluster. The chart starts it in a pod, and configures it by COUNTERSIGN_* in the environment.",
+        prog=f"countersign {process_name}",
+        description=f"Run the {process_name} of a cluster. The chart starts it in a pod, and configures it by COUNTERSIGN_* in the environment.",
         allow_abbrev=False,
     ).parse_args(arguments)
-    from countersign.config.settings import SettingsError, load_settings  # noqa: PLC0415  # `--help` works without the extra `cluster`
+    from countersign.config.settings import SettingsError, load_settings  # noqa: PLC0415  # Imported lazily: `--help` must work without the optional server dependencies
 
     try:
-        settings = load_settings(os.environ, default_listen=listen)
+        settings = load_settings(os.environ, default_listen=default_listen_address)
     except SettingsError as error:
         sys.stderr.write(f"{error}\n")
         return None
-    if missing := find_missing_features(settings):
+    if missing := find_enabled_but_missing_features(settings):
         sys.stderr.writelines(f"{message}\n" for message in missing)
         return None
     logging.basicConfig(

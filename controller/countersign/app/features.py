@@ -12,13 +12,17 @@ if TYPE_CHECKING:
     from countersign.config.settings import Settings
 
 Hook = Literal[
-    "webhook",  # WebhookContext -> WebhookExtension (webhook/extension.py)
-    "operator",  # OperatorContext -> OperatorExtension (operator/extension.py)
-    "web_ui",  # Settings -> exit status: the process of `countersign serve-page`
-    "cluster_check",  # ClusterObjects -> findings for `doctor`
-    "workstation_check",  # () -> findings for `doctor` about this machine
-    "before_command",  # () -> None: may print warnings at a terminal
-    "overrides_kubeconfig",  # program -> whether it ignores the KUBECONFIG that `run` sets
+    # hook that extends the webhook: WebhookContext -> WebhookExtension (webhook/extension.py)
+    "webhook",
+    # hook that extends the operator: OperatorContext -> OperatorExtension (operator/extension.py)
+    "operator",
+    "web_ui",  # hook that runs the web UI for `countersign serve-page`: Settings -> exit status
+    "cluster_check",  # hook that gives `doctor` findings about the cluster, from ClusterObjects
+    "workstation_check",  # hook that gives `doctor` findings about the user's machine; no arguments
+    # hook that runs before a CLI command and may print warnings at a terminal; no arguments
+    "before_command",
+    # hook that says whether a given program ignores the KUBECONFIG that `run` sets
+    "overrides_kubeconfig",
 ]
 
 
@@ -30,8 +34,8 @@ class Feature(NamedTuple):
     completions: Mapping[str, str] = {}
     hooks: Mapping[Hook, str] = {}
 
-    def qualify(self, entry: str) -> str:
-        return f"countersign.features.{self.package}.{entry}"
+    def build_import_path(self, function_reference: str) -> str:
+        return f"countersign.features.{self.package}.{function_reference}"
 
 
 FEATURES: Final = (
@@ -44,8 +48,8 @@ FEATURES: Final = (
         },
         completions=dict.fromkeys(("undo", "discard"), "cli.completion:list_restorable_names"),
         hooks={
-            "webhook": "webhook_wiring:extend_webhook",
-            "operator": "operator_wiring:extend_operator",
+            "webhook": "webhook_wiring:add_undo_to_webhook",
+            "operator": "operator_wiring:add_undo_to_operator",
             "cluster_check": "cli.doctor:check_history",
         },
     ),
@@ -55,7 +59,7 @@ FEATURES: Final = (
         hooks={
             "workstation_check": "doctor:check_coding_tools",
             "before_command": "startup_warning:warn_of_replaced_credentials",
-            "overrides_kubeconfig": "tool_identities:overrides_run_kubeconfig",
+            "overrides_kubeconfig": "tool_identities:tool_overrides_agent_kubeconfig",
         },
     ),
     Feature(
@@ -85,47 +89,52 @@ FEATURES: Final = (
 )
 
 
-def list_commands() -> dict[str, str]:
+def list_feature_commands() -> dict[str, str]:
     """The features' commands, each with its whole "module:function"."""
     return {
-        name: feature.qualify(entry)
+        name: feature.build_import_path(entry)
         for feature in FEATURES
         for name, entry in feature.commands.items()
     }
 
 
-def list_completions() -> dict[str, Callable[..., Any]]:
+def list_feature_shell_completions() -> dict[str, Callable[..., Any]]:
     return {
-        command: defer_import(feature.qualify(entry))
+        command: defer_import(feature.build_import_path(entry))
         for feature in FEATURES
         for command, entry in feature.completions.items()
     }
 
 
-def list_hooks(hook: Hook) -> list[Callable[..., Any]]:
+def list_feature_hook_functions(hook_name: Hook) -> list[Callable[..., Any]]:
     """The functions that features provide for this hook, in the order of `FEATURES`."""
-    return [defer_import(each.qualify(each.hooks[hook])) for each in FEATURES if hook in each.hooks]
+    return [
+        defer_import(each.build_import_path(each.hooks[hook_name]))
+        for each in FEATURES
+        if hook_name in each.hooks
+    ]
 
 
-def load_function(entry: str) -> Callable[..., Any]:
-    module, _, name = entry.partition(":")
+def load_function(import_path: str) -> Callable[..., Any]:
+    module, _, name = import_path.partition(":")
     function: Callable[..., Any] = getattr(import_module(module), name)
     return function
 
 
-def defer_import(entry: str) -> Callable[..., Any]:
-    """A function that imports `entry` only when it is called."""
-    return lambda *arguments: load_function(entry)(*arguments)  # noqa: PLW0108  # imports late
+def defer_import(import_path: str) -> Callable[..., Any]:
+    """A function that imports `import_path` only when it is called."""
+    return lambda *arguments: load_function(import_path)(*arguments)  # noqa: PLW0108  # the lambda delays the import until the call
 
 
-def find_missing_features(settings: "Settings") -> list[str]:
+def find_enabled_but_missing_features(settings: "Settings") -> list[str]:
     """One error message for each feature that the settings enable and `FEATURES` lacks.
 
     A process must not start then: it would allow requests that the feature denies, or leave out
     what its administrator relies on.
     """
     enabled_by = {
-        # Even without the history, a ProtectedEnvironment can ask for its volumes to be retained.
+        # Even with the undo history turned off, a ProtectedEnvironment can ask for deleted volumes
+        # to be retained.
         "undo": "COUNTERSIGN_HISTORY" if settings.history else "Retention of volumes",
         "authorizer": settings.authorizer and "COUNTERSIGN_AUTHORIZER",
         "web_ui": settings.page_host and "COUNTERSIGN_PAGE_HOST",

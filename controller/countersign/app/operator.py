@@ -7,7 +7,7 @@ from typing import Any
 
 from aiohttp import web
 
-from countersign.app.features import list_hooks
+from countersign.app.features import list_feature_hook_functions
 from countersign.app.operator_wiring import (
     OperatorComponents,
     build_operator,
@@ -31,13 +31,13 @@ async def _run_and_clean_up(settings: Settings) -> int:
     context = create_operator_context(
         settings, build_api_client(settings, "operator"), SystemClock()
     )
-    operator = build_operator(context, list_hooks("operator"))
+    operator = build_operator(context, list_feature_hook_functions("operator"))
     stop = asyncio.Event()
     for number in (signal.SIGTERM, signal.SIGINT):
         asyncio.get_running_loop().add_signal_handler(number, stop.set)
     site = await _start_probe_server(operator)
     try:
-        return await _lead_until_stopped(stop, operator)
+        return await _run_as_leader_until_stopped(stop, operator)
     finally:
         for extension in operator.extensions:
             if extension.close:
@@ -47,15 +47,18 @@ async def _run_and_clean_up(settings: Settings) -> int:
         await operator.api.close()
 
 
-async def _lead_until_stopped(stop: asyncio.Event, operator: OperatorComponents) -> int:
+async def _run_as_leader_until_stopped(
+    stop_event: asyncio.Event, operator: OperatorComponents
+) -> int:
     """Become the leader, and run until told to stop, or until a component ends by itself."""
-    stopping = asyncio.create_task(stop.wait(), name="stop")
+    stopping = asyncio.create_task(stop_event.wait(), name="stop")
     acquiring = asyncio.create_task(operator.lease.acquire(), name="lease")
     await asyncio.wait([stopping, acquiring], return_when=asyncio.FIRST_COMPLETED)
     if not acquiring.done():
-        await _cancel_and_wait(acquiring)
+        await _cancel_tasks_and_wait(acquiring)
         return 0
-    acquiring.result()  # raises if the election failed, since this process must then not lead
+    # raises if leader election failed, so that this process does not act as the leader
+    acquiring.result()
     operator.metrics.set_leader(True)
     parallel = {
         "lease": operator.lease.keep_renewing(),
@@ -69,16 +72,17 @@ async def _lead_until_stopped(stop: asyncio.Event, operator: OperatorComponents)
     for task in done - {stopping}:
         _log.critical("%s ended: stopping the operator", task.get_name(), exc_info=task.exception())
     operator.admission_writer.stop_restoring()
-    await _cancel_and_wait(stopping, *working)
+    await _cancel_tasks_and_wait(stopping, *working)
     return 0 if done == {stopping} else 1
 
 
 async def _run_reconcile_loops(operator: OperatorComponents) -> None:
     await operator.watches.wait_for_first_sync()
-    # Find the owners of data first. Otherwise the new admission objects would lack owners that the
-    # old ones have.
+    # First find the objects that own PVCs or namespaces. Otherwise the regenerated admission
+    # policies and webhook configuration would omit owners that the existing ones protect.
     await operator.owners.resolve_new_owners()
-    await operator.outage.probe_webhook()  # probe before any status reports on the webhook
+    # probe the webhook before any status reports on its health
+    await operator.outage.probe_webhook()
     async with asyncio.TaskGroup() as tasks:
         tasks.create_task(operator.owners.run())
         for loop in operator.loops:
@@ -89,7 +93,7 @@ async def _run_reconcile_loops(operator: OperatorComponents) -> None:
         tasks.create_task(operator.outage.run())
 
 
-async def _cancel_and_wait(*tasks: asyncio.Task[Any]) -> None:
+async def _cancel_tasks_and_wait(*tasks: asyncio.Task[Any]) -> None:
     for task in tasks:
         task.cancel()
     await asyncio.gather(*tasks, return_exceptions=True)

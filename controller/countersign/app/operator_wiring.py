@@ -86,7 +86,7 @@ def create_operator_context(
         stale_after=settings.stale_after.total_seconds(),
         kopf_paths=[
             get_collection_path(kind.resource) for kind in CONFIG_KINDS
-        ],  # by operator/handlers.py
+        ],  # kopf watches these kinds, through operator/handlers.py
     )
     return OperatorContext(
         settings,
@@ -99,25 +99,25 @@ def create_operator_context(
 
 
 def build_operator(
-    context: OperatorContext,
+    operator_context: OperatorContext,
     features: Sequence[Callable[[OperatorContext, AdmissionCompiler], OperatorExtension]],
 ) -> OperatorComponents:
     """`features`: the hooks `operator` of app/features.py."""
-    settings = context.settings
-    owners = _build_data_owner_tracker(context)
-    account_tracker = _build_account_tracker(context)
-    tampering, writer = _build_tampering_handlers(context)
+    settings = operator_context.settings
+    owners = _build_data_owning_kinds_tracker(operator_context)
+    account_tracker = _build_account_tracker(operator_context)
+    tampering, writer = _build_lockdown_reconciler_and_writer(operator_context)
     outage = WebhookHealthReconciler(
-        context.api,
-        context.clock,
-        context.event_recorder,
-        context.metrics,
+        operator_context.api,
+        operator_context.clock,
+        operator_context.event_recorder,
+        operator_context.metrics,
         namespace=settings.namespace,
-        wake=context.urgent.set,
+        wake=operator_context.urgent.set,
     )
-    certificate = _build_certificate_rotation(context)
-    compiler = _build_admission_compiler(context, writer, account_tracker, owners)
-    extensions = tuple(extend(context, compiler) for extend in features)
+    certificate = _build_certificate_rotation(operator_context)
+    compiler = _build_admission_config_compiler(operator_context, writer, account_tracker, owners)
+    extensions = tuple(extend(operator_context, compiler) for extend in features)
     [retainer] = [each.retainer for each in extensions if each.retainer]
     label_history = next((each.label_history for each in extensions if each.label_history), None)
     authorizer = next((each.authorizer_files for each in extensions if each.authorizer_files), None)
@@ -127,133 +127,153 @@ def build_operator(
             if extension.notify:
                 extension.notify(topic, notification)
 
-    protection = _build_protection_reconciler(context, compiler, certificate, outage, authorizer)
+    protection = _build_protection_reconciler(
+        operator_context, compiler, certificate, outage, authorizer
+    )
     bulletin = InstallationStatusReconciler(
-        context.statuses,
+        operator_context.statuses,
         build_lockdown_condition,
-        lambda default: build_break_glass_condition(default, context.clock.now()),
+        lambda default: build_break_glass_condition(default, operator_context.clock.now()),
         certificate.get_condition,
-        owners.build_owners_known_condition,
+        owners.build_data_owners_known_condition,
         fields=lambda: {"strongerAccounts": account_tracker.format_status_lines()},
     )
-    # Handle tampering before protection, so that a restored admission object counts towards the
-    # current lockdown.
+    # Run the tampering reconciler before the one that repairs admission policies, so that a
+    # repaired policy or webhook configuration counts towards the current lockdown of agents.
     enforcing = (outage, tampering, protection)
     reporting = (
         bulletin,
         *(reconciler for each in extensions for reconciler in each.before_requests),
-        _build_change_request_reconcilers(context, retainer, label_history),
+        _build_change_request_reconcilers(operator_context, retainer, label_history),
         *(reconciler for each in extensions for reconciler in each.after_requests),
-        ProtectionDriftReconciler(context.api, context.event_recorder, context.metrics),
+        ProtectionDriftReconciler(
+            operator_context.api, operator_context.event_recorder, operator_context.metrics
+        ),
         BreakGlassReconciler(
-            context.clock,
-            context.records,
-            context.event_recorder,
-            context.metrics,
+            operator_context.clock,
+            operator_context.records,
+            operator_context.event_recorder,
+            operator_context.metrics,
             partial(notify, "glass"),
         ),
     )
-    definitions = CrdReconciler(context.api, context.clock)
+    definitions = CrdReconciler(operator_context.api, operator_context.clock)
     return OperatorComponents(
         settings=settings,
-        api=context.api,
-        lease=_build_leader_elector(context),
+        api=operator_context.api,
+        lease=_build_leader_elector(operator_context),
         admission_writer=writer,
-        metrics=context.metrics,
-        watches=context.watches,
-        events=_build_kopf_watcher(context),
+        metrics=operator_context.metrics,
+        watches=operator_context.watches,
+        events=_build_kopf_watcher(operator_context),
         owners=owners,
         loops=(
             ReconcileLoop(
                 "guards",
-                context.state,
+                operator_context.state,
                 enforcing,
-                context.clock,
-                context.metrics,
-                context.urgent,
+                operator_context.clock,
+                operator_context.metrics,
+                operator_context.urgent,
                 definitions=definitions,
             ),
             ReconcileLoop(
-                "records", context.state, reporting, context.clock, context.metrics, context.woken
+                "records",
+                operator_context.state,
+                reporting,
+                operator_context.clock,
+                operator_context.metrics,
+                operator_context.woken,
             ),
-            _build_suspension_loop(context, notify),
+            _build_agent_suspension_loop(operator_context, notify),
         ),
         outage=outage,
-        uninstall_handler=_build_uninstall_handler(context),
+        uninstall_handler=_build_uninstall_handler(operator_context),
         extensions=extensions,
     )
 
 
 def _build_change_request_reconcilers(
-    context: OperatorContext, retention: DataRetainer, label_history: LabelHistory | None
+    operator_context: OperatorContext,
+    data_retainer: DataRetainer,
+    label_history: LabelHistory | None,
 ) -> ChangeRequestReconciler:
-    settings = context.settings
+    settings = operator_context.settings
     lifecycle = ChangeRequestReconciler(
-        context.api,
-        context.clock,
-        context.live,
-        statuses=context.statuses,
-        impact=ImpactAnalyzer(context.api, context.live, label_history),
-        retainer=retention,
-        event_recorder=context.event_recorder,
+        operator_context.api,
+        operator_context.clock,
+        operator_context.live,
+        statuses=operator_context.statuses,
+        impact=ImpactAnalyzer(operator_context.api, operator_context.live, label_history),
+        retainer=data_retainer,
+        event_recorder=operator_context.event_recorder,
         cleanup=CleanupSettings(cool_off=settings.cool_off, keep_ended=settings.keep_ended),
     )
     for kind in CONFIG_KINDS:
-        context.watches.add_listener(
+        operator_context.watches.add_listener(
             get_collection_path(kind.resource), lifecycle.handle_custom_resource_event
         )
-    context.watches.add_listener(
+    operator_context.watches.add_listener(
         get_collection_path("namespaces"), lifecycle.handle_namespace_event
     )
     return lifecycle
 
 
-def _build_suspension_loop(
-    context: OperatorContext, notify: Callable[[str, Notification], object]
+def _build_agent_suspension_loop(
+    operator_context: OperatorContext, notify: Callable[[str, Notification], object]
 ) -> ReconcileLoop:
     """Suspensions get their own loop, since it polls the API server while a suspension begins or
     ends.
     """
     woken = asyncio.Event()
-    context.watches.add_listener(get_collection_path("agentidentities"), lambda *_: woken.set())
+    operator_context.watches.add_listener(
+        get_collection_path("agentidentities"), lambda *_: woken.set()
+    )
     suspensions = SuspensionReconciler(
-        context.api,
-        context.clock,
-        statuses=context.statuses,
-        log=context.records,
-        event_recorder=context.event_recorder,
-        metrics=context.metrics,
+        operator_context.api,
+        operator_context.clock,
+        statuses=operator_context.statuses,
+        log=operator_context.records,
+        event_recorder=operator_context.event_recorder,
+        metrics=operator_context.metrics,
         notify=notify,
     )
     return ReconcileLoop(
-        "suspensions", context.state, (suspensions,), context.clock, context.metrics, woken
+        "suspensions",
+        operator_context.state,
+        (suspensions,),
+        operator_context.clock,
+        operator_context.metrics,
+        woken,
     )
 
 
-def _build_data_owner_tracker(context: OperatorContext) -> DataOwnerTracker:
+def _build_data_owning_kinds_tracker(operator_context: OperatorContext) -> DataOwnerTracker:
     owners = DataOwnerTracker(
         lambda: OwnerResolver(
-            context.api, partial(context.live.read_target, timeout=_READ_SECONDS)
+            operator_context.api, partial(operator_context.live.read_target, timeout=_READ_SECONDS)
         ),
-        context.urgent.set,
+        operator_context.urgent.set,
     )
-    context.watches.add_listener(
+    operator_context.watches.add_listener(
         "/api/v1/persistentvolumeclaims", owners.handle_watch_event, metadata=True
     )
-    context.watches.add_listener(get_collection_path("namespaces"), owners.handle_watch_event)
+    operator_context.watches.add_listener(
+        get_collection_path("namespaces"), owners.handle_watch_event
+    )
     return owners
 
 
-def _build_admission_compiler(
-    context: OperatorContext,
+def _build_admission_config_compiler(
+    operator_context: OperatorContext,
     writer: AdmissionObjectWriter,
     privileged_accounts: PrivilegedAccountTracker,
-    owners: DataOwnerTracker,
+    data_owner_tracker: DataOwnerTracker,
 ) -> AdmissionCompiler:
-    settings = context.settings
+    settings = operator_context.settings
     return AdmissionCompiler(
-        context.api,
-        context.clock,
+        operator_context.api,
+        operator_context.clock,
         writer,
         namespace=settings.namespace,
         webhook_url=settings.webhook_url,
@@ -262,89 +282,92 @@ def _build_admission_compiler(
         jail=settings.policy_jail,
         split_webhooks=settings.split_webhooks,
         unkept_secrets=not settings.history_secrets,
-        observed=lambda: owners.observed,
-        privileged_accounts=privileged_accounts.get_current,
+        observed=lambda: data_owner_tracker.observed,
+        privileged_accounts=privileged_accounts.get_current_privileged_accounts,
     )
 
 
 def _build_protection_reconciler(
-    context: OperatorContext,
+    operator_context: OperatorContext,
     compiler: AdmissionCompiler,
     certificate: CertificateRotator,
     webhook_health: WebhookHealthReconciler,
     authorizer: AuthorizerFiles | None,
 ) -> ProtectionReconciler:
     return ProtectionReconciler(
-        context.api,
-        context.clock,
+        operator_context.api,
+        operator_context.clock,
         certificates=certificate,
         applier=compiler,
-        statuses=context.statuses,
-        event_recorder=context.event_recorder,
-        metrics=context.metrics,
+        statuses=operator_context.statuses,
+        event_recorder=operator_context.event_recorder,
+        metrics=operator_context.metrics,
         in_force=lambda: webhook_health.condition,
         authorizer=authorizer,
     )
 
 
 def _build_account_tracker(context: OperatorContext) -> PrivilegedAccountTracker:
-    # The chart's ClusterRole owns the admission policies.
+    # Reconcile at once when a ClusterRole changes, because the chart's ClusterRole is the owner of
+    # our admission policies.
     context.watches.add_listener(rbac_path("clusterroles"), lambda *_: context.urgent.set())
     return PrivilegedAccountTracker(context.rbac, context.settings.namespace, context.urgent.set)
 
 
-def _build_tampering_handlers(
-    context: OperatorContext,
+def _build_lockdown_reconciler_and_writer(
+    operator_context: OperatorContext,
 ) -> tuple[LockdownReconciler, AdmissionObjectWriter]:
     tampering = LockdownReconciler(
-        context.api,
-        context.clock,
-        log=context.records,
-        event_recorder=context.event_recorder,
-        metrics=context.metrics,
+        operator_context.api,
+        operator_context.clock,
+        log=operator_context.records,
+        event_recorder=operator_context.event_recorder,
+        metrics=operator_context.metrics,
         new_incident_id=lambda: uuid4().hex[:8],
-        lockdown=context.settings.lockdown_after_tampering,
+        lockdown=operator_context.settings.lockdown_after_tampering,
     )
     return tampering, AdmissionObjectWriter(
-        context.api,
-        context.clock,
-        context.watches,
-        on_repair=tampering.report_repair,
-        wake=context.urgent.set,
+        operator_context.api,
+        operator_context.clock,
+        operator_context.watches,
+        on_repair=tampering.report_tampering_repair,
+        wake=operator_context.urgent.set,
     )
 
 
-def _build_certificate_rotation(context: OperatorContext) -> CertificateRotator:
-    settings = context.settings
+def _build_certificate_rotation(operator_context: OperatorContext) -> CertificateRotator:
+    settings = operator_context.settings
     return CertificateRotator(
-        context.api,
-        context.clock,
-        context.owner,
-        SelfSignedAuthority(context.api, namespace=settings.namespace, name=settings.webhook_host)
+        operator_context.api,
+        operator_context.clock,
+        operator_context.owner,
+        SelfSignedAuthority(
+            operator_context.api, namespace=settings.namespace, name=settings.webhook_host
+        )
         if settings.own_certificate
         else None,
-        context.metrics,
+        operator_context.metrics,
         namespace=settings.namespace,
         name=settings.webhook_host,
     )
 
 
-def _build_leader_elector(context: OperatorContext) -> LeaderElector:
-    identity = f"{context.settings.replica}_{uuid4().hex[:12]}"
+def _build_leader_elector(operator_context: OperatorContext) -> LeaderElector:
+    identity = f"{operator_context.settings.replica}_{uuid4().hex[:12]}"
     return LeaderElector(
-        context.api,
-        context.clock,
-        context.owner,
-        namespace=context.settings.namespace,
+        operator_context.api,
+        operator_context.clock,
+        operator_context.owner,
+        namespace=operator_context.settings.namespace,
         name="countersign-operator",
         identity=identity,
     )
 
 
-def _build_kopf_watcher(context: OperatorContext) -> KopfWatcher:
-    settings = context.settings
+def _build_kopf_watcher(operator_context: OperatorContext) -> KopfWatcher:
+    settings = operator_context.settings
     return KopfWatcher(
-        context.watches,
+        operator_context.watches,
         handlers.registry,
         api_server=settings.api_server,
         ca_file=settings.api_ca_file,
@@ -353,9 +376,13 @@ def _build_kopf_watcher(context: OperatorContext) -> KopfWatcher:
     )
 
 
-def _build_uninstall_handler(context: OperatorContext) -> UninstallHandler:
+def _build_uninstall_handler(operator_context: OperatorContext) -> UninstallHandler:
     handler = UninstallHandler(
-        context.statuses, context.state, namespace=context.settings.namespace
+        operator_context.statuses,
+        operator_context.state,
+        namespace=operator_context.settings.namespace,
     )
-    context.watches.add_listener(rbac_path("rolebindings"), handler.handle_role_binding_event)
+    operator_context.watches.add_listener(
+        rbac_path("rolebindings"), handler.handle_role_binding_event
+    )
     return handler

@@ -89,15 +89,15 @@ async def _run_selftest(environment: Mapping[str, str], timeout_seconds: float) 
     """Runs the test with the pod's credentials, or with those in COUNTERSIGN_API_SERVER and related
     variables. Raises SettingsError and ApiError.
     """
-    from countersign.config.settings import SettingsError, read_api_connection  # noqa: PLC0415  # `--help` works without the extra `cluster`
+    from countersign.config.settings import SettingsError, read_api_connection  # noqa: PLC0415  # Imported lazily: `--help` must work without the optional server dependencies
 
     found = read_api_connection(environment)
     if found is None:
         raise SettingsError(
             "selftest runs in a pod: start it with `helm test`, or run `kubectl countersign doctor` instead. Outside a pod it needs COUNTERSIGN_API_SERVER, COUNTERSIGN_API_CA_FILE and COUNTERSIGN_TOKEN_FILE."
         )
-    from countersign.config.client import VERSION as OUR_VERSION  # noqa: PLC0415  # Imported lazily: `--help` must work without the `cluster` extra
-    from countersign.kube.client import KubernetesApi  # noqa: PLC0415  # Imported lazily: `--help` must work without the `cluster` extra
+    from countersign.config.client import VERSION as OUR_VERSION  # noqa: PLC0415  # Imported lazily: `--help` must work without the optional server dependencies
+    from countersign.kube.client import KubernetesApi  # noqa: PLC0415  # Imported lazily: `--help` must work without the optional server dependencies
 
     server, ca_file, token_file = found
     program = f"countersign-selftest/{OUR_VERSION}"
@@ -118,7 +118,7 @@ async def _run_selftest(environment: Mapping[str, str], timeout_seconds: float) 
 async def _send_dry_run_delete(
     server: str, ca_file: Path, user_agent: str, token: str, path: str
 ) -> DeletionAttempt:
-    import aiohttp  # noqa: PLC0415  # Imported lazily: `--help` must work without the `cluster` extra
+    import aiohttp  # noqa: PLC0415  # Imported lazily: `--help` must work without the optional server dependencies
 
     headers = {
         "Authorization": f"Bearer {token}",
@@ -206,12 +206,14 @@ class SelfTest:
         )
 
     async def _wait_for_denial(
-        self, default: ProtectedEnvironment, objects: Sequence[tuple[str, JsonObject]]
+        self,
+        default_environment: ProtectedEnvironment,
+        test_objects: Sequence[tuple[str, JsonObject]],
     ) -> tuple[bool, str]:
         """Returns whether the agent's deletion was denied in time, and a message for the user."""
         began = self.clock.monotonic()
         while True:
-            attempt = await self._attempt_deletion(objects)
+            attempt = await self._attempt_deletion(test_objects)
             seconds = self.clock.monotonic() - began
             if attempt.outcome is AttemptOutcome.HELD:
                 return (
@@ -220,27 +222,29 @@ class SelfTest:
                 )
             if attempt.outcome is AttemptOutcome.RECORDED:
                 return True, (
-                    f"RECORDED after {seconds:.1f} s, not denied: the ProtectedEnvironment default is in mode {default.mode.value}. "
+                    f"RECORDED after {seconds:.1f} s, not denied: the ProtectedEnvironment default is in mode {default_environment.mode.value}. "
                     "To make agents wait for approval, set the Helm value default.mode=Enforce. This test was a dry run: nothing was deleted."
                 )
             if seconds >= self.timeout_seconds:
                 return False, attempt.describe_failure(
                     NAME,
-                    default,
-                    registered=await self._has_webhook_configuration(),
+                    default_environment,
+                    has_webhook_configuration=await self._has_webhook_configuration(),
                     namespace=self.namespace,
                 )
             await asyncio.sleep(_POLL_SECONDS)
 
-    async def _attempt_deletion(self, objects: Sequence[tuple[str, JsonObject]]) -> DeletionAttempt:
+    async def _attempt_deletion(
+        self, test_objects: Sequence[tuple[str, JsonObject]]
+    ) -> DeletionAttempt:
         """Creates the missing objects, then tries the deletion.
 
         If Countersign's webhook fails, creating them already fails, and that counts as the result.
         """
         try:
-            for collection, body in objects:
-                # On a conflict, an earlier run left the object, or it is still terminating and the
-                # next attempt creates it.
+            for collection, body in test_objects:
+                # Ignore a conflict: either an earlier self-test left the object behind, or the
+                # object is still terminating and the next attempt will create it.
                 with suppress(ConflictError):
                     await self.api.create(collection, body)
             path = f"{_NAMESPACES_PATH}/{self.namespace}/serviceaccounts/{AGENT_ACCOUNT}/token"
@@ -264,15 +268,15 @@ class SelfTest:
             return False
         return True
 
-    async def _delete_test_object(self, collection: str, body: JsonObject) -> str:
+    async def _delete_test_object(self, collection_path: str, manifest: JsonObject) -> str:
         """Returns a message if the object could not be deleted, otherwise ""."""
-        name = get_name(body)
+        name = get_name(manifest)
         try:
-            await self.api.delete(f"{collection}/{name}")
+            await self.api.delete(f"{collection_path}/{name}")
         except NotFoundError:
             return ""
         except ApiError as error:
-            return f"The {get_string(body, 'kind')} {name} could not be deleted. The next run reuses it: {error}"
+            return f"The {get_string(manifest, 'kind')} {name} could not be deleted. The next run reuses it: {error}"
         return ""
 
 

@@ -54,7 +54,7 @@ def build_webhook(settings: Settings) -> WebhookComponents:
         "countersign_state_age_seconds",
         "Seconds since the last sign of life of each kind's watch.",
         "resource",
-        watches.get_watch_ages,
+        watches.get_seconds_since_watch_responses,
     )
     metrics.register_gauge(
         "countersign_clock_ahead_seconds",

@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 
 from fastapi import FastAPI
 
-from countersign.app.features import list_hooks
+from countersign.app.features import list_feature_hook_functions
 from countersign.cache.views import CachedState, LiveReader, Watches
 from countersign.config.settings import Settings
 from countersign.decision.limits import PendingRequestLimits
@@ -93,9 +93,9 @@ def build_webhook_services(settings: Settings, adapters: WebhookAdapters) -> Web
         evaluator,
         AdmissionPipeline(dependencies, evaluator, opening, agent_rules),
         adapters.metrics,
-        attempts.record_attempt,
+        attempts.log_attempted_agent_write,
     )
-    extensions = tuple(extend(context) for extend in list_hooks("webhook"))
+    extensions = tuple(extend(context) for extend in list_feature_hook_functions("webhook"))
     recorder = next((each.recorder for each in extensions if each.recorder), None)
     return WebhookServices(
         context=context,
@@ -107,7 +107,7 @@ def build_webhook_services(settings: Settings, adapters: WebhookAdapters) -> Web
             state,
             namespace=settings.namespace,
             secrets=not settings.history_secrets,
-            observe=attempts.record_unless_history_will,
+            observe=attempts.log_write_unless_history_will,
         ),
         extensions=extensions,
     )

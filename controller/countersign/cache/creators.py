@@ -25,8 +25,8 @@ from countersign.kube.document import (
     get_uid,
 )
 
-# The maximum number of objects to read, one after the other. With more, the creator counts as
-# unknown.
+# The maximum number of objects to read, one after the other, to find who created something. If more
+# reads are needed, the creator counts as unknown.
 _MAX_READS: Final = 50
 _BUILT_IN_API_PATHS: Final[Mapping[str, str]] = {
     "": "/api/v1",
@@ -102,8 +102,8 @@ class CreatorFinder:
                 else ""
             )
         if above and not _get_recorded_creator(pvc):
-            # Several StatefulSets can match one PVC name. Then all of them must have the same
-            # creator.
+            # A PVC's name can match several StatefulSets. The PVC's creator is then known only if
+            # all of those StatefulSets have the same creator.
             creators = {
                 _get_recorded_creator(each) if _is_not_older_than(pvc, each) else ""
                 for each in above
@@ -165,10 +165,12 @@ def _get_recorded_creator(document: JsonObject) -> str:
     )
 
 
-def _is_not_older_than(document: JsonObject, other: JsonObject) -> bool:
+def _is_not_older_than(document: JsonObject, other_document: JsonObject) -> bool:
     """Whether an object was created at or after the time of the other one.
 
     Equal times count, because creationTimestamp has only whole seconds.
     """
-    ages = [get_string(each, "metadata", "creationTimestamp") for each in (document, other)]
+    ages = [
+        get_string(each, "metadata", "creationTimestamp") for each in (document, other_document)
+    ]
     return all(ages) and datetime.fromisoformat(ages[0]) >= datetime.fromisoformat(ages[1])

@@ -67,7 +67,7 @@ class Informer:
         self._versions: dict[str, str] = {}
         self._tasks = asyncio.TaskGroup()
         self._watch_tasks: dict[str, asyncio.Task[None]] = {}
-        self.faults: dict[str, str] = {}
+        self.watch_errors_by_path: dict[str, str] = {}
         """The current watch error of each collection, by API path."""
 
     def add_listener(self, path: str, listener: Listener, *, metadata: bool = False) -> None:
@@ -92,13 +92,13 @@ class Informer:
             self._updated_by_kopf[path].add(get_namespaced_name(document))
             self._notify_listeners(path, event, document)
 
-    def resync(self, path: str, *, unsynced: bool = False) -> None:
+    def resync(self, path: str, *, mark_unsynced: bool = False) -> None:
         """Lists again and resends all objects to the listeners, because one of them now needs other
         fields.
 
-        With `unsynced`, `check_fresh` fails until that is done.
+        With `mark_unsynced`, `check_fresh` fails until that is done.
         """
-        if unsynced:
+        if mark_unsynced:
             self._last_contact.pop(path, None)
         self._object_versions[path] = dict.fromkeys(self._object_versions[path], "")
         self._versions.pop(path, None)
@@ -118,10 +118,13 @@ class Informer:
 
     async def wait_for_first_sync(self) -> None:
         """Returns once the first list of every collection has succeeded or failed."""
-        while not self._listeners.keys() <= self._last_contact.keys() | self.faults.keys():  # noqa: ASYNC110  # Polls only briefly, at startup
+        while (  # noqa: ASYNC110  # Polling is acceptable here: it lasts only briefly, at startup
+            not self._listeners.keys()
+            <= self._last_contact.keys() | self.watch_errors_by_path.keys()
+        ):
             await asyncio.sleep(0.02)
 
-    def get_watch_ages(self) -> Mapping[str, float]:
+    def get_seconds_since_watch_responses(self) -> Mapping[str, float]:
         """The seconds since the last response from the API server for each resource, by its plural.
 
         Resources that were never fully listed are missing.
@@ -152,7 +155,7 @@ class Informer:
                 if path not in self._versions:
                     await self._list_collection(path)
                 await self._watch_collection(path)
-                self.faults.pop(path, None)
+                self.watch_errors_by_path.pop(path, None)
                 pause, logged_fault = _INITIAL_BACKOFF, ""
             except Exception as error:  # noqa: BLE001  # One bad object must not crash the process
                 is_bug = not isinstance(error, ApiError | MalformedObjectError)
@@ -162,9 +165,9 @@ class Informer:
                     self._last_contact.pop(path, None)
                 if is_bug or isinstance(error, GoneError):
                     self._versions.pop(path, None)
-                self.faults[path] = str(error) or repr(error)
-                if self.faults[path] != logged_fault:
-                    logged_fault = self.faults[path]
+                self.watch_errors_by_path[path] = str(error) or repr(error)
+                if self.watch_errors_by_path[path] != logged_fault:
+                    logged_fault = self.watch_errors_by_path[path]
                     _log.warning(
                         "watching %s: %s", _plural_from_path(path), logged_fault, exc_info=is_bug
                     )
@@ -189,14 +192,15 @@ class Informer:
         ):
             found.update(self._dispatch_changed_objects(path, part.objects))
             version = part.version
-            del part  # Free the memory before the next page: one object may take a third of it
+            # Free this page before fetching the next: one object may take a third of the memory
+            del part
         for key in known.keys() - found - overtaken:
             namespace, _, name = key.partition("/")
             self._notify_listeners(
                 path, "DELETED", {"metadata": {"namespace": namespace, "name": name}}
             )
-        self.faults.pop(path, None)
-        self._record_contact(path)
+        self.watch_errors_by_path.pop(path, None)
+        self._record_api_server_response_time(path)
         self._versions[path] = version
 
     def _dispatch_changed_objects(self, path: str, objects: Iterable[JsonObject]) -> Iterator[str]:
@@ -230,7 +234,7 @@ class Informer:
                     raise MalformedObjectError(
                         f"the API server sent a malformed event ({kind or 'no type'})"
                     )
-                self._record_contact(path)
+                self._record_api_server_response_time(path)
                 if kind != "BOOKMARK":
                     self._notify_listeners(path, kind, document)
                 # Store the resourceVersion after each event, so that a broken watch resumes from
@@ -239,7 +243,7 @@ class Informer:
                 del event, document  # Free the memory before the next event
         if self._clock.monotonic() - begun < seconds / 2:
             raise MalformedObjectError("the API server ended a watch early without an error")
-        self._record_contact(path)
+        self._record_api_server_response_time(path)
 
     def _build_accept_header(self, path: str, kind_suffix: str = "") -> str:
         return (
@@ -251,8 +255,8 @@ class Informer:
     def _notify_listeners(self, path: str, event: str, document: JsonObject) -> None:
         for listener in self._listeners[path]:
             listener(event, document)
-        # Store the version only after all listeners have run: if one of them fails, the next list
-        # notifies them again.
+        # Store the object's resourceVersion only after all listeners have run: if a listener fails,
+        # the next relist notifies them again.
         if event == "DELETED":
             self._object_versions[path].pop(get_namespaced_name(document), None)
         else:
@@ -260,7 +264,7 @@ class Informer:
                 document, "metadata", "resourceVersion"
             )
 
-    def _record_contact(self, path: str) -> None:
+    def _record_api_server_response_time(self, path: str) -> None:
         self._last_contact[path] = self._clock.monotonic()
 
 
@@ -288,7 +292,7 @@ class WatchedState:
 
     def _apply_watch_event(self, plural: str, event: str, document: JsonObject) -> None:
         if self._store.apply_watch_event(plural, event, document):
-            self._watches.resync(get_collection_path("namespaces"), unsynced=self._whole)
+            self._watches.resync(get_collection_path("namespaces"), mark_unsynced=self._whole)
 
 
 def get_collection_path(plural: str) -> str:

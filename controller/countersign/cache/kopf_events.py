@@ -113,7 +113,7 @@ def build_kopf_settings() -> kopf.OperatorSettings:
     made.queueing.idle_timeout = 0.5
     made.scanning.disabled = True  # Otherwise kopf watches all CRDs and namespaces
     made.watching.connect_timeout = 10
-    # Seconds before kopf lists again after 410 Gone; by default it lists ten times a second.
+    # Seconds before kopf relists after a 410 Gone; by default it relists ten times a second.
     made.watching.reconnect_backoff = 5
     made.watching.server_timeout = 300
     return made

@@ -14,7 +14,11 @@ from typing import Any, Final, TypeVar
 from countersign.api import v1alpha1 as wire
 from countersign.api.names import API_ROOT
 from countersign.api.types import Approval, ChangeRequest, Namespace, Target
-from countersign.cache.targets import ApiTargetReader, build_namespace_path, get_listed_kinds
+from countersign.cache.targets import (
+    ApiTargetReader,
+    build_namespace_path,
+    get_extra_protected_kinds,
+)
 from countersign.cache.views import LiveReadQuery, LiveReadResult
 from countersign.decision.queues import RequestQueues
 from countersign.decision.quorum import MAX_APPROVALS
@@ -29,9 +33,9 @@ from countersign.kube.api import (
 )
 from countersign.kube.document import JsonObject, get_string
 from countersign.kube.errors import CannotDecideError, CountersignError
-from countersign.signatures.statement import compute_act_digest
+from countersign.signatures.statement import compute_requested_change_digest
 
-# Twice the number of approvals that the webhook accepts for one change request.
+# List at most twice as many Approvals as the webhook accepts for one change request.
 _MAX_APPROVALS_LISTED: Final = 2 * MAX_APPROVALS
 _MAX_CLOCK_SKEW: Final = timedelta(minutes=5)
 
@@ -103,11 +107,11 @@ class ApiLiveReader(ApiTargetReader):
             namespace = tasks.create_task(self._get_namespace(query.namespace, timeout))
             losses = {
                 target: tasks.create_task(
-                    self._compute_losses(
+                    self._compute_deletion_losses(
                         target,
                         timeout,
                         with_creators=query.with_creators,
-                        listed_kinds=get_listed_kinds(known, target),
+                        extra_protected_kinds=get_extra_protected_kinds(known, target),
                     )
                 )
                 for target in query.losses
@@ -118,12 +122,12 @@ class ApiLiveReader(ApiTargetReader):
                 else None
             )
             disks = (
-                tasks.create_task(self._find_unretained_volumes(query.disks, timeout))
+                tasks.create_task(self._find_volumes_not_yet_retained(query.disks, timeout))
                 if query.disks
                 else None
             )
             replaced = [
-                tasks.create_task(self._list_earlier_deletions(target, timeout))
+                tasks.create_task(self._list_deletion_requests_for_same_name(target, timeout))
                 for target in query.replaced
             ]
         self._check_clock_skew()
@@ -170,17 +174,18 @@ class ApiLiveReader(ApiTargetReader):
             )
 
     async def _list_custom_resources(
-        self, kind: _ResourceParser, cached: Mapping[str, Any], timeout: float
+        self, kind: _ResourceParser, cached_objects: Mapping[str, Any], timeout: float
     ) -> Mapping[str, Any]:
         page = await self._api.get(
             f"{API_ROOT}/{kind.plural}", accept=METADATA_ONLY, timeout=timeout
         )
         metas = [wire.parse_meta(item) for item in parse_complete_list(page)]
-        # Copy the cached objects now, because the cache changes while the others are fetched.
+        # Copy the up-to-date cached objects now, because the cache changes while the outdated ones
+        # are fetched.
         unchanged = {
-            meta.name: cached[meta.name]
+            meta.name: cached_objects[meta.name]
             for meta in metas
-            if _is_same_version(cached.get(meta.name), meta.uid, meta.resource_version)
+            if _is_same_version(cached_objects.get(meta.name), meta.uid, meta.resource_version)
         }
         changed = [meta.name for meta in metas if meta.name not in unchanged]
         fetched = await asyncio.gather(
@@ -200,7 +205,7 @@ class ApiLiveReader(ApiTargetReader):
             f"{API_ROOT}/changerequests/{name}", wire.parse_change_request, timeout
         )
 
-    async def _list_earlier_deletions(
+    async def _list_deletion_requests_for_same_name(
         self, target: Target, timeout: float
     ) -> list[tuple[ChangeRequest, tuple[Approval, ...]]]:
         """The change requests to delete earlier objects with the target's name, with their
@@ -219,7 +224,7 @@ class ApiLiveReader(ApiTargetReader):
             found += [
                 request
                 for request in map(wire.parse_change_request, requests)
-                if _is_deletion_of_predecessor(request, target)
+                if _deletes_earlier_object_of_same_name(request, target)
             ]
             if not following:
                 break
@@ -261,7 +266,7 @@ class ApiLiveReader(ApiTargetReader):
         by_name = {request.meta.name: request for request in requests}
         rounds: dict[str, list[ChangeRequest]] = {}
         for request in by_name.values():
-            rounds.setdefault(compute_act_digest(request), []).append(request)
+            rounds.setdefault(compute_requested_change_digest(request), []).append(request)
         signed: dict[str, list[Approval]] = {}
         for approval in approvals:
             signed.setdefault(approval.change_request, []).append(approval)
@@ -281,7 +286,7 @@ class ApiLiveReader(ApiTargetReader):
             return None
 
 
-def _is_deletion_of_predecessor(request: ChangeRequest, target: Target) -> bool:
+def _deletes_earlier_object_of_same_name(request: ChangeRequest, target: Target) -> bool:
     """Whether the request is for deleting an object with the target's kind and name, but another
     UID.
     """
@@ -294,51 +299,55 @@ def _is_deletion_of_predecessor(request: ChangeRequest, target: Target) -> bool:
     return is_in_place and other.uid != target.uid and request.operation == "DELETE"
 
 
-def _is_same_version(cached: Any, uid: str, resource_version: str) -> bool:
+def _is_same_version(cached_object: Any, uid: str, resource_version: str) -> bool:
     return (
-        cached is not None
-        and cached.meta.uid == uid
-        and cached.meta.resource_version == resource_version
+        cached_object is not None
+        and cached_object.meta.uid == uid
+        and cached_object.meta.resource_version == resource_version
     )
 
 
 def _merge_live_namespace(
-    cached: Mapping[str, Namespace], name: str, live: Namespace | None
+    cached_namespaces: Mapping[str, Namespace], name: str, live_namespace: Namespace | None
 ) -> Mapping[str, Namespace]:
-    namespaces = dict(cached)
+    namespaces = dict(cached_namespaces)
     namespaces.pop(name, None)
-    if live is not None:
-        namespaces[name] = live
+    if live_namespace is not None:
+        namespaces[name] = live_namespace
     return namespaces
 
 
 def _merge_live_requests(
-    cached: Snapshot,
+    cached_state: Snapshot,
     names: Iterable[str],
     requests: Iterable[ChangeRequest | None],
     approvals: Iterable[tuple[Approval, ...]],
 ) -> dict[str, Any]:
     """The cached change requests, with the named ones replaced by their live versions."""
     asked = tuple(names)
-    merged = {name: request for name, request in cached.requests.items() if name not in asked}
+    merged = {name: request for name, request in cached_state.requests.items() if name not in asked}
     merged.update({request.meta.name: request for request in requests if request is not None})
     touched = {
-        compute_act_digest(cached.requests[name]) for name in asked if name in cached.requests
+        compute_requested_change_digest(cached_state.requests[name])
+        for name in asked
+        if name in cached_state.requests
     }
-    touched |= {compute_act_digest(merged[name]) for name in asked if name in merged}
-    rounds = dict(cached.rounds)
+    touched |= {compute_requested_change_digest(merged[name]) for name in asked if name in merged}
+    rounds = dict(cached_state.rounds)
     for digest in touched:
         rounds[digest] = tuple(
-            request for request in cached.rounds.get(digest, ()) if request.meta.name not in asked
+            request
+            for request in cached_state.rounds.get(digest, ())
+            if request.meta.name not in asked
         ) + tuple(
             merged[name]
             for name in asked
-            if name in merged and compute_act_digest(merged[name]) == digest
+            if name in merged and compute_requested_change_digest(merged[name]) == digest
         )
     return {
         "requests": merged,
         "rounds": rounds,
-        "approvals": {**cached.approvals, **dict(zip(asked, approvals, strict=True))},
+        "approvals": {**cached_state.approvals, **dict(zip(asked, approvals, strict=True))},
     }
 
 

@@ -216,14 +216,16 @@ async def find_owned_pvcs(
     """
     known, owners = DATA_OWNERS.get(target.kind), set[str]()
 
-    async def is_owned(document: JsonObject) -> bool:
+    async def is_owned_by_target(document: JsonObject) -> bool:
         above = await owner_resolver.find_owners(document)
         owners.update(owner.uid for owner in above.owners)
         return bool(above.unreadable) or any(owner.uid == target.uid for owner in above.owners)
 
-    # An OpenShift project is another form of its namespace, with the same UID.
+    # An OpenShift Project is the same object as its Namespace, with the same UID.
     deleted = {
-        get_name(each) for each in namespaces if get_uid(each) == target.uid or await is_owned(each)
+        get_name(each)
+        for each in namespaces
+        if get_uid(each) == target.uid or await is_owned_by_target(each)
     }
     going, touched = [], {*deleted}
     for claim in pvcs:
@@ -232,7 +234,7 @@ async def find_owned_pvcs(
             known is not None
             and get_string_map(claim, "metadata", "labels").get(known.label) == target.name
         )
-        if labelled or namespace in deleted or await is_owned(claim):
+        if labelled or namespace in deleted or await is_owned_by_target(claim):
             going.append(name if target.namespace else f"{namespace}/{name}")
             touched.add(namespace)
     return Losses(

@@ -29,7 +29,7 @@ from countersign.decision.queues import RequestQueues
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.document import JsonObject, get_name
 from countersign.kube.errors import CannotDecideError, CountersignError
-from countersign.signatures.statement import compute_act_digest, render_statement
+from countersign.signatures.statement import compute_requested_change_digest, render_text_to_sign
 
 T = TypeVar("T")
 
@@ -48,7 +48,7 @@ _PARSERS: Final[Mapping[str, Callable[[JsonObject], Any]]] = {
 _CRITICAL_RESOURCES: Final = ("agentidentities", "reviewers", "protectedenvironments")
 _CLUSTER_NAMESPACE: Final = "kube-system"
 _CACHED_ANNOTATIONS: Final = (ANNOTATION_CREATED_BY, ANNOTATION_ENVIRONMENTS)
-_MAX_ANNOTATION_LENGTH: Final = 4096  # Longer than any annotation that we write
+_MAX_ANNOTATION_LENGTH: Final = 4096  # Longer than any annotation that Countersign writes
 
 
 class ClusterCache:
@@ -136,8 +136,8 @@ class ClusterCache:
                     *(each.key for each in selector.match_expressions),
                 }
             case ChangeRequest():
-                parsed = _compact_change_request(parsed)
-                digest = compute_act_digest(parsed)
+                parsed = _reduce_change_request_memory(parsed)
+                digest = compute_requested_change_digest(parsed)
                 self._rounds[digest] = (*self._rounds.get(digest, ()), parsed)
                 self._queues.add(parsed)
             case Approval():
@@ -164,7 +164,7 @@ class ClusterCache:
         self._unreadable[plural].discard(name)
         match self._objects[plural].pop(name, None):
             case ChangeRequest() as request:
-                _remove_from_index(self._rounds, compute_act_digest(request), name)
+                _remove_from_index(self._rounds, compute_requested_change_digest(request), name)
                 self._queues.remove(request)
             case Approval() as approval:
                 _remove_from_index(self._approvals, approval.change_request, name)
@@ -172,7 +172,7 @@ class ClusterCache:
                 pass
 
 
-def _compact_change_request(request: ChangeRequest) -> ChangeRequest:
+def _reduce_change_request_memory(request: ChangeRequest) -> ChangeRequest:
     """The request in a form that needs less memory, because there may be tens of thousands. Equal
     values are shared, and a statement that can be derived from the other fields is omitted.
     """
@@ -190,7 +190,7 @@ def _compact_change_request(request: ChangeRequest) -> ChangeRequest:
         losses=_intern_value(request.losses),
         requester=_intern_value(request.requester),
         environments=_intern_value(request.environments),
-        statement=None if request.statement == render_statement(request) else request.statement,
+        statement=None if request.statement == render_text_to_sign(request) else request.statement,
     )
 
 

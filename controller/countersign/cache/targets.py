@@ -12,7 +12,7 @@ from countersign.api.deployers import (
     CONSUMERS,
     FluxReference,
     FluxSourceConsumer,
-    find_source_deployers,
+    find_flux_objects_deploying_source,
     parse_flux_consumer,
 )
 from countersign.api.names import GROUP, LABEL_KEPT
@@ -22,7 +22,7 @@ from countersign.api.protected_kinds import (
     NAMESPACES,
     PVCS,
     SERVICES,
-    get_static_losses,
+    get_losses_known_without_counting,
 )
 from countersign.api.retained_volumes import RETAIN
 from countersign.api.types import GroupResource, Losses, Mode, Target
@@ -64,7 +64,7 @@ class ApiTargetReader:
 
         If Countersign has no permission to read the kind, the error names the missing role.
         """
-        if target.is_access or not (
+        if target.is_service_account_access or not (
             _is_valid_path_segment(target.name)
             and _is_valid_path_segment(target.namespace or "any")
         ):
@@ -83,7 +83,7 @@ class ApiTargetReader:
 
     async def count_losses(self, target: Target, *, timeout: float) -> Losses:
         """Raises CannotDecideError."""
-        return await self._compute_losses(target, timeout, cached=True)
+        return await self._compute_deletion_losses(target, timeout, allow_cached_reads=True)
 
     async def list_pvc_names(self, namespace: str, *, timeout: float) -> tuple[str, ...]:
         """Raises CannotDecideError."""
@@ -114,55 +114,69 @@ class ApiTargetReader:
             )
         except (ApiError, MalformedObjectError) as error:
             raise CannotDecideError(f"Flux's objects could not be listed ({error}).") from error
-        return find_source_deployers(source, [each for of_kind in found for each in of_kind])
+        return find_flux_objects_deploying_source(
+            source, [each for of_kind in found for each in of_kind]
+        )
 
-    async def _compute_losses(
+    async def _compute_deletion_losses(
         self,
         target: Target,
         timeout: float,
         *,
         with_creators: bool = False,
-        cached: bool = False,
-        listed_kinds: Collection[GroupResource] = (),
+        allow_cached_reads: bool = False,
+        extra_protected_kinds: Collection[GroupResource] = (),
     ) -> Losses:
-        """`listed_kinds` is the result of `get_listed_kinds`. Raises CannotDecideError."""
-        fixed = get_static_losses(target)
+        """`extra_protected_kinds` is the result of `get_extra_protected_kinds`. Raises CannotDecideError."""
+        fixed = get_losses_known_without_counting(target)
         if fixed is not None and not with_creators:
             return fixed
         try:
             async with asyncio.timeout(timeout):
                 lost = fixed or await (
-                    self._count_namespace_losses(target.name, timeout, cached=cached)
+                    self._count_namespace_deletion_losses(
+                        target.name, timeout, allow_cached_reads=allow_cached_reads
+                    )
                     if target.kind == NAMESPACES
-                    else self._count_owned_losses(target, timeout, cached=cached)
+                    else self._count_owned_pvcs_and_load_balancers(
+                        target, timeout, allow_cached_reads=allow_cached_reads
+                    )
                 )
                 return (
-                    await self._add_creators_if_permitted(target, lost, timeout, listed_kinds)
+                    await self._add_creators_to_losses_if_permitted(
+                        target, lost, timeout, extra_protected_kinds
+                    )
                     if with_creators
                     else lost
                 )
         except (ApiError, MalformedObjectError, TimeoutError) as error:
             raise CannotDecideError(f"counting the losses failed ({error}).") from error
 
-    async def _count_namespace_losses(
-        self, namespace: str, timeout: float, *, cached: bool
+    async def _count_namespace_deletion_losses(
+        self, namespace: str, timeout: float, *, allow_cached_reads: bool
     ) -> Losses:
         """Raises ApiError, MalformedObjectError."""
         path = build_namespace_path(namespace)
         claims, balancers = await asyncio.gather(
             self._list_objects(
-                f"{path}/persistentvolumeclaims", bool, timeout, accept=METADATA_ONLY, cached=cached
+                f"{path}/persistentvolumeclaims",
+                bool,
+                timeout,
+                accept=METADATA_ONLY,
+                allow_cached_reads=allow_cached_reads,
             ),
             self._list_objects(
                 f"{path}/services",
                 lambda service: get_string(service, "spec", "type") == "LoadBalancer",
                 timeout,
-                cached=cached,
+                allow_cached_reads=allow_cached_reads,
             ),
         )
         return Losses(volumes=sum(claims), load_balancers=sum(balancers))
 
-    async def _count_owned_losses(self, target: Target, timeout: float, *, cached: bool) -> Losses:
+    async def _count_owned_pvcs_and_load_balancers(
+        self, target: Target, timeout: float, *, allow_cached_reads: bool
+    ) -> Losses:
         """Counts the PVCs that the target owns, and a Service's load balancer. Raises ApiError,
         MalformedObjectError, CannotDecideError.
         """
@@ -172,7 +186,7 @@ class ApiTargetReader:
             trim_to_ownership_fields,
             timeout,
             accept=METADATA_ONLY,
-            cached=cached,
+            allow_cached_reads=allow_cached_reads,
         )
         namespaces = (
             []
@@ -182,7 +196,7 @@ class ApiTargetReader:
                 trim_to_ownership_fields,
                 timeout,
                 accept=METADATA_ONLY,
-                cached=cached,
+                allow_cached_reads=allow_cached_reads,
             )
         )
         lost = await find_owned_pvcs(
@@ -197,25 +211,35 @@ class ApiTargetReader:
             else lost
         )
 
-    async def _add_creators_if_permitted(
-        self, target: Target, lost: Losses, timeout: float, listed_kinds: Collection[GroupResource]
+    async def _add_creators_to_losses_if_permitted(
+        self,
+        target: Target,
+        losses: Losses,
+        timeout: float,
+        extra_protected_kinds: Collection[GroupResource],
     ) -> Losses:
         """The losses, together with the creators of the lost objects.
 
         If our ClusterRole lacks permissions, as before an upgrade, the creators count as unknown,
         and reviewers can still approve.
 
-        Raises the other errors of `_add_creators`.
+        Raises the other errors of `_add_creators_to_losses`.
         """
         try:
-            return await self._add_creators(target, lost, timeout, listed_kinds)
+            return await self._add_creators_to_losses(
+                target, losses, timeout, extra_protected_kinds
+            )
         except ApiError as error:
             if error.status != _FORBIDDEN:
                 raise
-            return replace(lost, creators=frozenset({""}), data_creators=frozenset({""}))
+            return replace(losses, creators=frozenset({""}), data_creators=frozenset({""}))
 
-    async def _add_creators(
-        self, target: Target, lost: Losses, timeout: float, listed_kinds: Collection[GroupResource]
+    async def _add_creators_to_losses(
+        self,
+        target: Target,
+        losses: Losses,
+        timeout: float,
+        extra_protected_kinds: Collection[GroupResource],
     ) -> Losses:
         """The losses, together with the creators of the PVCs that would be deleted and, for a
         namespace, of all its other protected objects.
@@ -223,9 +247,9 @@ class ApiTargetReader:
         Raises ApiError, MalformedObjectError, CannotDecideError.
         """
         path = build_namespace_path(target.name if target.kind == NAMESPACES else target.namespace)
-        going = {target.name} if target.kind == PVCS else {*lost.claims}
+        going = {target.name} if target.kind == PVCS else {*losses.claims}
         if not going and target.kind != NAMESPACES:
-            return replace(lost, creators=frozenset(), data_creators=frozenset())
+            return replace(losses, creators=frozenset(), data_creators=frozenset())
         claims = await self._list_objects(
             f"{path}/persistentvolumeclaims", trim_to_ownership_fields, timeout
         )
@@ -239,14 +263,14 @@ class ApiTargetReader:
         if target.kind == NAMESPACES:
             going = {get_name(claim) for claim in claims if not is_ephemeral_pvc(claim)}
             contents = await self._list_namespace_contents(
-                path, {*CREATOR_TRACKED_KINDS, *listed_kinds} - {PVCS}, timeout
+                path, {*CREATOR_TRACKED_KINDS, *extra_protected_kinds} - {PVCS}, timeout
             )
             if name := await self._find_object_never_own_work(
-                contents, claims, listed_kinds, timeout
+                contents, claims, extra_protected_kinds, timeout
             ):
                 nobody = frozenset({""})
                 return replace(
-                    lost, creators=nobody, data_creators=nobody, examples=((NEVER_OWN, name),)
+                    losses, creators=nobody, data_creators=nobody, examples=((NEVER_OWN, name),)
                 )
             inside = [each for of_kind in contents.values() for each in of_kind]
             owning = [each for kind in contents if kind in DATA_KINDS for each in contents[kind]]
@@ -261,24 +285,24 @@ class ApiTargetReader:
             inside, [claim for claim in claims if get_name(claim) in going]
         )
         return replace(
-            lost,
+            losses,
             creators=frozenset(creators),
             data_creators=frozenset(await found.find_creators(owning, [])),
             examples=tuple(creators.items()),
         )
 
     async def _list_namespace_contents(
-        self, namespace_at: str, kinds: Collection[GroupResource], timeout: float
+        self, namespace_path: str, kinds: Collection[GroupResource], timeout: float
     ) -> Mapping[GroupResource, Sequence[JsonObject]]:
         """The objects of these kinds in a namespace, which is given by its API path. Raises
         ApiError, MalformedObjectError.
         """
-        within = namespace_at.removeprefix("/api/v1")
+        within = namespace_path.removeprefix("/api/v1")
 
-        async def list_kind(kind: GroupResource, root: str) -> list[JsonObject]:
+        async def list_objects_of_kind(kind: GroupResource, api_root: str) -> list[JsonObject]:
             try:
                 return await self._list_objects(
-                    f"{root}{within}/{kind.resource}",
+                    f"{api_root}{within}/{kind.resource}",
                     trim_to_ownership_fields,
                     timeout,
                     accept=METADATA_ONLY,
@@ -286,10 +310,14 @@ class ApiTargetReader:
             except NotFoundError:
                 if kind in CREATOR_TRACKED_KINDS:
                     raise
-                return []  # Environments may also list cluster-scoped kinds
+                # A ProtectedEnvironment may list cluster-scoped kinds, which a namespace cannot
+                # contain
+                return []
 
         served = await discover_api_paths(self._api, kinds, timeout=timeout)
-        found = await asyncio.gather(*(list_kind(kind, root) for kind, root in served.items()))
+        found = await asyncio.gather(
+            *(list_objects_of_kind(kind, root) for kind, root in served.items())
+        )
         return dict(zip(served, found, strict=True))
 
     async def _find_object_never_own_work(
@@ -323,9 +351,11 @@ class ApiTargetReader:
     def _create_owner_resolver(self, timeout: float) -> OwnerResolver:
         return OwnerResolver(self._api, partial(self.read_target, timeout=timeout))
 
-    async def _find_unretained_volumes(self, target: Target, timeout: float) -> tuple[str, ...]:
+    async def _find_volumes_not_yet_retained(
+        self, target: Target, timeout: float
+    ) -> tuple[str, ...]:
         """Raises ApiError, MalformedObjectError, CannotDecideError."""
-        if target.kind != PVCS and get_static_losses(target) is not None:
+        if target.kind != PVCS and get_losses_known_without_counting(target) is not None:
             return ()  # Deleting this target deletes no PVCs
         # Several PVCs may name one volume, although only one is bound to it, so pair the name with
         # the PVC's UID.
@@ -354,7 +384,8 @@ class ApiTargetReader:
                 for (name, claim), disk in zip(some, found, strict=True)
                 if disk and _is_deleted_with_pvc(disk, claim)
             ):
-                return lost  # One batch of unretained volumes is enough to deny
+                # Stop reading: one volume that is not yet retained is enough to deny the deletion
+                return lost
         return ()
 
     async def _list_retained_volumes(self, timeout: float) -> frozenset[tuple[str, str]]:
@@ -389,7 +420,13 @@ class ApiTargetReader:
             going = (
                 None
                 if target.kind == NAMESPACES
-                else {*(await self._count_owned_losses(target, timeout, cached=False)).claims}
+                else {
+                    *(
+                        await self._count_owned_pvcs_and_load_balancers(
+                            target, timeout, allow_cached_reads=False
+                        )
+                    ).claims
+                }
             )
             found = (
                 await self._list_objects(
@@ -416,21 +453,23 @@ class ApiTargetReader:
         timeout: float,
         *,
         accept: str = "application/json",
-        cached: bool = False,
+        allow_cached_reads: bool = False,
     ) -> list[T]:
         """All objects of a collection, each converted by `parse`."""
-        parts = self._api.list_pages(path, accept=accept, timeout=timeout, cached=cached)
+        parts = self._api.list_pages(
+            path, accept=accept, timeout=timeout, cached=allow_cached_reads
+        )
         return [parse(each) async for part in parts for each in part.objects]
 
 
-def get_listed_kinds(snapshot: Snapshot, target: Target) -> frozenset[GroupResource]:
+def get_extra_protected_kinds(cluster_state: Snapshot, target: Target) -> frozenset[GroupResource]:
     """If the target is a namespace: the kinds that its enforcing environments list under
     `resources`.
     """
-    namespace = snapshot.namespaces.get(target.name)
+    namespace = cluster_state.namespaces.get(target.name)
     return frozenset(
         kind
-        for each in snapshot.environments.values()
+        for each in cluster_state.environments.values()
         if target.kind == NAMESPACES
         and each.mode is Mode.ENFORCE
         and (namespace is None or each.covers_namespace(target.name, namespace.labels))

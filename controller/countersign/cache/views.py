@@ -20,7 +20,7 @@ class Watches(Protocol):
     """The interface of the informer, which lists and watches collections (cache/informer.py)."""
 
     @property
-    def faults(self) -> Mapping[str, str]:
+    def watch_errors_by_path(self) -> Mapping[str, str]:
         """The current watch error of each collection, by API path."""
 
     def add_listener(self, path: str, listener: Callable[[str, JsonObject], None]) -> None:
@@ -59,28 +59,28 @@ class LiveReadQuery:
     approvals.
     """
 
-    def merge_with(self, other: "LiveReadQuery") -> "LiveReadQuery":
+    def merge_with(self, other_query: "LiveReadQuery") -> "LiveReadQuery":
         """Combines two queries, because a decision may need the results of both."""
         return LiveReadQuery(
-            requests=tuple(dict.fromkeys((*self.requests, *other.requests))),
-            namespace=other.namespace,
-            losses=tuple(dict.fromkeys((*self.losses, *other.losses))),
-            with_creators=self.with_creators or other.with_creators,
-            all_requests=self.all_requests or other.all_requests,
-            disks=self.disks or other.disks,
-            replaced=tuple(dict.fromkeys((*self.replaced, *other.replaced))),
+            requests=tuple(dict.fromkeys((*self.requests, *other_query.requests))),
+            namespace=other_query.namespace,
+            losses=tuple(dict.fromkeys((*self.losses, *other_query.losses))),
+            with_creators=self.with_creators or other_query.with_creators,
+            all_requests=self.all_requests or other_query.all_requests,
+            disks=self.disks or other_query.disks,
+            replaced=tuple(dict.fromkeys((*self.replaced, *other_query.replaced))),
         )
 
-    def is_superset_of(self, other: "LiveReadQuery") -> bool:
+    def is_superset_of(self, other_query: "LiveReadQuery") -> bool:
         """Whether the result of this query also contains everything that the other one asks for."""
         return (
-            set(other.requests) <= set(self.requests)
-            and set(other.losses) <= set(self.losses)
-            and other.namespace == self.namespace
-            and (self.with_creators or not other.with_creators)
-            and (self.all_requests or not other.all_requests)
-            and other.disks in (None, self.disks)
-            and set(other.replaced) <= set(self.replaced)
+            set(other_query.requests) <= set(self.requests)
+            and set(other_query.losses) <= set(self.losses)
+            and other_query.namespace == self.namespace
+            and (self.with_creators or not other_query.with_creators)
+            and (self.all_requests or not other_query.all_requests)
+            and other_query.disks in (None, self.disks)
+            and set(other_query.replaced) <= set(self.replaced)
         )
 
 

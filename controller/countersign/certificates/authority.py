@@ -94,7 +94,7 @@ class SelfSignedAuthority:
         self,
         name: str,
         existing: JsonObject,
-        pair: TlsKeyPair,
+        key_pair: TlsKeyPair,
         owner_references: Sequence[JsonObject],
     ) -> JsonObject:
         # Set the ownerReferences on an existing Secret too: somebody else may have created it
@@ -105,7 +105,7 @@ class SelfSignedAuthority:
                 "ownerReferences": list(owner_references),
             }
             return await self._api.replace(
-                f"{self._secrets}/{name}", {**existing, "metadata": metadata, "data": pair.data}
+                f"{self._secrets}/{name}", {**existing, "metadata": metadata, "data": key_pair.data}
             )
         metadata = {
             "name": name,
@@ -117,13 +117,13 @@ class SelfSignedAuthority:
             "kind": "Secret",
             "type": "kubernetes.io/tls",
             "metadata": metadata,
-            "data": pair.data,
+            "data": key_pair.data,
         }
         return await self._api.create(self._secrets, body)
 
 
 def generate_ca(now: datetime, lifetime: timedelta = CA_LIFETIME) -> TlsKeyPair:
-    # The two true flags let the key sign certificates and certificate revocation lists.
+    # The two True arguments let the CA key sign certificates and certificate revocation lists.
     signs = x509.KeyUsage(False, False, False, False, False, True, True, False, False)
     return issue_certificate(
         "countersign-webhook-ca",
@@ -136,10 +136,10 @@ def generate_ca(now: datetime, lifetime: timedelta = CA_LIFETIME) -> TlsKeyPair:
     )
 
 
-def issue_server_certificate(authority: TlsKeyPair, name: str, now: datetime) -> TlsKeyPair:
-    """A certificate for the server `name`, which is a DNS name or an IP address."""
+def issue_server_certificate(authority: TlsKeyPair, server_name: str, now: datetime) -> TlsKeyPair:
+    """A certificate for the server `server_name`, which is a DNS name or an IP address."""
     names, usage = (
-        x509.SubjectAlternativeName([build_subject_alt_name(name)]),
+        x509.SubjectAlternativeName([build_subject_alt_name(server_name)]),
         x509.ExtendedKeyUsage([ExtendedKeyUsageOID.SERVER_AUTH]),
     )
     return issue_certificate(

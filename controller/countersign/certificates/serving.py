@@ -28,7 +28,7 @@ from countersign.kube.api import Api, ApiError, Clock, NotFoundError
 from countersign.kube.document import get_list, get_string
 
 POLL_SECONDS: Final = 10.0
-# Short, because the webhook cannot serve before it has a certificate
+# Poll often at startup, because the webhook cannot serve before it has a certificate
 STARTUP_POLL_SECONDS: Final = 0.25
 CA_PROPAGATION_POLLS: Final = 3
 """How many poll intervals to wait until every API server trusts a new CA.
@@ -72,7 +72,7 @@ class ServingCertificate:
         self._name = name
         self._period = period
         self._pair: TlsKeyPair | None = None
-        # The next key pair to serve, and the time since when the CA bundle has covered it.
+        # The next TLS key pair to serve, and the time at which its CA appeared in the CA bundle.
         self._next: tuple[TlsKeyPair, float] | None = None
         self._fault = "it was not read yet"
         self._client_authorities = client_authorities
@@ -127,7 +127,7 @@ class ServingCertificate:
         """
         try:
             pair = TlsKeyPair.from_secret(await self._api.get(self._path))
-            if pair != self._pair and await self._is_trusted(pair):
+            if pair != self._pair and await self._is_trusted_by_api_servers(pair):
                 self._serving = await asyncio.to_thread(
                     _build_tls_context, pair, self._client_authorities
                 )
@@ -146,7 +146,7 @@ class ServingCertificate:
                 _log.warning("not serving the certificate in the Secret %s: %s", self._where, error)
             self._fault = str(error)
 
-    async def _is_trusted(self, pair: TlsKeyPair) -> bool:
+    async def _is_trusted_by_api_servers(self, key_pair: TlsKeyPair) -> bool:
         """Whether all API servers trust the key pair. Raises ApiError, and UnusableCertificateError
         if none does.
 
@@ -155,15 +155,15 @@ class ServingCertificate:
         """
         authorities = await read_ca_bundle(self._api)
         verify_certificate_chain(
-            pair, authorities or pair.authorities, self._name, self._clock.now()
+            key_pair, authorities or key_pair.authorities, self._name, self._clock.now()
         )
         moment = self._clock.monotonic()
-        if self._next is None or self._next[0] != pair:
-            self._next = (pair, moment)
+        if self._next is None or self._next[0] != key_pair:
+            self._next = (key_pair, moment)
         return not authorities[1:] or moment - self._next[1] >= CA_PROPAGATION_POLLS * self._period
 
 
-def _build_tls_context(pair: TlsKeyPair, client_authorities: str) -> ssl.SSLContext:
+def _build_tls_context(key_pair: TlsKeyPair, client_authorities: str) -> ssl.SSLContext:
     """Python loads a certificate chain only from a file, and the file system may be read-only, so
     this uses an in-memory file. Raises UnusableCertificateError.
     """
@@ -171,7 +171,7 @@ def _build_tls_context(pair: TlsKeyPair, client_authorities: str) -> ssl.SSLCont
     descriptor = os.memfd_create("serving-certificate")
     try:
         with open(descriptor, "wb", closefd=False) as file:
-            file.write(pair.key_pem + encode_pem_bundle(pair.certificates))
+            file.write(key_pair.key_pem + encode_pem_bundle(key_pair.certificates))
         context.load_cert_chain(f"/proc/self/fd/{descriptor}")
     except ssl.SSLError as error:
         raise UnusableCertificateError(str(error)) from error

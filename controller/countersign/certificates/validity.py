@@ -18,7 +18,7 @@ from countersign.kube.document import JsonObject, get_string
 from countersign.kube.errors import CountersignError
 
 TLS_SECRET: Final = "countersign-webhook-tls"  # noqa: S105  # The name of a Secret, not a password
-# Certificates are backdated by this much, to tolerate clock skew
+# Certificates are backdated by this duration, to tolerate clock skew
 _CLOCK_SKEW: Final = timedelta(days=1)
 _SERVER_KEY_USAGES: Final = {
     ExtendedKeyUsageOID.SERVER_AUTH,
@@ -94,12 +94,12 @@ def encode_pem_bundle(certificates: Iterable[x509.Certificate]) -> bytes:
 
 
 def verify_certificate_chain(
-    pair: TlsKeyPair, authorities: Sequence[x509.Certificate], host: str, now: datetime
+    key_pair: TlsKeyPair, authorities: Sequence[x509.Certificate], host: str, now: datetime
 ) -> Sequence[x509.Certificate]:
     """Returns the chain from the certificate to its CA, if an API server that calls `host` would
     accept it. Otherwise raises UnusableCertificateError.
     """
-    certificate, *between = pair.certificates
+    certificate, *between = key_pair.certificates
     builder = (
         verification.PolicyBuilder()
         .time(now)

@@ -24,10 +24,10 @@ def list_service_accounts(cluster: KubectlClient) -> frozenset[str] | None:
 
     Raises KubectlError.
     """
-    return collect_qualified_names(list_if_allowed(cluster, "serviceaccounts", "--all-namespaces"))
+    return collect_namespaced_names(list_if_allowed(cluster, "serviceaccounts", "--all-namespaces"))
 
 
-def collect_qualified_names(objects: Collection[JsonObject] | None) -> frozenset[str] | None:
+def collect_namespaced_names(objects: Collection[JsonObject] | None) -> frozenset[str] | None:
     return None if objects is None else frozenset(get_namespaced_name(each) for each in objects)
 
 
@@ -37,18 +37,21 @@ def describe_missing_accounts(identity: JsonObject, accounts: Collection[str]) -
     """
     return [
         _describe_missing_account(name, accounts)
-        for name in _list_subject_accounts(identity)
+        for name in _list_subject_service_accounts(identity)
         if not _account_exists(name, accounts)
     ]
 
 
 def warn_of_missing_accounts(
-    cluster: KubectlClient, terminal: Terminal, identity: JsonObject, created: Collection[str]
+    cluster: KubectlClient,
+    terminal: Terminal,
+    identity: JsonObject,
+    accounts_being_created: Collection[str],
 ) -> None:
-    """Warn if the AgentIdentity names a ServiceAccount that does not exist. `created` are those
+    """Warn if the AgentIdentity names a ServiceAccount that does not exist. `accounts_being_created` are those
     that are created together with it. Raises KubectlError.
     """
-    if all(name in created for name in _list_subject_accounts(identity)):
+    if all(name in accounts_being_created for name in _list_subject_service_accounts(identity)):
         return
     accounts = list_service_accounts(cluster)
     if accounts is None:
@@ -58,11 +61,11 @@ def warn_of_missing_accounts(
             )
         )
         return
-    for sentence in describe_missing_accounts(identity, {*accounts, *created}):
+    for sentence in describe_missing_accounts(identity, {*accounts, *accounts_being_created}):
         terminal.print_line(style_yellow(sentence))
 
 
-def _list_subject_accounts(identity: JsonObject) -> list[str]:
+def _list_subject_service_accounts(identity: JsonObject) -> list[str]:
     return [f"{each.namespace}/{each.name}" for each in read_agent(identity).service_accounts]
 
 

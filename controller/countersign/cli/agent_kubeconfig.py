@@ -99,14 +99,14 @@ def verify_service_account_identity(cluster: KubectlClient, account: AgentServic
     return seen
 
 
-def verify_agent_subject(cluster: KubectlClient, identity: JsonObject) -> str:
+def verify_credentials_match_agent(cluster: KubectlClient, identity: JsonObject) -> str:
     """Return the username with which `cluster` authenticates.
 
     Raises CountersignError if that user matches no subject of the AgentIdentity.
     """
-    from countersign.api.v1alpha1 import parse_agent_identity  # noqa: PLC0415  # also imported lazily
+    from countersign.api.v1alpha1 import parse_agent_identity  # noqa: PLC0415  # Imported lazily: the schemas are slow to import
     from countersign.decision.identify import format_subject, subject_matches_user  # noqa: PLC0415  # imported lazily: few agents are identified by a group or extra field, and the schemas are slow to import
-    from countersign.decision.request import UserInfo  # noqa: PLC0415  # also imported lazily
+    from countersign.decision.request import UserInfo  # noqa: PLC0415  # Imported lazily: the schemas are slow to import
 
     seen = get_mapping(cluster.run_json("auth", "whoami"), "status", "userInfo")
     user = UserInfo(
@@ -152,7 +152,8 @@ def build_token_kubeconfig(
     token, ends = request_agent_token(cluster, agent, account, duration)
     own = load_current_context(cluster)
     cluster_entry = get_list(own, "clusters")[0]
-    # Give the context a distinct name, since users merge such files with their own kubeconfig.
+    # Give the agent's context a distinct name, since users merge the agent's kubeconfig with their
+    # own.
     context = AgentContext(
         f"{agent}@{get_string(cluster_entry, 'name')}",
         cluster_entry,
@@ -219,7 +220,7 @@ class AgentCredentialFiles:
             username = (
                 verify_service_account_identity(agents, account)
                 if account
-                else verify_agent_subject(agents, identity)
+                else verify_credentials_match_agent(agents, identity)
             )
         except KubectlError as error:
             if account or not self._removed_variables:

@@ -21,15 +21,15 @@ def build_agent_manifests(
     sponsors: Sequence[str],
     *,
     namespace: str = AGENTS_NAMESPACE,
-    new_namespace: bool = False,
-    only_in: Sequence[str] = (),
-    starters: Sequence[str] = (),
+    create_namespace: bool = False,
+    allowed_namespaces: Sequence[str] = (),
+    users_who_may_run: Sequence[str] = (),
 ) -> list[Json]:
     """Return the manifests in the order in which they must be created: Countersign must know the
     agent before it gets permissions.
 
-    `sponsors` are usernames or names of Reviewers. `only_in` are the namespaces in which the agent
-    works; empty means the whole cluster. `starters` are the usernames of people who may start it
+    `sponsors` are usernames or names of Reviewers. `allowed_namespaces` are the namespaces in which the agent
+    works; empty means the whole cluster. `users_who_may_run` are the usernames of people who may start it
     with `run`, which grants them nothing else.
     """
     account = {"kind": "ServiceAccount", "namespace": namespace, "name": name}
@@ -44,7 +44,7 @@ def build_agent_manifests(
                     "metadata": {"name": namespace, "labels": {LABEL_ACCOUNTS: ALL_AGENTS}},
                 }
             ]
-            if new_namespace
+            if create_namespace
             else []
         ),
         {
@@ -60,12 +60,16 @@ def build_agent_manifests(
         },
         *(
             _build_role_binding(f"agent-{name}", AGENT_ROLE, [account], place)
-            for place in only_in or [""]
+            for place in allowed_namespaces or [""]
         ),
         # Change requests are cluster-scoped. Without this binding, the agent could not read whether
         # its requests were approved.
-        *([build_change_request_binding(name, account)] if only_in else []),
-        *(_build_run_rbac(name, namespace, starters) if starters else []),
+        *([build_change_request_role_binding(name, account)] if allowed_namespaces else []),
+        *(
+            _build_rbac_for_running_agent(name, namespace, users_who_may_run)
+            if users_who_may_run
+            else []
+        ),
     ]
 
 
@@ -76,7 +80,7 @@ def derive_personal_agent_name(name: str, username: str) -> str:
     return derive_agent_name(f"{name}-{derive_reviewer_name(username)}")
 
 
-def build_change_request_binding(name: str, account: Json) -> Json:
+def build_change_request_role_binding(name: str, account: Json) -> Json:
     """Return the ClusterRoleBinding for change requests, which only an agent that is limited to
     some namespaces needs.
     """
@@ -107,7 +111,9 @@ def build_group_agent_manifests(name: str, group: str) -> list[Json]:
     ]
 
 
-def _build_run_rbac(name: str, namespace: str, usernames: Sequence[str]) -> list[Json]:
+def _build_rbac_for_running_agent(
+    name: str, namespace: str, usernames: Sequence[str]
+) -> list[Json]:
     """Return the RBAC objects that let these users read the AgentIdentity and request tokens of its
     ServiceAccount.
 

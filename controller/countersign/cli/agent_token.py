@@ -147,7 +147,7 @@ class AgentTokenFile:
         self.expires_at = ""
         """When the token expires (RFC 3339)."""
         self.renew_token()
-        # from now on the agent owns stdin, so kubectl must not prompt
+        # from now on the agent process reads stdin, so kubectl must not prompt
         self._cluster = cluster.without_stdin()
 
     def renew_token(self) -> None:

@@ -133,7 +133,7 @@ def apply_manifests(
         elif change:
             _create_object(cluster, change)
         if kind in _KINDS_WITH_IN_FORCE:
-            _wait_until_in_force(cluster, document)
+            _wait_until_enforced(cluster, document)
         if change:
             terminal.print_line(
                 style_green(f"{kind} {name}"),
@@ -169,7 +169,8 @@ def _dry_run_patch(cluster: KubectlClient, document: JsonObject) -> None:
             "--warnings-as-errors",
         )
     except KubectlError as error:
-        _fail_on_unknown_fields(document, error)  # other errors are reported by the real request
+        # ignore other dry-run errors: the real request will report them
+        _fail_on_unknown_fields(document, error)
 
 
 def _fail_on_unknown_fields(document: JsonObject, error: KubectlError) -> None:
@@ -180,7 +181,7 @@ def _fail_on_unknown_fields(document: JsonObject, error: KubectlError) -> None:
         ) from None
 
 
-def _wait_until_in_force(cluster: KubectlClient, document: JsonObject) -> None:
+def _wait_until_enforced(cluster: KubectlClient, document: JsonObject) -> None:
     kind, name = get_string(document, "kind"), get_name(document)
     try:
         cluster.run_text(
@@ -301,8 +302,8 @@ def _validate_manifest(document: JsonObject) -> None:
     """
     if document["apiVersion"] != API_VERSION:
         return
-    from countersign.api.v1alpha1 import KINDS  # noqa: PLC0415  # importing pydantic takes longer than most commands
-    from countersign.api.v1alpha1.base import parse_meta_and_spec  # noqa: PLC0415  # also slow to import
+    from countersign.api.v1alpha1 import KINDS  # noqa: PLC0415  # Imported lazily: importing pydantic takes longer than most commands
+    from countersign.api.v1alpha1.base import parse_meta_and_spec  # noqa: PLC0415  # Imported lazily: importing pydantic takes longer than most commands
 
     (kind,) = (each for each in KINDS if each.kind == document["kind"])
     parse_meta_and_spec(kind, kind.spec, document)

@@ -34,7 +34,7 @@ class _ParserExit(SystemExit):
 
 
 class _Parser(argparse.ArgumentParser):
-    """Names itself when it exits, so that `inspect_parser` can find it."""
+    """Names itself when it exits, so that `get_parser_of_command` can find it."""
 
     def exit(self, status: int = 0, message: str | None = None) -> NoReturn:
         try:
@@ -43,13 +43,13 @@ class _Parser(argparse.ArgumentParser):
             raise _ParserExit(status, self) from None
 
 
-def inspect_parser(
-    run: Callable[[Sequence[str]], int], command: Sequence[str]
+def get_parser_of_command(
+    run_command: Callable[[Sequence[str]], int], command: Sequence[str]
 ) -> argparse.ArgumentParser | None:
     """The parser of a command, found by asking for its help. None if there is no such command."""
     try:
         with redirect_stdout(io.StringIO()), redirect_stderr(io.StringIO()):
-            run([*command, "--help"])
+            run_command([*command, "--help"])
     except _ParserExit as stopped:
         return None if stopped.code else stopped.parser
     except SystemExit:
@@ -57,11 +57,11 @@ def inspect_parser(
     return None
 
 
-def list_actions(parser: argparse.ArgumentParser) -> Sequence[argparse.Action]:
+def list_argparse_actions(parser: argparse.ArgumentParser) -> Sequence[argparse.Action]:
     return parser._actions  # noqa: SLF001  # argparse has no public way to list a parser's arguments
 
 
-def plain_parser(
+def build_parser_without_kubectl_flags(
     name: str, description: str, examples: str = "", *, add_help: bool = True
 ) -> argparse.ArgumentParser:
     """A parser for a command that does not use the cluster.
@@ -69,7 +69,8 @@ def plain_parser(
     `examples`: lines with a command and its purpose; `{program}` stands for the program name that
     people typed.
     """
-    # The formatter leaves the examples as they are, and therefore the description too.
+    # Wrap the description here: the argparse formatter that leaves the examples unwrapped also
+    # leaves the description unwrapped.
     width = max(shutil.get_terminal_size().columns - 2, _NARROWEST)
     wrapped = (
         textwrap.fill(line, width, break_long_words=False, break_on_hyphens=False)
@@ -88,8 +89,8 @@ def plain_parser(
 def build_command_parser(
     name: str, description: str, examples: str = "", *, add_help: bool = True
 ) -> argparse.ArgumentParser:
-    """A `plain_parser` with kubectl's flags."""
-    parser = plain_parser(name, description, examples, add_help=add_help)
+    """A `build_parser_without_kubectl_flags` with kubectl's flags."""
+    parser = build_parser_without_kubectl_flags(name, description, examples, add_help=add_help)
     flags = parser.add_argument_group("kubectl's flags")
     for flag, metavar, text in _KUBECTL_FLAGS:
         flags.add_argument(

@@ -49,7 +49,8 @@ _POD_TOKEN_FILE: Final = Path("/var/run/secrets/kubernetes.io/serviceaccount/tok
 """kubectl authenticates with this token if there is no kubeconfig."""
 _DELEGATING_PROGRAMS: Final = frozenset(
     [
-        # terminals and editors, whose new windows belong to an already running process
+        # Terminals and editors: their new windows belong to an already running process, so they may
+        # not get the agent's credentials.
         *(
             "byobu",
             "screen",
@@ -88,8 +89,8 @@ _DELEGATING_PROGRAMS: Final = frozenset(
             "open",
             "xdg-open",
         ),
-        # programs that run a command as another user or a service, in a container, or on another
-        # machine
+        # Programs that run a command as another user or a service, in a container, or on another
+        # machine, where it may not get the agent's credentials.
         *(
             "at",
             "batch",
@@ -123,7 +124,7 @@ _TERMINATION_SIGNALS: Final = ("SIGTERM", "SIGHUP")
 _SIGNAL_EXIT_BASE: Final = 128  # shells report death by a signal as 128 plus its number
 # seconds between checks of the wall clock, which keeps running while a laptop sleeps
 _CLOCK_CHECK_INTERVAL: Final = 15.0
-# seconds; a renewal that takes longer is waiting for the user to log in
+# seconds to wait for a token renewal; a slower one is waiting for the user to log in
 _RENEWAL_JOIN_TIMEOUT: Final = 5.0
 
 
@@ -171,7 +172,7 @@ def find_cluster_credential_files(home: Path, kubeconfigs: str) -> list[str]:
     ]
 
 
-def may_delegate_execution(program_name: str) -> bool:
+def may_hand_off_to_another_process(program_name: str) -> bool:
     """Whether this program may pass its work to a program that already runs, or that runs as
     another user or on another machine.
     """
@@ -221,12 +222,12 @@ def _exit_on_signal(signal_number: int, _frame: FrameType | None) -> None:
 def run_child_process(
     command: Sequence[str],
     environment: Mapping[str, str],
-    renew: Callable[[], float],
-    renew_after: float,
+    renew_token: Callable[[], float],
+    first_renewal_seconds: float,
 ) -> int:
     """Run the command, and return its exit status.
 
-    `renew` is called after `renew_after` seconds of wall-clock time. It returns the delay until its
+    `renew_token` is called after `first_renewal_seconds` seconds of wall-clock time. It returns the delay until its
     next call, and must not raise.
 
     Signals are forwarded to the child, and this process exits after it. Keyboard signals reach the
@@ -238,9 +239,13 @@ def run_child_process(
         for number in _list_unignored_signals((*_KEYBOARD_SIGNALS, *_TERMINATION_SIGNALS))
     }
     ended = Event()
-    renewal = Thread(target=_run_renewal_loop, args=(ended, renew, renew_after), daemon=True)
+    renewal = Thread(
+        target=_run_token_renewal_loop,
+        args=(ended, renew_token, first_renewal_seconds),
+        daemon=True,
+    )
     try:
-        child = subprocess.Popen(command, env=environment)  # noqa: S603  # the command that the user asked to run
+        child = subprocess.Popen(command, env=environment)  # noqa: S603  # safe: this runs the command that the user asked for
         relay.attach_child(child)
         renewal.start()
         status = child.wait()
@@ -253,16 +258,19 @@ def run_child_process(
         for number, handler in before.items():
             signal.signal(number, handler)
     if renewal.is_alive():
-        # the thread may still be writing a token file, which must be deleted afterwards
+        # Wait for the renewal thread: it may still be writing a token file, which must be deleted
+        # afterwards.
         renewal.join(_RENEWAL_JOIN_TIMEOUT)
     return status if status >= 0 else _SIGNAL_EXIT_BASE - status
 
 
-def _run_renewal_loop(ended: Event, renew: Callable[[], float], delay: float) -> None:
+def _run_token_renewal_loop(
+    child_exited: Event, renew_token: Callable[[], float], delay: float
+) -> None:
     due = time() + delay
-    while not ended.wait(min(_CLOCK_CHECK_INTERVAL, delay)):
+    while not child_exited.wait(min(_CLOCK_CHECK_INTERVAL, delay)):
         if time() >= due:
-            delay = renew()
+            delay = renew_token()
             due = time() + delay
 
 

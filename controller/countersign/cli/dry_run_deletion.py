@@ -16,7 +16,7 @@ from countersign.api.names import ANNOTATION_CREATED_BY, GROUP
 from countersign.api.types import AgentIdentity, Mode, Namespace, ProtectedEnvironment
 from countersign.cli.kubectl import KubectlClient, KubectlError
 from countersign.decision.request import UserInfo
-from countersign.rbac.assess import list_agent_users
+from countersign.rbac.assess import list_users_agent_can_act_as
 from countersign.rbac.evaluate import Rbac
 
 _UNDELETABLE_NAMESPACES: Final = frozenset({"default", "kube-system", "kube-public"})
@@ -78,16 +78,21 @@ class DeletionAttempt:
         return AttemptOutcome.OTHER
 
     def describe_failure(
-        self, agent: str, environment: ProtectedEnvironment, *, registered: bool, namespace: str
+        self,
+        agent: str,
+        environment: ProtectedEnvironment,
+        *,
+        has_webhook_configuration: bool,
+        namespace: str,
     ) -> str:
         """Says what is wrong, and where to look for the cause.
 
-        `registered` is whether the webhook configuration exists. `namespace` is Countersign's own.
+        `has_webhook_configuration` is whether the webhook configuration exists. `namespace` is Countersign's own.
         """
         operator = f"kubectl -n {namespace} logs deployment/countersign-operator"
         webhook = f"kubectl -n {namespace} get pods; kubectl -n {namespace} logs deployment/countersign-webhook"
         match self.outcome:
-            case AttemptOutcome.LET_THROUGH if not registered:
+            case AttemptOutcome.LET_THROUGH if not has_webhook_configuration:
                 return (
                     "NOT IN FORCE: an agent's deletion was allowed, because there is no ValidatingWebhookConfiguration countersign (tested with a dry run: nothing was deleted). "
                     f"The operator creates it. To see why it has not, run: {operator}"
@@ -130,10 +135,11 @@ class DryRunDeletion:
                 self.namespace,
                 "--dry-run=server",
                 "--wait=false",
-                # The user's own kubectl defaults could make it prompt for confirmation, and send no
-                # request.
+                # The user's own kubectl defaults could make kubectl prompt for confirmation, and so
+                # never send the dry-run deletion.
                 "--interactive=false",
-                # Otherwise kubectl does not pass on the warning from an environment in Audit mode.
+                # Without this flag, kubectl does not pass on the warning from an environment in
+                # Audit mode.
                 "--warnings-as-errors",
                 *build_impersonation_flags(self.user),
             )
@@ -158,21 +164,21 @@ def list_impersonable_agents(identities: Sequence[AgentIdentity]) -> list[tuple[
         (identity.meta.name, user)
         # Suspended agents come last, because their requests never reach the webhook.
         for identity in sorted(identities, key=lambda each: each.suspension is not None)
-        for user in list_agent_users(identity, Rbac({}, ()))[1:]
+        for user in list_users_agent_can_act_as(identity, Rbac({}, ()))[1:]
         if not user.extra
     ]
 
 
-def choose_dry_run_deletion(
+def choose_agent_and_namespace_for_dry_run(
     identities: Sequence[AgentIdentity],
     environments: Iterable[ProtectedEnvironment],
     namespaces: Sequence[Namespace],
-    avoid: Collection[str],
+    namespaces_to_avoid: Collection[str],
 ) -> DryRunDeletion | None:
     """Chooses an agent and a protected namespace, preferring an environment in Enforce mode. None
     if no agent or no namespace is suitable.
 
-    `avoid` lists further namespaces where the response would prove nothing. Namespaces with a
+    `namespaces_to_avoid` lists further namespaces where the response would prove nothing. Namespaces with a
     recorded creator are skipped, because an agent may delete its own work.
     """
     users = list_impersonable_agents(identities)
@@ -182,7 +188,7 @@ def choose_dry_run_deletion(
             namespaces, key=lambda each: (each.meta.name.startswith("kube-"), each.meta.name)
         )
         if not each.meta.deleting
-        and each.meta.name not in {*_UNDELETABLE_NAMESPACES, *avoid}
+        and each.meta.name not in {*_UNDELETABLE_NAMESPACES, *namespaces_to_avoid}
         and ANNOTATION_CREATED_BY not in each.annotations
     ]
     for environment in sorted(

@@ -17,7 +17,9 @@ _GROUPS: Final = frozenset({"*", "", "authentication.k8s.io"})
 _IDENTITIES: Final = frozenset({"*", "users", "serviceaccounts", "nodes"})
 
 
-def describe_agent_bypass(cluster: KubectlClient, identity: JsonObject, namespace: str) -> str:
+def describe_how_agent_can_bypass(
+    cluster: KubectlClient, identity: JsonObject, namespace: str
+) -> str:
     """Return a warning if the agent can bypass Countersign, or "". An agent without a
     ServiceAccount uses the credentials of `cluster`.
     """
@@ -50,10 +52,12 @@ def _may_impersonate(cluster: KubectlClient, namespace: str) -> bool:
     )
     questions = ({"resource": "users"}, {"resource": "serviceaccounts", "namespace": namespace})
     rules, *answers = run_concurrently(
-        partial(_create_self_review, cluster, "SelfSubjectRulesReview", {"namespace": namespace}),
+        partial(
+            _create_self_subject_review, cluster, "SelfSubjectRulesReview", {"namespace": namespace}
+        ),
         *(
             partial(
-                _create_self_review,
+                _create_self_subject_review,
                 cluster,
                 "SelfSubjectAccessReview",
                 {"resourceAttributes": {"verb": "impersonate", **each}},
@@ -68,7 +72,7 @@ def _may_impersonate(cluster: KubectlClient, namespace: str) -> bool:
     return not is_denied and any(map(_rule_allows_impersonation, get_list(rules, "resourceRules")))
 
 
-def _create_self_review(cluster: KubectlClient, kind: str, spec: JsonObject) -> JsonObject:
+def _create_self_subject_review(cluster: KubectlClient, kind: str, spec: JsonObject) -> JsonObject:
     review = {"apiVersion": "authorization.k8s.io/v1", "kind": kind, "spec": spec}
     # Skip client-side validation, which needs permission to list CRDs.
     return get_mapping(cluster.send_manifest("create", review, "--validate=false"), "status")

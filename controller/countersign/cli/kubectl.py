@@ -25,7 +25,7 @@ from countersign.presentation.printable import sanitize_for_display
 if TYPE_CHECKING:
     from io import BufferedReader
 
-_PROMPT_DELAY: Final = 0.5  # seconds
+_PROMPT_DELAY: Final = 0.5  # in seconds
 # limits the number of kubectl processes, since a file may name hundreds of objects
 _MAX_PARALLEL_CALLS: Final = 16
 # the first kubectl minor version whose --raw keeps the path of the server URL
@@ -141,7 +141,7 @@ class Kubectl:
         return _parse_json_output(self.run_text(*arguments, "-o", "json"))
 
     def send_manifest(self, verb: str, document: JsonObject, *arguments: str) -> Any:
-        answer, stderr = self._run_after_first_login(
+        answer, stderr = self._run_waiting_for_first_authentication(
             (verb, "-f", "-", *arguments, "-o", "json"), json.dumps(document)
         )
         _show_warnings(stderr)
@@ -149,26 +149,28 @@ class Kubectl:
 
     def send_raw_request(self, verb: str, path: str, document: JsonObject | None = None) -> Any:
         body = ("-f", "-", *(["--validate=false"] if verb == "replace" else [])) if document else ()
-        arguments = (verb, f"--raw={self._raw_prefix}{path}", *body)
+        arguments = (verb, f"--raw={self._raw_api_path_prefix}{path}", *body)
         return _parse_json_output(
-            self._run_after_first_login(arguments, json.dumps(document) if document else "")[0]
+            self._run_waiting_for_first_authentication(
+                arguments, json.dumps(document) if document else ""
+            )[0]
         )
 
     @cached_property
-    def _raw_prefix(self) -> str:
+    def _raw_api_path_prefix(self) -> str:
         return detect_raw_path_prefix(self)
 
     def run_text(self, *arguments: str) -> str:
-        return self._run_after_first_login(arguments)[0]
+        return self._run_waiting_for_first_authentication(arguments)[0]
 
     def run_streaming(self, *arguments: str) -> None:
         sys.stdout.flush()
-        _show_warnings(self._run_after_first_login(arguments, stream_output=True)[1])
+        _show_warnings(self._run_waiting_for_first_authentication(arguments, stream_output=True)[1])
 
     def list_kubeconfig_files(self) -> Sequence[str]:
         given = [flag.partition("=")[2] for flag in self.flags if flag.startswith("--kubeconfig=")]
         files = given[-1:] or (
-            os.environ.get("KUBECONFIG") or os.path.expanduser("~/.kube/config")  # noqa: PTH111  # importing pathlib takes 10 ms
+            os.environ.get("KUBECONFIG") or os.path.expanduser("~/.kube/config")  # noqa: PTH111  # avoids pathlib, which takes 10 ms to import
         ).split(os.pathsep)
         return list(filter(None, files))
 
@@ -198,14 +200,14 @@ class Kubectl:
         # If a flag is repeated, the later one wins, so `arguments` can override `flags`.
         return [program, *self.flags, *arguments]
 
-    def _run_after_first_login(
+    def _run_waiting_for_first_authentication(
         self, arguments: Sequence[str], document: str = "", *, stream_output: bool = False
     ) -> tuple[str, str]:
         """Return kubectl's stdout, unless it is streamed, and the stderr output that the user has
         not seen yet. Calls may run concurrently, but the others wait until the first has
         authenticated.
         """
-        # these commands do not contact the API server
+        # `kubectl config` and `--client` commands do not contact the API server
         if arguments[0] != "config" and "--client" not in arguments:
             with self._first_call_lock:
                 if self._login_error:
@@ -218,8 +220,8 @@ class Kubectl:
                         )
                     except KubectlError as error:
                         if self._keyboard and "from server" not in error.answer:
-                            # Remember the failure only for interactive calls. A non-interactive one
-                            # prompts nobody, and may work later.
+                            # Remember a failed login only for interactive calls. A non-interactive
+                            # call prompts nobody, so it can be retried and may work later.
                             self._login_error = error
                         raise
                 self._has_started = True
@@ -242,7 +244,7 @@ class Kubectl:
         environment = {
             name: value for name, value in os.environ.items() if name not in self._removed_variables
         }
-        with subprocess.Popen(  # noqa: S603  # kubectl by its full path, with arguments and no shell
+        with subprocess.Popen(  # noqa: S603  # safe: runs kubectl by its full path, without a shell
             self.build_command_line(*arguments),
             stdin=subprocess.PIPE if document else keyboard,
             stdout=None if stream_output else subprocess.PIPE,
@@ -305,7 +307,7 @@ class _PipeReader(Thread):
 
 
 def _show_warnings(stderr: str) -> None:
-    sys.stdout.flush()  # otherwise the warnings would appear before earlier output
+    sys.stdout.flush()  # flush stdout, or kubectl's warnings would appear before earlier output
     sys.stderr.write(
         sanitize_for_display(
             "".join(
@@ -323,7 +325,7 @@ def disable_kuberc(environment: Mapping[str, str]) -> Mapping[str, str]:
     If kuberc restricts exec plugins, it stays on, since an untrusted kubeconfig can name any
     program.
     """
-    file = environment.get("KUBERC") or os.path.expanduser("~/.kube/kuberc")  # noqa: PTH111  # importing pathlib takes 10 ms
+    file = environment.get("KUBERC") or os.path.expanduser("~/.kube/kuberc")  # noqa: PTH111  # avoids pathlib, which takes 10 ms to import
     return (
         environment
         if b"credentialPlugin" in _read_bytes_or_empty(file)
@@ -333,7 +335,7 @@ def disable_kuberc(environment: Mapping[str, str]) -> Mapping[str, str]:
 
 def _read_bytes_or_empty(file: str) -> bytes:
     try:
-        with open(file, "rb") as stream:  # noqa: PTH123  # importing pathlib takes 10 ms
+        with open(file, "rb") as stream:  # noqa: PTH123  # avoids pathlib, which takes 10 ms to import
             return stream.read()
     except OSError:
         return b""
@@ -349,7 +351,7 @@ def detect_raw_path_prefix(cluster: KubectlClient) -> str:
         server = cluster.run_text(
             "config", "view", "--minify", "--output=jsonpath={.clusters[0].cluster.server}"
         )
-    except KubectlError:  # a pod has no kubeconfig
+    except KubectlError:  # for example inside a pod, which has no kubeconfig
         return ""
     prefix = server.strip().rpartition("://")[2].partition("/")[2].rstrip("/")
     if not prefix:
@@ -447,7 +449,9 @@ def _build_kubectl_error(stderr: str) -> KubectlError:
     if remedy := _find_error_hint(answer):
         return KubectlError(remedy, answer)
     if KubectlError("", answer).is_rbac_denial:
-        return KubectlError(f"{_get_last_line(answer)}\n{_suggest_permission(answer)}", answer)
+        return KubectlError(
+            f"{_get_last_line(answer)}\n{_suggest_fix_for_rbac_denial(answer)}", answer
+        )
     return KubectlError(
         answer
         or "kubectl failed without an error message, probably because it was interrupted. Run the command again.",
@@ -455,14 +459,16 @@ def _build_kubectl_error(stderr: str) -> KubectlError:
     )
 
 
-def _suggest_permission(answer: str) -> str:
+def _suggest_fix_for_rbac_denial(error_message: str) -> str:
     """Whom to ask after RBAC has denied a request.
 
     A ClusterRole of the chart is named only if it grants that request.
     """
-    if 'User "system:serviceaccount:' in answer:
+    if 'User "system:serviceaccount:' in error_message:
         return "If you are an AI agent, ask the person you work for. Otherwise, ask a cluster administrator for this permission."
-    ours = re.search(rf'cannot (\w+) resource "(\w+)" in API group "{re.escape(GROUP)}"', answer)
+    ours = re.search(
+        rf'cannot (\w+) resource "(\w+)" in API group "{re.escape(GROUP)}"', error_message
+    )
     if ours and ours[1] in ("get", "list", "watch"):
         return "Ask a cluster administrator for the ClusterRole countersign-reviewer if you approve change requests, or countersign-viewer if you only read them."
     if ours and ours.groups() == ("create", "approvals"):

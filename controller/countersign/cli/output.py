@@ -10,10 +10,14 @@ from countersign.cli.terminal import write_utf8_output
 FORMATS: Final = ("json", "yaml")
 
 
-def add_output_flag(parser: argparse.ArgumentParser, what: str) -> None:
-    """Add `-o`. `what` completes its help, such as "the findings"."""
+def add_output_flag(parser: argparse.ArgumentParser, output_description: str) -> None:
+    """Add `-o`. `output_description` completes its help, such as "the findings"."""
     parser.add_argument(
-        "-o", "--output", choices=FORMATS, type=str.lower, help=f"print {what} as JSON or YAML"
+        "-o",
+        "--output",
+        choices=FORMATS,
+        type=str.lower,
+        help=f"print {output_description} as JSON or YAML",
     )
 
 

@@ -14,10 +14,13 @@ from typing import IO, Final
 _LOCK_POLL_INTERVAL: Final = 0.5
 
 
-def run_job_once(
-    job: Sequence[str], work: Callable[[], int], notify: Callable[[str], None], started_at: float
+def run_job_once_across_processes(
+    job_key: Sequence[str],
+    run_job: Callable[[], int],
+    print_message: Callable[[str], None],
+    started_at: float,
 ) -> int:
-    """Return the exit status of `work`, run either here or by another process that was still
+    """Return the exit status of `run_job`, run either here or by another process that was still
     running it at `started_at`.
 
     If that process is killed, this one takes over. A job that failed earlier is run again. A job
@@ -26,36 +29,39 @@ def run_job_once(
     try:
         folder = Path.home() / ".kube" / "cache" / "countersign"
         folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-        file = (folder / f"wait-{hashlib.sha256(json.dumps(job).encode()).hexdigest()[:32]}").open(
-            "a+"
-        )
-    except (OSError, RuntimeError):  # for example, in a container without a writable home directory
-        return work()
+        file = (
+            folder / f"wait-{hashlib.sha256(json.dumps(job_key).encode()).hexdigest()[:32]}"
+        ).open("a+")
+    except (
+        OSError,
+        RuntimeError,
+    ):  # the lock file cannot be created, as in a container without a writable home directory
+        return run_job()
     with file:
         if not _try_lock_file(file):
-            notify(
+            print_message(
                 "The same command is already running in another process. Waiting for its result."
             )
             while not _try_lock_file(file):
                 time.sleep(_LOCK_POLL_INTERVAL)
         file.seek(0)
         here = _describe_current_dir()
-        match _parse_last_result(file.read()):
+        match _parse_last_job_result(file.read()):
             case [int(status), float(ended), str(place)] if place == here and ended >= started_at:
-                notify(
+                print_message(
                     f"The other process ran the command, which exited with status {status}. It is not run again."
                 )
                 return status
             case [0, float(ended), str(place)]:
                 when = time.strftime("%Y-%m-%d %H:%M:%S %Z", time.localtime(ended))
-                notify(
+                print_message(
                     f"The command was not run: it already succeeded for this change request at {when}, in {place}. "
                     "If you need to repeat it, run it directly."
                 )
                 return 1
             case _:
                 file.truncate(0)
-                result = work()
+                result = run_job()
                 file.write(json.dumps([result, time.time(), here]))
                 return result
 
@@ -67,12 +73,12 @@ def _describe_current_dir() -> str:
         return "a deleted folder"
 
 
-def _parse_last_result(stored: str) -> object:
+def _parse_last_job_result(lock_file_content: str) -> object:
     """Return the exit status, end time and directory of the last run, or None if there was none or
     it was killed.
     """
     try:
-        return json.loads(stored)
+        return json.loads(lock_file_content)
     except ValueError:
         return None
 

@@ -122,20 +122,22 @@ def _read_source_lines(source: str) -> list[str]:
 
 
 def partition_registered_keys(
-    registered: Sequence[JsonObject], source_keys: Sequence[FoundKey]
+    registered_keys: Sequence[JsonObject], source_keys: Sequence[FoundKey]
 ) -> tuple[list[JsonObject], list[JsonObject]]:
     """Split a Reviewer's spec.keys into the entries that are among `source_keys`, and the others."""
     data = {b64encode(key.blob).decode("ascii") for _, key in source_keys}
-    remaining = [each for each in registered if get_string(each, "publicKey").split()[1] in data]
-    return remaining, [each for each in registered if each not in remaining]
+    remaining = [
+        each for each in registered_keys if get_string(each, "publicKey").split()[1] in data
+    ]
+    return remaining, [each for each in registered_keys if each not in remaining]
 
 
 def list_passkeys(keys: Sequence[JsonObject]) -> list[JsonObject]:
     """Those of a Reviewer's keys that a browser created."""
-    return [key for key in keys if _get_passkey_site(get_string(key, "publicKey"))]
+    return [key for key in keys if _get_passkey_hostname(get_string(key, "publicKey"))]
 
 
-def _get_passkey_site(public_key: str) -> str:
+def _get_passkey_hostname(public_key: str) -> str:
     try:
         return parse_public_key(public_key).site
     except InvalidKeyError:
@@ -153,13 +155,13 @@ def compute_key_fingerprint(key_entry: JsonObject) -> str:
 
 
 def build_new_key_entries(
-    source_keys: Sequence[FoundKey], registered: Sequence[JsonObject], expiry: KeyExpiry
+    source_keys: Sequence[FoundKey], registered_keys: Sequence[JsonObject], expiry: KeyExpiry
 ) -> list[dict[str, str]]:
     """Return spec.keys entries for the keys that are not registered yet. Each is named after its
     comment, or else its type.
     """
-    known = {get_string(each, "publicKey").split()[1] for each in registered}
-    names = {get_string(each, "name") for each in registered}
+    known = {get_string(each, "publicKey").split()[1] for each in registered_keys}
+    names = {get_string(each, "name") for each in registered_keys}
     made = []
     for comment, key in source_keys:
         encoded = b64encode(key.blob).decode("ascii")
@@ -177,9 +179,9 @@ def build_new_key_entries(
     return made
 
 
-def _choose_unused_name(name: str, taken: Collection[str]) -> str:
+def _choose_unused_name(name: str, used_names: Collection[str]) -> str:
     number = 1
-    while (tried := name if number == 1 else f"{name}-{number}") in taken:
+    while (tried := name if number == 1 else f"{name}-{number}") in used_names:
         number += 1
     return tried
 
@@ -197,7 +199,8 @@ def _read_key_file(file: str) -> bytes:
 
 def _download_keys(url: str) -> bytes:
     """Raises CountersignError if the download fails."""
-    # The opener has no handler for http:// or file://, so no redirect can lead there.
+    # This URL opener has no handler for http:// or file://, so a redirect cannot lead to such a
+    # URL.
     opener = OpenerDirector()
     opener.add_handler(
         ProxyHandler({scheme: proxy for scheme, proxy in getproxies().items() if scheme == "https"})
@@ -217,7 +220,7 @@ def _download_keys(url: str) -> bytes:
             while (part := answer.read1(MAX_KEY_FILE_BYTES)) and len(page) <= MAX_KEY_FILE_BYTES:
                 page += part
                 if monotonic() > ends:
-                    # caught below, and reported like any other failure
+                    # This timeout is caught below, and reported like any other failed download.
                     raise TimeoutError("it takes too long")
     except HTTPError as error:
         raise CountersignError(

@@ -11,7 +11,11 @@ from countersign.cli.terminal import NoTerminalError, print_error
 from countersign.kube.document import JsonObject, get_list, get_name
 from countersign.kube.errors import CountersignError
 from countersign.presentation.change_requests import drop_superseded_requests
-from countersign.presentation.request_view import RequestView, identify_act, read_request
+from countersign.presentation.request_view import (
+    RequestView,
+    identify_requested_change,
+    parse_change_request_view,
+)
 
 CHANGE_REQUESTS: Final = f"changerequests.{GROUP}"
 REVIEWERS: Final = f"reviewers.{GROUP}"
@@ -44,7 +48,7 @@ def find_change_requests(
     by_name = {get_name(each): each for each in open_ones}
     latest = {
         each.act: by_name[each.name]
-        for each in drop_superseded_requests(map(read_request, open_ones))
+        for each in drop_superseded_requests(map(parse_change_request_view, open_ones))
     }
     every: Sequence[JsonObject] = ()
     found = set()
@@ -53,7 +57,8 @@ def find_change_requests(
             {
                 get_name(each): each
                 for each in [
-                    latest[identify_act(each)] for each in _match_requests_by_name(name, open_ones)
+                    latest[identify_requested_change(each)]
+                    for each in _match_requests_by_name(name, open_ones)
                 ]
             }.values()
         )
@@ -99,19 +104,23 @@ def process_each_request(
     return worst
 
 
-def _match_requests_by_name(part: str, requests: Sequence[JsonObject]) -> Sequence[JsonObject]:
-    part = part.rpartition("/")[2]  # Strip the prefix that `kubectl get -o name` prints
+def _match_requests_by_name(
+    partial_name: str, requests: Sequence[JsonObject]
+) -> Sequence[JsonObject]:
+    partial_name = partial_name.rpartition("/")[
+        2
+    ]  # Strip the prefix that `kubectl get -o name` prints
     ways: Sequence[Callable[[str], bool]] = (
-        part.__eq__,
-        lambda name: name.endswith(f"-{part}"),
-        lambda name: part in name,
+        partial_name.__eq__,
+        lambda name: name.endswith(f"-{partial_name}"),
+        lambda name: partial_name in name,
     )
     return next(
         filter(None, ([each for each in requests if fits(get_name(each))] for fits in ways)), []
     )
 
 
-def format_command(
+def format_review_command(
     requests: Sequence[RequestView], verb: str = "approve", flags: Sequence[str] = ()
 ) -> str:
     """The command that reviews these requests. For several, it has only the ends of their names.

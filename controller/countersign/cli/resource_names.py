@@ -12,7 +12,8 @@ _LABEL: Final = "[a-z0-9]([-a-z0-9]*[a-z0-9])?"
 # A DNS subdomain (RFC 1123), as the API server validates it.
 _SUBDOMAIN: Final = re.compile(rf"{_LABEL}([.]{_LABEL})*", re.ASCII)
 _MAX_NAME_LENGTH: Final = 253
-_READABLE_PREFIX_LENGTH: Final = 40  # how many characters remain of a name that has to be rewritten
+# how many characters of an invalid name are kept when it is turned into a valid one
+_READABLE_PREFIX_LENGTH: Final = 40
 _REALM_SEPARATOR: Final = re.compile(r"[:/\\#|]+")
 """The end of a prefix that all usernames of one login have, such as oidc:alice or CORP\\alice."""
 
@@ -37,21 +38,21 @@ def validate_namespace_name(name: str) -> str:
     return name
 
 
-def _to_valid_resource_name(preferred: str, original: str, fallback_prefix: str) -> str:
-    """Return `preferred` if it is a valid Kubernetes name.
+def _to_valid_resource_name(preferred_name: str, original_name: str, fallback_prefix: str) -> str:
+    """Return `preferred_name` if it is a valid Kubernetes name.
 
-    Otherwise return its valid characters and a digest of `original`, so that two different names
+    Otherwise return its valid characters and a digest of `original_name`, so that two different names
     never collide.
 
     Raises CountersignError for an empty name.
     """
-    if not original.strip():
+    if not original_name.strip():
         raise CountersignError(
             "The name is empty. Specify a name; in a script, check that the variable is set."
         )
-    if _SUBDOMAIN.fullmatch(preferred) and len(preferred) <= _MAX_NAME_LENGTH:
-        return preferred
-    from hashlib import sha256  # noqa: PLC0415  # imported lazily: it is slow to import, and few names need it
+    if _SUBDOMAIN.fullmatch(preferred_name) and len(preferred_name) <= _MAX_NAME_LENGTH:
+        return preferred_name
+    from hashlib import sha256  # noqa: PLC0415  # imported lazily: hashlib is slow to import, and few names need a hash
 
-    readable = re.sub("[^a-z0-9]+", "-", preferred)[:_READABLE_PREFIX_LENGTH].strip("-")
-    return f"{readable or fallback_prefix}-{sha256(casefold_username(original).encode()).hexdigest()[:8]}"
+    readable = re.sub("[^a-z0-9]+", "-", preferred_name)[:_READABLE_PREFIX_LENGTH].strip("-")
+    return f"{readable or fallback_prefix}-{sha256(casefold_username(original_name).encode()).hexdigest()[:8]}"

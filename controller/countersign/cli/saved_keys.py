@@ -31,13 +31,15 @@ def extract_key_lines(data: bytes) -> list[str]:
     ]
 
 
-def _strip_invisible_characters(pasted: str) -> str:
+def _strip_invisible_characters(pasted_text: str) -> str:
     """Remove the invisible characters and no-break spaces that chats, wikis and mail programs
     insert.
 
     Zero-width joiners stay, since Persian and Indic names need them.
     """
-    visible = re.sub("[\u00ad\u200b\u200e\u200f\u202a-\u202e\u2060\u2066-\u2069\ufeff]", "", pasted)
+    visible = re.sub(
+        "[\u00ad\u200b\u200e\u200f\u202a-\u202e\u2060\u2066-\u2069\ufeff]", "", pasted_text
+    )
     return re.sub("[\u00a0\u2000-\u200a\u202f\u205f\u3000]", " ", visible)
 
 
@@ -45,7 +47,8 @@ def _convert_rfc4716_block(block: re.Match[str]) -> str:
     """Convert an RFC 4716 block to one OpenSSH line. A block without a valid key is returned
     unchanged, so that the caller reports it.
     """
-    body = block[1].replace("\\\n", "")  # a header may continue on the next line
+    # a header of an RFC 4716 key file may continue on the next line
+    body = block[1].replace("\\\n", "")
     comment = re.search(r'^comment: *"?(.*?)"?$', body, re.IGNORECASE | re.MULTILINE)
     data = "".join(line for line in body.splitlines() if ":" not in line)
     try:

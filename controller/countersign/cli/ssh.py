@@ -35,7 +35,7 @@ same name.
 _COMMAND_TIMEOUT: Final = 5.0
 
 
-class LocalSshKey(NamedTuple):  # importing dataclasses would take 20 ms
+class LocalSshKey(NamedTuple):  # a NamedTuple, because importing dataclasses would take 20 ms
     line: str
     """The public key, as in a .pub file."""
     file: Path | None = None
@@ -131,7 +131,7 @@ def _build_ssh_config_flags() -> Sequence[str]:
     They are needed if HOME differs from the account's home directory, which ssh uses by default.
     """
     try:
-        import pwd  # noqa: PLC0415  # Windows has no pwd module, and no such difference between home directories
+        import pwd  # noqa: PLC0415  # Windows has no pwd module, and there ssh's home directory does not differ from ours
 
         if Path(pwd.getpwuid(os.getuid()).pw_dir) == Path.home():
             return ()
@@ -205,14 +205,14 @@ def _is_file(path: Path) -> bool:
     return os.path.isfile(path)  # noqa: PTH113  # pathlib raises an error if permission is denied
 
 
-def sign_statement(statement: str, namespace: str, key: LocalSshKey) -> str:
+def sign_request_text(request_text: str, signature_namespace: str, key: LocalSshKey) -> str:
     """Sign the statement, and return an armored SSHSIG. ssh-keygen itself prompts for a passphrase
     or PIN, and reports its errors. Raises CountersignError.
 
     The statement is passed as a file. If it came from stdin, ssh-keygen could not prompt for a
     passphrase while DISPLAY is set.
     """
-    from tempfile import TemporaryDirectory  # noqa: PLC0415  # imported lazily: it is slow to import, and reviewers read the request before they sign
+    from tempfile import TemporaryDirectory  # noqa: PLC0415  # imported lazily: tempfile is slow to import, and is needed only once the reviewer signs
 
     from countersign.cli.child_process import use_exit_handlers  # noqa: PLC0415  # also imported lazily
 
@@ -225,12 +225,14 @@ def sign_statement(statement: str, namespace: str, key: LocalSshKey) -> str:
         )
     try:
         with use_exit_handlers(), TemporaryDirectory(prefix="countersign-") as folder:
-            signature = _run_ssh_keygen_sign(Path(folder), program, statement, namespace, key)
+            signature = _run_ssh_keygen_sign(
+                Path(folder), program, request_text, signature_namespace, key
+            )
     except OSError as error:
         raise CountersignError(
             f"Cannot create a temporary file for the text to sign: {error}. Free some space, or set TMPDIR to another folder."
         ) from None
-    if not signature and _is_too_old_to_sign(program):
+    if not signature and _is_ssh_keygen_too_old_to_sign(program):
         raise CountersignError(
             f"{program} is too old to sign, so nothing was sent. Install OpenSSH 8.2 or newer (`ssh -V` shows yours), "
             f"or approve in the web UI: {MANUAL}page.md"
@@ -242,26 +244,26 @@ def sign_statement(statement: str, namespace: str, key: LocalSshKey) -> str:
     return signature
 
 
-def _is_too_old_to_sign(ssh_keygen: str) -> bool:
+def _is_ssh_keygen_too_old_to_sign(ssh_keygen: str) -> bool:
     """Whether ssh-keygen rejects -Y, as it did before OpenSSH 8.1. Hardware keys need 8.2."""
-    done = subprocess.run(  # noqa: S603  # ssh-keygen by its full path, with arguments and no shell
+    done = subprocess.run(  # noqa: S603  # safe: runs ssh-keygen by its full path, without a shell
         [ssh_keygen, "-Y", "sign"], stdin=subprocess.DEVNULL, capture_output=True, check=False
     )
     return b"option -- Y" in done.stderr.replace(b"'", b"")
 
 
 def _run_ssh_keygen_sign(
-    folder: Path, ssh_keygen: str, statement: str, namespace: str, key: LocalSshKey
+    folder: Path, ssh_keygen: str, request_text: str, signature_namespace: str, key: LocalSshKey
 ) -> str:
     """Return the signature, or "" if ssh-keygen did not produce one. Raises OSError."""
     text, public = folder / "statement", folder / "key.pub"
-    text.write_bytes(statement.encode("ascii"))
+    text.write_bytes(request_text.encode("ascii"))
     public.write_text(key.line, encoding="utf-8", errors="replace")
     ways = []
     if key.agent:
         ways.append((public, key.agent))
-    # Disable the ssh-agent for this attempt: while one holds the key, ssh-keygen ignores the file,
-    # even if the ssh-agent refuses to sign.
+    # Disable the ssh-agent for this attempt: while an ssh-agent holds the key, ssh-keygen ignores
+    # the key file, even if the ssh-agent refuses to sign.
     if key.file:
         ways.append((key.file, f"{folder}/none"))
     for half, agent in ways:
@@ -269,12 +271,23 @@ def _run_ssh_keygen_sign(
             sys.stderr.write(
                 sanitize_for_display(f"Your ssh-agent did not sign, so {half} is used.\n")
             )
-        command = [ssh_keygen, "-q", "-Y", "sign", "-n", namespace, "-f", str(half), str(text)]
-        with subprocess.Popen(command, env=_build_ssh_agent_environment(agent)) as keygen:  # noqa: S603  # ssh-keygen by its full path, with arguments and no shell
+        command = [
+            ssh_keygen,
+            "-q",
+            "-Y",
+            "sign",
+            "-n",
+            signature_namespace,
+            "-f",
+            str(half),
+            str(text),
+        ]
+        with subprocess.Popen(command, env=_build_ssh_agent_environment(agent)) as keygen:  # noqa: S603  # safe: runs ssh-keygen by its full path, without a shell
             try:
                 status = keygen.wait()
             except SystemExit:  # a signal is terminating this process
-                keygen.terminate()  # so that ssh-keygen turns the terminal's echo back on
+                # terminate ssh-keygen gracefully, so that it turns the terminal's echo back on
+                keygen.terminate()
                 raise
         if status == 0:
             return (folder / "statement.sig").read_text(encoding="ascii")

@@ -22,9 +22,9 @@ from countersign.kube.words import format_truncated_list
 IDENTITIES: Final = f"agentidentities.{GROUP}"
 
 
-def add_agent_arguments(parser: argparse.ArgumentParser, all_help: str) -> None:
+def add_agent_arguments(parser: argparse.ArgumentParser, all_flag_help: str) -> None:
     parser.add_argument("agents", nargs="*", metavar="AGENT", help="the name of an AgentIdentity")
-    parser.add_argument("--all", action="store_true", help=all_help)
+    parser.add_argument("--all", action="store_true", help=all_flag_help)
 
 
 def parse_agent_names(parser: argparse.ArgumentParser, options: argparse.Namespace) -> list[str]:
@@ -45,8 +45,10 @@ def list_identities(cluster: KubectlClient) -> dict[str, JsonObject]:
     return {get_name(each): each for each in found}
 
 
-def build_unknown_agent_error(name: str, known: Sequence[str]) -> CountersignError:
-    meant = "".join(f" Did you mean {each}?" for each in get_close_matches(name, known, 1))
+def build_unknown_agent_error(name: str, known_agent_names: Sequence[str]) -> CountersignError:
+    meant = "".join(
+        f" Did you mean {each}?" for each in get_close_matches(name, known_agent_names, 1)
+    )
     return CountersignError(
         f"There is no agent {name!a}.{meant} List them with: kubectl get {IDENTITIES}\n"
         f"An agent that uses a person's own credentials cannot be distinguished from that person, so it cannot be suspended: {MANUAL}suspend.md#limits"
@@ -59,7 +61,7 @@ def parse_suspension(identity: JsonObject) -> Suspension:
     return Suspension(number, by, parse_time(since), reason)
 
 
-def _is_suspension_in_force(identity: JsonObject) -> bool:
+def _is_suspension_confirmed_by_operator(identity: JsonObject) -> bool:
     """Whether the operator's latest dry run has proven the identity's suspension."""
     return is_suspended(identity) and is_suspension_enforced(
         get_mapping(identity, "status"), parse_suspension(identity)
@@ -72,9 +74,9 @@ def check_suspensions(identities: Sequence[JsonObject]) -> Iterator[Finding]:
     """
     groups: dict[tuple[Suspension, bool], list[str]] = {}
     for each in filter(is_suspended, identities):
-        groups.setdefault((parse_suspension(each), _is_suspension_in_force(each)), []).append(
-            get_name(each)
-        )
+        groups.setdefault(
+            (parse_suspension(each), _is_suspension_confirmed_by_operator(each)), []
+        ).append(get_name(each))
     for (suspension, in_force), names in groups.items():
         message = f"agent {format_truncated_list(names, MAX_NAMES_LISTED)}: Suspended {describe_suspension(suspension)}."
         if in_force:
@@ -87,11 +89,11 @@ def check_suspensions(identities: Sequence[JsonObject]) -> Iterator[Finding]:
             )
 
 
-def build_active_agent_warnings(cluster: KubectlClient, by: str) -> list[str]:
+def build_unsuspended_agent_warnings(cluster: KubectlClient, author_name: str) -> list[str]:
     """For `undo --by`: a warning for each agent that is not suspended, and so could repeat the
     reverted changes.
 
-    `by` is an agent's name or username. Raises KubectlError.
+    `author_name` is an agent's name or username. Raises KubectlError.
     """
     try:
         identities = list_identities(cluster)
@@ -102,7 +104,8 @@ def build_active_agent_warnings(cluster: KubectlClient, by: str) -> list[str]:
     return [
         f"The agent {name} is still active, and may repeat its changes. To stop it: {get_program_name()} suspend {name}"
         for name, each in identities.items()
-        if by.casefold() in (name, *_list_subject_usernames(each)) and not is_suspended(each)
+        if author_name.casefold() in (name, *_list_subject_usernames(each))
+        and not is_suspended(each)
     ]
 
 

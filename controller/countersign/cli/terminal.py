@@ -20,7 +20,7 @@ class NoTerminalError(CountersignError):
     """The program must ask a question, but there is no terminal."""
 
 
-class StyledText(NamedTuple):  # importing dataclasses would take 20 ms
+class StyledText(NamedTuple):  # a NamedTuple, because importing dataclasses would take 20 ms
     """Text with a terminal style, given as an SGR code (ECMA-48, 8.3.117)."""
 
     text: str
@@ -61,7 +61,7 @@ def print_error(error: CountersignError) -> None:
     """Print an error to stderr. It is sanitized, since it may contain text from a third-party
     webhook or policy.
     """
-    sys.stdout.flush()  # otherwise the error would appear before earlier output
+    sys.stdout.flush()  # flush stdout, or the error would appear before earlier output
     # Remove the prefix first, since kubectl's errors may already begin with "error: ".
     sys.stderr.write(f"error: {sanitize_for_display(str(error).removeprefix('error: '))}\n")
 
@@ -100,7 +100,7 @@ class Terminal:
         """Print the parts and a newline, and flush immediately, since the program may block
         afterwards.
         """
-        self._out.write("".join(map(self._render_part, parts)) + "\n")
+        self._out.write("".join(map(self._render_styled_text, parts)) + "\n")
         self._out.flush()
 
     def print_table(self, titles: Sequence[str], rows: Sequence[Sequence[Part]]) -> None:
@@ -112,12 +112,12 @@ class Terminal:
         ]
         for line in lines:
             cells = [
-                self._render_part(cell) + " " * (width - len(_get_plain_text(cell)))
+                self._render_styled_text(cell) + " " * (width - len(_get_plain_text(cell)))
                 for cell, width in zip(line, widths, strict=True)
             ]
             self._out.write("   ".join(cells).rstrip() + "\n")
 
-    def print_facts(self, rows: Iterable[tuple[str, Sequence[Part]]]) -> None:
+    def print_titled_rows(self, rows: Iterable[tuple[str, Sequence[Part]]]) -> None:
         """Print rows that each have a title and lines.
 
         Long lines are wrapped inside their column, so that untrusted text cannot imitate a row.
@@ -155,7 +155,7 @@ class Terminal:
             raise NoTerminalError(
                 "This command asks a person for confirmation, so it needs an interactive terminal. Run it in one."
             )
-        self._out.write(self._render_part(question))
+        self._out.write(self._render_styled_text(question))
         self._out.flush()
         line = _replace_encoding_errors(self._typed).readline()
         if not line:
@@ -165,11 +165,11 @@ class Terminal:
             )
         return line.strip()
 
-    def _render_part(self, part: Part) -> str:
-        text = sanitize_for_display(_get_plain_text(part))
+    def _render_styled_text(self, text_part: Part) -> str:
+        text = sanitize_for_display(_get_plain_text(text_part))
         return (
-            f"\x1b[{part.code}m{text}\x1b[0m"
-            if self._colour and isinstance(part, StyledText)
+            f"\x1b[{text_part.code}m{text}\x1b[0m"
+            if self._colour and isinstance(text_part, StyledText)
             else text
         )
 
@@ -184,10 +184,10 @@ def _replace_encoding_errors(stream: TextIO) -> TextIO:
     return stream
 
 
-def _get_plain_text(part: Part) -> str:
-    return part.text if isinstance(part, StyledText) else part
+def _get_plain_text(text_part: Part) -> str:
+    return text_part.text if isinstance(text_part, StyledText) else text_part
 
 
-def _collapse_to_one_line(part: Part) -> Part:
-    line = " ".join(_get_plain_text(part).split())
-    return StyledText(line, part.code) if isinstance(part, StyledText) else line
+def _collapse_to_one_line(text_part: Part) -> Part:
+    line = " ".join(_get_plain_text(text_part).split())
+    return StyledText(line, text_part.code) if isinstance(text_part, StyledText) else line

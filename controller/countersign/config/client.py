@@ -9,11 +9,11 @@ from countersign.kube.clock import SystemClock
 VERSION = version("kubectl-countersign")
 
 
-def build_api_client(settings: Settings, process: str) -> KubernetesApi:
+def build_api_client(settings: Settings, process_name: str) -> KubernetesApi:
     return KubernetesApi(
         server=settings.api_server,
         ca_file=settings.api_ca_file,
         token_file=settings.token_file,
-        user_agent=f"countersign-{process}/{VERSION}",
+        user_agent=f"countersign-{process_name}/{VERSION}",
         clock=SystemClock(),
     )

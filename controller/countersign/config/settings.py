@@ -65,7 +65,7 @@ def _parse_https_url(text: str) -> str:
 
 def _parse_listen_address(text: str) -> tuple[str, int]:
     host, _, port = text.rpartition(":")
-    if not host or not port.isdigit() or not 0 < int(port) < 65536:  # noqa: PLR2004  # the range of TCP ports
+    if not host or not port.isdigit() or not 0 < int(port) < 65536:  # noqa: PLR2004  # valid TCP ports are 1 to 65535
         raise ValueError("give HOST:PORT, such as 0.0.0.0:8443, or *:8443")
     return host.strip("[]"), int(port)
 
@@ -134,7 +134,11 @@ def _parse_ca_certificates(text: str) -> str:
     if text:
         try:
             ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER).load_verify_locations(cadata=text)
-        except (ssl.SSLError, ValueError, TypeError) as error:  # TypeError: it is not ASCII
+        except (
+            ssl.SSLError,
+            ValueError,
+            TypeError,
+        ) as error:  # TypeError means that the PEM text is not ASCII
             raise ValueError("give certificates in PEM") from error
     return text
 
@@ -169,7 +173,7 @@ class Settings(BaseSettings):
     model_config = SettingsConfigDict(
         alias_generator=lambda field: f"COUNTERSIGN_{field.upper()}",
         case_sensitive=True,
-        enable_decoding=False,  # lists are separated by commas, not written as JSON
+        enable_decoding=False,  # lists in environment variables are comma-separated, not JSON
         frozen=True,
         validate_default=False,
     )
@@ -241,18 +245,20 @@ class Settings(BaseSettings):
     @classmethod
     def settings_customise_sources(
         cls,
-        settings_cls: type[BaseSettings],  # noqa: ARG003  # the library passes these by name
+        settings_cls: type[BaseSettings],  # noqa: ARG003  # unused, but pydantic-settings passes this argument by name
         init_settings: PydanticBaseSettingsSource,
-        env_settings: PydanticBaseSettingsSource,  # noqa: ARG003  # as above
-        dotenv_settings: PydanticBaseSettingsSource,  # noqa: ARG003  # as above
-        file_secret_settings: PydanticBaseSettingsSource,  # noqa: ARG003  # as above
+        env_settings: PydanticBaseSettingsSource,  # noqa: ARG003  # unused, but pydantic-settings passes this argument by name
+        dotenv_settings: PydanticBaseSettingsSource,  # noqa: ARG003  # unused, but pydantic-settings passes this argument by name
+        file_secret_settings: PydanticBaseSettingsSource,  # noqa: ARG003  # unused, but pydantic-settings passes this argument by name
     ) -> tuple[PydanticBaseSettingsSource, ...]:
         """The environment is an argument of `load_settings`, so no other source may add to it."""
         return (init_settings,)
 
     @field_validator("client_names")
     @classmethod
-    def _check_client_pair(cls, names: tuple[str, ...], info: ValidationInfo) -> tuple[str, ...]:
+    def _check_client_ca_and_names_both_set(
+        cls, names: tuple[str, ...], info: ValidationInfo
+    ) -> tuple[str, ...]:
         if bool(info.data.get("client_authorities", names)) != bool(names):
             raise PydanticCustomError(
                 "unpaired",
@@ -264,7 +270,7 @@ class Settings(BaseSettings):
     def listen_host(self) -> str:
         if self.listen[0] != "*":
             return self.listen[0]
-        return "::" if ":" in self.pod_ip else "0.0.0.0"  # noqa: S104  # clients connect to the pod's own address
+        return "::" if ":" in self.pod_ip else "0.0.0.0"  # noqa: S104  # listen on all interfaces, because clients connect to the pod's IP
 
     @property
     def listen_port(self) -> int:

@@ -21,7 +21,8 @@ from countersign.decision.request import Operation, Request
 _SAME_COMMAND_WINDOW: Final = timedelta(seconds=10)
 _HELM_RELEASE_ANNOTATION: Final = "meta.helm.sh/release-name"
 _LAST_APPLIED_ANNOTATION: Final = "kubectl.kubernetes.io/last-applied-configuration"
-_SHELL_SAFE_NAME: Final = re.compile(r"[a-z0-9][-.a-z0-9]*")  # only such names appear in a warning
+# a warning includes a name only if it is safe to paste into a shell
+_SHELL_SAFE_NAME: Final = re.compile(r"[a-z0-9][-.a-z0-9]*")
 
 _WORKLOADS: Final = frozenset(kind for kind in RUNNING_KINDS if kind.group in ("apps", "batch"))
 
@@ -32,7 +33,8 @@ _SCALE_TO_ZERO_HINT: Final = (
     "If you only need a restart, kubectl rollout restart usually needs no approval; then ask the person you work for to withdraw this request. "
     "If other workloads must stop too, send those commands now, so that a reviewer can approve them together."
 )
-# Applying the file again would overwrite what has changed since, such as a rotated password.
+# The hint does not suggest applying the manifest again, because that would overwrite later changes,
+# such as a rotated password.
 _APPLIED_FILE_HINT: Final = "If your command has already deleted other objects, do not recreate them: ask the person you work for to undo that."
 
 
@@ -57,12 +59,14 @@ class DenialAdvice:
 NO_ADVICE: Final = DenialAdvice()
 
 
-def build_denial_advice(
-    request: Request, pending_request: ChangeRequest, facts: DecisionFacts
+def build_advice_for_denial_message(
+    request: Request, pending_request: ChangeRequest, decision_inputs: DecisionFacts
 ) -> DenialAdvice:
-    change = facts.change
+    change = decision_inputs.change
     by_touch = change.target.group != GROUP and all(
-        each.people_confirm for each in facts.applicable.environments if each.mode is Mode.ENFORCE
+        each.people_confirm
+        for each in decision_inputs.applicable.environments
+        if each.mode is Mode.ENFORCE
     )
     if not isinstance(change, Deletion):
         return DenialAdvice(can_confirm=by_touch)
@@ -74,28 +78,33 @@ def build_denial_advice(
         if deletes and _LAST_APPLIED_ANNOTATION in change.annotations
         else ""
     )
-    earlier = _find_same_command(pending_request, facts)
-    # One command says it once, for its first workload.
+    earlier = _find_requests_from_same_command(pending_request, decision_inputs)
+    # If one command deletes several workloads, suggest updating in place only for the first.
     is_first_workload = change.kind in _WORKLOADS and not any(
         each.target.kind in _WORKLOADS for each in earlier
     )
     return DenialAdvice(
         bool(earlier),
-        (_explain_not_own_work(change, facts), job),
+        (_explain_why_requester_is_not_creator(change, decision_inputs), job),
         build_helm_warnings(change) if deletes else (),
         by_touch,
         in_place=deletes and is_first_workload,
     )
 
 
-def _explain_not_own_work(deletion: Deletion, facts: DecisionFacts) -> str:
+def _explain_why_requester_is_not_creator(
+    deletion: Deletion, decision_inputs: DecisionFacts
+) -> str:
     """Says why the target is not the requester's own work, as far as its creators are recorded."""
-    own, notes = list_creator_names(facts.who, facts.user.username), deletion.annotations
+    own, notes = (
+        list_creator_names(decision_inputs.who, decision_inputs.user.username),
+        deletion.annotations,
+    )
     noted = get_creator(deletion.labels, notes) if deletion.kind in CREATOR_TRACKED_KINDS else ""
     by = notes.get(ANNOTATION_CREATED_BY, "") if deletion.kind == NAMESPACES else noted
     if by not in own:
         return f"It was created by {by.removeprefix(PERSON_PREFIX)}." if by else ""
-    losses = facts.losses.get(deletion.target)
+    losses = decision_inputs.losses.get(deletion.target)
     for other, name in losses.examples if losses and deletion.kind != PVCS else ():
         if other == NEVER_OWN:
             return f'"{name}" is deleted with it, and that always requires approval.'
@@ -104,20 +113,26 @@ def _explain_not_own_work(deletion: Deletion, facts: DecisionFacts) -> str:
     return ""
 
 
-def _find_same_command(waiting: ChangeRequest, facts: DecisionFacts) -> list[ChangeRequest]:
+def _find_requests_from_same_command(
+    pending_request: ChangeRequest, decision_inputs: DecisionFacts
+) -> list[ChangeRequest]:
     """The change requests that the same command has probably just caused for other objects."""
-    if not waiting.target.namespace:
+    if not pending_request.target.namespace:
         return []
     return [
         each
-        for each in facts.snapshot.queues.list_unexpired(
-            build_requester_queue_key(facts.who.key), facts.now
+        for each in decision_inputs.snapshot.queues.list_unexpired(
+            build_requester_queue_key(decision_inputs.who.key), decision_inputs.now
         )
         if (each.requester.username, each.target.namespace, each.operation)
-        == (facts.who.username, waiting.target.namespace, waiting.operation)
-        and each.target.uid != waiting.target.uid
+        == (
+            decision_inputs.who.username,
+            pending_request.target.namespace,
+            pending_request.operation,
+        )
+        and each.target.uid != pending_request.target.uid
         and each.meta.created is not None
-        and facts.now - each.meta.created <= _SAME_COMMAND_WINDOW
+        and decision_inputs.now - each.meta.created <= _SAME_COMMAND_WINDOW
     ]
 
 

@@ -165,8 +165,8 @@ def classify_request(request: Request) -> Classified:
     """
     if request.kind == PODS and request.subresource in ("attach", "exec"):
         return PodExec(_build_target(request))
-    if _can_shrink_stateful_set(request):
-        return _classify_stateful_set_shrink(request)
+    if _can_scale_down_stateful_set(request):
+        return _classify_stateful_set_scale_down(request)
     if request.kind in SCALABLE_KINDS and request.subresource == "scale":
         return ScaleToZero(_build_target(request))
     # For built-in kinds, an update of the status subresource can also change the metadata.
@@ -195,7 +195,7 @@ def classify_request(request: Request) -> Classified:
         case Operation.UPDATE if request.group != GROUP:
             return parse_deletion(request)
         case Operation.CREATE | Operation.UPDATE | Operation.DELETE if request.kind in CONFIG_KINDS:
-            return _classify_config_write(request)
+            return _classify_countersign_resource_write(request)
         case Operation.CREATE if request.kind == APPROVALS:
             return ApprovalCreation()
         case Operation.CREATE | Operation.UPDATE | Operation.DELETE | Operation.CONNECT:
@@ -238,7 +238,10 @@ def _classify_namespace_update(
     if before == after:
         return UnprotectedRequest()
     return NamespaceRelabel(
-        _build_target(request), _build_update_change(old, new, generation=False), before, after
+        _build_target(request),
+        _build_old_and_new_digests(old, new, generation=False),
+        before,
+        after,
     )
 
 
@@ -278,13 +281,13 @@ def is_load_balancer_removal(request: Request) -> bool:
     )
 
 
-def _can_shrink_stateful_set(request: Request) -> bool:
+def _can_scale_down_stateful_set(request: Request) -> bool:
     if request.kind == STATEFUL_SETS:
         return request.operation is Operation.CREATE or request.subresource == "scale"
     return request.kind in AUTOSCALERS and request.operation is not Operation.DELETE
 
 
-def _classify_stateful_set_shrink(request: Request) -> StatefulSetShrink | UnrecognizedRequest:
+def _classify_stateful_set_scale_down(request: Request) -> StatefulSetShrink | UnrecognizedRequest:
     if request.kind == STATEFUL_SETS:
         new = request.object if request.operation is Operation.CREATE else None
         return StatefulSetShrink(
@@ -309,7 +312,9 @@ def _classify_stateful_set_shrink(request: Request) -> StatefulSetShrink | Unrec
     )
 
 
-def _classify_config_write(request: Request) -> ConfigResourceWrite | UnrecognizedRequest:
+def _classify_countersign_resource_write(
+    request: Request,
+) -> ConfigResourceWrite | UnrecognizedRequest:
     old, new = request.old_object, request.object
     match request.operation:
         case Operation.CREATE if new is not None:
@@ -319,7 +324,7 @@ def _classify_config_write(request: Request) -> ConfigResourceWrite | Unrecogniz
                 )
             change = Change(new=compute_write_digest(new), lines=format_change_lines({}, new))
         case Operation.UPDATE if old is not None and new is not None:
-            change = _build_update_change(old, new, generation=True)
+            change = _build_old_and_new_digests(old, new, generation=True)
         case Operation.DELETE if old is not None:
             change = Change(
                 old=compute_deletion_digest(old, generation=True),
@@ -337,7 +342,7 @@ def _classify_config_write(request: Request) -> ConfigResourceWrite | Unrecogniz
     return ConfigResourceWrite(_build_target(request), change, request.operation, generated)
 
 
-def _build_update_change(old: JsonObject, new: JsonObject, *, generation: bool) -> Change:
+def _build_old_and_new_digests(old: JsonObject, new: JsonObject, *, generation: bool) -> Change:
     return Change(
         old=compute_write_digest(old, generation=generation),
         new=compute_write_digest(new),

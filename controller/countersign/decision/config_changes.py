@@ -26,7 +26,7 @@ from countersign.decision.coverage import (
 )
 from countersign.decision.emergency import describe_break_glass
 from countersign.decision.identify import Actor, Agent, format_subject, subject_matches_user_exactly
-from countersign.decision.registration import is_registration_closed
+from countersign.decision.registration import do_new_reviewers_need_approval
 from countersign.decision.request import Operation, UserInfo
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.words import format_truncated_list
@@ -48,13 +48,13 @@ _NO_APPROVAL_NEEDED = ConfigApprovalRequirement(ApplicableEnvironments((), ()))
 _MAX_NAMES_LISTED: Final = 5  # The maximum number of items in one message
 
 
-def assess_config_change(
+def find_approval_needed_for_config_change(
     change: ConfigResourceWrite,
     old: ConfigResource | None,
     new: ConfigResource | None,
     actor: Actor,
     user: UserInfo,
-    snapshot: Snapshot,
+    cluster_state: Snapshot,
     now: datetime,
 ) -> ConfigApprovalRequirement:
     """The approval that a change to one of our custom resources requires; `old` and `new` are the
@@ -69,55 +69,61 @@ def assess_config_change(
         case (ProtectedEnvironment() as before, ProtectedEnvironment() as after) if (
             change.kind == ENVIRONMENTS
         ):
-            weaker = weakening.list_environment_weakenings(before, after)
+            weaker = weakening.list_changes_weakening_environment(before, after)
             if weakening.LOCKDOWN_LIFTED in weaker:
-                # Lifting a lockdown always needs a second human, even for a requester in `except`
-                # and in Audit mode, because it stays lifted when enforcement begins.
+                # Lifting a lockdown of agents always needs a second human, even for an exempt
+                # requester and in Audit mode, because the lockdown stays lifted when enforcement
+                # begins.
                 return ConfigApprovalRequirement(
                     ApplicableEnvironments(
-                        _force_enforce_mode(_list_all_environments(snapshot)), ()
+                        _force_enforce_mode(_list_all_environments(cluster_state)), ()
                     ),
                     weaker,
                 )
             if not weaker:
                 return _NO_APPROVAL_NEEDED
             applicable = select_applicable_environments(
-                _list_all_environments(snapshot)
-                if _adds_default_exception(before, after)
+                _list_all_environments(cluster_state)
+                if _adds_exception_to_default_environment(before, after)
                 else (before,),
                 actor,
                 user,
             )
             if not applicable.environments:
                 others = weakening.find_namespaces_covered_elsewhere(
-                    before, after, snapshot.environments.values(), snapshot.namespaces
+                    before, after, cluster_state.environments.values(), cluster_state.namespaces
                 )
-                weaker = weakening.list_environment_weakenings(before, after, others)
+                weaker = weakening.list_changes_weakening_environment(before, after, others)
             return ConfigApprovalRequirement(applicable, weaker)
         case (None, ProtectedEnvironment() as after) if (
-            change.operation is Operation.CREATE and _adds_default_exception(None, after)
+            change.operation is Operation.CREATE
+            and _adds_exception_to_default_environment(None, after)
         ):
             return ConfigApprovalRequirement(
-                select_applicable_environments(_list_all_environments(snapshot), actor, user),
+                select_applicable_environments(_list_all_environments(cluster_state), actor, user),
                 ("more identities may register Reviewers without approval",),
             )
         case (AgentIdentity(), None) if change.kind == IDENTITIES:
             return ConfigApprovalRequirement(
-                select_applicable_environments(_list_all_environments(snapshot), actor, user),
+                select_applicable_environments(_list_all_environments(cluster_state), actor, user),
                 ("an agent is unregistered",),
             )
         case (AgentIdentity() as before, AgentIdentity() as after) if change.kind == IDENTITIES:
-            weaker = weakening.list_identity_weakenings(before, after)
+            weaker = weakening.list_changes_weakening_agent_identity(before, after)
             return (
                 ConfigApprovalRequirement(
-                    select_applicable_environments(_list_all_environments(snapshot), actor, user),
+                    select_applicable_environments(
+                        _list_all_environments(cluster_state), actor, user
+                    ),
                     weaker,
                 )
                 if weaker
                 else _NO_APPROVAL_NEEDED
             )
         case (Reviewer() | None as before, Reviewer() as after) if change.kind == REVIEWERS:
-            return _assess_reviewer_change(before, after, actor, user, snapshot, now)
+            return _find_approval_needed_for_reviewer_change(
+                before, after, actor, user, cluster_state, now
+            )
         case (Reviewer(), None) if (
             change.kind == REVIEWERS and change.operation is Operation.DELETE
         ):
@@ -130,11 +136,11 @@ def assess_config_change(
             return ConfigApprovalRequirement(ApplicableEnvironments((), ()), unapprovable=True)
 
 
-def _list_all_environments(snapshot: Snapshot) -> Environments:
+def _list_all_environments(cluster_state: Snapshot) -> Environments:
     """Changes that belong to no single environment must satisfy all environments, and so the
     strictest one.
     """
-    return tuple(snapshot.environments.values())
+    return tuple(cluster_state.environments.values())
 
 
 def _force_enforce_mode(environments: Environments) -> Environments:
@@ -142,23 +148,23 @@ def _force_enforce_mode(environments: Environments) -> Environments:
     return tuple(replace(each, mode=Mode.ENFORCE) for each in environments)
 
 
-def _adds_default_exception(
-    before: ProtectedEnvironment | None, after: ProtectedEnvironment
+def _adds_exception_to_default_environment(
+    old_environment: ProtectedEnvironment | None, new_environment: ProtectedEnvironment
 ) -> bool:
     """Whether the change adds somebody to `default.spec.except`.
 
     That user could then register reviewers, who can approve for every environment.
     """
-    known = before.exceptions if before is not None else ()
-    return after.meta.name == DEFAULT_ENVIRONMENT and not weakening.are_subjects_covered(
-        after.exceptions, by=known
+    known = old_environment.exceptions if old_environment is not None else ()
+    return new_environment.meta.name == DEFAULT_ENVIRONMENT and not weakening.are_subjects_covered(
+        new_environment.exceptions, by=known
     )
 
 
 def build_config_change_warnings(
     old: ConfigResource | None,
     new: ConfigResource | None,
-    weakenings: tuple[str, ...],
+    weakened_protections: tuple[str, ...],
     *,
     is_allowed: bool = True,
 ) -> tuple[str, ...]:
@@ -170,8 +176,8 @@ def build_config_change_warnings(
     """
     removes = "this removes" if is_allowed else "this would remove"
     removed = (
-        (f"{removes} protection: {'; '.join(weakenings)}",)
-        if weakenings and (old is not None or new is None)
+        (f"{removes} protection: {'; '.join(weakened_protections)}",)
+        if weakened_protections and (old is not None or new is None)
         else ()
     )
     match new:
@@ -247,16 +253,16 @@ def _format_key_fingerprint(key: ReviewerKey) -> str:
         return "(unreadable)"
 
 
-def _format_prefixed_list(prefix: str, things: Iterable[str]) -> str:
-    return f"{prefix} {format_truncated_list(list(things), _MAX_NAMES_LISTED)}"
+def _format_prefixed_list(prefix: str, items: Iterable[str]) -> str:
+    return f"{prefix} {format_truncated_list(list(items), _MAX_NAMES_LISTED)}"
 
 
-def _assess_reviewer_change(
-    before: Reviewer | None,
-    after: Reviewer,
+def _find_approval_needed_for_reviewer_change(
+    old_reviewer: Reviewer | None,
+    new_reviewer: Reviewer,
     actor: Actor,
     user: UserInfo,
-    snapshot: Snapshot,
+    cluster_state: Snapshot,
     now: datetime,
 ) -> ConfigApprovalRequirement:
     """The approval that a change to a Reviewer requires.
@@ -264,21 +270,24 @@ def _assess_reviewer_change(
     Once registration is closed, only users in `default.spec.except` can register others without
     approval.
     """
-    weaker = weakening.list_reviewer_weakenings(before, after)
-    confirming = weakening.adds_confirming_keys(before, after)
-    unbarred = weakening.list_dropped_sponsorships(before, after, snapshot.identities.values())
+    weaker = weakening.list_changes_widening_who_can_approve(old_reviewer, new_reviewer)
+    confirming = weakening.adds_self_confirmation_keys(old_reviewer, new_reviewer)
+    unbarred = weakening.list_sponsorships_lost_by_reviewer_change(
+        old_reviewer, new_reviewer, cluster_state.identities.values()
+    )
     freeing = (
-        select_applicable_environments(_list_all_environments(snapshot), actor, user)
+        select_applicable_environments(_list_all_environments(cluster_state), actor, user)
         if unbarred
         else ApplicableEnvironments((), ())
     )
     if confirming:
-        # A new confirming key requires approval even while registration is open, because an agent
-        # with a person's credentials could create one.
+        # A new key for confirming one's own changes requires approval even during initial setup,
+        # when adding reviewers needs none, because an agent with a person's credentials could
+        # create such a key.
         weaker = (*weaker, "somebody confirms their own changes with a new key")
-    elif not weaker or not is_registration_closed(snapshot, now):
+    elif not weaker or not do_new_reviewers_need_approval(cluster_state, now):
         return ConfigApprovalRequirement(freeing, unbarred) if unbarred else _NO_APPROVAL_NEEDED
-    default, weaker = snapshot.default_environment, (*weaker, *unbarred)
+    default, weaker = cluster_state.default_environment, (*weaker, *unbarred)
     if default is None:
         return ConfigApprovalRequirement(ApplicableEnvironments((), ()), weaker, unapprovable=True)
     if not isinstance(actor, Agent) and any(
@@ -287,8 +296,11 @@ def _assess_reviewer_change(
         return ConfigApprovalRequirement(
             ApplicableEnvironments(freeing.environments, (default,)), weaker
         )
-    signing = find_reviewer_environments(after, snapshot, confirming=confirming)
+    signing = find_reviewer_environments(
+        new_reviewer, cluster_state, for_self_confirmation=confirming
+    )
     further = tuple(each for each in freeing.environments if each not in signing)
-    if confirming:  # Even in Audit mode, because the key stays when enforcement begins
+    # A new self-confirmation key needs approval even in Audit mode, because it outlasts that mode
+    if confirming:
         signing = _force_enforce_mode(signing)
     return ConfigApprovalRequirement(ApplicableEnvironments((*signing, *further), ()), weaker)

@@ -63,57 +63,69 @@ NO_FINDINGS: Final = ValidationFindings()
 
 
 def validate_agent_identity(
-    new: AgentIdentity, snapshot: Snapshot, *, our_namespace: str, by: UserInfo
+    new_identity: AgentIdentity, cluster_state: Snapshot, *, our_namespace: str, by: UserInfo
 ) -> ValidationFindings:
     """`requester` is the user who writes the AgentIdentity."""
     errors = [
-        *_validate_subjects(new, snapshot, our_namespace),
-        *_find_self_match_errors(new, by),
-        *_find_invisible_character_errors(_list_identity_names(new)),
+        *_validate_subjects(new_identity, cluster_state, our_namespace),
+        *_reject_identity_matching_its_author(new_identity, by),
+        *_find_invisible_character_errors(_list_subject_and_sponsor_names(new_identity)),
     ]
-    if not new.sponsors and not new.sponsor_from_username:
+    if not new_identity.sponsors and not new_identity.sponsor_from_username:
         errors.append(
             "Name at least one sponsor: the human who runs this agent (spec.sponsors, or sponsorFrom: Username)."
         )
-    people = snapshot.reviewers.values()
-    known = set(snapshot.reviewers).union(*(reviewer.known_as for reviewer in people))
+    people = cluster_state.reviewers.values()
+    known = set(cluster_state.reviewers).union(*(reviewer.known_as for reviewer in people))
     warnings = [
         f"The sponsor {sponsor!r} is not a registered Reviewer. If this person is a Reviewer under another username, they could approve their own agent's requests: add this username to that Reviewer. A sponsor is a person who runs the agent."
-        for sponsor in new.sponsors
+        for sponsor in new_identity.sponsors
         if casefold_username(sponsor) not in known
     ]
     written = {
-        *snapshot.reviewers,
+        *cluster_state.reviewers,
         *(username for reviewer in people for username in reviewer.usernames),
     }
-    warnings.extend(_find_confusable_name_warnings(_list_identity_names(new), sorted(written)))
+    warnings.extend(
+        _find_confusable_name_warnings(
+            _list_subject_and_sponsor_names(new_identity), sorted(written)
+        )
+    )
     warnings.extend(
         f"{format_subject(subject)} matches other spellings only if they differ in the case of A to Z: compare it with `kubectl auth whoami`."
-        for subject in new.subjects
+        for subject in new_identity.subjects
         if subject.kind is SubjectKind.USER and not subject.name.isascii()
     )
-    if nobody := _warn_if_all_reviewers_are_sponsors(new, snapshot):
+    if nobody := _warn_if_all_reviewers_are_sponsors(new_identity, cluster_state):
         warnings.append(nobody)
     return ValidationFindings(tuple(errors), tuple(warnings))
 
 
-def validate_reviewer(new: Reviewer, snapshot: Snapshot, now: datetime) -> ValidationFindings:
-    others = [reviewer for name, reviewer in snapshot.reviewers.items() if name != new.meta.name]
+def validate_reviewer(
+    new_reviewer: Reviewer, cluster_state: Snapshot, now: datetime
+) -> ValidationFindings:
+    others = [
+        reviewer
+        for name, reviewer in cluster_state.reviewers.items()
+        if name != new_reviewer.meta.name
+    ]
     errors = [
-        *_validate_usernames(new, others, snapshot),
-        *_validate_keys(new, others, snapshot.page, now),
-        *_validate_confirming_keys(new, others, snapshot.page, now),
-        *_find_invisible_character_errors(new.usernames),
+        *_validate_usernames(new_reviewer, others, cluster_state),
+        *_validate_keys(new_reviewer, others, cluster_state.page, now),
+        *_validate_self_confirmation_keys(new_reviewer, others, cluster_state.page, now),
+        *_find_invisible_character_errors(new_reviewer.usernames),
     ]
     elsewhere = [username for other in others for username in other.usernames]
     elsewhere += [
-        name for identity in snapshot.identities.values() for name in _list_identity_names(identity)
+        name
+        for identity in cluster_state.identities.values()
+        for name in _list_subject_and_sponsor_names(identity)
     ]
     warnings = [
-        *_find_confusable_name_warnings(new.usernames, elsewhere),
+        *_find_confusable_name_warnings(new_reviewer.usernames, elsewhere),
         *(
             f"The key {key.name!r} has already expired, so it cannot approve anything. Set a later notAfter, or remove the key."
-            for key in new.keys
+            for key in new_reviewer.keys
             if key.not_after is not None and key.not_after <= now
         ),
     ]
@@ -121,45 +133,54 @@ def validate_reviewer(new: Reviewer, snapshot: Snapshot, now: datetime) -> Valid
 
 
 def validate_environment(
-    new: ProtectedEnvironment, snapshot: Snapshot, *, registration_closed: bool, now: datetime
+    new_environment: ProtectedEnvironment,
+    cluster_state: Snapshot,
+    *,
+    new_reviewers_need_approval: bool,
+    now: datetime,
 ) -> ValidationFindings:
     errors: list[str] = []
     warnings: list[str] = []
-    people = list_available_approvers(new, snapshot, now)
-    if new.approvals.required >= len(people):
-        # If every Reviewer has to approve, nobody could ever register another, because the person
-        # who requests that cannot approve it.
-        is_stuck = new.approvals.required > len(people) or len(people) == len(snapshot.reviewers)
-        who = "hardware key" if new.approvals.hardware_keys_only else "Reviewer"
-        (errors if registration_closed and is_stuck else warnings).append(
-            f"spec.approvals.required is {new.approvals.required}, and the number of eligible reviewers is {len(people)}{' (' + ', '.join(people) + ')' if people else ''}. "
+    people = list_available_approvers(new_environment, cluster_state, now)
+    if new_environment.approvals.required >= len(people):
+        # If every Reviewer has to approve, nobody could ever register another Reviewer, because
+        # whoever requests that cannot approve their own request.
+        is_stuck = new_environment.approvals.required > len(people) or len(people) == len(
+            cluster_state.reviewers
+        )
+        who = "hardware key" if new_environment.approvals.hardware_keys_only else "Reviewer"
+        (errors if new_reviewers_need_approval and is_stuck else warnings).append(
+            f"spec.approvals.required is {new_environment.approvals.required}, and the number of eligible reviewers is {len(people)}{' (' + ', '.join(people) + ')' if people else ''}. "
             f"There must be one more than required, because nobody may approve their own request or their own agent's. Register another {who} first, or require fewer approvals."
         )
     errors.extend(
         f"spec.except names {format_subject(exception)}, which is an agent. Agents cannot be exempted. Remove it from the list."
-        for exception in new.exceptions
-        for identity in snapshot.identities.values()
+        for exception in new_environment.exceptions
+        for identity in cluster_state.identities.values()
         if any(_exception_overlaps_subject(exception, subject) for subject in identity.subjects)
     )
     errors.extend(
         _find_invisible_character_errors(
-            name for exception in new.exceptions for name in _list_subject_names(exception)
+            name
+            for exception in new_environment.exceptions
+            for name in _list_subject_names(exception)
         )
     )
-    errors.extend(_validate_selector(new.selector))
+    errors.extend(_validate_selector(new_environment.selector))
     if (
-        new.meta.name == DEFAULT_ENVIRONMENT
-        and snapshot.default_environment is None
-        and new.registration is not Registration.CLOSED
+        new_environment.meta.name == DEFAULT_ENVIRONMENT
+        and cluster_state.default_environment is None
+        and new_environment.registration is not Registration.CLOSED
     ):
-        errors.extend(_find_registration_reopening_errors(snapshot))
+        errors.extend(_reject_reopening_unapproved_reviewer_signup(cluster_state))
     errors.extend(
         f"spec.resources names {kind}, which is already protected. Remove it from the list."
-        for kind in new.resources
-        # Deployers are accepted, because existing environments list them
+        for kind in new_environment.resources
+        # Flux and Argo CD kinds are protected anyway, but may be listed, because existing
+        # ProtectedEnvironments list them.
         if kind in DATA_KINDS - GITOPS_KINDS or kind.group == GROUP
     )
-    if new.protect_from is ProtectFrom.EVERYONE and _PODS in new.resources:
+    if new_environment.protect_from is ProtectFrom.EVERYONE and _PODS in new_environment.resources:
         errors.append(
             "spec.resources names pods under protectFrom: Everyone. Kubelets could then never finish deleting a pod. Remove pods from the list, or set protectFrom: People."
         )
@@ -167,7 +188,7 @@ def validate_environment(
 
 
 def list_available_approvers(
-    environment: ProtectedEnvironment, snapshot: Snapshot, now: datetime
+    environment: ProtectedEnvironment, cluster_state: Snapshot, now: datetime
 ) -> tuple[str, ...]:
     """The reviewers who could approve for an environment, regardless of the requester.
 
@@ -175,7 +196,7 @@ def list_available_approvers(
     """
     able: list[str] = []
     known_as: set[str] = set()
-    for name, reviewer in sorted(snapshot.reviewers.items()):
+    for name, reviewer in sorted(cluster_state.reviewers.items()):
         is_able = _is_in_approving_team(reviewer, environment) and any(
             _is_key_usable(key, environment, now) for key in _parse_valid_keys(reviewer.keys)
         )
@@ -185,7 +206,7 @@ def list_available_approvers(
     return tuple(able)
 
 
-def _list_identity_names(identity: AgentIdentity) -> tuple[str, ...]:
+def _list_subject_and_sponsor_names(identity: AgentIdentity) -> tuple[str, ...]:
     """All names in an identity's subjects, and its sponsors."""
     return (
         tuple(name for subject in identity.subjects for name in _list_subject_names(subject))
@@ -208,10 +229,12 @@ def _find_invisible_character_errors(names: Iterable[str]) -> Iterator[str]:
             yield f"The name {name!a} {why}. Write the name as the API server sees it, or give that person another name."
 
 
-def _find_confusable_name_warnings(names: Iterable[str], known: Iterable[str]) -> Iterator[str]:
-    known = tuple(known)
+def _find_confusable_name_warnings(
+    names: Iterable[str], known_names: Iterable[str]
+) -> Iterator[str]:
+    known_names = tuple(known_names)
     for name in names:
-        if why := describe_confusable_name(name, known):
+        if why := describe_confusable_name(name, known_names):
             yield f"The name {name!a} {why}. Check that it is spelled correctly."
 
 
@@ -238,7 +261,7 @@ def _is_in_approving_team(reviewer: Reviewer, environment: ProtectedEnvironment)
 
 
 def _validate_subjects(
-    identity: AgentIdentity, snapshot: Snapshot, our_namespace: str
+    identity: AgentIdentity, cluster_state: Snapshot, our_namespace: str
 ) -> Iterator[str]:
     if not identity.subjects:
         yield "spec.subjects is empty. Add the agent's ServiceAccount, user or group."
@@ -252,10 +275,10 @@ def _validate_subjects(
             yield f'{named}: write the exact name of a ServiceAccount, or "*" for all accounts in its namespace.'
         if _matches_system_identities(subject):
             yield f"{named} would turn the cluster's own identities into agents. Name the agent's own ServiceAccount, user or group."
-        if _matches_own_service_account(subject, our_namespace):
+        if _matches_countersign_service_account(subject, our_namespace):
             yield f"{named} is Countersign's own ServiceAccount, which cannot be an agent. Remove it from spec.subjects."
         if not identity.sponsor_from_username and (
-            person := _find_reviewer_matching_subject(subject, snapshot)
+            person := _find_reviewer_matching_subject(subject, cluster_state)
         ):
             yield (
                 f"{named} is also the Reviewer {person}. Add `groups` or `extra` that only the agent's credentials have, "
@@ -263,7 +286,9 @@ def _validate_subjects(
             )
 
 
-def _find_self_match_errors(identity: AgentIdentity, requester: UserInfo) -> Iterator[str]:
+def _reject_identity_matching_its_author(
+    identity: AgentIdentity, requester: UserInfo
+) -> Iterator[str]:
     """Nobody may turn their own account into an agent, because agents cannot change AgentIdentities
     and so could not revert that.
     """
@@ -272,8 +297,8 @@ def _find_self_match_errors(identity: AgentIdentity, requester: UserInfo) -> Ite
             yield f"{format_subject(subject)} matches you ({requester.username}): you would become an agent, and could not undo that. Make the subject narrower, or let somebody else write it."
 
 
-def _warn_if_all_reviewers_are_sponsors(identity: AgentIdentity, snapshot: Snapshot) -> str:
-    able = [reviewer for reviewer in snapshot.reviewers.values() if reviewer.keys]
+def _warn_if_all_reviewers_are_sponsors(identity: AgentIdentity, cluster_state: Snapshot) -> str:
+    able = [reviewer for reviewer in cluster_state.reviewers.values() if reviewer.keys]
     sponsors = set(map(casefold_username, identity.sponsors))
     if not able or any(
         not {reviewer.meta.name, *reviewer.known_as} & sponsors for reviewer in able
@@ -308,11 +333,11 @@ def _matches_system_identities(subject: Subject) -> bool:
             return (
                 is_glob(subject.name)
                 and "system:".startswith(prefix)
-                and not _has_distinguishing_condition(subject)
+                and not _has_agent_specific_group_or_extra(subject)
             )
 
 
-def _has_distinguishing_condition(subject: Subject) -> bool:
+def _has_agent_specific_group_or_extra(subject: Subject) -> bool:
     """Whether a group or an extra value distinguishes the agent from other users.
 
     `system:` groups and the extra values that the API server adds do not count.
@@ -323,7 +348,7 @@ def _has_distinguishing_condition(subject: Subject) -> bool:
     )
 
 
-def _matches_own_service_account(subject: Subject, our_namespace: str) -> bool:
+def _matches_countersign_service_account(subject: Subject, our_namespace: str) -> bool:
     match subject.kind:
         case SubjectKind.SERVICE_ACCOUNT:
             return subject.namespace == our_namespace and subject.name in (
@@ -336,13 +361,13 @@ def _matches_own_service_account(subject: Subject, our_namespace: str) -> bool:
             return False
 
 
-def _find_reviewer_matching_subject(subject: Subject, snapshot: Snapshot) -> str:
-    if subject.kind is not SubjectKind.USER or _has_distinguishing_condition(subject):
+def _find_reviewer_matching_subject(subject: Subject, cluster_state: Snapshot) -> str:
+    if subject.kind is not SubjectKind.USER or _has_agent_specific_group_or_extra(subject):
         return ""
     return next(
         (
             name
-            for name, reviewer in snapshot.reviewers.items()
+            for name, reviewer in cluster_state.reviewers.items()
             if any(
                 matches_username_pattern(subject.name, username) for username in reviewer.usernames
             )
@@ -352,31 +377,36 @@ def _find_reviewer_matching_subject(subject: Subject, snapshot: Snapshot) -> str
 
 
 def _validate_usernames(
-    new: Reviewer, others: Iterable[Reviewer], snapshot: Snapshot
+    new_reviewer: Reviewer, other_reviewers: Iterable[Reviewer], cluster_state: Snapshot
 ) -> Iterator[str]:
-    taken = {username: other.meta.name for other in others for username in other.known_as}
-    for username in new.usernames:
+    taken = {username: other.meta.name for other in other_reviewers for username in other.known_as}
+    for username in new_reviewer.usernames:
         if owner := taken.get(casefold_username(username)):
             yield f"The username {username!r} already belongs to the Reviewer {owner} (case is ignored). Remove it from one of the two Reviewers."
         if is_machine_username(username) or is_machine_username(casefold_username(username)):
             yield f"The username {username!r} does not belong to a person. Register the name that `kubectl auth whoami` shows to that person. To register a ServiceAccount as an agent, use `add agent NAME --account NAMESPACE/NAME`."
-        if isinstance(agent := snapshot.directory.identify_user(UserInfo(username)), Agent):
-            if any(snapshot.identities[name].sponsor_from_username for name in agent.identities):
+        if isinstance(agent := cluster_state.directory.identify_user(UserInfo(username)), Agent):
+            if any(
+                cluster_state.identities[name].sponsor_from_username for name in agent.identities
+            ):
                 continue
             yield f"The username {username!r} belongs to an agent ({', '.join(agent.identities)}). Agents cannot be reviewers: use a person's username."
 
 
 def _validate_keys(
-    new: Reviewer, others: Iterable[Reviewer], page: WebUiConfig | None, now: datetime
+    new_reviewer: Reviewer,
+    other_reviewers: Iterable[Reviewer],
+    web_ui_config: WebUiConfig | None,
+    now: datetime,
 ) -> Iterator[str]:
     registered = {
         public.blob: other.meta.name
-        for other in others
+        for other in other_reviewers
         for public, _ in _parse_valid_keys((*other.keys, *other.confirming_keys))
     }
     seen: dict[bytes, str] = {}
     names: set[str] = set()
-    for key in new.keys:
+    for key in new_reviewer.keys:
         if key.name in names:
             yield f"Two keys are called {key.name!r}. Give each its own name."
         names.add(key.name)
@@ -385,7 +415,7 @@ def _validate_keys(
         except InvalidKeyError as refusal:
             yield f"The key {key.name!r}: {refusal}"
             continue
-        yield from validate_new_passkey(key, public, page, now)
+        yield from validate_new_passkey(key, public, web_ui_config, now)
         if public.blob in seen:
             yield f"The keys {seen[public.blob]!r} and {key.name!r} are the same. Keep one."
         if public.blob in registered:
@@ -393,8 +423,11 @@ def _validate_keys(
         seen[public.blob] = key.name
 
 
-def _validate_confirming_keys(
-    new: Reviewer, others: Iterable[Reviewer], page: WebUiConfig | None, now: datetime
+def _validate_self_confirmation_keys(
+    new_reviewer: Reviewer,
+    other_reviewers: Iterable[Reviewer],
+    web_ui_config: WebUiConfig | None,
+    now: datetime,
 ) -> Iterator[str]:
     """A confirming key must require a touch, so that an agent with this person's credentials cannot
     use it.
@@ -403,16 +436,16 @@ def _validate_confirming_keys(
     """
     registered = {
         public.blob: other.meta.name
-        for other in others
+        for other in other_reviewers
         for public, _ in _parse_valid_keys((*other.keys, *other.confirming_keys))
     }
-    for key in new.confirming_keys:
+    for key in new_reviewer.confirming_keys:
         try:
             public = parse_public_key(key.public_key)
         except InvalidKeyError as refusal:
             yield f"The confirming key {key.name!r}: {refusal}"
             continue
-        yield from validate_new_passkey(key, public, page, now)
+        yield from validate_new_passkey(key, public, web_ui_config, now)
         if not public.requires_touch:
             yield (
                 f"The confirming key {key.name!r} is a software key, which an agent on this person's machine could use. "
@@ -431,24 +464,25 @@ def _validate_selector(selector: Selector) -> Iterator[str]:
             yield f"The selector uses {key!r}, a label that Countersign writes itself. Select by a label of your own."
 
 
-def _find_registration_reopening_errors(snapshot: Snapshot) -> Iterator[str]:
+def _reject_reopening_unapproved_reviewer_signup(cluster_state: Snapshot) -> Iterator[str]:
     """Registration closes permanently, so deleting and recreating `default` must not reopen it."""
-    if snapshot.reviewers or snapshot.requests:
+    if cluster_state.reviewers or cluster_state.requests:
         yield "This would let people register Reviewers without approval again, because registration counts as closed while the ProtectedEnvironment `default` is missing. Create it with spec.registration: Closed."
 
 
-def _exception_overlaps_subject(exception: Subject, subject: Subject) -> bool:
+def _exception_overlaps_subject(exempted_subject: Subject, agent_subject: Subject) -> bool:
     """Whether an environment's exception matches some of the same users as an agent's subject."""
-    if exception.kind is not subject.kind:
+    if exempted_subject.kind is not agent_subject.kind:
         return False
-    match exception.kind:
+    match exempted_subject.kind:
         case SubjectKind.SERVICE_ACCOUNT:
-            return exception.namespace == subject.namespace and (
-                exception.name == subject.name or "*" in (exception.name, subject.name)
+            return exempted_subject.namespace == agent_subject.namespace and (
+                exempted_subject.name == agent_subject.name
+                or "*" in (exempted_subject.name, agent_subject.name)
             )
         case SubjectKind.GROUP:
-            return exception.name == subject.name
+            return exempted_subject.name == agent_subject.name
         case SubjectKind.USER:
             return matches_username_pattern(
-                subject.name, exception.name
-            ) or matches_username_pattern(exception.name, subject.name)
+                agent_subject.name, exempted_subject.name
+            ) or matches_username_pattern(exempted_subject.name, agent_subject.name)

@@ -24,17 +24,17 @@ from countersign.decision.votes import (
     ApprovalFault,
     ApprovalRefused,
     Vote,
-    rebuild_statement,
+    rebuild_request_text_to_verify,
     try_parse_public_key,
     verify_approval_signature,
 )
 from countersign.signatures.statement import format_timestamp
 
 
-def find_request_confirmer(
+def find_reviewer_who_may_self_confirm(
     request: ChangeRequest,
     environments: Iterable[ProtectedEnvironment],
-    snapshot: Snapshot,
+    cluster_state: Snapshot,
     now: datetime,
     who: Actor | None = None,
 ) -> Reviewer | None:
@@ -43,17 +43,19 @@ def find_request_confirmer(
 
     `actor` is the user who sends the admission request now, or None if that is unknown.
     """
-    asker = who or snapshot.directory.identify_username(request.requester.username)
+    asker = who or cluster_state.directory.identify_username(request.requester.username)
     if request.requester.agents or asker.username != request.requester.username:
         return None
-    return find_eligible_confirmer(asker, request.target, environments, snapshot, now)
+    return find_reviewer_if_actor_may_self_confirm(
+        asker, request.target, environments, cluster_state, now
+    )
 
 
-def find_eligible_confirmer(
+def find_reviewer_if_actor_may_self_confirm(
     actor: Actor,
     target: Target,
     environments: Iterable[ProtectedEnvironment],
-    snapshot: Snapshot,
+    cluster_state: Snapshot,
     now: datetime,
 ) -> Reviewer | None:
     """The requester's Reviewer, if their own confirmation would currently allow a change to this
@@ -67,22 +69,22 @@ def find_eligible_confirmer(
         or not all(each.people_confirm for each in applicable)
     ):
         return None
-    reviewer = snapshot.reviewers.get(actor.reviewer)
+    reviewer = cluster_state.reviewers.get(actor.reviewer)
     return (
         reviewer
         if reviewer is not None
         and any(
-            _is_valid_confirming_key(key, applicable, snapshot, now)
+            _is_valid_self_confirmation_key(key, applicable, cluster_state, now)
             for key in reviewer.confirming_keys
         )
         else None
     )
 
 
-def _is_valid_confirming_key(
+def _is_valid_self_confirmation_key(
     key: ReviewerKey,
     environments: Iterable[ProtectedEnvironment],
-    snapshot: Snapshot,
+    cluster_state: Snapshot,
     now: datetime,
 ) -> bool:
     """Whether the key has not expired, is accepted by these environments and, if it is a passkey,
@@ -92,31 +94,33 @@ def _is_valid_confirming_key(
     if (
         public is None
         or (key.not_after is not None and now >= key.not_after)
-        or check_passkey_host(public, snapshot.page)
+        or check_passkey_host(public, cluster_state.page)
     ):
         return False
-    return is_key_type_accepted(environments, hardware=public.hardware)
+    return is_key_type_accepted(environments, is_hardware_key=public.hardware)
 
 
-def is_key_type_accepted(environments: Iterable[ProtectedEnvironment], *, hardware: bool) -> bool:
+def is_key_type_accepted(
+    environments: Iterable[ProtectedEnvironment], *, is_hardware_key: bool
+) -> bool:
     """Whether these environments accept such a key for confirmations. A passkey may be a copy, so
     `hardwareKeysOnly` excludes it.
     """
-    return hardware or not any(each.approvals.hardware_keys_only for each in environments)
+    return is_hardware_key or not any(each.approvals.hardware_keys_only for each in environments)
 
 
-def find_valid_confirmation(
+def find_valid_self_confirmation(
     request: ChangeRequest,
     reviewer: Reviewer | None,
     environments: Iterable[ProtectedEnvironment],
-    snapshot: Snapshot,
+    cluster_state: Snapshot,
     now: datetime,
 ) -> Vote | None:
     """The earliest valid confirmation, or None."""
     if reviewer is None:
         return None
     votes, applicable = [], tuple(environments)
-    for approval in snapshot.approvals.get(request.meta.name, ()):
+    for approval in cluster_state.approvals.get(request.meta.name, ()):
         created = approval.meta.created
         if (
             approval.verdict is not ReviewerVerdict.CONFIRM
@@ -126,12 +130,16 @@ def find_valid_confirmation(
             continue
         try:
             key, public = verify_approval_signature(
-                approval, reviewer, rebuild_statement(request, snapshot), now, snapshot.page
+                approval,
+                reviewer,
+                rebuild_request_text_to_verify(request, cluster_state),
+                now,
+                cluster_state.page,
             )
         except ApprovalRefused:
             continue
         if created <= request.expires_at and is_key_type_accepted(
-            applicable, hardware=public.hardware
+            applicable, is_hardware_key=public.hardware
         ):
             votes.append(
                 Vote(approval.meta.name, reviewer.meta.name, key.name, public.hardware, created)
@@ -139,24 +147,24 @@ def find_valid_confirmation(
     return min(votes, key=lambda vote: vote.at, default=None)
 
 
-def check_confirmer(
-    name: str, eligible: Reviewer | None, request: ChangeRequest, now: datetime
+def check_reviewer_may_self_confirm(
+    reviewer_name: str, eligible_reviewer: Reviewer | None, request: ChangeRequest, now: datetime
 ) -> Reviewer:
-    """Raises ApprovalRefused unless the Reviewer `name` may confirm the request now."""
-    if eligible is None:
+    """Raises ApprovalRefused unless the Reviewer `reviewer_name` may confirm the request now."""
+    if eligible_reviewer is None:
         raise ApprovalRefused(
             ApprovalFault.NOT_OWN,
             f"The change request {request.meta.name} cannot be confirmed by its requester. Ask a reviewer to approve it. "
             "You can confirm only your own change, with a registered confirming key, in an environment that sets peopleConfirm. A confirming key is a security key or passkey that you registered for your own changes.",
         )
-    if eligible.meta.name != name:
+    if eligible_reviewer.meta.name != reviewer_name:
         raise ApprovalRefused(
             ApprovalFault.NOT_OWN,
-            f"Only {eligible.meta.name}, who requested this change, can confirm it. You can approve or reject it.",
+            f"Only {eligible_reviewer.meta.name}, who requested this change, can confirm it. You can approve or reject it.",
         )
     if now >= request.expires_at:
         raise ApprovalRefused(
             ApprovalFault.ENDED,
             f"The change request {request.meta.name} expired at {format_timestamp(request.expires_at)}. Run the denied command again to create a new one.",
         )
-    return eligible
+    return eligible_reviewer

@@ -40,7 +40,7 @@ class ApplicableEnvironments:
 
 def find_environments_for_deletion(
     deletion: Deletion,
-    snapshot: Snapshot,
+    cluster_state: Snapshot,
     actor: Actor,
     profile: Profile = Profile.STANDARD,
     losses: Losses | None = None,
@@ -51,15 +51,16 @@ def find_environments_for_deletion(
 
     `losses` are the target's, or None if they were not counted.
     """
-    everything, kind = snapshot.environments.values(), deletion.kind
+    everything, kind = cluster_state.environments.values(), deletion.kind
     if kind == NAMESPACES:
-        return snapshot.covering.find_for_namespace(deletion.target.name, deletion.labels)
+        return cluster_state.covering.find_for_namespace(deletion.target.name, deletion.labels)
     if (
         str(kind) == "configmaps"
         and isinstance(actor, Human)
         and not deletion.labels.keys().isdisjoint((LABEL_KEPT, LABEL_HISTORY))
     ):
-        # `discard` deletes such ConfigMaps
+        # This ConfigMap stores data for `undo`, and the `discard` command deletes it. Its
+        # annotation names the environments that protect it.
         retaining_environments = deletion.annotations.get(ANNOTATION_ENVIRONMENTS, "").split(",")
         return _add_default_environment(
             tuple(
@@ -67,7 +68,7 @@ def find_environments_for_deletion(
                 for e in everything
                 if e.meta.name in retaining_environments or kind in e.resources
             ),
-            snapshot,
+            cluster_state,
         )
     takes_data = kind in DATA_KINDS or (losses is not None and losses.volumes != 0)
     runs = kind in RUNNING_KINDS or (
@@ -86,7 +87,7 @@ def find_environments_for_deletion(
         return tuple(
             filter(
                 applies_to_deletion,
-                _find_namespace_environments(deletion.protecting_namespace, snapshot),
+                _find_namespace_environments(deletion.protecting_namespace, cluster_state),
             )
         )
     if kind == CRDS:
@@ -95,12 +96,12 @@ def find_environments_for_deletion(
             for e in everything
             if any(str(each) == deletion.target.name for each in (*DATA_KINDS, *e.resources))
         )
-        return _add_default_environment(tuple(defining), snapshot)
+        return _add_default_environment(tuple(defining), cluster_state)
     if takes_data:
         named = {deletion.protecting_namespace, *(losses.namespaces if losses else ())}
         affected = [
             each
-            for each in snapshot.namespaces.values()
+            for each in cluster_state.namespaces.values()
             if each.meta.name in named or deletion.target.uid in each.owners
         ]
         touched = (
@@ -109,49 +110,55 @@ def find_environments_for_deletion(
             if protects_kind(e)
             or any(e.covers_namespace(each.meta.name, each.labels) for each in affected)
         )
-        return _add_default_environment(tuple(touched), snapshot)
+        return _add_default_environment(tuple(touched), cluster_state)
     return tuple(filter(applies_to_deletion, everything))
 
 
-def find_environments_left_by_relabel(
-    relabelling: NamespaceRelabel, snapshot: Snapshot
+def find_environments_exited_by_label_change(
+    namespace_label_change: NamespaceRelabel, cluster_state: Snapshot
 ) -> Environments:
     """The environments that a namespace would leave because of its new labels (invariant 10)."""
-    name = relabelling.target.name
+    name = namespace_label_change.target.name
     return tuple(
         e
-        for e in snapshot.covering.find_for_namespace(name, relabelling.before)
-        if not e.covers_namespace(name, relabelling.after)
+        for e in cluster_state.covering.find_for_namespace(name, namespace_label_change.before)
+        if not e.covers_namespace(name, namespace_label_change.after)
     )
 
 
-def find_environments_for_access(namespace: str, snapshot: Snapshot) -> Environments:
+def find_environments_for_service_account_use(
+    namespace: str, cluster_state: Snapshot
+) -> Environments:
     """The environments whose reviewers approve the use of a ServiceAccount: those of its namespace,
     else `default`, else all that enforce.
 
     Those that list a cloud account in the namespace are added.
     """
-    everything = tuple(snapshot.environments.values())
+    everything = tuple(cluster_state.environments.values())
     choices = (
-        _find_namespace_environments(namespace, snapshot),
-        _add_default_environment((), snapshot),
+        _find_namespace_environments(namespace, cluster_state),
+        _add_default_environment((), cluster_state),
     )
     found = next(
         (each for each in choices if any(e.mode is Mode.ENFORCE for e in each)), everything
     )
     return (
         *found,
-        *(e for e in find_environments_with_cloud_account(namespace, snapshot) if e not in found),
+        *(
+            e
+            for e in find_environments_with_cloud_account(namespace, cluster_state)
+            if e not in found
+        ),
     )
 
 
 def find_environments_with_cloud_account(
-    namespace: str, snapshot: Snapshot, name: str = ""
+    namespace: str, cluster_state: Snapshot, name: str = ""
 ) -> Environments:
     """The environments that require approval for this cloud account or, without a name, for any
     cloud account in the namespace.
     """
-    with_any = (e for e in snapshot.environments.values() if e.cloud_accounts)
+    with_any = (e for e in cluster_state.environments.values() if e.cloud_accounts)
     return tuple(
         e
         for e in with_any
@@ -163,14 +170,14 @@ def find_environments_with_cloud_account(
 
 
 def find_protected_cloud_accounts(
-    namespace: str, name: str, snapshot: Snapshot
+    namespace: str, account_name: str, cluster_state: Snapshot
 ) -> list[CloudAccount]:
     """The environments' entries for one cloud account that require approval."""
     return [
         each
-        for e in find_environments_with_cloud_account(namespace, snapshot)
+        for e in find_environments_with_cloud_account(namespace, cluster_state)
         for each in e.protected_cloud_accounts
-        if (each.namespace, each.name) == (namespace, name)
+        if (each.namespace, each.name) == (namespace, account_name)
     ]
 
 
@@ -180,21 +187,21 @@ def select_applicable_environments(
     """Selects the environments that require approval from this requester, and those that exempt the
     requester.
     """
-    barring = tuple(e for e in environments if is_actor_restricted(e.protect_from, actor))
-    excepted = tuple(e for e in barring if _is_excepted(e, actor, user))
+    barring = tuple(e for e in environments if does_actor_need_approval(e.protect_from, actor))
+    excepted = tuple(e for e in barring if _is_exempt_from_environment(e, actor, user))
     return ApplicableEnvironments(
         tuple(environment for environment in barring if environment not in excepted), excepted
     )
 
 
-def is_actor_restricted(scope: ProtectFrom, actor: Actor) -> bool:
+def does_actor_need_approval(protection_level: ProtectFrom, actor: Actor) -> bool:
     match actor:
         case Agent():
             return True
         case Human():
-            return scope in (ProtectFrom.PEOPLE, ProtectFrom.EVERYONE)
+            return protection_level in (ProtectFrom.PEOPLE, ProtectFrom.EVERYONE)
         case Machine(builtin=builtin):
-            return scope is ProtectFrom.EVERYONE and not builtin
+            return protection_level is ProtectFrom.EVERYONE and not builtin
 
 
 def are_workloads_protected(
@@ -215,35 +222,37 @@ def are_workloads_protected(
 
 
 def find_reviewer_environments(
-    reviewer: Reviewer, snapshot: Snapshot, *, confirming: bool = False
+    reviewer: Reviewer, cluster_state: Snapshot, *, for_self_confirmation: bool = False
 ) -> Environments:
     """The environments for which this Reviewer could approve, always including `default`.
 
-    With `confirming`, also those that accept confirmations, regardless of teams.
+    With `for_self_confirmation`, also those that accept confirmations, regardless of teams.
     """
     return tuple(
         e
-        for e in snapshot.environments.values()
-        if e is snapshot.default_environment
-        or (confirming and e.people_confirm)
+        for e in cluster_state.environments.values()
+        if e is cluster_state.default_environment
+        or (for_self_confirmation and e.people_confirm)
         or not e.approvals.teams
         or any(team in e.approvals.teams for team in reviewer.teams)
     )
 
 
-def _find_namespace_environments(namespace: str, snapshot: Snapshot) -> Environments:
-    known = snapshot.namespaces.get(namespace)
+def _find_namespace_environments(namespace: str, cluster_state: Snapshot) -> Environments:
+    known = cluster_state.namespaces.get(namespace)
     if known is None:
         raise CannotDecideError(f"The namespace {namespace!r} is not in the webhook's cache yet.")
-    return snapshot.covering.find_for_namespace(namespace, known.labels)
+    return cluster_state.covering.find_for_namespace(namespace, known.labels)
 
 
-def _add_default_environment(environments: Environments, snapshot: Snapshot) -> Environments:
-    default = snapshot.default_environment
+def _add_default_environment(environments: Environments, cluster_state: Snapshot) -> Environments:
+    default = cluster_state.default_environment
     return environments if default is None or default in environments else (default, *environments)
 
 
-def _is_excepted(environment: ProtectedEnvironment, actor: Actor, user: UserInfo) -> bool:
+def _is_exempt_from_environment(
+    environment: ProtectedEnvironment, actor: Actor, user: UserInfo
+) -> bool:
     match actor:
         case Agent():
             return False

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import Final, TypeAlias
 
-from countersign.api.protected_kinds import get_static_losses
+from countersign.api.protected_kinds import get_losses_known_without_counting
 from countersign.api.types import (
     Change,
     ChangeRequest,
@@ -28,14 +28,14 @@ from countersign.decision.classify import (
 from countersign.decision.coverage import (
     ApplicableEnvironments,
     Environments,
-    find_environments_for_access,
+    find_environments_exited_by_label_change,
     find_environments_for_deletion,
-    find_environments_left_by_relabel,
+    find_environments_for_service_account_use,
     select_applicable_environments,
 )
 from countersign.decision.emergency import get_active_lockdown, is_break_glass_active
 from countersign.decision.identify import Actor, Agent, Human, Machine
-from countersign.decision.own_work import is_own_work, list_creator_names
+from countersign.decision.own_work import is_recently_created_by_requester, list_creator_names
 from countersign.decision.quorum import RequestPhase, RequestState, evaluate_change_request
 from countersign.decision.request import Operation, UserInfo
 from countersign.decision.response import Reason
@@ -66,7 +66,7 @@ class DecisionFacts:
     losses: Mapping[Target, Losses] = field(default_factory=dict)
 
     @property
-    def act(self) -> Act:
+    def change_to_approve(self) -> Act:
         """The change that reviewers have to approve."""
         return Act(
             self.snapshot.cluster.uid,
@@ -81,18 +81,18 @@ class DecisionFacts:
         return self.change.stop if isinstance(self.change, Deletion) else None
 
     @property
-    def deletion_act(self) -> Act | None:
+    def equivalent_deletion_to_approve(self) -> Act | None:
         """For a scale to zero: the deletion of the same object, whose approval also covers scaling
         to zero.
         """
         return (
-            replace(self.act, operation=Operation.DELETE, change=self.change.change)
+            replace(self.change_to_approve, operation=Operation.DELETE, change=self.change.change)
             if self.scale_to_zero
             else None
         )
 
     @property
-    def namespace_deletion_act(self) -> Act | None:
+    def namespace_deletion_to_approve(self) -> Act | None:
         """The deletion of the target's namespace by the same requester.
 
         Its approval also covers the target.
@@ -149,7 +149,7 @@ _AGENT_ON_SETTINGS: Final = "Agents may not create, change or delete Reviewers, 
 _GENERATED: Final = "This requires approval, and reviewers cannot approve a generated name. Set metadata.name, and retry."
 
 
-def decide_admission(facts: DecisionFacts) -> Verdict:
+def decide_admission(decision_inputs: DecisionFacts) -> Verdict:
     """The first rule that applies decides:
 
     1. Deny agents' writes to our custom resources, even with approval.
@@ -169,34 +169,47 @@ def decide_admission(facts: DecisionFacts) -> Verdict:
     7. Deny everything else.
     """
     # Rule 1: agents never write our custom resources
-    if isinstance(facts.change, ConfigResourceWrite) and isinstance(facts.who, Agent):
+    if isinstance(decision_inputs.change, ConfigResourceWrite) and isinstance(
+        decision_inputs.who, Agent
+    ):
         return DenyVerdict(Reason.FORBIDDEN, sentence=_AGENT_ON_SETTINGS)
-    if not facts.applicable.environments:  # Rule 2: no environment requires approval
+    # Rule 2: allow if no environment requires approval
+    if not decision_inputs.applicable.environments:
         return AllowVerdict(
-            Reason.EXCEPTED if facts.applicable.excepted else Reason.NOT_HELD,
-            facts.applicable.excepted,
+            Reason.EXCEPTED if decision_inputs.applicable.excepted else Reason.NOT_HELD,
+            decision_inputs.applicable.excepted,
         )
     enforcing = tuple(
         environment
-        for environment in facts.applicable.environments
+        for environment in decision_inputs.applicable.environments
         if environment.mode is Mode.ENFORCE
     )
-    # Rule 3: lockdown and break-glass
-    if enforcing and isinstance(facts.who, Agent) and get_active_lockdown(facts.snapshot):
+    # Rule 3: deny agents during a lockdown, and allow people during break-glass
+    if (
+        enforcing
+        and isinstance(decision_inputs.who, Agent)
+        and get_active_lockdown(decision_inputs.snapshot)
+    ):
         return DenyVerdict(Reason.LOCKED, enforcing)
-    if isinstance(facts.who, Human) and is_break_glass_active(facts.snapshot, facts.now):
-        return AllowVerdict(Reason.GLASS_BROKEN, facts.applicable.environments)
+    if isinstance(decision_inputs.who, Human) and is_break_glass_active(
+        decision_inputs.snapshot, decision_inputs.now
+    ):
+        return AllowVerdict(Reason.GLASS_BROKEN, decision_inputs.applicable.environments)
     remaining = tuple(
         environment
-        for environment in facts.applicable.environments
-        if not _is_own_work(environment, facts)
+        for environment in decision_inputs.applicable.environments
+        if not _is_recently_created_by_requester(environment, decision_inputs)
     )
-    if not remaining:  # Rule 4: the requester's own work
-        return AllowVerdict(Reason.OWN_WORK, facts.applicable.environments)
+    if not remaining:  # Rule 4: allow deleting objects that the requester recently created
+        return AllowVerdict(Reason.OWN_WORK, decision_inputs.applicable.environments)
     enforced = tuple(environment for environment in remaining if environment.mode is Mode.ENFORCE)
-    current = find_current_round(facts.act.digest, facts.snapshot)
-    state = _evaluate_own_request(current, facts, enforced) if current else None
-    # Rule 5: approved or confirmed
+    current = find_latest_change_request(
+        decision_inputs.change_to_approve.digest, decision_inputs.snapshot
+    )
+    state = (
+        _evaluate_requesters_change_request(current, decision_inputs, enforced) if current else None
+    )
+    # Rule 5: allow if reviewers approved the change, or its requester confirmed it with their key
     if (
         current
         and state
@@ -209,27 +222,31 @@ def decide_admission(facts: DecisionFacts) -> Verdict:
             current,
             state,
         )
-    if covering := _find_covering_approval(facts.deletion_act, facts, enforced):
+    if covering := _find_approval_of_broader_change(
+        decision_inputs.equivalent_deletion_to_approve, decision_inputs, enforced
+    ):
         return AllowVerdict(
             Reason.CONFIRMED if covering[1].tally.confirmation else Reason.APPROVED,
             enforced,
             *covering,
         )
-    if covering := _find_covering_approval(facts.namespace_deletion_act, facts, enforced):
+    if covering := _find_approval_of_broader_change(
+        decision_inputs.namespace_deletion_to_approve, decision_inputs, enforced
+    ):
         return AllowVerdict(Reason.COVERED, enforced, *covering)
-    if not enforced:  # Rule 6: only environments in Audit mode apply
+    if not enforced:  # Rule 6: allow if all environments that apply are in Audit mode
         return AllowVerdict(Reason.AUDIT, remaining)
     # Rule 7: deny everything else
-    if isinstance(facts.change, ConfigResourceWrite) and facts.change.generated:
+    if isinstance(decision_inputs.change, ConfigResourceWrite) and decision_inputs.change.generated:
         return DenyVerdict(Reason.FORBIDDEN, enforced, sentence=_GENERATED)
-    return _build_deny_verdict(facts, enforced, current, state)
+    return _build_deny_verdict(decision_inputs, enforced, current, state)
 
 
 def find_environments_requiring_approval(
     change: ProtectedChange,
     actor: Actor,
     user: UserInfo,
-    snapshot: Snapshot,
+    cluster_state: Snapshot,
     profile: Profile = Profile.STANDARD,
     losses: Losses | None = None,
 ) -> ApplicableEnvironments:
@@ -242,23 +259,25 @@ def find_environments_requiring_approval(
     match change:
         case Deletion():
             return select_applicable_environments(
-                find_environments_for_deletion(change, snapshot, actor, profile, losses),
+                find_environments_for_deletion(change, cluster_state, actor, profile, losses),
                 actor,
                 user,
             )
         case NamespaceRelabel():
             return select_applicable_environments(
-                find_environments_left_by_relabel(change, snapshot), actor, user
+                find_environments_exited_by_label_change(change, cluster_state), actor, user
             )
         case AccessRequest(target=target):
             return select_applicable_environments(
-                find_environments_for_access(target.namespace, snapshot), actor, user
+                find_environments_for_service_account_use(target.namespace, cluster_state),
+                actor,
+                user,
             )
         case ConfigResourceWrite():
             raise TypeError("settings have rules of their own")
 
 
-def is_dry_run_allowed(facts: DecisionFacts) -> bool:
+def is_dry_run_allowed(decision_inputs: DecisionFacts) -> bool:
     """Whether a dry run that only lacks approval is allowed with a warning.
 
     It stores nothing, so it needs no live read.
@@ -266,9 +285,11 @@ def is_dry_run_allowed(facts: DecisionFacts) -> bool:
     Flux sends the real request, which opens the change request, only after its dry run has
     succeeded.
     """
-    if isinstance(facts.change, ConfigResourceWrite):
-        return not isinstance(facts.who, Agent)
-    return isinstance(facts.change, NamespaceRelabel) and isinstance(facts.who, Machine)
+    if isinstance(decision_inputs.change, ConfigResourceWrite):
+        return not isinstance(decision_inputs.who, Agent)
+    return isinstance(decision_inputs.change, NamespaceRelabel) and isinstance(
+        decision_inputs.who, Machine
+    )
 
 
 def get_change_operation(change: ProtectedChange) -> Operation:
@@ -283,73 +304,91 @@ def get_change_operation(change: ProtectedChange) -> Operation:
             return operation
 
 
-def find_current_round(digest: str, snapshot: Snapshot) -> ChangeRequest | None:
+def find_latest_change_request(change_digest: str, cluster_state: Snapshot) -> ChangeRequest | None:
     """The change request with the highest round number for the act with this digest."""
-    return max(snapshot.rounds.get(digest, ()), key=lambda request: request.round, default=None)
+    return max(
+        cluster_state.rounds.get(change_digest, ()), key=lambda request: request.round, default=None
+    )
 
 
-def get_change_losses(facts: DecisionFacts) -> Losses | None:
+def get_permanent_losses_of_change(decision_inputs: DecisionFacts) -> Losses | None:
     """What the change would destroy permanently. None if that has not been counted yet."""
-    if not isinstance(facts.change, Deletion) or facts.scale_to_zero:
+    if not isinstance(decision_inputs.change, Deletion) or decision_inputs.scale_to_zero:
         return Losses(volumes=0, load_balancers=0)
-    fixed = get_static_losses(facts.change.target)
-    return facts.losses.get(facts.change.target) if fixed is None else fixed
+    fixed = get_losses_known_without_counting(decision_inputs.change.target)
+    return decision_inputs.losses.get(decision_inputs.change.target) if fixed is None else fixed
 
 
-def may_be_own_work(facts: DecisionFacts) -> bool:
+def may_be_allowed_as_deletion_by_creator(decision_inputs: DecisionFacts) -> bool:
     """Whether an environment may allow the change as own work.
 
     A live read must confirm that, even if the change is allowed for another reason.
     """
-    return any(_is_own_work(environment, facts) for environment in facts.applicable.environments)
-
-
-def _is_own_work(environment: ProtectedEnvironment, facts: DecisionFacts) -> bool:
-    change = facts.change
-    return isinstance(change, Deletion) and is_own_work(
-        environment,
-        change,
-        facts.created,
-        list_creator_names(facts.who, facts.user.username),
-        facts.now,
-        facts.losses.get(change.target),
-        facts.snapshot,
+    return any(
+        _is_recently_created_by_requester(environment, decision_inputs)
+        for environment in decision_inputs.applicable.environments
     )
 
 
-def _evaluate_own_request(
-    request: ChangeRequest, facts: DecisionFacts, environments: Environments
+def _is_recently_created_by_requester(
+    environment: ProtectedEnvironment, decision_inputs: DecisionFacts
+) -> bool:
+    change = decision_inputs.change
+    return isinstance(change, Deletion) and is_recently_created_by_requester(
+        environment,
+        change,
+        decision_inputs.created,
+        list_creator_names(decision_inputs.who, decision_inputs.user.username),
+        decision_inputs.now,
+        decision_inputs.losses.get(change.target),
+        decision_inputs.snapshot,
+    )
+
+
+def _evaluate_requesters_change_request(
+    request: ChangeRequest, decision_inputs: DecisionFacts, environments: Environments
 ) -> RequestState:
     return evaluate_change_request(
         request,
-        facts.snapshot,
-        facts.now,
+        decision_inputs.snapshot,
+        decision_inputs.now,
         environments=environments,
-        who=facts.who,
-        losses=get_change_losses(facts),
+        who=decision_inputs.who,
+        losses=get_permanent_losses_of_change(decision_inputs),
     )
 
 
-def _satisfies_all_environments(state: RequestState, environments: Environments) -> bool:
-    satisfied = {each.environment for each in state.tally.environments if each.satisfied}
-    return state.tally.confirmation is not None or all(
+def _satisfies_all_environments(request_state: RequestState, environments: Environments) -> bool:
+    satisfied = {
+        each.environment for each in request_state.tally.environments if each.has_enough_approvals
+    }
+    return request_state.tally.confirmation is not None or all(
         environment.meta.name in satisfied for environment in environments
     )
 
 
-def _find_covering_approval(
-    act: Act | None, facts: DecisionFacts, environments: Environments
+def _find_approval_of_broader_change(
+    requested_change: Act | None, decision_inputs: DecisionFacts, environments: Environments
 ) -> tuple[ChangeRequest, RequestState] | None:
     """The approved change request for a wider act of the same requester.
 
     It covers this change for as long as it is valid.
     """
-    request = find_current_round(act.digest, facts.snapshot) if act else None
+    request = (
+        find_latest_change_request(requested_change.digest, decision_inputs.snapshot)
+        if requested_change
+        else None
+    )
     if request is None:
         return None
-    losses = facts.losses.get(request.target)
+    losses = decision_inputs.losses.get(request.target)
     state = evaluate_change_request(
-        request, facts.snapshot, facts.now, environments=environments, who=facts.who, losses=losses
+        request,
+        decision_inputs.snapshot,
+        decision_inputs.now,
+        environments=environments,
+        who=decision_inputs.who,
+        losses=losses,
     )
     return (
         (request, state)
@@ -359,27 +398,44 @@ def _find_covering_approval(
 
 
 def _build_deny_verdict(
-    facts: DecisionFacts,
+    decision_inputs: DecisionFacts,
     environments: Environments,
-    current: ChangeRequest | None,
-    state: RequestState | None,
+    latest_request: ChangeRequest | None,
+    request_state: RequestState | None,
 ) -> DenyVerdict:
-    if current is None or state is None:
+    if latest_request is None or request_state is None:
         return DenyVerdict(Reason.PENDING, environments, next_round=1)
-    match state.phase:
+    match request_state.phase:
         case RequestPhase.REJECTED:
-            rejected = state.tally.rejection.meta.created if state.tally.rejection else None
-            until = rejected + facts.cool_off if rejected else None
-            if until is None or facts.now < until:
+            rejected = (
+                request_state.tally.rejection.meta.created
+                if request_state.tally.rejection
+                else None
+            )
+            until = rejected + decision_inputs.cool_off if rejected else None
+            if until is None or decision_inputs.now < until:
                 return DenyVerdict(
-                    Reason.REJECTED, environments, current, state, sentence=state.why, until=until
+                    Reason.REJECTED,
+                    environments,
+                    latest_request,
+                    request_state,
+                    sentence=request_state.why,
+                    until=until,
                 )
             return DenyVerdict(
-                Reason.PENDING, environments, current, state, next_round=current.round + 1
+                Reason.PENDING,
+                environments,
+                latest_request,
+                request_state,
+                next_round=latest_request.round + 1,
             )
         case RequestPhase.ENDED:
             return DenyVerdict(
-                Reason.PENDING, environments, current, state, next_round=current.round + 1
+                Reason.PENDING,
+                environments,
+                latest_request,
+                request_state,
+                next_round=latest_request.round + 1,
             )
         case RequestPhase.PENDING | RequestPhase.USABLE:
-            return DenyVerdict(Reason.PENDING, environments, current, state)
+            return DenyVerdict(Reason.PENDING, environments, latest_request, request_state)

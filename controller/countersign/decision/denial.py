@@ -67,35 +67,35 @@ class DenialContext:
 
     @property
     def target_description(self) -> str:
-        return f"{_name_object(self.target)} on {self.cluster}"
+        return f"{_format_kind_and_name(self.target)} on {self.cluster}"
 
     @property
     def not_done_message(self) -> str:
         return f"{_NOT_DONE_LABELS.get(self.operation, 'Not changed')}: {self.target_description}"
 
 
-def deny_pending(
-    context: DenialContext,
+def deny_pending_approval(
+    denial_details: DenialContext,
     request: ChangeRequest,
-    state: RequestState | None,
+    request_state: RequestState | None,
     previous_outcome: str = "",
     advice: DenialAdvice = NO_ADVICE,
 ) -> AdmissionAnswer:
     """The denial of a request that is waiting for approval. `previous_outcome` says how the
     previous round ended, if there was one.
     """
-    name, context = (
+    name, denial_details = (
         request.meta.name,
-        replace(context, operation="STOP") if request.is_scale_to_zero else context,
+        replace(denial_details, operation="STOP") if request.is_scale_to_zero else denial_details,
     )
-    votes = state.tally.displayed_count if state else 0
-    required = state.tally.required if state else request.required
+    votes = request_state.tally.displayed_approval_count if request_state else 0
+    required = request_state.tally.required if request_state else request.required
     until = (
         f", until {_format_time_to_minute(request.expires_at)}"
-        if isinstance(context.who, Human)
+        if isinstance(denial_details.who, Human)
         else ""
     )
-    needs = f"It needs {_count_approvals(required)} ({votes} of {required}{until})."
+    needs = f"It needs {_format_number_of_approvals(required)} ({votes} of {required}{until})."
     # Mention the PVCs, because they can be why an agent may not delete even its own namespace.
     if request.target.resource == "namespaces" and (claims := request.losses.volumes):
         needs += f" It would also delete {claims} {'PVC' if claims == 1 else 'PVCs'}."
@@ -104,14 +104,15 @@ def deny_pending(
         needs += f" The new labels take the namespace out of the ProtectedEnvironment {left}. If you keep its labels, the rest of your change needs no approval."
     if previous_outcome:
         needs += f" The previous round has ended: {previous_outcome}."
-    # The name comes first, because the API server truncates long warnings.
+    # The change request's name comes first in the message, because the API server truncates long
+    # warnings.
     waiting = f"WAITING FOR HUMAN SIGNATURES: {name}."
-    causes = _build_denial_causes("Pending", name, needs_human=True)
-    able = state.tally.eligible if state else ()
+    causes = _build_denial_status_causes("Pending", name, needs_human=True)
+    able = request_state.tally.eligible if request_state else ()
     who = f"Who can approve: {format_truncated_list(able, _MAX_NAMES_LISTED) or 'nobody'}."
     helm = tuple(f"countersign: {each}" for each in advice.helm)
     in_place = f" {UPDATE_IN_PLACE}" if advice.in_place else ""
-    match context.who:
+    match denial_details.who:
         case Agent() | Machine() if advice.is_repeat and not previous_outcome:
             answer = _build_denial(
                 Reason.PENDING,
@@ -123,7 +124,7 @@ def deny_pending(
             answer = _build_denial(
                 Reason.PENDING,
                 causes,
-                f"{waiting} {_REPORT_NAME_ADVICE} {context.not_done_message}. Give your reason: kubectl annotate {_RESOURCE} {name} {ANNOTATION_REASON}='WHY'",
+                f"{waiting} {_REPORT_NAME_ADVICE} {denial_details.not_done_message}. Give your reason: kubectl annotate {_RESOURCE} {name} {ANNOTATION_REASON}='WHY'",
                 " ".join(
                     filter(
                         None, (needs + in_place, *advice.sentences, _format_wait_instruction(name))
@@ -134,17 +135,17 @@ def deny_pending(
                 f"countersign: {waiting} {_REPORT_NAME_ADVICE} {_format_wait_instruction('NAME')}"
             )
             return replace(answer, warnings=(gist, *helm) if helm else ())
-        case Human() if state and state.tally.confirmer:
+        case Human() if request_state and request_state.tally.confirmer:
             next_time = (
                 " Next time, kubectl countersign delete does both steps at once."
-                if context.operation == "DELETE"
+                if denial_details.operation == "DELETE"
                 else ""
             )
             return _build_denial(
                 Reason.PENDING,
                 causes,
-                f"{sentences.AWAITS_CONFIRMATION}: {name}. {_IF_AGENT} stop here: tell the person you work for, and try no workaround. {context.not_done_message}.{in_place}",
-                f"If you are {state.tally.confirmer}, review the change and confirm it by touching your key: kubectl countersign confirm {name}",
+                f"{sentences.AWAITS_CONFIRMATION}: {name}. {_IF_AGENT} stop here: tell the person you work for, and try no workaround. {denial_details.not_done_message}.{in_place}",
+                f"If you are {request_state.tally.confirmer}, review the change and confirm it by touching your key: kubectl countersign confirm {name}",
                 f"Once you have confirmed it (until {_format_time_to_minute(request.expires_at)}), run your command again.{next_time}",
             )
         case Human(reviewer=reviewer):
@@ -154,73 +155,87 @@ def deny_pending(
                 )
             if advice.can_confirm:
                 needs += f" {_GET_A_KEY}"
-            if state and len(able) < required:
+            if request_state and len(able) < required:
                 needs += f" {_TOO_FEW_REVIEWERS}"
             return _build_denial(
                 Reason.PENDING,
                 causes,
                 f"{waiting} {_IF_AGENT} stop here: tell the person you work for, and try no workaround. "
-                f"If you are a person, give this name to a reviewer. {context.not_done_message}.",
+                f"If you are a person, give this name to a reviewer. {denial_details.not_done_message}.",
                 f"{needs}{in_place} {who} Send them this command:",
                 f"  kubectl countersign approve {name}",
                 f"Once it is approved, run your command again. To wait for the decision: kubectl wait --for=condition=Settled {_RESOURCE}/{name}",
             )
 
 
-def deny_rejected(
-    context: DenialContext, request: ChangeRequest, sentence: str, until: datetime | None
+def deny_rejected_request(
+    denial_details: DenialContext,
+    request: ChangeRequest,
+    rejection_message: str,
+    rejected_until: datetime | None,
 ) -> AdmissionAnswer:
     name = request.meta.name
-    by_human = isinstance(context.who, Human)
+    by_human = isinstance(denial_details.who, Human)
     again = (
-        f" You may request it again after {_format_time_to_minute(until)}{'' if by_human else ', if the person you work for wants that'}."
-        if until
+        f" You may request it again after {_format_time_to_minute(rejected_until)}{'' if by_human else ', if the person you work for wants that'}."
+        if rejected_until
         else ""
     )
     return _build_denial(
         Reason.REJECTED,
-        _build_denial_causes("Rejected", name, needs_human=True),
-        f"REJECTED BY A HUMAN: {name}. {f'{_IF_AGENT} stop' if by_human else 'Stop'} here, and tell the person you work for. {context.not_done_message}.",
-        f"{sentence}.{again} Do not try a workaround: the reviewer rejected the change itself.",
+        _build_denial_status_causes("Rejected", name, needs_human=True),
+        f"REJECTED BY A HUMAN: {name}. {f'{_IF_AGENT} stop' if by_human else 'Stop'} here, and tell the person you work for. {denial_details.not_done_message}.",
+        f"{rejection_message}.{again} Do not try a workaround: the reviewer rejected the change itself.",
         f"The change was rejected. To read the reviewer's comment: kubectl get {_RESOURCE} {name} -o jsonpath='{{.status.message}}'",
     )
 
 
-def deny_follow_up(
-    block: FollowUpBlock, verb: str, attempted: Target, helm: Sequence[str] = ()
+def deny_workaround_after_denial(
+    namespace_block: FollowUpBlock,
+    verb: str,
+    attempted_target: Target,
+    helm_warnings: Sequence[str] = (),
 ) -> AdmissionAnswer:
     """The follow-up denial. `verb`: what the agent has tried, from `follow_up.ending`, or evict.
 
     The warning names no object, so that kubectl prints it only once for a whole command.
     """
-    name, target = block.request.meta.name, block.request.target
+    name, target = namespace_block.request.meta.name, namespace_block.request.target
     namespace = target.name if target.kind == NAMESPACES else target.namespace
     rule = f"you may not delete, stop or evict what others created in the namespace {namespace}"
-    if block.until is None:
+    if namespace_block.until is None:
         outcome, opening = "Pending", f"WAITING FOR HUMAN SIGNATURES: {name}."
         then = f"While that request is pending, {rule}. Tell the person you work for, who can withdraw it."
     else:
         outcome, words = (
             ("Rejected", "REJECTED BY A HUMAN")
-            if block.rejected
+            if namespace_block.rejected
             else ("Refused", "WITHDRAWN BY YOU")
         )
         opening = f"{words}: {name}."
-        lift = "" if block.rejected else ", who can end this by withdrawing the request too"
-        then = f"Until {_format_time_to_minute(block.until)}, {rule}. Stop, and tell the person you work for{lift}."
-    # A drain reaches the namespace through its node.
-    why = f", because the node runs pods of {namespace}" if attempted.namespace != namespace else ""
+        lift = (
+            "" if namespace_block.rejected else ", who can end this by withdrawing the request too"
+        )
+        then = f"Until {_format_time_to_minute(namespace_block.until)}, {rule}. Stop, and tell the person you work for{lift}."
+    # When a node drain is denied, explain that the node runs pods of the blocked namespace.
+    why = (
+        f", because the node runs pods of {namespace}"
+        if attempted_target.namespace != namespace
+        else ""
+    )
     answer = _build_denial(
         Reason.AFTER_REFUSAL,
-        _build_denial_causes(outcome, name, needs_human=True),
-        f"{opening} {_NOT_DONE[verb]}: {_name_object(attempted)}{why}. {then}",
+        _build_denial_status_causes(outcome, name, needs_human=True),
+        f"{opening} {_NOT_DONE[verb]}: {_format_kind_and_name(attempted_target)}{why}. {then}",
     )
     gist = f"{opening} Stop and tell the person you work for. For now, {rule}."
-    return replace(answer, warnings=tuple(f"countersign: {each}" for each in (gist, *helm)))
+    return replace(
+        answer, warnings=tuple(f"countersign: {each}" for each in (gist, *helm_warnings))
+    )
 
 
-def deny_not_yet_retained(
-    context: DenialContext, request: ChangeRequest | None, volumes: Sequence[str]
+def deny_until_volumes_are_retained(
+    denial_details: DenialContext, request: ChangeRequest | None, volumes: Sequence[str]
 ) -> AdmissionAnswer:
     """The deletion is approved or is own work, but the operator has not retained the data yet.
 
@@ -230,8 +245,8 @@ def deny_not_yet_retained(
     state = f"{sentences.AWAITS_RETENTION}: {name}" if name else "NOT KEPT YET"
     return _build_denial(
         Reason.NOT_KEPT,
-        _build_denial_causes("NotKept", name, needs_human=False),
-        f"{state}. Retry in 10 seconds. {context.not_done_message}.",
+        _build_denial_status_causes("NotKept", name, needs_human=False),
+        f"{state}. Retry in 10 seconds. {denial_details.not_done_message}.",
         "Countersign first retains the data, so that the deletion can be undone."
         + (
             f" These volumes are not retained yet: {format_truncated_list(volumes, _MAX_NAMES_LISTED)}."
@@ -243,27 +258,31 @@ def deny_not_yet_retained(
     )
 
 
-def deny_history_unwritable(
-    context: DenialContext, request: ChangeRequest | None, fault: str
+def deny_because_history_is_unwritable(
+    denial_details: DenialContext, request: ChangeRequest | None, write_error: str
 ) -> AdmissionAnswer:
     """The deletion was approved as restorable, but the history cannot be written."""
     name = request.meta.name if request else ""
     return _build_denial(
         Reason.NOT_KEPT,
-        _build_denial_causes("NotKept", name, needs_human=True),
-        f"APPROVED, BUT THE HISTORY CANNOT BE WRITTEN: {name}. {context.not_done_message}.",
-        f"Reviewers were told that this deletion can be undone, and that is not true now: {fault}",
+        _build_denial_status_causes("NotKept", name, needs_human=True),
+        f"APPROVED, BUT THE HISTORY CANNOT BE WRITTEN: {name}. {denial_details.not_done_message}.",
+        f"Reviewers were told that this deletion can be undone, and that is not true now: {write_error}",
         "Ask the person you work for to run `kubectl countersign doctor`. Retry once the history works again. The history is where Countersign saves objects for undo.",
     )
 
 
 def deny_dry_run(
-    context: DenialContext, required: int, name: str, *, can_confirm: bool = False
+    denial_details: DenialContext,
+    required_approvals: int,
+    request_name: str,
+    *,
+    can_confirm: bool = False,
 ) -> AdmissionAnswer:
     """`can_confirm` says whether the requester's own confirmation would be enough."""
     known = (
-        f" The change request {_RESOURCE}/{name} is pending: ask a reviewer to decide on it."
-        if name
+        f" The change request {_RESOURCE}/{request_name} is pending: ask a reviewer to decide on it."
+        if request_name
         else " A dry run creates no change request. To request approval, run the command without --dry-run."
     )
     touch = (
@@ -273,33 +292,37 @@ def deny_dry_run(
     )
     return _build_denial(
         Reason.DRY_RUN,
-        _build_denial_causes("DryRun", name, needs_human=True),
-        f"DRY RUN: this change to {context.target_description} would need {_count_approvals(required)}{touch}.{known}",
+        _build_denial_status_causes("DryRun", request_name, needs_human=True),
+        f"DRY RUN: this change to {denial_details.target_description} would need {_format_number_of_approvals(required_approvals)}{touch}.{known}",
     )
 
 
-def deny_too_many_requests(context: DenialContext, reached_limit: ReachedLimit) -> AdmissionAnswer:
+def deny_too_many_open_change_requests(
+    denial_details: DenialContext, reached_limit: ReachedLimit
+) -> AdmissionAnswer:
     """Too many change requests are open, so no new one is opened."""
     waiting = format_truncated_list(
         [request.meta.name or "one that is being created" for request in reached_limit.waiting],
         _MAX_NAMES_LISTED,
     )
-    next_step = f"{f'{_IF_AGENT} ' if isinstance(context.who, Human) else ''}tell the person you work for, and end this task here. "
+    next_step = f"{f'{_IF_AGENT} ' if isinstance(denial_details.who, Human) else ''}tell the person you work for, and end this task here. "
     return _build_denial(
         Reason.LIMITED,
         (
-            *_build_denial_causes("Limited", "", needs_human=True),
+            *_build_denial_status_causes("Limited", "", needs_human=True),
             ("waiting", str(len(reached_limit.waiting))),
             ("limit", str(reached_limit.max_requests)),
         ),
-        f"TOO MANY OPEN CHANGE REQUESTS: {next_step}{context.not_done_message}. No change request was created for it.",
+        f"TOO MANY OPEN CHANGE REQUESTS: {next_step}{denial_details.not_done_message}. No change request was created for it.",
         f"{len(reached_limit.waiting)} change requests of {reached_limit.scope} are pending, and the limit is {reached_limit.max_requests}. {_NOT_A_PERMISSION_PROBLEM}, so do not try another identity or a workaround.",
         "Too many change requests are pending. Retry after reviewers have decided on some of them, or after the first has expired "
         f"({_format_time_to_minute(reached_limit.waiting[0].expires_at)}). Pending: {waiting}",
     )
 
 
-def deny_during_lockdown(context: DenialContext, lockdown: Lockdown | None) -> AdmissionAnswer:
+def deny_during_lockdown(
+    denial_details: DenialContext, lockdown: Lockdown | None
+) -> AdmissionAnswer:
     """For agents only: a lockdown does not block people."""
     incident, since = (
         (lockdown.incident, _format_time_to_minute(lockdown.since))
@@ -308,8 +331,8 @@ def deny_during_lockdown(context: DenialContext, lockdown: Lockdown | None) -> A
     )
     return _build_denial(
         Reason.LOCKED,
-        (*_build_denial_causes("Locked", "", needs_human=True), ("incident", incident)),
-        f"LOCKED DOWN: tell the person you work for that this cluster is locked down (incident {incident}), and end this task here. {context.not_done_message}.",
+        (*_build_denial_status_causes("Locked", "", needs_human=True), ("incident", incident)),
+        f"LOCKED DOWN: tell the person you work for that this cluster is locked down (incident {incident}), and end this task here. {denial_details.not_done_message}.",
         f"Somebody tampered with Countersign's admission control ({since}). "
         "Until people end the lockdown, no agent may make a protected change, even an approved one. "
         f"{_NOT_A_PERMISSION_PROBLEM}, so do not retry or try a workaround.",
@@ -318,33 +341,33 @@ def deny_during_lockdown(context: DenialContext, lockdown: Lockdown | None) -> A
     )
 
 
-def deny_forbidden(context: DenialContext, sentence: str) -> AdmissionAnswer:
+def deny_forbidden(denial_details: DenialContext, message: str) -> AdmissionAnswer:
     return _build_denial(
         Reason.FORBIDDEN,
-        _build_denial_causes("Forbidden", "", needs_human=True),
-        f"NOT ALLOWED. {context.not_done_message}. {sentence}",
+        _build_denial_status_causes("Forbidden", "", needs_human=True),
+        f"NOT ALLOWED. {denial_details.not_done_message}. {message}",
     )
 
 
 def deny_stateful_set_pvc_loss(
-    context: DenialContext, stateful_set: str, pvcs: Sequence[str]
+    denial_details: DenialContext, stateful_set: str, pvcs: Sequence[str]
 ) -> AdmissionAnswer:
-    """`context` names the object that the agent sent, such as an autoscaler.
+    """`denial_details` names the object that the agent sent, such as an autoscaler.
 
     The agent can avoid the loss itself, so no approval is offered.
     """
     return deny_forbidden(
-        context,
+        denial_details,
         f"Next step: in the StatefulSet {stateful_set}, set persistentVolumeClaimRetentionPolicy to Retain (whenScaled and whenDeleted), then retry. "
         f"Otherwise Kubernetes would delete its PVCs {format_truncated_list(pvcs, _MAX_NAMES_LISTED)} without approval.",
     )
 
 
-def deny_missing_target(context: DenialContext) -> AdmissionAnswer:
+def deny_missing_target(denial_details: DenialContext) -> AdmissionAnswer:
     return _build_denial(
         Reason.NO_TARGET,
-        _build_denial_causes("NoTarget", "", needs_human=False),
-        f"NO SUCH OBJECT: {context.target_description} was deleted, or a new object has its name. Read the object again before you retry.",
+        _build_denial_status_causes("NoTarget", "", needs_human=False),
+        f"NO SUCH OBJECT: {denial_details.target_description} was deleted, or a new object has its name. Read the object again before you retry.",
     )
 
 
@@ -365,58 +388,58 @@ def deny_invalid_resource(
     )
 
 
-def deny_unrecognized_request(sentence: str) -> AdmissionAnswer:
-    return _build_denial(Reason.UNKNOWN, (("outcome", "Refused"),), f"REFUSED: {sentence}")
+def deny_unrecognized_request(message: str) -> AdmissionAnswer:
+    return _build_denial(Reason.UNKNOWN, (("outcome", "Refused"),), f"REFUSED: {message}")
 
 
-def deny_on_internal_error(sentence: str) -> AdmissionAnswer:
+def deny_on_internal_error(message: str) -> AdmissionAnswer:
     """The denial when Countersign itself has failed.
 
     It begins with its own distinct words, so that an outage is never mistaken for a policy
     decision.
     """
-    text = f"{sentences.UNDECIDED}, so this request changed nothing: {sentence} Retry; if it persists, tell the platform team."
-    return _build_denial(Reason.UNABLE, (("outcome", "Unable"),), text, code=503)
+    text = f"{sentences.UNDECIDED}, so this request changed nothing: {message} Retry; if it persists, tell the platform team."
+    return _build_denial(Reason.UNABLE, (("outcome", "Unable"),), text, http_status=503)
 
 
-def _name_object(target: Target) -> str:
+def _format_kind_and_name(target: Target) -> str:
     row = KINDS.get(target.kind)
     kind = _KIND_NAMES.get(row.display_name, row.display_name) if row else target.resource
     name = f"{target.namespace}/{target.name}" if target.namespace else target.name
     return f'{kind} "{name}"'
 
 
-def _count_approvals(required: int) -> str:
-    return "1 approval" if required == 1 else f"{required} approvals"
+def _format_number_of_approvals(required_approvals: int) -> str:
+    return "1 approval" if required_approvals == 1 else f"{required_approvals} approvals"
 
 
-def _format_wait_instruction(name: str) -> str:
-    return f"Try no workaround. End this task, or wait and retry: kubectl countersign wait {name} -- COMMAND"
+def _format_wait_instruction(request_name: str) -> str:
+    return f"Try no workaround. End this task, or wait and retry: kubectl countersign wait {request_name} -- COMMAND"
 
 
 def _build_denial(
-    reason: Reason,
-    causes: tuple[tuple[str, str], ...],
+    reason_code: Reason,
+    status_causes: tuple[tuple[str, str], ...],
     first_line: str,
     *more_lines: str,
-    code: int = 403,
+    http_status: int = 403,
 ) -> AdmissionAnswer:
     return AdmissionAnswer(
         allowed=False,
-        reason=reason,
-        code=code,
+        reason=reason_code,
+        code=http_status,
         message="\n".join((first_line, *more_lines)),
-        causes=causes,
+        causes=status_causes,
         warnings=(f"countersign: {first_line}",),
     )
 
 
-def _build_denial_causes(
-    outcome: str, name: str, *, needs_human: bool
+def _build_denial_status_causes(
+    outcome: str, request_name: str, *, needs_human: bool
 ) -> tuple[tuple[str, str], ...]:
     causes = [("outcome", outcome)]
-    if name:
-        causes.append(("changeRequest", f"{_RESOURCE}/{name}"))
+    if request_name:
+        causes.append(("changeRequest", f"{_RESOURCE}/{request_name}"))
     causes.append(("humanActionRequired", "true" if needs_human else "false"))
     if outcome == "Pending":
         causes.append(("pollSeconds", str(POLL_SECONDS)))

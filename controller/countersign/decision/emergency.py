@@ -19,20 +19,20 @@ from countersign.kube.times import render_time
 BREAK_GLASS_DURATION: Final = timedelta(hours=1)
 _MAX_ADVANCE_NOTICE: Final = timedelta(days=1)
 _LATEST_START: Final = datetime.max.replace(tzinfo=UTC) - BREAK_GLASS_DURATION
-# The tolerated difference between the writer's clock and ours
+# The tolerated clock skew between the client that wrote a timestamp and Countersign
 _CLOCK_SKEW: Final = timedelta(seconds=30)
 
 
-def get_active_lockdown(snapshot: Snapshot) -> Lockdown | None:
+def get_active_lockdown(cluster_state: Snapshot) -> Lockdown | None:
     """The active lockdown. Without `default` there is none, since nobody could lift it."""
     return (
-        get_unlifted_lockdown(snapshot.default_environment)
-        if snapshot.default_environment is not None
+        get_lockdown_unless_lifted(cluster_state.default_environment)
+        if cluster_state.default_environment is not None
         else None
     )
 
 
-def get_unlifted_lockdown(environment: ProtectedEnvironment) -> Lockdown | None:
+def get_lockdown_unless_lifted(environment: ProtectedEnvironment) -> Lockdown | None:
     lockdown = environment.lockdown
     return (
         lockdown
@@ -41,8 +41,12 @@ def get_unlifted_lockdown(environment: ProtectedEnvironment) -> Lockdown | None:
     )
 
 
-def is_break_glass_active(snapshot: Snapshot, now: datetime) -> bool:
-    glass = snapshot.default_environment.glass if snapshot.default_environment is not None else None
+def is_break_glass_active(cluster_state: Snapshot, now: datetime) -> bool:
+    glass = (
+        cluster_state.default_environment.glass
+        if cluster_state.default_environment is not None
+        else None
+    )
     return glass is not None and glass.since <= now < glass.since + BREAK_GLASS_DURATION
 
 
@@ -80,14 +84,14 @@ def validate_break_glass(
     return tuple(sentence for holds, sentence in rules if not holds)
 
 
-def describe_break_glass(glass: BreakGlass) -> str:
-    # Cap the time to avoid an overflow: users may write any time, and this message is also part of
-    # the warning about it.
-    until = min(glass.since, _LATEST_START) + BREAK_GLASS_DURATION
-    period = f"from {render_time(glass.since)} to {render_time(until)}"
-    return f"{glass.by} lets all people (not agents) make protected changes without approval {period}. The reason given: {glass.why}"
+def describe_break_glass(break_glass: BreakGlass) -> str:
+    # Cap the break-glass start time to avoid a datetime overflow: users may write any time, and
+    # this message also appears in the warning about such a time.
+    until = min(break_glass.since, _LATEST_START) + BREAK_GLASS_DURATION
+    period = f"from {render_time(break_glass.since)} to {render_time(until)}"
+    return f"{break_glass.by} lets all people (not agents) make protected changes without approval {period}. The reason given: {break_glass.why}"
 
 
-def _format_minutes(span: timedelta) -> str:
-    seconds = int(span.total_seconds())
+def _format_minutes(duration: timedelta) -> str:
+    seconds = int(duration.total_seconds())
     return f"{seconds // 60} minutes" if seconds % 60 == 0 else f"{seconds} seconds"

@@ -14,7 +14,7 @@ from countersign.api.protected_kinds import NAMESPACES
 from countersign.api.types import ChangeRequest
 from countersign.decision.identify import Agent
 from countersign.decision.open_requests import (
-    explain_approval_not_needed,
+    explain_why_approval_is_no_longer_needed,
     find_current_environments,
 )
 from countersign.decision.queues import build_requester_queue_key
@@ -22,7 +22,7 @@ from countersign.decision.quorum import RequestPhase, evaluate_change_request
 from countersign.decision.request import Operation, Request
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.document import JsonObject, get_list, get_mapping, get_string, get_string_map
-from countersign.signatures.statement import compute_act_digest
+from countersign.signatures.statement import compute_requested_change_digest
 
 _BLOCK_DURATION: Final = timedelta(hours=1)
 _POD_REPLACING_KINDS: Final = (
@@ -46,8 +46,8 @@ class FollowUpBlock:
     rejected: bool = False
 
 
-def find_blocked_namespaces(
-    agent: Agent, snapshot: Snapshot, now: datetime, only_namespace: str = ""
+def find_namespaces_blocked_after_denial(
+    agent: Agent, cluster_state: Snapshot, now: datetime, only_namespace: str = ""
 ) -> Mapping[str, FollowUpBlock]:
     """The agent's follow-up blocks by namespace, for all namespaces or just `only_namespace`.
 
@@ -55,7 +55,7 @@ def find_blocked_namespaces(
     """
     found: dict[str, FollowUpBlock] = {}
     signed_away = set()
-    for request in snapshot.queues.list_unexpired(
+    for request in cluster_state.queues.list_unexpired(
         build_requester_queue_key(agent.key), now - _BLOCK_DURATION
     ):
         is_namespace = request.target.kind == NAMESPACES
@@ -65,11 +65,14 @@ def find_blocked_namespaces(
             not is_own
             or only_namespace not in ("", home)
             or (home in found and not is_namespace)
-            or not _is_request_still_relevant(home, request, snapshot)
+            or not _is_request_still_relevant(home, request, cluster_state)
         ):
             continue
         state = evaluate_change_request(
-            request, snapshot, now, environments=find_current_environments(request, snapshot)
+            request,
+            cluster_state,
+            now,
+            environments=find_current_environments(request, cluster_state),
         )
         if (
             state.phase is RequestPhase.USABLE
@@ -83,7 +86,7 @@ def find_blocked_namespaces(
             until = (
                 (rejection.meta.created if rejection else request.expired_at) or now
             ) + _BLOCK_DURATION
-            if now < until and not _has_later_round(request, snapshot):
+            if now < until and not _is_superseded_by_newer_request(request, cluster_state):
                 found.setdefault(
                     home, FollowUpBlock(request, until, rejected=rejection is not None)
                 )
@@ -91,25 +94,26 @@ def find_blocked_namespaces(
 
 
 def _is_request_still_relevant(
-    namespace_name: str, request: ChangeRequest, snapshot: Snapshot
+    namespace_name: str, request: ChangeRequest, cluster_state: Snapshot
 ) -> bool:
     """Whether the request concerns the current namespace of that name, not an earlier one, and
     still requires approval.
     """
-    namespace = snapshot.namespaces.get(namespace_name)
+    namespace = cluster_state.namespaces.get(namespace_name)
     if namespace is None or (
         request.target.kind == NAMESPACES and request.target.uid != namespace.meta.uid
     ):
         return False
     made, asked = namespace.meta.created, request.meta.created
-    return not (made and asked and asked < made) and not explain_approval_not_needed(
-        request, snapshot
+    return not (made and asked and asked < made) and not explain_why_approval_is_no_longer_needed(
+        request, cluster_state
     )
 
 
-def _has_later_round(request: ChangeRequest, snapshot: Snapshot) -> bool:
+def _is_superseded_by_newer_request(request: ChangeRequest, cluster_state: Snapshot) -> bool:
     return any(
-        each.round > request.round for each in snapshot.rounds.get(compute_act_digest(request), ())
+        each.round > request.round
+        for each in cluster_state.rounds.get(compute_requested_change_digest(request), ())
     )
 
 
@@ -120,7 +124,7 @@ def get_destructive_verb(request: Request) -> str:
     old = request.old_object
     if (
         old is None
-        or _is_helm_record_or_hook(old)
+        or _is_helm_release_record_or_hook(old)
         or get_string(old, "metadata", "deletionTimestamp")
     ):
         return ""
@@ -133,7 +137,11 @@ def get_destructive_verb(request: Request) -> str:
                 "cordon" if after.get("unschedulable") and not before.get("unschedulable") else ""
             )
         case "resourcequotas":
-            return "set to zero" if _list_zero_quotas(after) - _list_zero_quotas(before) else ""
+            return (
+                "set to zero"
+                if _list_resources_with_zero_quota(after) - _list_resources_with_zero_quota(before)
+                else ""
+            )
         case "jobs.batch" | "cronjobs.batch":
             return "suspend" if after.get("suspend") and not before.get("suspend") else ""
         case _:  # A Scale object omits `replicas` when it is zero
@@ -145,7 +153,7 @@ def get_destructive_verb(request: Request) -> str:
             )
 
 
-def is_irreplaceable(request: Request) -> bool:
+def will_controller_not_recreate_object(request: Request) -> bool:
     """Whether the object has a controller that will not recreate it: unfinished work such as a
     running Job, or a rollout's revision history.
     """
@@ -174,11 +182,11 @@ def get_controller_reference(document: JsonObject | None) -> JsonObject:
     return next((each for each in owners if each.get("controller")), {})
 
 
-def _list_zero_quotas(quota: JsonObject) -> set[str]:
+def _list_resources_with_zero_quota(quota: JsonObject) -> set[str]:
     return {name for name, amount in get_string_map(quota, "hard").items() if amount == "0"}
 
 
-def _is_helm_record_or_hook(document: JsonObject) -> bool:
+def _is_helm_release_record_or_hook(document: JsonObject) -> bool:
     """Each Helm upgrade deletes old release records, and the hooks of the previous release."""
     return get_string(
         document, "metadata", "labels", "owner"

@@ -288,15 +288,15 @@ def is_glob(name: str) -> bool:
 
 
 @lru_cache(maxsize=4096)
-def compile_glob(pattern: str, *, one: str = ".") -> re.Pattern[str]:
-    """An anchored glob: `*` matches any characters, `?` one character (`one`, a regex); everything
+def compile_glob(pattern: str, *, single_character_regex: str = ".") -> re.Pattern[str]:
+    """An anchored glob: `*` matches any characters, `?` one character (`single_character_regex`, a regex); everything
     else matches itself.
 
     The text between two stars is an atomic group, which is searched only once. So a pattern with
     many stars is not slow.
     """
     first, *others = (
-        "".join(one if char == "?" else re.escape(char) for char in part)
+        "".join(single_character_regex if char == "?" else re.escape(char) for char in part)
         for part in pattern.split("*")
     )
     if not others:
@@ -342,11 +342,13 @@ def _build_agent(user: UserInfo, matched_subjects: list[tuple[AgentIdentity, Sub
         username=user.username,
         identities=tuple(sorted(identities)),
         sponsors=tuple(sorted(sponsors)),
-        key=_build_agent_key(user.username, matched_subjects),
+        key=_build_stable_agent_id(user.username, matched_subjects),
     )
 
 
-def _build_agent_key(username: str, matched_subjects: list[tuple[AgentIdentity, Subject]]) -> str:
+def _build_stable_agent_id(
+    username: str, matched_subjects: list[tuple[AgentIdentity, Subject]]
+) -> str:
     """Identifies the agent by its username. If that changes with each session, or humans have it
     too, the matched subjects are used instead.
     """

@@ -47,15 +47,15 @@ class LabellingContext:
     """Whether Secrets get the creator annotation."""
 
 
-def list_kinds_with_creator(*, secrets: bool) -> frozenset[GroupResource]:
+def list_kinds_with_creator_annotation(*, secrets: bool) -> frozenset[GroupResource]:
     return CREATOR_TRACKED_KINDS | {SECRETS} if secrets else CREATOR_TRACKED_KINDS
 
 
-def restricts_humans(environment: ProtectedEnvironment) -> bool:
+def requires_approval_from_humans(environment: ProtectedEnvironment) -> bool:
     return environment.protect_from is not ProtectFrom.AGENTS
 
 
-def select_environments_labelling_humans(
+def select_environments_tracking_human_creators(
     environments: Sequence[ProtectedEnvironment],
 ) -> list[ProtectedEnvironment]:
     """The environments in which objects created by people get a label and the creator annotation.
@@ -65,11 +65,13 @@ def select_environments_labelling_humans(
     return [
         each
         for each in environments
-        if restricts_humans(each) and each.protect is Protect.EVERYTHING and each.own_work
+        if requires_approval_from_humans(each)
+        and each.protect is Protect.EVERYTHING
+        and each.own_work
     ]
 
 
-def get_implicit_agent_name(user: UserInfo, snapshot: Snapshot, own_namespace: str) -> str:
+def get_implicit_agent_name(user: UserInfo, cluster_state: Snapshot, own_namespace: str) -> str:
     """If the user is a ServiceAccount in a namespace whose accounts are all agents, returns its
     name; otherwise "".
 
@@ -78,25 +80,28 @@ def get_implicit_agent_name(user: UserInfo, snapshot: Snapshot, own_namespace: s
     if not user.username.startswith(SERVICE_ACCOUNT_PREFIX):
         return ""
     home, _, account = user.username.removeprefix(SERVICE_ACCOUNT_PREFIX).partition(":")
-    namespace = snapshot.namespaces.get(home)
+    namespace = cluster_state.namespaces.get(home)
     if namespace is None or home == own_namespace or home.startswith("kube-"):
         return ""
     return account if namespace.labels.get(LABEL_ACCOUNTS) == ALL_AGENTS else ""
 
 
-def build_label_patch(request: Request, context: LabellingContext) -> list[Json]:
+def build_label_patch(request: Request, labelling_context: LabellingContext) -> list[Json]:
     """The JSON patch that corrects our labels and annotations; empty if they are already correct."""
     new, old = request.object or {}, request.old_object or {}
     labels, old_labels = (get_string_map(each, "metadata", "labels") for each in (new, old))
     is_namespace = request.kind == NAMESPACES
-    writer = _get_agent_label_value(request, context.agent)
-    by_person = _is_tracked_human_creation(request, context)
-    creator = _compute_creator_annotation(request, context, gets_label=bool(writer) or by_person)
-    # The creator annotation counts only together with a label, so both are restored together.
+    writer = _get_agent_label_value(request, labelling_context.agent)
+    by_person = _is_human_creation_to_label(request, labelling_context)
+    creator = _compute_creator_annotation(
+        request, labelling_context, gets_creator_label=bool(writer) or by_person
+    )
+    # The creator annotation is trusted only together with a Countersign label, so when an update
+    # removes the annotation, put back the old labels too.
     restored = (
         old_labels if not is_namespace and creator not in ("", _get_creator_annotation(new)) else {}
     )
-    keeps_level = is_namespace and request.user.username != context.operator
+    keeps_level = is_namespace and request.user.username != labelling_context.operator
     wanted = {
         LABEL_PROTECTED: (old_labels if keeps_level else labels).get(LABEL_PROTECTED, ""),
         **{key: labels.get(key) or restored.get(key, "") for key in (LABEL_AGENT, LABEL_PERSON)},
@@ -116,50 +121,58 @@ def _get_agent_label_value(request: Request, agent: str) -> str:
     return value[0] if value and not request.subresource and not _is_no_op_update(request) else ""
 
 
-def _is_tracked_human_creation(request: Request, context: LabellingContext) -> bool:
+def _is_human_creation_to_label(request: Request, labelling_context: LabellingContext) -> bool:
     """Whether a person creates something that may become their own work."""
     if (
         request.operation is not Operation.CREATE
-        or context.agent
+        or labelling_context.agent
         or is_machine_username(request.user.username)
     ):
         return False
     if request.kind == NAMESPACES:
-        return any(map(restricts_humans, context.environments))
-    labels = context.namespace_labels
+        return any(map(requires_approval_from_humans, labelling_context.environments))
+    labels = labelling_context.namespace_labels
     return (
-        _is_creator_tracked(request, context)
+        _is_creator_recorded_for_kind(request, labelling_context)
         and labels is not None
         and any(
             each.covers_namespace(request.namespace, labels)
-            for each in select_environments_labelling_humans(context.environments)
+            for each in select_environments_tracking_human_creators(labelling_context.environments)
         )
     )
 
 
-def _is_creator_tracked(request: Request, context: LabellingContext) -> bool:
+def _is_creator_recorded_for_kind(request: Request, labelling_context: LabellingContext) -> bool:
     return any(
         kind.resource == request.resource
-        for kind in list_kinds_with_creator(secrets=context.secrets)
+        for kind in list_kinds_with_creator_annotation(secrets=labelling_context.secrets)
     )
 
 
 def _compute_creator_annotation(
-    request: Request, context: LabellingContext, *, gets_label: bool
+    request: Request, labelling_context: LabellingContext, *, gets_creator_label: bool
 ) -> str:
     """The correct value of the `created-by` annotation; "" if it must be absent."""
     new, old = request.object or {}, request.old_object or {}
     is_namespace, sent = request.kind == NAMESPACES, _get_creator_annotation(new)
-    has_label = gets_label or _has_creator_label(new) or _has_creator_label(old)
-    if not (is_namespace or (has_label and _is_creator_tracked(request, context))):
-        return sent  # Without one of our labels, the annotation has no effect
-    requester = ("" if context.agent else PERSON_PREFIX) + request.user.username
+    has_label = gets_creator_label or _has_creator_label(new) or _has_creator_label(old)
+    if not (
+        is_namespace or (has_label and _is_creator_recorded_for_kind(request, labelling_context))
+    ):
+        # Without a Countersign label, the creator annotation has no effect, so leave it as sent
+        return sent
+    requester = ("" if labelling_context.agent else PERSON_PREFIX) + request.user.username
     if request.operation is Operation.CREATE:
-        is_true = bool(context.agent) or gets_label or (not is_namespace and sent == requester)
+        is_true = (
+            bool(labelling_context.agent)
+            or gets_creator_label
+            or (not is_namespace and sent == requester)
+        )
         return requester if is_true else ""
     stored = _get_creator_annotation(old) if is_namespace or _has_creator_label(old) else ""
-    # A client that replaces the object from a file sends no UID. Terraform edits the stored object
-    # instead, and is allowed to remove the annotation so that its plan stays empty.
+    # Keep the creator annotation when its creator replaces the object from a file; such a request
+    # has no UID. Terraform edits the stored object instead, and may remove the annotation so that
+    # its plan stays empty.
     from_own_file = "uid" not in get_mapping(new, "metadata") and stored == requester
     return stored if is_namespace or sent or from_own_file else ""
 
@@ -189,22 +202,22 @@ def _is_no_op_update(request: Request) -> bool:
     )
 
 
-def _omit_key(entries: Mapping[str, str], key: str) -> Mapping[str, str]:
-    return {each: value for each, value in entries.items() if each != key}
+def _omit_key(mapping: Mapping[str, str], key: str) -> Mapping[str, str]:
+    return {each: value for each, value in mapping.items() if each != key}
 
 
 def _build_metadata_patch(
-    document: JsonObject, member: str, wanted: Mapping[str, str]
+    document: JsonObject, metadata_field: str, desired_values: Mapping[str, str]
 ) -> Iterator[Json]:
     """The JSON patch operations that set these labels or annotations, and remove those whose value
     is "".
     """
-    present = get_string_map(document, "metadata", member)
-    if not present and any(wanted.values()):
-        yield {"op": "add", "path": f"/metadata/{member}", "value": {}}
-    for key, value in wanted.items():
+    present = get_string_map(document, "metadata", metadata_field)
+    if not present and any(desired_values.values()):
+        yield {"op": "add", "path": f"/metadata/{metadata_field}", "value": {}}
+    for key, value in desired_values.items():
         if present.get(key, "") != value:
-            path = f"/metadata/{member}/{key.replace('/', '~1')}"
+            path = f"/metadata/{metadata_field}/{key.replace('/', '~1')}"
             yield (
                 {"op": "add", "path": path, "value": value}
                 if value

@@ -13,7 +13,7 @@ from typing import Final
 
 from countersign.api.names import REASON_TARGET_CHANGED
 from countersign.api.types import ChangeRequest, Requester
-from countersign.decision.open_requests import explain_approval_not_needed
+from countersign.decision.open_requests import explain_why_approval_is_no_longer_needed
 from countersign.decision.queues import (
     CLUSTER_QUEUE_KEY,
     build_identity_queue_key,
@@ -57,23 +57,23 @@ class ReachedLimit:
     """The pending change requests, sorted by expiry."""
 
 
-def find_reached_limit(
+def find_reached_pending_request_limit(
     requester: Requester,
     limits: PendingRequestLimits,
-    snapshot: Snapshot,
-    uncached: Iterable[ChangeRequest],
+    cluster_state: Snapshot,
+    uncached_requests: Iterable[ChangeRequest],
     now: datetime,
     *,
     deleted_uids: Collection[str] = (),
 ) -> ReachedLimit | None:
     """The first limit that one more request by this requester would exceed.
 
-    `uncached` are open requests that the snapshot does not have yet. `deleted_uids` identify
+    `uncached_requests` are open requests that the snapshot does not have yet. `deleted_uids` identify
     targets that are known to be deleted.
     """
     more = [
         (request, list_queue_keys(request.requester))
-        for request in uncached
+        for request in uncached_requests
         if now < request.expires_at
     ]
     groups = (
@@ -85,14 +85,15 @@ def find_reached_limit(
         ("all requesters together", limits.per_cluster, CLUSTER_QUEUE_KEY),
     )
     for whose, max_requests, queue in groups:
-        opened = snapshot.queues.list_unexpired(queue, now) + [
+        opened = cluster_state.queues.list_unexpired(queue, now) + [
             request for request, queues in more if queue in queues
         ]
-        # The exact count verifies signatures, which is slow, so compute it only near the limit.
+        # Counting exactly how many change requests are pending means verifying signatures, which is
+        # slow, so do it only when the unexpired requests reach the limit.
         if len(opened) < max_requests:
             continue
         waiting = sorted(
-            (request for request in opened if _is_pending(request, snapshot, now)),
+            (request for request in opened if _is_pending(request, cluster_state, now)),
             key=lambda request: request.expires_at,
         )
         there = [
@@ -101,7 +102,7 @@ def find_reached_limit(
             if not (
                 request.target.uid in deleted_uids
                 or _is_withdrawn_or_outdated(request)
-                or explain_approval_not_needed(request, snapshot)
+                or explain_why_approval_is_no_longer_needed(request, cluster_state)
             )
         ]
         for bound, counted in ((max_requests, there), (max_requests * _OBSOLETE_FACTOR, waiting)):
@@ -114,9 +115,9 @@ def _is_withdrawn_or_outdated(request: ChangeRequest) -> bool:
     return bool(request.withdrawn_by) or request.expiry_reason == REASON_TARGET_CHANGED
 
 
-def _is_pending(request: ChangeRequest, snapshot: Snapshot, now: datetime) -> bool:
+def _is_pending(request: ChangeRequest, cluster_state: Snapshot, now: datetime) -> bool:
     """Whether reviewers still have to decide on the change request."""
     return (
-        request.meta.name not in snapshot.approvals
-        or evaluate_change_request(request, snapshot, now).phase is RequestPhase.PENDING
+        request.meta.name not in cluster_state.approvals
+        or evaluate_change_request(request, cluster_state, now).phase is RequestPhase.PENDING
     )

@@ -36,7 +36,8 @@ def describe_confusable_name(name: str, other_names: Iterable[str]) -> str:
     other people's names.
     """
     if name.isascii():
-        # The other name may itself contain characters that only look like ASCII.
+        # Even an ASCII name can be confused with another person's name whose characters only look
+        # like ASCII.
         return _describe_lookalike(name, (other for other in other_names if not other.isascii()))
     if twin := _describe_lookalike(name, other_names):
         return twin

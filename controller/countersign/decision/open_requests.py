@@ -10,8 +10,8 @@ from countersign.api.types import ChangeRequest, Mode, ProtectedEnvironment
 from countersign.decision.classify import Deletion
 from countersign.decision.coverage import (
     Environments,
-    find_environments_for_access,
     find_environments_for_deletion,
+    find_environments_for_service_account_use,
     select_applicable_environments,
 )
 from countersign.decision.emergency import get_active_lockdown
@@ -20,46 +20,51 @@ from countersign.decision.request import Operation, UserInfo
 from countersign.decision.snapshot import Snapshot
 
 
-def explain_approval_not_needed(request: ChangeRequest, snapshot: Snapshot) -> str:
+def explain_why_approval_is_no_longer_needed(
+    request: ChangeRequest, cluster_state: Snapshot
+) -> str:
     """Why the change no longer needs approval; "" if it still does, or if that is unclear."""
     target = request.target
     settings = {
-        REVIEWERS: snapshot.reviewers,
-        IDENTITIES: snapshot.identities,
-        ENVIRONMENTS: snapshot.environments,
+        REVIEWERS: cluster_state.reviewers,
+        IDENTITIES: cluster_state.identities,
+        ENVIRONMENTS: cluster_state.environments,
     }
     if request.operation == Operation.CREATE and target.name in settings.get(target.kind, ()):
         return f"{target.name} exists now"
-    if target.namespace and target.namespace not in snapshot.namespaces:
+    if target.namespace and target.namespace not in cluster_state.namespaces:
         return f"the namespace {target.namespace} was deleted"
-    if target.kind == REVIEWERS or (target.kind == ENVIRONMENTS and get_active_lockdown(snapshot)):
-        return ""  # These require approval from every requester, regardless of protectFrom
-    who = identify_requester(request, snapshot)
+    if target.kind == REVIEWERS or (
+        target.kind == ENVIRONMENTS and get_active_lockdown(cluster_state)
+    ):
+        # Changing a Reviewer, or an environment during a lockdown, needs approval whoever asks
+        return ""
+    who = identify_requester(request, cluster_state)
     user = UserInfo(who.username)
     # Stop at the first matching environment, because thousands of requests may be pending.
-    for each in snapshot.environments.values():
+    for each in cluster_state.environments.values():
         if (
             each.mode is Mode.ENFORCE
-            and _may_contain_target(each, request, snapshot)
+            and _may_contain_target(each, request, cluster_state)
             and select_applicable_environments((each,), who, user).environments
         ):
             return ""
     return f"no ProtectedEnvironment restricts this change for {who.username} any more"
 
 
-def identify_requester(request: ChangeRequest, snapshot: Snapshot) -> Agent | Human | Machine:
+def identify_requester(request: ChangeRequest, cluster_state: Snapshot) -> Agent | Human | Machine:
     """Identifies the change request's requester. They count as an agent if the request says so and
     the AgentIdentity still exists, because it may have matched by a group, which the username does
     not show.
     """
     requester = request.requester
-    if any(name in snapshot.identities for name in requester.agents):
+    if any(name in cluster_state.identities for name in requester.agents):
         return Agent(requester.username, requester.agents, requester.sponsors, requester.key)
-    return snapshot.directory.identify_user(UserInfo(requester.username))
+    return cluster_state.directory.identify_user(UserInfo(requester.username))
 
 
 def find_current_environments(
-    request: ChangeRequest, snapshot: Snapshot
+    request: ChangeRequest, cluster_state: Snapshot
 ) -> tuple[ProtectedEnvironment, ...]:
     """The environments that would require approval if the change were requested now, besides those
     that the request names.
@@ -67,22 +72,23 @@ def find_current_environments(
     For a volume or a changed environment, the request has too little information to find
     environments that were created later.
     """
-    # The request already names the environments of the Reviewer's teams.
+    # For a change to a Reviewer, the change request already names the environments of that
+    # Reviewer's teams, so look only for environments without teams.
     if request.target.kind == REVIEWERS:
         return tuple(
             each
-            for each in snapshot.environments.values()
+            for each in cluster_state.environments.values()
             if each.mode is Mode.ENFORCE and not each.approvals.teams
         )
-    who = identify_requester(request, snapshot)
+    who = identify_requester(request, cluster_state)
     found = select_applicable_environments(
-        _find_affected_environments(request, who, snapshot), who, UserInfo(who.username)
+        _find_affected_environments(request, who, cluster_state), who, UserInfo(who.username)
     ).environments
     return tuple(each for each in found if each.mode is Mode.ENFORCE)
 
 
 def _find_affected_environments(
-    request: ChangeRequest, actor: Agent | Human | Machine, snapshot: Snapshot
+    request: ChangeRequest, actor: Agent | Human | Machine, cluster_state: Snapshot
 ) -> Environments:
     """The environments that the change would affect now.
 
@@ -92,24 +98,25 @@ def _find_affected_environments(
     if target.kind == ENVIRONMENTS:
         return ()
     if target.kind == IDENTITIES:
-        return tuple(snapshot.environments.values())
-    namespace = snapshot.namespaces.get(target.namespace or target.name)
+        return tuple(cluster_state.environments.values())
+    namespace = cluster_state.namespaces.get(target.namespace or target.name)
     if namespace is None and (target.namespace or target.kind == NAMESPACES):
         return ()
-    if target.is_access:
-        return find_environments_for_access(target.namespace, snapshot)
+    if target.is_service_account_access:
+        return find_environments_for_service_account_use(target.namespace, cluster_state)
     labels = namespace.labels if namespace else {}
-    # The request does not contain the new labels. It already names the environments that the
-    # namespace was leaving at that time, so add only newer ones.
+    # A change request to relabel a namespace does not contain the new labels. It already names the
+    # environments that the namespace was leaving when the request was opened, so add only
+    # environments created later.
     if request.operation == Operation.UPDATE and not request.is_scale_to_zero:
         return tuple(
             e
-            for e in snapshot.covering.find_for_namespace(target.name, labels)
+            for e in cluster_state.covering.find_for_namespace(target.name, labels)
             if not e.selector.is_empty and _is_created_after_request(e, request)
         )
     return find_environments_for_deletion(
         Deletion(target, request.change, labels, {}, target.namespace),
-        snapshot,
+        cluster_state,
         actor,
         losses=None if request.is_scale_to_zero else request.losses,
     )
@@ -121,16 +128,16 @@ def _is_created_after_request(environment: ProtectedEnvironment, request: Change
 
 
 def _may_contain_target(
-    environment: ProtectedEnvironment, request: ChangeRequest, snapshot: Snapshot
+    environment: ProtectedEnvironment, request: ChangeRequest, cluster_state: Snapshot
 ) -> bool:
     """Whether the target may be in the environment.
 
     An object without a namespace may be in every environment.
     """
     name = request.target.name if request.target.kind == NAMESPACES else request.target.namespace
-    namespace = snapshot.namespaces.get(name)
+    namespace = cluster_state.namespaces.get(name)
     return (
         namespace is None
-        or request.target.is_access
+        or request.target.is_service_account_access
         or environment.covers_namespace(name, namespace.labels)
     )

@@ -47,14 +47,14 @@ def list_creator_names(actor: Actor, username: str) -> frozenset[str]:
     return frozenset(names) if username else frozenset()
 
 
-def is_own_work(
+def is_recently_created_by_requester(
     environment: ProtectedEnvironment,
     deletion: Deletion,
-    created: datetime | None,
+    created_at: datetime | None,
     creator_names: frozenset[str],
     now: datetime,
     losses: Losses | None,
-    snapshot: Snapshot,
+    cluster_state: Snapshot,
 ) -> bool:
     """Whether the requester recently created the target and everything that is deleted with it.
 
@@ -64,12 +64,14 @@ def is_own_work(
     """
     if (
         environment.own_work is None
-        or created is None
-        or now - created > environment.own_work
+        or created_at is None
+        or now - created_at > environment.own_work
         or not creator_names
     ):
         return False
-    if deletion.kind != NAMESPACES and not _can_kind_be_own_work(environment, deletion):
+    if deletion.kind != NAMESPACES and not _may_creator_delete_kind_without_approval(
+        environment, deletion
+    ):
         return False
     # On namespaces the creator annotation is always validated, so it needs no label.
     by = (
@@ -82,11 +84,11 @@ def is_own_work(
     is_unclear = deletion.kind == PVCS and not by
     if by not in creator_names and not is_unclear:
         return False
-    # `undo` recreates other people's objects under the user's name, which must not make them that
-    # user's own work.
+    # `undo` recreates other people's objects under the name of the user who runs it. That user must
+    # not count as their creator, who could delete them without approval.
     is_person = any(name.startswith(PERSON_PREFIX) for name in creator_names)
     if (is_person or deletion.kind == NAMESPACES) and _is_recreated_after_approved_deletion(
-        deletion.target, snapshot
+        deletion.target, cluster_state
     ):
         return False
     if losses is None:
@@ -104,7 +106,9 @@ def is_own_work(
     )
 
 
-def _can_kind_be_own_work(environment: ProtectedEnvironment, deletion: Deletion) -> bool:
+def _may_creator_delete_kind_without_approval(
+    environment: ProtectedEnvironment, deletion: Deletion
+) -> bool:
     """Whether objects of this kind can be own work.
 
     A kind that the environment lists under `resources` cannot, because its controller may delete
@@ -117,26 +121,26 @@ def _can_kind_be_own_work(environment: ProtectedEnvironment, deletion: Deletion)
     )
 
 
-def _is_recreated_after_approved_deletion(target: Target, snapshot: Snapshot) -> bool:
+def _is_recreated_after_approved_deletion(target: Target, cluster_state: Snapshot) -> bool:
     """Whether the target, or its namespace, has the name of an object whose deletion was approved
     or confirmed.
 
     Without this check, production would be unprotected after an approved "delete and recreate", for
     as long as `ownWork` lasts.
     """
-    namespace = snapshot.namespaces.get(target.namespace)
+    namespace = cluster_state.namespaces.get(target.namespace)
     present = {
         ("namespaces", "", target.namespace): namespace.meta.uid if namespace else "",
         (target.resource, target.namespace, target.name): target.uid,
     }
-    for request in snapshot.requests.values():
+    for request in cluster_state.requests.values():
         deleted = request.target
         if (
             request.operation == "DELETE"
             and present.get((deleted.resource, deleted.namespace, deleted.name), deleted.uid)
             != deleted.uid
         ):
-            approvals = snapshot.approvals.get(request.meta.name, ())
+            approvals = cluster_state.approvals.get(request.meta.name, ())
             if any(approval.verdict is not ReviewerVerdict.REJECT for approval in approvals):
                 return True
     return False

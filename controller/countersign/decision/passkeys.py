@@ -19,34 +19,40 @@ class WebUiConfig:
     """The longest time for which a passkey can be registered."""
 
 
-def check_passkey_host(key: PublicKey, page: WebUiConfig | None) -> str:
+def check_passkey_host(key: PublicKey, web_ui_config: WebUiConfig | None) -> str:
     """Why this passkey is not valid for this cluster; "" if it is, or if the key is not a passkey."""
-    if not key.site or (page is not None and page.host == key.site):
+    if not key.site or (web_ui_config is not None and web_ui_config.host == key.site):
         return ""
     ours = (
-        f"this cluster's web UI is at {page.host}. Create a new passkey there"
-        if page
+        f"this cluster's web UI is at {web_ui_config.host}. Create a new passkey there"
+        if web_ui_config
         else "this cluster has no web UI. Use an SSH key"
     )
     return f"it is a passkey for {key.site}, but {ours}."
 
 
 def validate_new_passkey(
-    key: ReviewerKey, public: PublicKey, page: WebUiConfig | None, now: datetime
+    reviewer_key: ReviewerKey,
+    public_key: PublicKey,
+    web_ui_config: WebUiConfig | None,
+    now: datetime,
 ) -> Iterator[str]:
     """Yields the errors of a Reviewer's new key, if it is a passkey.
 
     A reviewer who approves with kubectl loses that ability with their cluster credentials. A
     passkey needs no cluster credentials, so it must expire.
     """
-    if fault := check_passkey_host(public, page):
-        yield f"The key {key.name!r} cannot be registered: {fault}"
+    if fault := check_passkey_host(public_key, web_ui_config):
+        yield f"The key {reviewer_key.name!r} cannot be registered: {fault}"
     elif (
-        page is not None
-        and public.site
-        and (key.not_after is None or key.not_after > now + page.max_passkey_lifetime)
+        web_ui_config is not None
+        and public_key.site
+        and (
+            reviewer_key.not_after is None
+            or reviewer_key.not_after > now + web_ui_config.max_passkey_lifetime
+        )
     ):
         yield (
-            f"The key {key.name!r} is a passkey, which works without cluster credentials, so it must expire. "
-            f"Set notAfter to a time within {render_duration(page.max_passkey_lifetime)}, and renew it while this person still works with you."
+            f"The key {reviewer_key.name!r} is a passkey, which works without cluster credentials, so it must expire. "
+            f"Set notAfter to a time within {render_duration(web_ui_config.max_passkey_lifetime)}, and renew it while this person still works with you."
         )

@@ -19,12 +19,12 @@ CLUSTER_QUEUE_KEY: Final[QueueKey] = ()
 _EXPIRY: Final = attrgetter("expires_at")
 
 
-def build_requester_queue_key(key: str) -> QueueKey:
-    return (key,)
+def build_requester_queue_key(requester_key: str) -> QueueKey:
+    return (requester_key,)
 
 
-def build_identity_queue_key(name: str) -> QueueKey:
-    return ("agent", name)
+def build_identity_queue_key(identity_name: str) -> QueueKey:
+    return ("agent", identity_name)
 
 
 def list_queue_keys(requester: Requester) -> tuple[QueueKey, ...]:

@@ -24,9 +24,9 @@ from countersign.api.types import (
 )
 from countersign.api.usernames import casefold_username
 from countersign.decision.confirmation import (
-    check_confirmer,
-    find_request_confirmer,
-    find_valid_confirmation,
+    check_reviewer_may_self_confirm,
+    find_reviewer_who_may_self_confirm,
+    find_valid_self_confirmation,
     is_key_type_accepted,
 )
 from countersign.decision.coverage import find_protected_cloud_accounts
@@ -42,13 +42,13 @@ from countersign.decision.votes import (
     check_reviewer_may_approve,
     find_current_sponsors,
     is_web_ui_account,
-    rebuild_statement,
+    rebuild_request_text_to_verify,
     uses_unregistered_human_username,
     verify_approval_signature,
 )
 from countersign.signatures import diagnosis
 from countersign.signatures.ssh_signature import SignatureFault, parse_signature
-from countersign.signatures.statement import compute_act_digest, format_timestamp
+from countersign.signatures.statement import compute_requested_change_digest, format_timestamp
 
 MAX_APPROVALS: Final = 1000
 """The maximum number of approvals that count for one request, the earliest first.
@@ -68,7 +68,7 @@ class EnvironmentTally:
     use_within: timedelta
 
     @property
-    def satisfied(self) -> bool:
+    def has_enough_approvals(self) -> bool:
         return self.quorum_at is not None
 
 
@@ -90,12 +90,12 @@ class ApprovalTally:
     """The requester's own confirmation, if they have given it."""
 
     @property
-    def all_votes(self) -> tuple[Vote, ...]:
+    def approvals_and_self_confirmation(self) -> tuple[Vote, ...]:
         """All votes that count: other people's approvals, and the requester's own confirmation."""
         return (*self.votes, self.confirmation) if self.confirmation else self.votes
 
     @property
-    def displayed_count(self) -> int:
+    def displayed_approval_count(self) -> int:
         """The number of approvals to display.
 
         It stays below `required` while any environment still lacks its quorum.
@@ -153,7 +153,7 @@ def evaluate_change_request(
         return RequestState(RequestPhase.ENDED, result, "the change was undone")
     if request.executed and request.operation != Operation.DELETE:
         return RequestState(RequestPhase.ENDED, result, "the change was made")
-    if losses is not None and losses.exceed_approved(request.losses):
+    if losses is not None and losses.exceed_approved_losses(request.losses):
         return RequestState(
             RequestPhase.ENDED, result, "the deletion would now destroy more than was approved"
         )
@@ -174,7 +174,7 @@ def evaluate_change_request(
 
 def count_approvals(
     request: ChangeRequest,
-    snapshot: Snapshot,
+    cluster_state: Snapshot,
     *,
     now: datetime,
     environments: Iterable[ProtectedEnvironment] = (),
@@ -183,9 +183,11 @@ def count_approvals(
     """Counts the approvals of a change request: one per person, each verified against the current
     keys.
     """
-    barred_people = _find_barred_approvers(request, snapshot, who)
-    quorum_environments = _collect_quorum_environments(request, snapshot, environments)
-    approvals = sorted(snapshot.approvals.get(request.meta.name, ()), key=_get_creation_sort_key)
+    barred_people = _find_ineligible_approvers(request, cluster_state, who)
+    quorum_environments = _collect_environments_needing_quorum(request, cluster_state, environments)
+    approvals = sorted(
+        cluster_state.approvals.get(request.meta.name, ()), key=_get_creation_sort_key
+    )
     votes: dict[str, Vote] = {}
     # Keyed by normalized username, because one person may have two Reviewers
     signed: dict[str, str] = {}
@@ -197,15 +199,15 @@ def count_approvals(
     for approval in approvals[:MAX_APPROVALS]:
         if approval.verdict is not ReviewerVerdict.APPROVE:
             continue
-        usernames = _get_reviewer_usernames(approval.reviewer, snapshot)
+        usernames = _get_reviewer_usernames(approval.reviewer, cluster_state)
         if before := next((signed[username] for username in usernames if username in signed), ""):
             invalid_approvals[approval.meta.name] = (
                 f"{before} has already approved, and each person counts once. Ask another reviewer."
             )
             continue
         try:
-            vote, key = _verify_approval(approval, request, snapshot, barred_people, now)
-            _check_counts_for_any_environment(vote, quorum_environments, snapshot)
+            vote, key = _verify_approval(approval, request, cluster_state, barred_people, now)
+            _check_counts_for_any_environment(vote, quorum_environments, cluster_state)
         except ApprovalRefused as refusal:
             invalid_approvals[approval.meta.name] = str(refusal)
             continue
@@ -217,28 +219,31 @@ def count_approvals(
         keys.add(key)
         votes[approval.reviewer] = vote
         signed |= dict.fromkeys(usernames, approval.reviewer)
-    more = _count_extra_approvals_required(request, snapshot, who)
+    more = _count_extra_approvals_required(request, cluster_state, who)
     tallies = tuple(
-        _count_environment_votes(environment, tuple(votes.values()), snapshot, more)
+        _count_approvals_for_environment(environment, tuple(votes.values()), cluster_state, more)
         for environment in quorum_environments
     )
     required = max([request.required, *(each.required for each in tallies)])
-    by = find_request_confirmer(request, quorum_environments, snapshot, now, who)
-    confirmation = find_valid_confirmation(request, by, quorum_environments, snapshot, now)
-    quorum_at = _find_quorum_time(tuple(votes.values()), required, tallies)
+    by = find_reviewer_who_may_self_confirm(request, quorum_environments, cluster_state, now, who)
+    confirmation = find_valid_self_confirmation(
+        request, by, quorum_environments, cluster_state, now
+    )
+    quorum_at = _find_when_quorum_was_reached(tuple(votes.values()), required, tallies)
     if confirmation and quorum_at and quorum_at > confirmation.at:
-        # Use the later of confirmation and quorum, because it stays valid longer
+        # Count from the later of the requester's own confirmation and the reviewers' quorum,
+        # because the later one stays valid longer.
         confirmation = None
     elif confirmation:
         quorum_at = confirmation.at
     window = min((each.use_within for each in tallies), default=timedelta(hours=1))
-    window = min(window, timedelta(hours=1)) if request.target.is_access else window
+    window = min(window, timedelta(hours=1)) if request.target.is_service_account_access else window
     if request.target.resource == CLOUD_LOGIN_RESOURCE:
         window = min(
             (
                 each.use_within
                 for each in find_protected_cloud_accounts(
-                    request.target.namespace, request.target.name, snapshot
+                    request.target.namespace, request.target.name, cluster_state
                 )
             ),
             default=window,
@@ -249,7 +254,9 @@ def count_approvals(
         environments=tallies,
         invalid=invalid_approvals,
         rejection=rejection,
-        eligible=_list_eligible_reviewers(request, snapshot, barred_people, quorum_environments),
+        eligible=_list_eligible_reviewers(
+            request, cluster_state, barred_people, quorum_environments
+        ),
         quorum_at=quorum_at,
         usable_until=min(request.expires_at, quorum_at + window) if quorum_at else None,
         confirmer=by.meta.name if by else "",
@@ -261,7 +268,7 @@ def validate_new_approval(
     approval: Approval,
     request: ChangeRequest | None,
     creator: UserInfo,
-    snapshot: Snapshot,
+    cluster_state: Snapshot,
     now: datetime,
 ) -> Vote:
     """Checks that this API user may create this Approval now.
@@ -276,20 +283,22 @@ def validate_new_approval(
             ApprovalFault.NO_REQUEST,
             f"There is no change request {approval.change_request!r}. Copy the name from the denial, or list the names with: kubectl get changerequests",
         )
-    statement = rebuild_statement(request, snapshot)
+    statement = rebuild_request_text_to_verify(request, cluster_state)
     # 2. The reviewer must create the Approval themselves.
-    check_approval_creator(approval, creator, snapshot)
+    check_approval_creator(approval, creator, cluster_state)
     # 3. The reviewer must be allowed to approve for this requester.
-    reviewer = snapshot.reviewers.get(approval.reviewer)
+    reviewer = cluster_state.reviewers.get(approval.reviewer)
     confirms, current_environments = (
         approval.verdict is ReviewerVerdict.CONFIRM,
-        find_current_environments(request, snapshot),
+        find_current_environments(request, cluster_state),
     )
-    quorum_environments = _collect_quorum_environments(request, snapshot, current_environments)
+    quorum_environments = _collect_environments_needing_quorum(
+        request, cluster_state, current_environments
+    )
     if confirms:
-        reviewer = check_confirmer(
+        reviewer = check_reviewer_may_self_confirm(
             approval.reviewer,
-            find_request_confirmer(request, quorum_environments, snapshot, now),
+            find_reviewer_who_may_self_confirm(request, quorum_environments, cluster_state, now),
             request,
             now,
         )
@@ -298,13 +307,15 @@ def validate_new_approval(
             approval.reviewer,
             reviewer,
             request,
-            snapshot,
-            _find_barred_approvers(request, snapshot, None),
+            cluster_state,
+            _find_ineligible_approvers(request, cluster_state, None),
         )
     assert reviewer is not None
     # 4. The signature must be valid, and made with a currently registered key.
     try:
-        key, public = verify_approval_signature(approval, reviewer, statement, now, snapshot.page)
+        key, public = verify_approval_signature(
+            approval, reviewer, statement, now, cluster_state.page
+        )
     except ApprovalRefused as refused:
         if refused.signature != SignatureFault.BAD_SIGNATURE:
             raise
@@ -312,10 +323,10 @@ def validate_new_approval(
             why = diagnosis.explain_list_signature_mismatch(request)
         else:
             why = diagnosis.explain_signature_mismatch(
-                parse_signature(approval.signature), request, snapshot.requests.values()
+                parse_signature(approval.signature), request, cluster_state.requests.values()
             )
         raise ApprovalRefused(refused.fault, why, signature=refused.signature) from refused
-    if is_web_ui_account(creator, snapshot) and not public.site:
+    if is_web_ui_account(creator, cluster_state) and not public.site:
         raise ApprovalRefused(
             ApprovalFault.SERVICE_ACCOUNT,
             f"The web UI accepts only passkeys, and the key {key.name} is not one. Use kubectl countersign approve with this key.",
@@ -323,18 +334,18 @@ def validate_new_approval(
     vote = Vote(approval.meta.name, reviewer.meta.name, key.name, public.hardware, now)
     # 5. The approval must count for at least one environment.
     if not confirms:
-        _check_counts_for_any_environment(vote, quorum_environments, snapshot)
-    elif not is_key_type_accepted(quorum_environments, hardware=vote.hardware):
+        _check_counts_for_any_environment(vote, quorum_environments, cluster_state)
+    elif not is_key_type_accepted(quorum_environments, is_hardware_key=vote.hardware):
         raise _build_hardware_key_error(vote)
-    # 6. The round must still be open.
-    state = evaluate_change_request(request, snapshot, now, environments=current_environments)
+    # 6. The change request must not have been rejected or have ended.
+    state = evaluate_change_request(request, cluster_state, now, environments=current_environments)
     if state.phase in (RequestPhase.REJECTED, RequestPhase.ENDED):
         raise ApprovalRefused(
             ApprovalFault.ENDED,
             f"The change request {request.meta.name} has ended: {state.why}. If the change is still needed, its requester must run the command again, which creates a new change request.",
         )
     later = max(
-        snapshot.rounds.get(compute_act_digest(request), ()),
+        cluster_state.rounds.get(compute_requested_change_digest(request), ()),
         key=lambda each: each.round,
         default=request,
     )
@@ -343,23 +354,25 @@ def validate_new_approval(
             ApprovalFault.ENDED,
             f"The change request {request.meta.name} has ended. Review the one that replaces it: {later.meta.name}.",
         )
-    # 7. The approval must add a new vote.
+    # 7. The approval must come from a reviewer who has not been counted yet.
     if approval.verdict is ReviewerVerdict.APPROVE:
         before = next(
             (
                 vote
                 for vote in state.tally.votes
                 if not reviewer.known_as.isdisjoint(
-                    _get_reviewer_usernames(vote.reviewer, snapshot)
+                    _get_reviewer_usernames(vote.reviewer, cluster_state)
                 )
             ),
             None,
         )
-        _check_adds_new_vote(before, request, len(snapshot.approvals.get(request.meta.name, ())))
+        _check_approval_is_not_duplicate(
+            before, request, len(cluster_state.approvals.get(request.meta.name, ()))
+        )
     return vote
 
 
-def _check_adds_new_vote(
+def _check_approval_is_not_duplicate(
     previous_vote: Vote | None, request: ChangeRequest, approval_count: int
 ) -> None:
     """`previous_vote` is this person's earlier vote, if there is one."""
@@ -375,16 +388,16 @@ def _check_adds_new_vote(
         )
 
 
-def _get_reviewer_usernames(reviewer: str, snapshot: Snapshot) -> frozenset[str]:
-    person = snapshot.reviewers.get(reviewer)
+def _get_reviewer_usernames(reviewer: str, cluster_state: Snapshot) -> frozenset[str]:
+    person = cluster_state.reviewers.get(reviewer)
     return person.known_as if person else frozenset()
 
 
 def _verify_approval(
     approval: Approval,
     request: ChangeRequest,
-    snapshot: Snapshot,
-    barred_people: frozenset[str],
+    cluster_state: Snapshot,
+    ineligible_approvers: frozenset[str],
     now: datetime,
 ) -> tuple[Vote, bytes]:
     """Returns the approval's vote, and the public key that signed it."""
@@ -394,25 +407,29 @@ def _verify_approval(
             ApprovalFault.LATE,
             f"The Approval was created after the change request expired ({format_timestamp(request.expires_at)}). The requester must run the command again to create a new one.",
         )
-    statement = rebuild_statement(request, snapshot)
-    reviewer = snapshot.reviewers.get(approval.reviewer)
-    check_reviewer_may_approve(approval.reviewer, reviewer, request, snapshot, barred_people)
+    statement = rebuild_request_text_to_verify(request, cluster_state)
+    reviewer = cluster_state.reviewers.get(approval.reviewer)
+    check_reviewer_may_approve(
+        approval.reviewer, reviewer, request, cluster_state, ineligible_approvers
+    )
     assert reviewer is not None
-    key, public = verify_approval_signature(approval, reviewer, statement, now, snapshot.page)
+    key, public = verify_approval_signature(approval, reviewer, statement, now, cluster_state.page)
     return Vote(
         approval.meta.name, reviewer.meta.name, key.name, public.hardware, created
     ), public.blob
 
 
 def _check_counts_for_any_environment(
-    vote: Vote, environments: tuple[ProtectedEnvironment, ...], snapshot: Snapshot
+    vote: Vote, environments: tuple[ProtectedEnvironment, ...], cluster_state: Snapshot
 ) -> None:
     if not environments or any(
-        _is_vote_valid_for_environment(vote, environment, snapshot) for environment in environments
+        _is_vote_valid_for_environment(vote, environment, cluster_state)
+        for environment in environments
     ):
         return
     if not any(
-        _is_in_approving_team(vote.reviewer, environment, snapshot) for environment in environments
+        _is_in_approving_team(vote.reviewer, environment, cluster_state)
+        for environment in environments
     ):
         teams = sorted(
             {team for environment in environments for team in environment.approvals.teams}
@@ -431,27 +448,27 @@ def _build_hardware_key_error(vote: Vote) -> ApprovalRefused:
     )
 
 
-def _collect_quorum_environments(
-    request: ChangeRequest, snapshot: Snapshot, environments: Iterable[ProtectedEnvironment]
+def _collect_environments_needing_quorum(
+    request: ChangeRequest, cluster_state: Snapshot, environments: Iterable[ProtectedEnvironment]
 ) -> tuple[ProtectedEnvironment, ...]:
     """The environments that match now, and those that the request names and that still exist."""
     by_name = {environment.meta.name: environment for environment in environments}
     for name in request.environments:
-        if name in snapshot.environments:
-            by_name.setdefault(name, snapshot.environments[name])
+        if name in cluster_state.environments:
+            by_name.setdefault(name, cluster_state.environments[name])
     return tuple(by_name[name] for name in sorted(by_name))
 
 
-def _count_environment_votes(
+def _count_approvals_for_environment(
     environment: ProtectedEnvironment,
     votes: tuple[Vote, ...],
-    snapshot: Snapshot,
-    extra_required: int,
+    cluster_state: Snapshot,
+    extra_approvals_required: int,
 ) -> EnvironmentTally:
     counting = tuple(
-        vote for vote in votes if _is_vote_valid_for_environment(vote, environment, snapshot)
+        vote for vote in votes if _is_vote_valid_for_environment(vote, environment, cluster_state)
     )
-    required = environment.approvals.required + extra_required
+    required = environment.approvals.required + extra_approvals_required
     quorum_at = counting[required - 1].at if len(counting) >= required else None
     return EnvironmentTally(
         environment.meta.name, required, counting, quorum_at, environment.approvals.use_within
@@ -459,31 +476,33 @@ def _count_environment_votes(
 
 
 def _is_vote_valid_for_environment(
-    vote: Vote, environment: ProtectedEnvironment, snapshot: Snapshot
+    vote: Vote, environment: ProtectedEnvironment, cluster_state: Snapshot
 ) -> bool:
-    return _is_in_approving_team(vote.reviewer, environment, snapshot) and (
+    return _is_in_approving_team(vote.reviewer, environment, cluster_state) and (
         vote.hardware or not environment.approvals.hardware_keys_only
     )
 
 
 def _is_in_approving_team(
-    reviewer: str, environment: ProtectedEnvironment, snapshot: Snapshot
+    reviewer: str, environment: ProtectedEnvironment, cluster_state: Snapshot
 ) -> bool:
     teams = environment.approvals.teams
-    person = snapshot.reviewers.get(reviewer)
+    person = cluster_state.reviewers.get(reviewer)
     return not teams or (person is not None and any(team in teams for team in person.teams))
 
 
-def _find_quorum_time(
-    votes: tuple[Vote, ...], required: int, tallies: tuple[EnvironmentTally, ...]
+def _find_when_quorum_was_reached(
+    votes: tuple[Vote, ...],
+    required_approvals: int,
+    counts_per_environment: tuple[EnvironmentTally, ...],
 ) -> datetime | None:
     """The time when the last quorum was reached, among those of each environment and the overall
     required number.
     """
-    if len(votes) < required:
+    if len(votes) < required_approvals:
         return None
-    moments = [votes[required - 1].at]
-    for each in tallies:
+    moments = [votes[required_approvals - 1].at]
+    for each in counts_per_environment:
         if each.quorum_at is None:
             return None
         moments.append(each.quorum_at)
@@ -491,7 +510,7 @@ def _find_quorum_time(
 
 
 def _count_extra_approvals_required(
-    request: ChangeRequest, snapshot: Snapshot, actor: Agent | Human | Machine | None
+    request: ChangeRequest, cluster_state: Snapshot, actor: Agent | Human | Machine | None
 ) -> int:
     """Returns 1 for a machine or an unregistered human, such as a shared admin account, and
     otherwise 0. The person behind such an account might be one of the approvers (invariant 3).
@@ -504,19 +523,19 @@ def _count_extra_approvals_required(
             if isinstance(actor, Agent)
             else request.requester
         )
-        return int(uses_unregistered_human_username(asking, snapshot))
+        return int(uses_unregistered_human_username(asking, cluster_state))
     return (
         0
         if any(
             request.requester.username in reviewer.usernames
-            for reviewer in snapshot.reviewers.values()
+            for reviewer in cluster_state.reviewers.values()
         )
         else 1
     )
 
 
-def _find_barred_approvers(
-    request: ChangeRequest, snapshot: Snapshot, actor: Agent | Human | Machine | None
+def _find_ineligible_approvers(
+    request: ChangeRequest, cluster_state: Snapshot, actor: Agent | Human | Machine | None
 ) -> frozenset[str]:
     """The normalized names of those who may not approve: the sponsors at request time and now, and
     the current requester.
@@ -528,7 +547,7 @@ def _find_barred_approvers(
             casefold_username,
             (
                 *request.requester.sponsors,
-                *find_current_sponsors(request, snapshot),
+                *find_current_sponsors(request, cluster_state),
                 *_list_requester_and_sponsors(actor),
             ),
         )
@@ -536,7 +555,7 @@ def _find_barred_approvers(
     people = barred | {casefold_username(request.requester.username)}
     theirs = (
         each.known_as
-        for each in snapshot.reviewers.values()
+        for each in cluster_state.reviewers.values()
         if each.meta.name in barred or not people.isdisjoint(each.known_as)
     )
     return barred.union(*theirs)
@@ -559,20 +578,21 @@ def _list_requester_and_sponsors(actor: Agent | Human | Machine | None) -> tuple
 
 def _list_eligible_reviewers(
     request: ChangeRequest,
-    snapshot: Snapshot,
-    barred_people: frozenset[str],
+    cluster_state: Snapshot,
+    ineligible_approvers: frozenset[str],
     environments: tuple[ProtectedEnvironment, ...],
 ) -> tuple[str, ...]:
     names = []
-    for name, reviewer in sorted(snapshot.reviewers.items()):
+    for name, reviewer in sorted(cluster_state.reviewers.items()):
         try:
-            check_reviewer_may_approve(name, reviewer, request, snapshot, barred_people)
+            check_reviewer_may_approve(name, reviewer, request, cluster_state, ineligible_approvers)
         except ApprovalRefused:
             continue
         if reviewer.keys and (
             not environments
             or any(
-                _is_in_approving_team(name, environment, snapshot) for environment in environments
+                _is_in_approving_team(name, environment, cluster_state)
+                for environment in environments
             )
         ):
             names.append(name)

@@ -15,26 +15,31 @@ class Reason(StrEnum):
     NOT_GUARDED = "NotGuarded"  # Allowed: no rule covers this request
     # Allowed: protected, but no environment requires approval from this requester
     NOT_HELD = "NotHeld"
-    EXCEPTED = "Excepted"  # Allowed: the requester is listed in `except`
-    OWN_WORK = "OwnWork"  # Allowed: the requester recently created the target (own work)
+    EXCEPTED = "Excepted"  # Allowed: the environment exempts the requester in `spec.except`
+    OWN_WORK = "OwnWork"  # Allowed: the requester recently created the object
     AUDIT = "WouldRefuse"  # Allowed: all environments that would deny it are in Audit mode
     APPROVED = "Approved"  # Allowed: reviewers have approved it
-    CONFIRMED = "Confirmed"  # Allowed: the requester has confirmed it by touching their key
-    COVERED = "CoveredByNamespace"  # Allowed: an approved deletion of the namespace covers it
+    # Allowed: the requester has confirmed their own change by touching their key
+    CONFIRMED = "Confirmed"
+    # Allowed: the deletion of the object's whole namespace is already approved
+    COVERED = "CoveredByNamespace"
     ACCEPTED = "Accepted"  # Allowed: a valid write to one of our custom resources
     GLASS_BROKEN = "GlassBroken"  # Allowed: a person has activated break-glass
     PENDING = "Pending"  # Denied: waiting for approval
     REJECTED = "Rejected"  # Denied: a reviewer rejected it
-    # Denied: another request of this agent is pending in that namespace, or was just rejected or
-    # withdrawn.
+    # Denied: this agent has another change request in the same namespace that is pending, or was
+    # just rejected or withdrawn.
     AFTER_REFUSAL = "AfterRefusal"
-    NOT_KEPT = "NotKept"  # Denied: approved, but the operator has not retained its volumes yet
-    LIMITED = "Limited"  # Denied: too many open change requests, so none was opened for this one
+    # Denied: the deletion is approved, but the operator has not yet retained the volumes for `undo`
+    NOT_KEPT = "NotKept"
+    LIMITED = "Limited"  # Denied: too many change requests are open, so no new one was opened
     # Denied (allowed for our custom resources): a dry run that would require approval. No change
     # request was created.
     DRY_RUN = "DryRun"
-    FORBIDDEN = "Forbidden"  # Denied: no approval can allow this
-    LOCKED = "Locked"  # Denied: a lockdown after tampering is active until a person lifts it
+    FORBIDDEN = "Forbidden"  # Denied: the request is never allowed, even with approval
+    # Denied: agents are locked out after tampering with Countersign, until a person lifts the
+    # lockdown
+    LOCKED = "Locked"
     # Denied: one of our custom resources is invalid, or a signature does not count.
     INVALID = "Invalid"
     NO_TARGET = "NoTarget"  # Denied: the target does not exist, so nobody can approve it

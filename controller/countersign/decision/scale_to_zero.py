@@ -23,8 +23,8 @@ from countersign.kube.document import JsonObject, get_mapping, get_uid
 _ZERO_REPLICAS_DIGEST: Final = f"sha256:{hash_canonical_json({'spec': {'replicas': 0}})}"
 
 
-def match_earlier_workload_deletion(
-    deletion: Deletion, request: Request, requester_key: str, snapshot: Snapshot, now: datetime
+def match_earlier_workload_deletion_request(
+    deletion: Deletion, request: Request, requester_key: str, cluster_state: Snapshot, now: datetime
 ) -> Deletion:
     """The workload's deletion as this requester requested it earlier, regardless of the current
     replica count. If the request scales to zero, the result includes that change.
@@ -35,7 +35,7 @@ def match_earlier_workload_deletion(
     earlier = (
         replace(each.change, lines=())
         for each in reversed(
-            snapshot.queues.list_unexpired(build_requester_queue_key(requester_key), now)
+            cluster_state.queues.list_unexpired(build_requester_queue_key(requester_key), now)
         )
         if each.operation == Operation.DELETE
         and each.target.uid == deletion.target.uid
@@ -44,7 +44,9 @@ def match_earlier_workload_deletion(
     count = get_replica_count(live)
     stop = (
         Change(
-            _digest_with_replicas(live, 0), _ZERO_REPLICAS_DIGEST, (f"spec.replicas: {count} -> 0",)
+            _compute_deletion_digest_with_replicas(live, 0),
+            _ZERO_REPLICAS_DIGEST,
+            (f"spec.replicas: {count} -> 0",),
         )
         if is_only_scale_to_zero(request)
         else None
@@ -56,36 +58,38 @@ def match_earlier_workload_deletion(
     )
 
 
-def matches_live_target(request: ChangeRequest, live: JsonObject) -> bool:
+def matches_live_target(request: ChangeRequest, live_object: JsonObject) -> bool:
     """Whether the live object is still what the change request asked to delete or scale to zero.
 
     A workload that had zero replicas then, and is running now, does not match.
     """
     if request.is_scale_to_zero:
-        return request.change.old == _digest_with_replicas(live, 0)
+        return request.change.old == _compute_deletion_digest_with_replicas(live_object, 0)
     noted = request.change.replicas if request.target.kind in SCALABLE_KINDS else None
-    return request.change.old == compute_deletion_digest(live) or (
-        noted is not None and noted > 0 and request.change.old == _digest_with_replicas(live, noted)
+    return request.change.old == compute_deletion_digest(live_object) or (
+        noted is not None
+        and noted > 0
+        and request.change.old == _compute_deletion_digest_with_replicas(live_object, noted)
     )
 
 
-def is_request_outdated(request: ChangeRequest, live: JsonObject | None) -> bool:
+def is_request_outdated(request: ChangeRequest, live_object: JsonObject | None) -> bool:
     """Whether the target of a deletion or a scale to zero still exists, but has changed."""
     ends = (
         request.operation == Operation.DELETE or request.is_scale_to_zero
     ) and request.target.kind not in CONFIG_KINDS
     return (
         ends
-        and get_uid(live) == request.target.uid
-        and not matches_live_target(request, live or {})
+        and get_uid(live_object) == request.target.uid
+        and not matches_live_target(request, live_object or {})
     )
 
 
-def check_target_unchanged(request: ChangeRequest, live: JsonObject | None) -> None:
+def check_target_unchanged(request: ChangeRequest, live_object: JsonObject | None) -> None:
     """Raises ApprovalRefused if an approval would be useless, because the live target has changed
     since its deletion was requested.
     """
-    if is_request_outdated(request, live):
+    if is_request_outdated(request, live_object):
         raise ApprovalRefused(
             ApprovalFault.ENDED,
             f"The change request {request.meta.name} has ended: "
@@ -94,12 +98,12 @@ def check_target_unchanged(request: ChangeRequest, live: JsonObject | None) -> N
         )
 
 
-def get_replica_count(live: JsonObject) -> int:
-    count = get_mapping(live, "spec").get("replicas")
+def get_replica_count(live_object: JsonObject) -> int:
+    count = get_mapping(live_object, "spec").get("replicas")
     return count if isinstance(count, int) else 1
 
 
-def _digest_with_replicas(live: JsonObject, replicas: int) -> str:
+def _compute_deletion_digest_with_replicas(live_object: JsonObject, replicas: int) -> str:
     return compute_deletion_digest(
-        {**live, "spec": {**get_mapping(live, "spec"), "replicas": replicas}}
+        {**live_object, "spec": {**get_mapping(live_object, "spec"), "replicas": replicas}}
     )

@@ -16,7 +16,7 @@ from countersign.api.types import (
     Protect,
     ProtectedEnvironment,
 )
-from countersign.decision.coverage import is_actor_restricted
+from countersign.decision.coverage import does_actor_need_approval
 from countersign.decision.open_requests import identify_requester
 from countersign.decision.snapshot import Snapshot
 
@@ -40,28 +40,28 @@ Countersign cannot retain this data.
 """
 
 
-def get_retention_period(request: ChangeRequest, snapshot: Snapshot) -> timedelta:
+def get_retention_period(request: ChangeRequest, cluster_state: Snapshot) -> timedelta:
     """The longest `keepDeleted` of the environments that require approval for the change; zero if
     they retain nothing.
     """
     name = request.target.name if request.target.kind == NAMESPACES else request.target.namespace
-    namespace, who = snapshot.namespaces.get(name), identify_requester(request, snapshot)
+    namespace, who = cluster_state.namespaces.get(name), identify_requester(request, cluster_state)
 
     def requires_approval(environment: ProtectedEnvironment) -> bool:
         if environment.meta.name in request.environments:
             return True
         covers = namespace is not None and environment.covers_namespace(name, namespace.labels)
-        return covers and is_actor_restricted(environment.protect_from, who)
+        return covers and does_actor_need_approval(environment.protect_from, who)
 
     holding = (
         each
-        for each in snapshot.environments.values()
+        for each in cluster_state.environments.values()
         if each.mode is Mode.ENFORCE and requires_approval(each)
     )
     return max((each.keep_deleted for each in holding), default=timedelta())
 
 
-def get_own_work_periods(
+def get_creator_grace_and_retention_periods(
     environments: Iterable[ProtectedEnvironment],
 ) -> tuple[timedelta, timedelta]:
     """How long a volume may count as own work, and how long it is retained after that.

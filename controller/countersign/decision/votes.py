@@ -33,8 +33,8 @@ from countersign.signatures.ssh_signature import (
     parse_signature,
     verify_signature,
 )
-from countersign.signatures.statement import format_timestamp, render_statement
-from countersign.signatures.statement_list import format_checksum_line, render_statement_list
+from countersign.signatures.statement import format_timestamp, render_text_to_sign
+from countersign.signatures.statement_list import format_checksum_line, render_checksum_list_to_sign
 
 
 class ApprovalFault(StrEnum):
@@ -91,16 +91,16 @@ class Vote:
     at: datetime
 
 
-def rebuild_statement(request: ChangeRequest, snapshot: Snapshot) -> bytes:
+def rebuild_request_text_to_verify(request: ChangeRequest, cluster_state: Snapshot) -> bytes:
     """Rebuilds the statement from the change request's fields, and returns the bytes that
     signatures are verified against. Raises ApprovalRefused.
     """
-    if request.cluster.uid != snapshot.cluster.uid:
+    if request.cluster.uid != cluster_state.cluster.uid:
         raise ApprovalRefused(
             ApprovalFault.OTHER_CLUSTER,
             f"The change request {request.meta.name} belongs to another cluster ({request.cluster.uid}). Do not approve it here. Check your context, and tell your platform team if it is the right one.",
         )
-    rebuilt = render_statement(request)
+    rebuilt = render_text_to_sign(request)
     if request.statement not in (None, rebuilt):
         raise ApprovalRefused(
             ApprovalFault.TAMPERED,
@@ -109,17 +109,17 @@ def rebuild_statement(request: ChangeRequest, snapshot: Snapshot) -> bytes:
     return rebuilt.encode("ascii")
 
 
-def check_approval_creator(approval: Approval, creator: UserInfo, snapshot: Snapshot) -> None:
+def check_approval_creator(approval: Approval, creator: UserInfo, cluster_state: Snapshot) -> None:
     """An Approval must be created by its reviewer, or by the web UI, which may send only what a
     passkey has signed (`quorum.validate_new_approval`).
     """
-    match snapshot.directory.identify_user(creator):
+    match cluster_state.directory.identify_user(creator):
         case Agent():
             raise ApprovalRefused(
                 ApprovalFault.AGENT,
                 "Agents cannot create Approvals, even with a valid signature. The reviewer has to create the Approval.",
             )
-        case Machine() if is_web_ui_account(creator, snapshot):
+        case Machine() if is_web_ui_account(creator, cluster_state):
             return
         case Machine():
             raise ApprovalRefused(
@@ -130,7 +130,7 @@ def check_approval_creator(approval: Approval, creator: UserInfo, snapshot: Snap
             known = next(
                 (
                     name
-                    for name, each in snapshot.reviewers.items()
+                    for name, each in cluster_state.reviewers.items()
                     if casefold_username(username) in each.known_as
                 ),
                 "",
@@ -153,57 +153,57 @@ def check_approval_creator(approval: Approval, creator: UserInfo, snapshot: Snap
             return
 
 
-def is_web_ui_account(creator: UserInfo, snapshot: Snapshot) -> bool:
-    return snapshot.page is not None and creator.username == snapshot.page.username
+def is_web_ui_account(creator: UserInfo, cluster_state: Snapshot) -> bool:
+    return cluster_state.page is not None and creator.username == cluster_state.page.username
 
 
 def check_reviewer_may_approve(
-    name: str,
+    reviewer_name: str,
     reviewer: Reviewer | None,
     request: ChangeRequest,
-    snapshot: Snapshot,
-    barred_people: frozenset[str],
+    cluster_state: Snapshot,
+    ineligible_approvers: frozenset[str],
 ) -> None:
     """The approver must be a second person, not just a second username (invariant 3).
 
-    `barred_people` holds normalized usernames and names of Reviewers.
+    `ineligible_approvers` holds normalized usernames and names of Reviewers.
     """
     if reviewer is None:
         raise ApprovalRefused(
             ApprovalFault.NO_REVIEWER,
-            f"There is no Reviewer {name!r}. Find your Reviewer's name with: kubectl get reviewers",
+            f"There is no Reviewer {reviewer_name!r}. Find your Reviewer's name with: kubectl get reviewers",
         )
     if casefold_username(request.requester.username) in reviewer.known_as:
         raise ApprovalRefused(
             ApprovalFault.REQUESTER,
-            f"{name} requested this change, and so cannot approve it. Ask another reviewer.",
+            f"{reviewer_name} requested this change, and so cannot approve it. Ask another reviewer.",
         )
-    if name in barred_people or reviewer.known_as & barred_people:
+    if reviewer_name in ineligible_approvers or reviewer.known_as & ineligible_approvers:
         raise ApprovalRefused(
             ApprovalFault.SPONSOR,
-            f"{name} is a sponsor of the requesting agent ({request.requester.username}), and so cannot approve its changes. Ask another reviewer. A sponsor is a person who runs the agent.",
+            f"{reviewer_name} is a sponsor of the requesting agent ({request.requester.username}), and so cannot approve its changes. Ask another reviewer. A sponsor is a person who runs the agent.",
         )
     for username in reviewer.usernames:
-        if isinstance(snapshot.directory.identify_username(username), Agent):
+        if isinstance(cluster_state.directory.identify_username(username), Agent):
             raise ApprovalRefused(
                 ApprovalFault.AGENT,
-                f"{name} has the username {username}, which belongs to an agent. Agents cannot be reviewers: use a person's username.",
+                f"{reviewer_name} has the username {username}, which belongs to an agent. Agents cannot be reviewers: use a person's username.",
             )
         if is_machine_username(username) or is_machine_username(casefold_username(username)):
             raise ApprovalRefused(
                 ApprovalFault.SERVICE_ACCOUNT,
-                f"{name} has the username {username}, which does not belong to a person. Remove it from that Reviewer.",
+                f"{reviewer_name} has the username {username}, which does not belong to a person. Remove it from that Reviewer.",
             )
 
 
 def verify_approval_signature(
     approval: Approval,
     reviewer: Reviewer,
-    statement: bytes,
+    request_text: bytes,
     now: datetime,
-    page: WebUiConfig | None,
+    web_ui_config: WebUiConfig | None,
 ) -> tuple[ReviewerKey, PublicKey]:
-    """Verifies the signature against the statement from `rebuild_statement`, and returns the
+    """Verifies the signature against the statement from `rebuild_request_text_to_verify`, and returns the
     registered key that made it.
 
     Raises ApprovalRefused.
@@ -223,7 +223,7 @@ def verify_approval_signature(
             ApprovalFault.EXPIRED_KEY,
             f"The key {key.name} of {reviewer.meta.name} expired at {format_timestamp(key.not_after)}; register a new one. An administrator adds it with `kubectl countersign add reviewer NAME --keys FILE`.",
         )
-    if fault := check_passkey_host(public, page):
+    if fault := check_passkey_host(public, web_ui_config):
         raise ApprovalRefused(
             ApprovalFault.FOREIGN_PASSKEY,
             f"The key {key.name} of {reviewer.meta.name} does not count: {fault}",
@@ -235,7 +235,7 @@ def verify_approval_signature(
             signature=SignatureFault.WRONG_NAMESPACE,
         )
     try:
-        verify_signature(signature, *_build_signed_text(approval, statement))
+        verify_signature(signature, *_build_signed_text(approval, request_text))
     except InvalidSshSignatureError as refusal:
         raise ApprovalRefused(
             ApprovalFault.SIGNATURE, str(refusal), signature=refusal.reason
@@ -251,35 +251,37 @@ _SIGNATURE_NAMESPACES: Final = {
 """For each verdict, the SSH signature namespaces for a single change request and for a list."""
 
 
-def get_signature_namespace(verdict: ReviewerVerdict, *, is_list: bool) -> str:
-    """`is_list` means that one signature covers a list of change requests."""
-    return _SIGNATURE_NAMESPACES[verdict][is_list]
+def get_ssh_signature_namespace(verdict: ReviewerVerdict, *, covers_several_requests: bool) -> str:
+    """`covers_several_requests` means that one signature covers a list of change requests."""
+    return _SIGNATURE_NAMESPACES[verdict][covers_several_requests]
 
 
-def _build_signed_text(approval: Approval, statement: bytes) -> tuple[bytes, str]:
+def _build_signed_text(approval: Approval, request_text: bytes) -> tuple[bytes, str]:
     """The text that the reviewer had to sign, and the signature namespace.
 
     A list always contains this request's line, even if the Approval leaves it out.
     """
-    namespace = get_signature_namespace(approval.verdict, is_list=bool(approval.statements))
+    namespace = get_ssh_signature_namespace(
+        approval.verdict, covers_several_requests=bool(approval.statements)
+    )
     if not approval.statements:
-        return statement, namespace
-    together = render_statement_list(
-        [format_checksum_line(approval.change_request, statement), *approval.statements]
+        return request_text, namespace
+    together = render_checksum_list_to_sign(
+        [format_checksum_line(approval.change_request, request_text), *approval.statements]
     )
     return together.encode("ascii"), namespace
 
 
 def _find_registered_key(
-    signed_by: PublicKey, reviewer: Reviewer, keys: Iterable[ReviewerKey]
+    signing_key: PublicKey, reviewer: Reviewer, registered_keys: Iterable[ReviewerKey]
 ) -> tuple[ReviewerKey, PublicKey]:
-    for key in keys:
+    for key in registered_keys:
         public = try_parse_public_key(key.public_key)
-        if public is not None and public.blob == signed_by.blob:
+        if public is not None and public.blob == signing_key.blob:
             return key, public
     raise ApprovalRefused(
         ApprovalFault.UNKNOWN_KEY,
-        f"The key {signed_by.fingerprint} made this signature, but is not registered for {reviewer.meta.name}. Sign with a registered key.",
+        f"The key {signing_key.fingerprint} made this signature, but is not registered for {reviewer.meta.name}. Sign with a registered key.",
     )
 
 
@@ -294,15 +296,15 @@ def try_parse_public_key(line: str) -> PublicKey | None:
         return None
 
 
-def find_current_sponsors(request: ChangeRequest, snapshot: Snapshot) -> frozenset[str]:
+def find_current_sponsors(request: ChangeRequest, cluster_state: Snapshot) -> frozenset[str]:
     """The current sponsors of every AgentIdentity that the request names or that its username
     matches.
     """
     sponsors: set[str] = set()
     for name in request.requester.agents:
-        if identity := snapshot.identities.get(name):
+        if identity := cluster_state.identities.get(name):
             sponsors.update(identity.sponsors)
-    match snapshot.directory.identify_username(request.requester.username):
+    match cluster_state.directory.identify_username(request.requester.username):
         case Agent(sponsors=more):
             sponsors.update(more)
         case Human() | Machine():
@@ -310,7 +312,7 @@ def find_current_sponsors(request: ChangeRequest, snapshot: Snapshot) -> frozens
     return frozenset(sponsors)
 
 
-def uses_unregistered_human_username(requester: Requester, snapshot: Snapshot) -> bool:
+def uses_unregistered_human_username(requester: Requester, cluster_state: Snapshot) -> bool:
     """Whether an agent makes requests under its sponsor's username, and no Reviewer has that
     username.
 
@@ -318,5 +320,5 @@ def uses_unregistered_human_username(requester: Requester, snapshot: Snapshot) -
     """
     name = requester.username
     return name in requester.sponsors and not any(
-        name in reviewer.usernames for reviewer in snapshot.reviewers.values()
+        name in reviewer.usernames for reviewer in cluster_state.reviewers.values()
     )

@@ -24,19 +24,23 @@ from countersign.decision.identify import compile_glob, matches_username_pattern
 from countersign.kube.words import format_truncated_list
 
 LOCKDOWN_LIFTED: Final = "a lockdown is lifted"
-_MAX_NAMES_LISTED: Final = 5  # The maximum number of namespaces in one phrase
+_MAX_NAMES_LISTED: Final = 5  # The maximum number of namespaces that one message lists
 _NO_KEY: Final = object()
 
 
-def list_environment_weakenings(
-    old: ProtectedEnvironment, new: ProtectedEnvironment, covered_elsewhere: Collection[str] = ()
+def list_changes_weakening_environment(
+    old: ProtectedEnvironment,
+    new: ProtectedEnvironment,
+    namespaces_covered_elsewhere: Collection[str] = (),
 ) -> tuple[str, ...]:
     """One phrase for each way in which the change weakens the environment.
 
-    Excluding the namespaces in `covered_elsewhere` does not count as weakening.
+    Excluding the namespaces in `namespaces_covered_elsewhere` does not count as weakening.
     """
     excluded = [
-        name for name in new.exclude if name not in old.exclude and name not in covered_elsewhere
+        name
+        for name in new.exclude
+        if name not in old.exclude and name not in namespaces_covered_elsewhere
     ]
     freed = [
         str(was)
@@ -111,22 +115,25 @@ def find_namespaces_covered_elsewhere(
     could each rely on the environment that the other one weakens.
     """
 
-    def is_at_least_as_strict(other: ProtectedEnvironment) -> bool:
+    def is_at_least_as_strict(other_environment: ProtectedEnvironment) -> bool:
         same = replace(
-            other,
+            other_environment,
             selector=old.selector,
             exclude=old.exclude,
             registration=old.registration,
             lockdown_lifted=old.lockdown_lifted,
         )
-        return other.meta.name != old.meta.name and not list_environment_weakenings(old, same)
+        return (
+            other_environment.meta.name != old.meta.name
+            and not list_changes_weakening_environment(old, same)
+        )
 
     excluded = [
         namespaces[name] for name in new.exclude if name not in old.exclude and name in namespaces
     ]
     others = tuple(filter(is_at_least_as_strict, environments)) if excluded else ()
-    # Add the name label: every namespace has it, but our cache stores it only some time after an
-    # environment first selects by it.
+    # Add the label `kubernetes.io/metadata.name`: every namespace has it, but our cache stores it
+    # only some time after an environment's selector first uses it.
     labels = {
         each.meta.name: {**each.labels, "kubernetes.io/metadata.name": each.meta.name}
         for each in excluded
@@ -143,7 +150,9 @@ def lifts_lockdown(old: ProtectedEnvironment, new: ProtectedEnvironment) -> bool
     return bool(new.lockdown_lifted) and new.lockdown_lifted != old.lockdown_lifted
 
 
-def list_identity_weakenings(old: AgentIdentity, new: AgentIdentity) -> tuple[str, ...]:
+def list_changes_weakening_agent_identity(
+    old: AgentIdentity, new: AgentIdentity
+) -> tuple[str, ...]:
     rules = (
         ("fewer subjects are recognised", not are_subjects_covered(old.subjects, by=new.subjects)),
         (
@@ -156,7 +165,7 @@ def list_identity_weakenings(old: AgentIdentity, new: AgentIdentity) -> tuple[st
     return tuple(phrase for phrase, weaker in rules if weaker)
 
 
-def list_reviewer_weakenings(old: Reviewer | None, new: Reviewer) -> tuple[str, ...]:
+def list_changes_widening_who_can_approve(old: Reviewer | None, new: Reviewer) -> tuple[str, ...]:
     """One phrase for each way in which the change widens who can approve: a new reviewer, username,
     key or team, or a later key expiry.
     """
@@ -181,7 +190,7 @@ def list_reviewer_weakenings(old: Reviewer | None, new: Reviewer) -> tuple[str, 
     return tuple(phrase for phrase, more in rules if more)
 
 
-def adds_confirming_keys(old: Reviewer | None, new: Reviewer) -> bool:
+def adds_self_confirmation_keys(old: Reviewer | None, new: Reviewer) -> bool:
     """Whether the change lets a key confirm this person's own changes.
 
     Adding a username counts too, because the existing keys could then confirm that username's
@@ -202,7 +211,7 @@ def adds_confirming_keys(old: Reviewer | None, new: Reviewer) -> bool:
     )
 
 
-def list_dropped_sponsorships(
+def list_sponsorships_lost_by_reviewer_change(
     old: Reviewer | None, new: Reviewer, identities: Iterable[AgentIdentity]
 ) -> tuple[str, ...]:
     """One phrase for each AgentIdentity that names as sponsor a username which this Reviewer drops.
@@ -243,48 +252,53 @@ def are_subjects_covered(subjects: Iterable[Subject], *, by: Iterable[Subject]) 
     return all(any(subject_covers(each, subject) for each in wide) for subject in subjects)
 
 
-def subject_covers(wide: Subject, narrow: Subject) -> bool:
-    """Whether `wide` certainly matches every user that `narrow` matches. Returns False in case of
+def subject_covers(broader_subject: Subject, narrower_subject: Subject) -> bool:
+    """Whether `broader_subject` certainly matches every user that `narrower_subject` matches. Returns False in case of
     doubt.
     """
     return (
-        wide.kind is narrow.kind
-        and _name_covers(wide, narrow)
-        and set(wide.groups) <= set(narrow.groups)
+        broader_subject.kind is narrower_subject.kind
+        and _subject_name_covers(broader_subject, narrower_subject)
+        and set(broader_subject.groups) <= set(narrower_subject.groups)
         and all(
-            _globs_cover_values(globs, narrow.extra.get(key, ()))
-            for key, globs in wide.extra.items()
+            _globs_cover_values(globs, narrower_subject.extra.get(key, ()))
+            for key, globs in broader_subject.extra.items()
         )
     )
 
 
-def _name_covers(wide: Subject, narrow: Subject) -> bool:
-    match wide.kind:
+def _subject_name_covers(broader_subject: Subject, narrower_subject: Subject) -> bool:
+    match broader_subject.kind:
         case SubjectKind.SERVICE_ACCOUNT:
-            return wide.namespace == narrow.namespace and wide.name in ("*", narrow.name)
+            return (
+                broader_subject.namespace == narrower_subject.namespace
+                and broader_subject.name in ("*", narrower_subject.name)
+            )
         case SubjectKind.GROUP:
-            return wide.name == narrow.name
+            return broader_subject.name == narrower_subject.name
         case SubjectKind.USER:
-            return _glob_covers(wide.name, narrow.name)
+            return _glob_covers(broader_subject.name, narrower_subject.name)
 
 
-def _globs_cover_values(wide: Iterable[str], narrow: Iterable[str]) -> bool:
-    """Whether the `wide` globs match every value that a `narrow` glob matches.
+def _globs_cover_values(broader_globs: Iterable[str], narrower_globs: Iterable[str]) -> bool:
+    """Whether the `broader_globs` globs match every value that a `narrower_globs` glob matches.
 
     Without narrow globs, a user may have any value or none, so the result is False.
     """
-    globs, values = tuple(wide), tuple(narrow)
+    globs, values = tuple(broader_globs), tuple(narrower_globs)
     return bool(values) and all(
         any(_glob_covers(each, value) for each in globs) for value in values
     )
 
 
-def _glob_covers(wide: str, narrow: str) -> bool:
-    """Whether `wide` matches everything that `narrow` matches.
+def _glob_covers(broader_glob: str, narrower_glob: str) -> bool:
+    """Whether `broader_glob` matches everything that `narrower_glob` matches.
 
-    In the text of `narrow`, `*` matches all characters, and `?` every character but a star.
+    In the text of `narrower_glob`, `*` matches all characters, and `?` every character but a star.
     """
-    return wide == narrow or bool(compile_glob(wide, one="[^*]").fullmatch(narrow))
+    return broader_glob == narrower_glob or bool(
+        compile_glob(broader_glob, single_character_regex="[^*]").fullmatch(narrower_glob)
+    )
 
 
 def strip_key_comment(public_key: str) -> str:
@@ -310,11 +324,13 @@ def _list_selector_requirements(selector: Selector) -> tuple[SelectorRequirement
     )
 
 
-def _is_requirement_implied(term: SelectorRequirement, known: SelectorRequirement) -> bool:
-    if term.key != known.key:
+def _is_requirement_implied(
+    requirement: SelectorRequirement, known_requirement: SelectorRequirement
+) -> bool:
+    if requirement.key != known_requirement.key:
         return False
-    wanted, had = set(term.values), set(known.values)
-    match known.operator, term.operator:
+    wanted, had = set(requirement.values), set(known_requirement.values)
+    match known_requirement.operator, requirement.operator:
         case "In", "In":
             return had <= wanted
         case "In", "NotIn":

@@ -11,7 +11,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from datetime import UTC, datetime
 from typing import Any, Final, NamedTuple
 
-from countersign.kube.document import ExactNumber, Json, reject_json_constant
+from countersign.kube.document import ExactNumber, Json, reject_nan_and_infinity
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import render_time_microseconds
 
@@ -117,20 +117,20 @@ _FORMAT_HINTS: Final = (
 
 
 def extract_records(
-    entries: Iterable[str], skip: Callable[[str], bool] | None = None
+    log_entries: Iterable[str], should_skip_line: Callable[[str], bool] | None = None
 ) -> Iterator[ExtractedRecord]:
-    """Yields the records of a log. `skip` is asked only about lines that are exactly as the webhook
+    """Yields the records of a log. `should_skip_line` is asked only about lines that are exactly as the webhook
     wrote them.
 
     Other text is ignored, because `kubectl logs` mixes in what the processes write to stderr.
     Raises NoRecordError at the end if there was no record.
     """
     start, any_record = "", False
-    for entry in entries:
-        if skip and _is_unwrapped_record(entry) and skip(entry):
+    for entry in log_entries:
+        if should_skip_line and _is_raw_webhook_log_line(entry) and should_skip_line(entry):
             any_record = True
             continue
-        for found in unwrap_entry(entry):
+        for found in extract_records_from_collector_entry(entry):
             any_record |= bool(found.members)
             yield found
         if not any_record and len(start) < _SAMPLE_CHARS:
@@ -139,11 +139,11 @@ def extract_records(
         raise NoRecordError(f"{_guess_input_format(start)}.")
 
 
-def _is_unwrapped_record(entry: str) -> bool:
+def _is_raw_webhook_log_line(log_entry: str) -> bool:
     """Whether a line looks as the webhook wrote it."""
-    return entry.startswith('{"') and entry.rstrip("\r\n")[-_HASH_SUFFIX_LENGTH:].startswith(
-        _HASH_FIELD
-    )
+    return log_entry.startswith('{"') and log_entry.rstrip("\r\n")[
+        -_HASH_SUFFIX_LENGTH:
+    ].startswith(_HASH_FIELD)
 
 
 def _guess_input_format(sample: str) -> str:
@@ -151,14 +151,18 @@ def _guess_input_format(sample: str) -> str:
     return next(kinds, f"It begins with {sample.strip()[:60]!r}")
 
 
-def unwrap_entry(entry: str, depth: int = _MAX_DEPTH) -> list[ExtractedRecord]:
+def extract_records_from_collector_entry(
+    log_entry: str, max_depth: int = _MAX_DEPTH
+) -> list[ExtractedRecord]:
     """The records in a line, or in a part of a JSON document."""
-    text = entry.strip()
+    text = log_entry.strip()
     if '{""' in text:
         return [
             found
             for cell in _CSV_CELL.findall(text)
-            for found in unwrap_entry(cell.replace('""', '"'), depth - 1)
+            for found in extract_records_from_collector_entry(
+                cell.replace('""', '"'), max_depth - 1
+            )
         ]
     if not _JSON_START.match(text):
         prefix = _LINE_PREFIX.match(text)
@@ -176,9 +180,9 @@ def unwrap_entry(entry: str, depth: int = _MAX_DEPTH) -> list[ExtractedRecord]:
     try:
         value = _parse_json(text)
     except ValueError as error:
-        is_torn = _HASH_FIELD in text or (depth == _MAX_DEPTH and text.startswith('{"'))
+        is_torn = _HASH_FIELD in text or (max_depth == _MAX_DEPTH and text.startswith('{"'))
         return [ExtractedRecord({}, text, f"is incomplete: {error}")] if is_torn else []
-    return _find_records_in_json(value, text, depth)
+    return _find_records_in_json(value, text, max_depth)
 
 
 def _find_records_in_json(value: Any, text: str, depth: int) -> list[ExtractedRecord]:
@@ -190,16 +194,16 @@ def _find_records_in_json(value: Any, text: str, depth: int) -> list[ExtractedRe
             found
             for line in value.split("\n")
             if '{"' in line
-            for found in unwrap_entry(line, depth - 1)
+            for found in extract_records_from_collector_entry(line, depth - 1)
         ]
     if isinstance(value, list):
         return [found for item in value for found in _find_records_in_json(item, "", depth - 1)]
     if not isinstance(value, dict):
         return []
-    if not _is_record(value):
+    if not _is_decision_log_record(value):
         return _deduplicate_records(
             found
-            for member in _restore_google_cloud_time(value).values()
+            for member in _restore_google_cloud_timestamp(value).values()
             for found in _find_records_in_json(member, "", depth - 1)
         )
     if type(value) is _DictWithDuplicateKeys:
@@ -229,7 +233,7 @@ def _deduplicate_records(records: Iterable[ExtractedRecord]) -> list[ExtractedRe
     return found
 
 
-def _is_record(value: Json) -> bool:
+def _is_decision_log_record(value: Json) -> bool:
     """Checks several fields, so that renaming a single field cannot hide a record."""
     is_chained = "prev" in value and "hash" in value
     return is_chained or (
@@ -237,7 +241,7 @@ def _is_record(value: Json) -> bool:
     )
 
 
-def _restore_google_cloud_time(value: Json) -> Json:
+def _restore_google_cloud_timestamp(value: Json) -> Json:
     """Puts the time back into a record from Google Cloud, which stores it outside of the record and
     without trailing zeros.
     """
@@ -286,12 +290,12 @@ def _mark_duplicate_keys(pairs: list[tuple[str, Any]]) -> Json:
 _FAST_DECODER: Final = json.JSONDecoder(
     object_pairs_hook=_reject_duplicate_keys,
     parse_float=ExactNumber,
-    parse_constant=reject_json_constant,
+    parse_constant=reject_nan_and_infinity,
 )
 _DUPLICATE_MARKING_DECODER: Final = json.JSONDecoder(
     object_pairs_hook=_mark_duplicate_keys,
     parse_float=ExactNumber,
-    parse_constant=reject_json_constant,
+    parse_constant=reject_nan_and_infinity,
 )
 
 

@@ -98,7 +98,8 @@ def _split_json_document(text: io.TextIOWrapper, buffer: str) -> Iterator[str]:
             except (ValueError, RecursionError) as error:
                 misses += 1
                 if misses > _MAX_DEPTH or isinstance(error, RecursionError):
-                    position = len(buffer)  # The input is not JSON, or not a log
+                    # Skip the rest: the input is not JSON, or not a decision log
+                    position = len(buffer)
                     yield buffer[start : start + _MAX_DEPTH]
             else:
                 yield buffer[start:position]
@@ -108,7 +109,7 @@ def _join_split_lines(text: io.TextIOWrapper, line: str) -> Iterator[str]:
     """The lines of a log. Lines that Docker or containerd have split are joined again."""
     rest = ""
     while line:
-        piece = _parse_runtime_fragment(line, is_continuation=bool(rest))
+        piece = _parse_container_runtime_partial_line(line, is_continuation=bool(rest))
         if piece is None:
             yield from _RECORD_BOUNDARY.split(line) if '"}{"' in line else (line,)
         elif piece[1] or len(rest) > _CHUNK_CHARS:
@@ -121,7 +122,9 @@ def _join_split_lines(text: io.TextIOWrapper, line: str) -> Iterator[str]:
         yield rest
 
 
-def _parse_runtime_fragment(line: str, *, is_continuation: bool) -> tuple[str, bool] | None:
+def _parse_container_runtime_partial_line(
+    line: str, *, is_continuation: bool
+) -> tuple[str, bool] | None:
     """Extracts the process's stdout from a line of the container runtime's log, and says whether it
     ends a line. Returns None if this line was not split.
     """

@@ -20,7 +20,7 @@ _CHAIN_FIELDS: Final = frozenset({"time", "replica", "process", "seq", "prev", "
 
 
 def read_records(
-    entries: Iterable[str],
+    log_entries: Iterable[str],
     since: datetime = EARLIEST_TIME,
     *,
     approval_related_only: bool = False,
@@ -56,7 +56,7 @@ def read_records(
         )
 
     unread = 0
-    for found in extract_records(entries, can_skip_line):
+    for found in extract_records(log_entries, can_skip_line):
         if not found.members:
             unread += 1
         elif (

@@ -52,7 +52,7 @@ _MAX_EXACT_INTEGER: Final = 2**53  # A float cannot represent all larger integer
 
 
 def build_decision_record(
-    request: Request, answer: AdmissionAnswer, *, now: datetime, milliseconds: float
+    request: Request, admission_response: AdmissionAnswer, *, now: datetime, milliseconds: float
 ) -> dict[str, object]:
     """The log record of one admission response.
 
@@ -63,15 +63,15 @@ def build_decision_record(
     forge them.
     """
     return {
-        **answer.chain,
+        **admission_response.chain,
         **_build_request_fields(request, now),
-        "decision": "Allow" if answer.allowed else "Refuse",
-        "reason": answer.reason.value,
+        "decision": "Allow" if admission_response.allowed else "Refuse",
+        "reason": admission_response.reason.value,
         "milliseconds": round(milliseconds, 3),
     }
 
 
-def build_attempt_record(
+def build_record_of_undecided_write(
     request: Request, agent: Agent | None, *, now: datetime
 ) -> dict[str, object]:
     """The log record of a write request on which the webhook made no decision. It has no
@@ -84,7 +84,8 @@ def build_attempt_record(
         if agent
         else {}
     )
-    # Readers skip a record with an empty `changeRequest` without parsing it (reading.py).
+    # Set `changeRequest` to an empty string, so that log readers can skip this record without
+    # parsing it.
     return {**who, **_build_request_fields(request, now), "attempted": True, "changeRequest": ""}
 
 
@@ -126,7 +127,7 @@ def truncate_text(text: str) -> str:
     return text if len(text) <= _MAX_TEXT_LENGTH else text[:_MAX_TEXT_LENGTH]
 
 
-def build_start_record(*, now: datetime, version: str) -> dict[str, object]:
+def build_process_start_record(*, now: datetime, version: str) -> dict[str, object]:
     """The first record of a process."""
     return {"time": render_time_microseconds(now), "start": {"version": version}}
 
@@ -174,7 +175,8 @@ class HashChain:
     """
     ends: set[int] = field(default_factory=set)
     """The sequence numbers of records whose successor was not read yet."""
-    # Each page holds 16 hashes, because a dict of single hashes takes five times the memory.
+    # The record hashes are packed 16 to a bytearray, because a dict of single hashes takes five
+    # times the memory.
     _pages: dict[int, bytearray] = field(default_factory=dict)
 
     @property
@@ -194,21 +196,21 @@ class HashChain:
         page, start = self._pages.get(seq >> 4, b""), (seq & 15) * 32
         return page[start : start + 32].hex().replace(_EMPTY_HASH, "")
 
-    def add_record(self, seq: int, prev: str, digest: str, log_position: int) -> bool:
+    def add_record(self, seq: int, previous_hash: str, record_hash: str, log_position: int) -> bool:
         """Adds a record. Returns whether its hashes match those of its predecessor and successor."""
         start = (seq & 15) * 32
         self._pages.setdefault(seq >> 4, bytearray(16 * 32))[start : start + 32] = bytes.fromhex(
-            digest
+            record_hash
         )
         before = self.get_hash(seq - 1)
         if before:
             self.ends.remove(seq - 1)
         else:
-            self.awaited[seq - 1] = prev, log_position
+            self.awaited[seq - 1] = previous_hash, log_position
         if not self.get_hash(seq + 1):
             self.ends.add(seq)
-        follows = prev == before or (not before and seq > 0)
-        return self.awaited.pop(seq, (digest, 0))[0] == digest and follows
+        follows = previous_hash == before or (not before and seq > 0)
+        return self.awaited.pop(seq, (record_hash, 0))[0] == record_hash and follows
 
 
 @dataclass(slots=True)
@@ -224,7 +226,7 @@ class LogVerification:
     """The hash chains, keyed by REPLICA/PROCESS."""
 
 
-def verify_log(entries: Iterable[str]) -> LogVerification:
+def verify_log(log_entries: Iterable[str]) -> LogVerification:
     """Verifies the records of any number of processes, in any order.
 
     A chain may lack its first records (a rotated log), but must have no gaps.
@@ -258,7 +260,7 @@ def verify_log(entries: Iterable[str]) -> LogVerification:
         )
         return True
 
-    for found in extract_records(entries, verify_unmodified_line):
+    for found in extract_records(log_entries, verify_unmodified_line):
         result.records += 1
         result.added.update(found.added)
         add_error(_check_record(found, result, changed))
@@ -267,7 +269,9 @@ def verify_log(entries: Iterable[str]) -> LogVerification:
     return result
 
 
-def _check_record(record: ExtractedRecord, result: LogVerification, changed: set[str]) -> str:
+def _check_record(
+    record: ExtractedRecord, verification: LogVerification, tampered_record_hashes: set[str]
+) -> str:
     """Returns what is wrong with a record, or "" if it is valid."""
     members = (
         _normalize_numbers(record.members)
@@ -287,51 +291,53 @@ def _check_record(record: ExtractedRecord, result: LogVerification, changed: set
             return f"A record lacks {key!r}. It begins with {render_canonical_json(members)[:60]}"
     process, stated = f"{members['replica']}/{members['process']}", members["hash"]
     if _has_valid_hash(members):
-        return _check_chain_link(result, process, members["seq"], members["prev"], stated)
-    changed.add(stated)
+        return _check_chain_link(verification, process, members["seq"], members["prev"], stated)
+    tampered_record_hashes.add(stated)
     return f"Record {members['seq']} of {process} was changed: its content does not have the hash that it states."
 
 
 def _check_chain_link(
-    result: LogVerification, process: str, seq: int, prev: str, stated: str
+    verification: LogVerification, process: str, seq: int, previous_hash: str, stated_hash: str
 ) -> str:
     """Adds a record to its hash chain. Returns why it does not fit there, or "" if it does."""
-    chain = result.chains.setdefault(process, HashChain())
+    chain = verification.chains.setdefault(process, HashChain())
     if known := chain.get_hash(seq):
-        result.repeated += known == stated
+        verification.repeated += known == stated_hash
         return (
             ""
-            if known == stated
+            if known == stated_hash
             else f"Record {seq} of {process} is in the log twice, with different content: one of the two was forged."
         )
-    if not chain.add_record(seq, prev, stated, result.records):
+    if not chain.add_record(seq, previous_hash, stated_hash, verification.records):
         return f"Record {seq} of {process} breaks the hash chain with the record before or after it: one of them was changed or replaced."
     return ""
 
 
-def _find_chain_gaps(name: str, chain: HashChain, changed: set[str]) -> Iterator[tuple[int, str]]:
+def _find_chain_gaps(
+    chain_name: str, chain: HashChain, tampered_record_hashes: set[str]
+) -> Iterator[tuple[int, str]]:
     """Yields an error message for each gap, with the log position of the record after it.
 
     A modified record is not reported as a gap as well.
     """
     for end, last in zip(sorted(chain.ends), sorted(chain.awaited)[1:], strict=False):
         first, (prev, place) = end + 1, chain.awaited[last]
-        if prev not in changed:
+        if prev not in tampered_record_hashes:
             yield (
                 place,
-                f"Record {first} of {name} is missing."
+                f"Record {first} of {chain_name} is missing."
                 if first == last
-                else f"Records {first} to {last} of {name} are missing.",
+                else f"Records {first} to {last} of {chain_name} are missing.",
             )
 
 
-def _has_valid_hash(members: Json) -> bool:
+def _has_valid_hash(record_fields: Json) -> bool:
     """Whether a record's content matches its `hash` field.
 
     A log collector may have written 12.0 as 12, or 12 as 12.0.
     """
-    body = {key: value for key, value in members.items() if key != "hash"}
-    return members["hash"] in (
+    body = {key: value for key, value in record_fields.items() if key != "hash"}
+    return record_fields["hash"] in (
         _compute_sha256(render_canonical_json(body)),
         _compute_sha256(render_canonical_json(_normalize_numbers(body))),
     )

@@ -14,8 +14,8 @@ from typing import Final, NamedTuple
 from countersign.api.names import ANNOTATION_LOG
 from countersign.decision_log.record import HashChain
 
-# The pattern contains JSON's quotes. Text from agents has them escaped, so an agent cannot cause a
-# false alarm.
+# The pattern includes the JSON quotes around the annotation. Quotes in text from agents are
+# escaped, so an agent cannot fake a log hash and cause a false tampering alarm.
 _POSITION: Final = re.compile(re.escape(ANNOTATION_LOG) + r'": ?"([^":]+):([0-9]+):([0-9a-f]{64})"')
 
 
@@ -30,7 +30,7 @@ class Witness(NamedTuple):
     hash: str
 
 
-def parse_witnesses(lines: Iterable[str]) -> Iterator[Witness]:
+def parse_external_log_checkpoints(lines: Iterable[str]) -> Iterator[Witness]:
     """Extracts the log positions from ChangeRequests or from an API server's audit log, both given
     as JSON.
     """
@@ -39,17 +39,20 @@ def parse_witnesses(lines: Iterable[str]) -> Iterator[Witness]:
             yield Witness(number, chain, int(seq), digest)
 
 
-def find_witness_mismatches(
-    witnesses: Iterable[Witness], chains: Mapping[str, HashChain], *, is_complete: bool = True
+def find_checkpoints_contradicting_log(
+    external_checkpoints: Iterable[Witness],
+    hash_chains: Mapping[str, HashChain],
+    *,
+    is_complete_log: bool = True,
 ) -> Iterator[str]:
     """Yields an error message for each witness that contradicts an otherwise valid log.
 
-    If `is_complete` is False, older records may be missing (a rotated log).
+    If `is_complete_log` is False, older records may be missing (a rotated log).
     """
-    for witness in witnesses:
-        chain = chains.get(witness.chain)
+    for witness in external_checkpoints:
+        chain = hash_chains.get(witness.chain)
         if (chain and chain.get_hash(witness.seq) == witness.hash) or (
-            not is_complete and (not chain or witness.seq < chain.first_seq)
+            not is_complete_log and (not chain or witness.seq < chain.first_seq)
         ):
             continue
         named = (

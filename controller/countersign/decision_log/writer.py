@@ -9,7 +9,7 @@ import select
 from collections.abc import Mapping
 from typing import Final
 
-from countersign.decision_log.record import ChainHead, build_start_record
+from countersign.decision_log.record import ChainHead, build_process_start_record
 from countersign.kube.api import Clock
 
 STDOUT: Final = 1
@@ -43,7 +43,7 @@ class StreamDecisionLog:
         self._patience = patience
         self._link = ChainHead(replica=replica, process=secrets.token_hex(8))
         self._torn = False
-        self.append(build_start_record(now=clock.now(), version=version))
+        self.append(build_process_start_record(now=clock.now(), version=version))
 
     @property
     def position(self) -> str:

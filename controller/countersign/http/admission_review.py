@@ -40,7 +40,7 @@ class InvalidReviewError(CountersignError):
 
 
 # Reviewers can only approve names of up to 512 characters. This limit is higher, but still keeps
-# forged reviews from filling the decision log.
+# forged AdmissionReviews from filling the decision log.
 _NonEmpty = Annotated[str, msgspec.Meta(min_length=1, max_length=4096)]
 _Text = Annotated[str, msgspec.Meta(max_length=4096)]
 _Uid = Annotated[str, msgspec.Meta(min_length=1, max_length=256)]
@@ -193,7 +193,7 @@ class _Response(msgspec.Struct, frozen=True, gc=False, rename="camel", omit_defa
     warnings: list[str] | None = None
     audit_annotations: dict[str, str] | None = None
     patch_type: str | None = None
-    patch: bytes | None = None  # written as base64
+    patch: bytes | None = None  # msgspec encodes these bytes as base64
 
 
 class _ResponseReview(msgspec.Struct, frozen=True, gc=False, rename="camel"):
@@ -270,14 +270,15 @@ def _build_failure_status(answer: AdmissionAnswer) -> _Status:
     return _Status(
         code=answer.code,
         reason=_REASONS.get(answer.code, "Forbidden"),
-        message=_replace_misleading_phrases(answer.message),
+        message=_reword_phrases_that_mislead_clients(answer.message),
         status="Failure",
         details=_Details(causes) if causes else None,
     )
 
 
-def _replace_misleading_phrases(text: str) -> str:
-    # Search for the last word first, which is a hundred times faster than the regular expressions.
+def _reword_phrases_that_mislead_clients(text: str) -> str:
+    # Search for each phrase's last word first, which is a hundred times faster than the regular
+    # expressions.
     folded = text.casefold()
     for last, (words, others) in _MISLEADING_PHRASES.items():
         if last in folded:
@@ -289,7 +290,9 @@ def _sanitize_warnings(warnings: Iterable[str]) -> list[str]:
     """Make each warning a single line, drop duplicates, and stay within the API server's limits."""
     selected: list[str] = []
     remaining = MAX_WARNINGS
-    lines = (_replace_misleading_phrases(_CONTROL.sub(" ", text).strip()) for text in warnings)
+    lines = (
+        _reword_phrases_that_mislead_clients(_CONTROL.sub(" ", text).strip()) for text in warnings
+    )
     for line in dict.fromkeys(
         line if len(line) <= MAX_WARNING else line[: MAX_WARNING - 1] + "…" for line in lines
     ):

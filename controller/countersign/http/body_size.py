@@ -2,12 +2,13 @@
 
 from typing import Final
 
-_CONTAINER_BYTES: Final = 250  # one parsed object or list, with its copy for a digest
+# the estimated memory of one parsed JSON object or list, including the copy that is made to hash it
+_CONTAINER_BYTES: Final = 250
 _MAX_FAST_COUNT: Final = 50_000
 _CHUNK_BYTES: Final = 65_536
 
 
-def measure_text(chunk: bytes) -> int:
+def measure_unescaped_json_length(chunk: bytes) -> int:
     """The length, with each escape counted as one character.
 
     The API server writes `<`, `>` and `&` as six characters, so a review may be longer than the
@@ -34,7 +35,7 @@ def _count_brackets(body: bytes) -> int:
 def _count_brackets_outside_strings(body: bytes) -> int:
     unescaped, count, in_string = body.replace(b"\\\\", b"").replace(b'\\"', b""), 0, 0
     for start in range(0, len(unescaped), _CHUNK_BYTES):
-        # The parts lie alternately outside and inside of strings.
+        # After splitting at quotes, the parts lie alternately outside and inside of JSON strings.
         parts = unescaped[start : start + _CHUNK_BYTES].split(b'"')
         count += _count_brackets(b"".join(parts[in_string::2]))
         in_string = (in_string + len(parts) - 1) % 2

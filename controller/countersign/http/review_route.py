@@ -17,7 +17,7 @@ from starlette.convertors import PathConvertor, register_url_convertor
 
 from countersign.api.names import MANUAL
 from countersign.http.admission_review import MAX_REVIEW_BYTES, InvalidReviewError
-from countersign.http.body_size import estimate_parsed_bytes, measure_text
+from countersign.http.body_size import estimate_parsed_bytes, measure_unescaped_json_length
 from countersign.http.server import Connection
 
 MAX_BODIES_BYTES: Final = 128 * 1024 * 1024
@@ -60,7 +60,7 @@ class ReviewLimits:
     """The memory that the bodies in progress take."""
 
 
-def create_review_router(counters: EndpointCounters | None = None) -> APIRouter:
+def create_admission_review_router(counters: EndpointCounters | None = None) -> APIRouter:
     """A router whose routes are ReviewRoutes, and count their requests in `counters`."""
     return APIRouter(route_class=type("ReviewRoute", (ReviewRoute,), {"counters": counters}))
 
@@ -90,11 +90,11 @@ class ReviewRoute(APIRoute):
     def get_route_handler(self) -> _Handler:
         call_endpoint, counters = super().get_route_handler(), self.counters
 
-        async def handle_review(request: Request) -> Response:
+        async def handle_admission_review(request: Request) -> Response:
             if counters is not None:
                 counters.count_request()
             try:
-                response = await _call_within_limits(call_endpoint, request)
+                response = await _call_with_time_and_memory_limits(call_endpoint, request)
             except InvalidReviewError as error:
                 if counters is not None:
                     counters.count_malformed_request(error.status)
@@ -104,10 +104,10 @@ class ReviewRoute(APIRoute):
                 response.headers["connection"] = "close"
             return response
 
-        return handle_review
+        return handle_admission_review
 
 
-async def _call_within_limits(call_endpoint: _Handler, request: Request) -> Response:
+async def _call_with_time_and_memory_limits(call_endpoint: _Handler, request: Request) -> Response:
     limits: ReviewLimits = request.app.state.review_limits
     _check_client_certificate(_get_connection(request), limits.callers)
     memory = _MemoryReservation(limits)
@@ -130,14 +130,15 @@ def _get_connection(request: Request) -> Connection:
     return connection
 
 
-def _check_client_certificate(connection: Connection, callers: frozenset[str]) -> None:
+def _check_client_certificate(connection: Connection, allowed_common_names: frozenset[str]) -> None:
     name = connection.client_name
-    if not callers or name in callers:
+    if not allowed_common_names or name in allowed_common_names:
         return
     presented = f"the certificate of {name[:64]!a}" if name else "no client certificate"
     raise InvalidReviewError(
         f"Countersign only accepts reviews from the API server, and this connection shows {presented} ({MANUAL}webhook-hardening.md).",
-        HTTPStatus.FORBIDDEN,  # not 401, whose text the API server does not pass on
+        # answer 403 rather than 401, because the API server does not pass on the text of a 401
+        HTTPStatus.FORBIDDEN,
     )
 
 
@@ -174,8 +175,9 @@ async def _receive_body(request: Request, memory: _MemoryReservation) -> bytes:
         message = await request.receive()
         connection.record_activity()
         chunks.append(message.get("body", b""))
-        memory.reserve(2 * len(chunks[-1]))  # once for the chunks, once for the joined body
-        size += measure_text(chunks[-1])
+        # reserve twice the size: once for the chunks, once for the joined body
+        memory.reserve(2 * len(chunks[-1]))
+        size += measure_unescaped_json_length(chunks[-1])
         if size > MAX_REVIEW_BYTES:
             raise InvalidReviewError(
                 f"No API server sends more than {MAX_REVIEW_BYTES} bytes.",

@@ -27,7 +27,7 @@ never retries a POST on a closed one.
 """
 
 MAX_CONNECTIONS: Final = 500
-# together with MAX_CONNECTIONS, this stays below 1024, the usual limit of open files
+# the listen backlog plus MAX_CONNECTIONS stays below 1024, the usual limit of open files
 BACKLOG: Final = 128
 
 SHUTDOWN_TIMEOUT: Final = 9
@@ -61,7 +61,7 @@ class HttpServer(uvicorn.Server):
         self.open: set[Connection] = set()
         config = uvicorn.Config(
             app,
-            http=partial(AcceptProtocol, self),  # type: ignore[arg-type]  # uvicorn only calls it, so a factory works too
+            http=partial(AcceptProtocol, self),  # type: ignore[arg-type]  # uvicorn expects a protocol class but only calls it, so a factory works too
             ws="none",
             lifespan="off",
             log_config=None,
@@ -118,8 +118,8 @@ class Connection(HttpToolsProtocol):
         self._unread = 0
         self._idle_since = time.monotonic()
 
-    def start_handshake(self, connected: socket.socket) -> None:
-        self._socket = connected
+    def start_handshake(self, client_socket: socket.socket) -> None:
+        self._socket = client_socket
         self.web.open.add(self)
         if len(self.web.open) > self.web.most:
             min(self.web.open, key=lambda each: each._idle_since)._close_connection()  # noqa: SLF001  (others of our own)
@@ -134,7 +134,7 @@ class Connection(HttpToolsProtocol):
                 ssl=self.web.context,
                 ssl_shutdown_timeout=1.0 if self.web.context else None,
             )
-        except OSError:  # this includes ssl.SSLError
+        except OSError:  # OSError includes ssl.SSLError
             self._close_connection()
 
     def _close_when_idle(self) -> None:
@@ -145,14 +145,14 @@ class Connection(HttpToolsProtocol):
             self._close_connection()
 
     def _close_connection(self) -> None:
-        self._unregister()
+        self._remove_from_open_connections()
         if self._tls is not None:
             self._tls.abort()
         else:
             with suppress(OSError):  # the socket is already closed
                 self._socket.shutdown(socket.SHUT_RDWR)
 
-    def _unregister(self) -> None:
+    def _remove_from_open_connections(self) -> None:
         self._timer.cancel()
         self.web.open.discard(self)
 
@@ -169,7 +169,7 @@ class Connection(HttpToolsProtocol):
         super().data_received(data)
 
     def connection_lost(self, exc: Exception | None) -> None:
-        self._unregister()
+        self._remove_from_open_connections()
         super().connection_lost(exc)
 
 

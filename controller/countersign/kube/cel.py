@@ -38,9 +38,9 @@ def _escape_character(char: str) -> str:
     if char in _SHORT_ESCAPES:
         return _SHORT_ESCAPES[char]
     code = ord(char)
-    if 0xD800 <= code <= 0xDFFF:  # noqa: PLR2004  # the surrogates of Unicode
+    if 0xD800 <= code <= 0xDFFF:  # noqa: PLR2004  # the range of Unicode surrogate code points
         raise ValueError(f"a text holds the lone surrogate U+{code:04X}")
-    return f"\\u{code:04x}" if code <= 0xFFFF else f"\\U{code:08x}"  # noqa: PLR2004  # the basic plane of Unicode
+    return f"\\u{code:04x}" if code <= 0xFFFF else f"\\U{code:08x}"  # noqa: PLR2004  # 0xFFFF ends Unicode's Basic Multilingual Plane
 
 
 def quote_string_list(values: Iterable[str]) -> str:
@@ -48,18 +48,20 @@ def quote_string_list(values: Iterable[str]) -> str:
     return "[" + ", ".join(quote_string(value) for value in values) + "]"
 
 
-def build_lookup_table(rows: Mapping[str, Iterable[str]]) -> str:
-    """Build a CEL string for `build_table_lookup`, with one line for each key and its values.
+def build_cel_lookup_table(values_by_key: Mapping[str, Iterable[str]]) -> str:
+    """Build a CEL string for `build_cel_table_lookup`, with one line for each key and its values.
 
     Keys and values must not contain tabs or line breaks.
 
     The API server compiles one long literal ten times faster than a thousand short ones.
     """
-    return quote_string("".join("\t".join((f"\n{key}", *values)) for key, values in rows.items()))
+    return quote_string(
+        "".join("\t".join((f"\n{key}", *values)) for key, values in values_by_key.items())
+    )
 
 
-def build_table_lookup(table: str, key: str, default: str = "[]") -> str:
-    """A CEL expression for the list of a key's values in a table from `build_lookup_table`."""
+def build_cel_table_lookup(table: str, key: str, default: str = "[]") -> str:
+    """A CEL expression for the list of a key's values in a table from `build_cel_lookup_table`."""
     begins = f'"\\n" + {key} + "\\t"'
     return f'({table}.contains({begins}) ? {table}.split({begins}, 2)[1].split("\\n", 2)[0].split("\\t") : {default})'
 

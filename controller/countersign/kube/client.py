@@ -34,7 +34,8 @@ from countersign.kube.trust import allow_legacy_ca_certificates
 MAX_PAGE_OBJECTS: Final = 250
 """The maximum number of objects in one page of a list."""
 
-# The size limit of a page with more than one object. Parsed JSON takes twelve times as much memory.
+# The size limit of one page of a list response, unless it has only one object. Parsed JSON takes
+# twelve times as much memory.
 _MAX_PAGE_BYTES: Final = 2_000_000
 _WATCH_CACHE_QUERY: Final = {"resourceVersion": "1", "resourceVersionMatch": "NotOlderThan"}
 """Without these parameters, the API server waits until its cache has all earlier writes. It asks
@@ -145,7 +146,8 @@ class KubernetesApi:
             if not following:
                 return
             rest = {"continue": following}
-            # free them before the next page: one object may take a third of our memory
+            # Free this page before fetching the next, since one object may take a third of the
+            # process's memory.
             del page, objects
             limit = min(limit * 2, MAX_PAGE_OBJECTS)
 
@@ -193,7 +195,8 @@ class KubernetesApi:
             "resourceVersion": resource_version,
             "timeoutSeconds": str(seconds),
         }
-        most = seconds + 5.0  # the server ends the watch before this timeout
+        # our timeout is longer than the watch's, so that the server ends the watch first
+        most = seconds + 5.0
         response = await self._send_with_retry(
             "GET", path, query=query, accept=accept, timeout=most
         )
@@ -281,12 +284,12 @@ class KubernetesApi:
             else failure
         )
 
-    def _update_clock_skew(self, date: str) -> None:
-        if self._clock is None or not date:
+    def _update_clock_skew(self, date_header: str) -> None:
+        if self._clock is None or not date_header:
             return
         try:
-            self.clock_ahead = self._clock.now() - parsedate_to_datetime(date)
-        except (ValueError, TypeError):  # TypeError: a date without a zone
+            self.clock_ahead = self._clock.now() - parsedate_to_datetime(date_header)
+        except (ValueError, TypeError):  # a date without a time zone raises TypeError
             return
 
     async def _load_token(self) -> str:

@@ -32,7 +32,7 @@ def parse_json(raw: bytes | bytearray | str) -> Any:
     Raises ValueError for invalid JSON, and also for JSON that is nested too deeply.
     """
     try:
-        return json.loads(raw, parse_float=ExactNumber, parse_constant=reject_json_constant)
+        return json.loads(raw, parse_float=ExactNumber, parse_constant=reject_nan_and_infinity)
     except RecursionError as error:
         raise ValueError("JSON is nested too deeply") from error
 
@@ -103,5 +103,5 @@ def get_namespaced_name(document: JsonObject | None) -> str:
     return f"{get_namespace(document)}/{get_name(document)}"
 
 
-def reject_json_constant(name: str) -> Any:
+def reject_nan_and_infinity(name: str) -> Any:
     raise ValueError(f"{name} is not JSON")

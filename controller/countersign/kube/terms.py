@@ -69,7 +69,7 @@ class CelTerm:
             lambda scope: self.evaluate(scope).startswith(prefixes),
         )
 
-    def take_before(self, separator: str) -> "CelTerm":
+    def take_text_before(self, separator: str) -> "CelTerm":
         return CelTerm(
             f"{self.cel}.split({quote_string(separator)})[0]",
             lambda scope: self.evaluate(scope).partition(separator)[0],
@@ -88,11 +88,15 @@ class CelTerm:
             ),
         )
 
-    def bind_as(self, name: str, test: Callable[["CelTerm"], "CelTerm"]) -> "CelTerm":
+    def bind_to_cel_variable(
+        self, name: str, build_expression: Callable[["CelTerm"], "CelTerm"]
+    ) -> "CelTerm":
         """Bind this value to a variable, so that the test can use it several times without
         repeating its CEL text.
         """
-        return CelTerm(f"[{self.cel}]", lambda scope: [self.evaluate(scope)]).exists(name, test)
+        return CelTerm(f"[{self.cel}]", lambda scope: [self.evaluate(scope)]).exists(
+            name, build_expression
+        )
 
     def if_else(self, if_true: object, if_false: object) -> "CelTerm":
         one, other = make_constant_term(if_true), make_constant_term(if_false)

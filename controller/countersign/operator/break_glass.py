@@ -56,37 +56,37 @@ class BreakGlassReconciler:
         self._announced: BreakGlass | None = None
         self._is_broken = False
 
-    async def reconcile(self, snapshot: Snapshot) -> None:
-        default, now = snapshot.default_environment, self._clock.now()
+    async def reconcile(self, cluster_state: Snapshot) -> None:
+        default, now = cluster_state.default_environment, self._clock.now()
         glass = default.glass if default is not None else None
-        is_broken = is_break_glass_active(snapshot, now)
+        is_broken = is_break_glass_active(cluster_state, now)
         self._metrics.set_break_glass(is_broken)
         is_ahead = glass is not None and now < glass.since
         if default is not None and glass is not None and is_ahead and glass != self._announced:
-            await self._report_break_glass(
-                snapshot,
+            await self._report_break_glass_event(
+                cluster_state,
                 default,
                 "GlassAnnounced",
                 f"{describe_break_glass(glass)}. To cancel it, run this before it begins:",
                 _CANCEL_COMMAND,
             )
         if default is not None and glass is not None and is_broken and not self._is_broken:
-            await self._report_break_glass(
-                snapshot, default, "GlassBroken", f"{describe_break_glass(glass)}."
+            await self._report_break_glass_event(
+                cluster_state, default, "GlassBroken", f"{describe_break_glass(glass)}."
             )
         if default is not None and self._is_broken and not is_broken:
-            await self._report_break_glass(
-                snapshot,
+            await self._report_break_glass_event(
+                cluster_state,
                 default,
                 "GlassWhole",
                 "Break-glass has ended. Protected changes require approval again.",
             )
         self._announced, self._is_broken = glass, is_broken
 
-    async def _report_break_glass(
+    async def _report_break_glass_event(
         self,
-        snapshot: Snapshot,
-        default: ProtectedEnvironment,
+        cluster_state: Snapshot,
+        default_environment: ProtectedEnvironment,
         reason: str,
         message: str,
         *command: str,
@@ -95,17 +95,21 @@ class BreakGlassReconciler:
         append_log_record(self._records, self._clock, glass={"state": reason, "what": sentence})
         self._notify_all(
             Notification(
-                f"{_TITLES[reason]} on {escape_markup(snapshot.cluster.name)}",
+                f"{_TITLES[reason]} on {escape_markup(cluster_state.cluster.name)}",
                 "\n".join([escape_markup(message), *command]),
             )
         )
         await self._event_recorder.record_event(
-            build_environment_event(DEFAULT_ENVIRONMENT, default.meta.uid, reason, sentence)
+            build_environment_event(
+                DEFAULT_ENVIRONMENT, default_environment.meta.uid, reason, sentence
+            )
         )
 
 
-def build_break_glass_condition(default: ProtectedEnvironment, now: datetime) -> Condition:
-    glass = default.glass
+def build_break_glass_condition(
+    default_environment: ProtectedEnvironment, now: datetime
+) -> Condition:
+    glass = default_environment.glass
     if glass is not None and now < glass.since:
         return Condition(
             "GlassBroken",

@@ -100,14 +100,14 @@ class CertificateRotator:
         except (ApiError, UnusableCertificateError) as error:
             if isinstance(error, ApiError) and not error.status:
                 raise  # The API server did not respond, so the certificate's state is unknown
-            self._set_condition(
+            self._set_certificate_condition(
                 0,
                 f"The certificate in the Secret {self._secret_name} cannot be served to clients of {self._name}: {error}",
             )
             self._authority = None
             return encode_pem_bundle(await read_ca_bundle(self._api))
         ends, authority = chain[0].not_valid_after_utc, chain[-1]
-        self._set_condition(
+        self._set_certificate_condition(
             ends.timestamp(), f"The webhook's certificate is valid until {ends:%Y-%m-%d}."
         )
         live = await read_ca_bundle(self._api)
@@ -118,7 +118,7 @@ class CertificateRotator:
         former = [each for each in live if each != authority and each.not_valid_after_utc > now]
         return encode_pem_bundle([authority, *former[:_MAX_PREVIOUS_CAS]])
 
-    def _set_condition(self, expires_at: float, message: str) -> None:
+    def _set_certificate_condition(self, expires_at: float, message: str) -> None:
         if not expires_at and message != self._condition.message:
             _log.error("%s", message)
         self._metrics.set_certificate_expiry(expires_at)

@@ -18,7 +18,7 @@ from countersign.kube.api import Api, Clock, ConflictError, NotFoundError
 from countersign.kube.document import JsonObject, get_list, get_mapping, get_name, get_string
 
 _COLLECTION: Final = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
-_RECHECK_INTERVAL: Final = 10.0  # seconds
+_RECHECK_INTERVAL: Final = 10.0  # seconds between checks of the CRDs
 _MERGED_METADATA: Final = ("labels", "annotations")
 
 _log = logging.getLogger(__name__)
@@ -41,19 +41,19 @@ class CrdReconciler:
         ):
             self._in_sync_until = now + _RECHECK_INTERVAL
 
-    async def _sync_crd(self, wanted: dict[str, Any]) -> bool:
+    async def _sync_crd(self, desired_crd: dict[str, Any]) -> bool:
         """Create or update one CRD. Return False if the caller must check it again, because it was
         just updated or somebody else wrote it at the same time.
         """
-        name = str(wanted["metadata"]["name"])
+        name = str(desired_crd["metadata"]["name"])
         try:
             live = await self._api.get(f"{_COLLECTION}/{name}")
         except NotFoundError:
-            await self._api.create(_COLLECTION, wanted)
+            await self._api.create(_COLLECTION, desired_crd)
             return True
-        if live.get("spec") == wanted["spec"]:
+        if live.get("spec") == desired_crd["spec"]:
             return await self._release_managed_fields(live)
-        own = wanted["metadata"]
+        own = desired_crd["metadata"]
         metadata = {
             key: {**get_mapping(live, "metadata", key), **own[key]} for key in _MERGED_METADATA
         }
@@ -61,7 +61,7 @@ class CrdReconciler:
             await self._api.replace(
                 f"{_COLLECTION}/{name}",
                 {
-                    **wanted,
+                    **desired_crd,
                     "metadata": {
                         **metadata,
                         "name": name,
@@ -74,13 +74,13 @@ class CrdReconciler:
         _log.warning("updated the CustomResourceDefinition %s to this version", name)
         return False
 
-    async def _release_managed_fields(self, live: JsonObject) -> bool:
+    async def _release_managed_fields(self, live_crd: JsonObject) -> bool:
         """Remove the managedFields entries that came from updates, since they would make Helm's
         apply conflict.
 
         Return False if the caller must check the CRD again.
         """
-        owners = get_list(live, "metadata", "managedFields")
+        owners = get_list(live_crd, "metadata", "managedFields")
         remaining = [
             owner
             for owner in owners
@@ -90,10 +90,10 @@ class CrdReconciler:
             return True
         if remaining:  # the API server ignores an empty managedFields list
             try:
-                name = get_name(live)
+                name = get_name(live_crd)
                 await self._api.replace(
                     f"{_COLLECTION}/{name}",
-                    {**live, "metadata": {**live["metadata"], "managedFields": remaining}},
+                    {**live_crd, "metadata": {**live_crd["metadata"], "managedFields": remaining}},
                 )
             except ConflictError:
                 return False

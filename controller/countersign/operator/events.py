@@ -11,7 +11,7 @@ from countersign.operator.reports import KubernetesEvent
 
 _log = logging.getLogger(__name__)
 
-_CLUSTER_NAMESPACE: Final = "default"  # for Events on cluster-scoped objects
+_CLUSTER_NAMESPACE: Final = "default"  # the namespace for Events about cluster-scoped objects
 _MAX_MESSAGE_LENGTH: Final = 1024  # The limit in Kubernetes' validation of core/v1 Events
 
 

@@ -117,7 +117,8 @@ class LeaderElector:
         A renewal may use all the time that is left until RENEW_DEADLINE. With a shorter timeout, a
         slow API server would make the operator exit, and would then have to start a new one.
         """
-        call_timeout = timeout / 2  # half for the read, half for the write
+        # half of the timeout is for reading the Lease, and half for writing it
+        call_timeout = timeout / 2
         try:
             try:
                 lease = await self._api.get(self._path, timeout=call_timeout)

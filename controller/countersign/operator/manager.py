@@ -37,7 +37,7 @@ ReconcileStep = Callable[[], Awaitable[datetime | None]]
 
 
 class Reconciler(Protocol):
-    async def reconcile(self, snapshot: Snapshot) -> datetime | None:
+    async def reconcile(self, cluster_state: Snapshot) -> datetime | None:
         """Reconcile once. Return when to run again, or None. Raises CountersignError."""
 
 
@@ -104,8 +104,8 @@ class ReconcileLoop:
         now = self._clock.now()
         self._metrics.count_reconcile(self._name, succeeded=not errors, timestamp=now.timestamp())
         if errors:
-            # Back off, but never longer than after a success: the failed pass may have left an
-            # admission policy unrestored.
+            # Back off, but never wait longer than after a success: the failed reconcile may have
+            # left a tampered admission policy unrepaired.
             self._failures += 1
             return float(min(PERIOD, _SHORTEST_PAUSE * 2 ** min(self._failures, 10)))
         self._failures = 0

@@ -103,8 +103,8 @@ class OperatorMetrics:
     def set_leader(self, is_leader: bool) -> None:
         self._leading.set(1 if is_leader else 0)
 
-    def count_repair(self, admission_object: str, change: str) -> None:
-        self._repairs.labels(admission_object, change).inc()
+    def count_tampering_repair(self, admission_object: str, tampering_kind: str) -> None:
+        self._repairs.labels(admission_object, tampering_kind).inc()
 
     def set_lockdown(self, is_locked: bool) -> None:
         self._locked.set(1 if is_locked else 0)
@@ -118,25 +118,25 @@ class OperatorMetrics:
     def set_history_unwritable(self, is_unwritable: bool) -> None:
         self._history_unwritable.set(1 if is_unwritable else 0)
 
-    def count_namespace_unprotected(self, environment: str) -> None:
+    def count_namespace_losing_protection(self, environment: str) -> None:
         self._left.labels(environment).inc()
 
     def count_protection_weakened(self, kind: str) -> None:
         self._weakened.labels(kind).inc()
 
-    def set_agent_postures(self, has_no_bypass: Mapping[str, bool]) -> None:
+    def set_agents_without_bypass(self, has_no_bypass: Mapping[str, bool]) -> None:
         self._agent_no_bypass.clear()
         for agent, holds in has_no_bypass.items():
             self._agent_no_bypass.labels(agent).set(1 if holds else 0)
 
-    def set_suspended_agents(self, in_force: Mapping[str, bool]) -> None:
+    def set_suspended_agents(self, is_enforced_by_agent: Mapping[str, bool]) -> None:
         self._suspended.clear()
-        for agent, holds in in_force.items():
+        for agent, holds in is_enforced_by_agent.items():
             self._suspended.labels(agent).set(1 if holds else 0)
 
-    def set_quorum_satisfiable(self, environments: Mapping[str, bool]) -> None:
+    def set_has_enough_reviewers(self, has_enough_by_environment: Mapping[str, bool]) -> None:
         self._satisfiable.clear()
-        for environment, holds in environments.items():
+        for environment, holds in has_enough_by_environment.items():
             self._satisfiable.labels(environment).set(1 if holds else 0)
 
     def set_certificate_expiry(self, expires_at: float) -> None:
@@ -146,7 +146,7 @@ class OperatorMetrics:
     def count_notification(self, *, sent: bool) -> None:
         self._notifications.labels("sent" if sent else "failed").inc()
 
-    def set_failing_addresses(self, count: int) -> None:
+    def set_failing_notification_urls(self, count: int) -> None:
         self._failing.set(count)
 
     def count_reconcile(self, loop: str, *, succeeded: bool, timestamp: float) -> None:

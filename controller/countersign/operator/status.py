@@ -46,20 +46,20 @@ class StatusWriter:
     def _cache_status(self, plural: str, name: str, uid: str, status: JsonObject) -> None:
         self._seen[plural][name] = (uid, render_canonical_json(status).encode())
 
-    async def write_status(self, report: StatusReport) -> bool:
+    async def write_status(self, status_update: StatusReport) -> bool:
         """Writes the status if it changed. Returns False if it did not, or if the object no longer
         exists. Raises ApiError.
 
         Conditions that the report does not mention are preserved, because several reconcilers
         report on one object.
         """
-        meta = report.meta
-        old = self.get_cached_status(report.plural, meta.name, meta.uid)
+        meta = status_update.meta
+        old = self.get_cached_status(status_update.plural, meta.name, meta.uid)
         new = truncate_status(
-            report.plural,
+            status_update.plural,
             {
-                **report.fields,
-                "conditions": self._merge_conditions(old, report),
+                **status_update.fields,
+                "conditions": self._merge_conditions(old, status_update),
                 "observedGeneration": meta.generation,
             },
         )
@@ -68,33 +68,38 @@ class StatusWriter:
         body = {"metadata": {"uid": meta.uid}, "status": new}
         # Cache the status before writing it: another reconciler may report at the same time, and
         # must not remove these conditions.
-        self._cache_status(report.plural, meta.name, meta.uid, {**old, **new})
+        self._cache_status(status_update.plural, meta.name, meta.uid, {**old, **new})
         try:
-            answer = await self._api.patch(f"{API_ROOT}/{report.plural}/{meta.name}/status", body)
+            answer = await self._api.patch(
+                f"{API_ROOT}/{status_update.plural}/{meta.name}/status", body
+            )
         # The object was deleted, recreated under the same name, or changed concurrently.
         except (NotFoundError, ConflictError):
-            self._cache_status(report.plural, meta.name, meta.uid, old)
+            self._cache_status(status_update.plural, meta.name, meta.uid, old)
             return False
         except ApiError:
-            self._cache_status(report.plural, meta.name, meta.uid, old)
+            self._cache_status(status_update.plural, meta.name, meta.uid, old)
             raise
-        self.handle_watch_event(report.plural, "MODIFIED", answer)
+        self.handle_watch_event(status_update.plural, "MODIFIED", answer)
         return True
 
-    def _merge_conditions(self, old: JsonObject, report: StatusReport) -> list[JsonObject]:
+    def _merge_conditions(
+        self, old_status: JsonObject, status_update: StatusReport
+    ) -> list[JsonObject]:
         before = {
-            get_string(condition, "type"): condition for condition in get_list(old, "conditions")
+            get_string(condition, "type"): condition
+            for condition in get_list(old_status, "conditions")
         }
         now = {
             condition.type: self._render_condition(
-                before.get(condition.type, {}), condition, report.meta.generation
+                before.get(condition.type, {}), condition, status_update.meta.generation
             )
-            for condition in report.conditions
+            for condition in status_update.conditions
         }
         stay = [
             now.pop(kind, previous)
             for kind, previous in before.items()
-            if kind not in report.removed
+            if kind not in status_update.removed
         ]
         return stay + list(now.values())
 

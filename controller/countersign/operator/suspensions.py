@@ -12,7 +12,7 @@ from typing import Final
 from countersign.api import sentences
 from countersign.api.names import API_ROOT, GROUP, VERSION
 from countersign.api.outcomes import Outcome
-from countersign.api.status import read_condition, read_conditions, read_progress
+from countersign.api.status import read_change_request_progress, read_condition, read_conditions
 from countersign.api.status_types import StatusCondition
 from countersign.api.suspension import (
     CONDITION,
@@ -82,15 +82,15 @@ class SuspensionReconciler:
         self._seen: set[str] | None = None
         """The agents that this process has seen with a suspension."""
 
-    async def reconcile(self, snapshot: Snapshot) -> datetime | None:
+    async def reconcile(self, cluster_state: Snapshot) -> datetime | None:
         """Check and report each suspension. Return when to check again while one is still loading.
         Raises ApiError.
         """
-        concerned = self._find_affected_identities(snapshot)
-        # Update the change requests first, since nothing would lead back to them once a suspension
-        # is removed.
-        await self._update_request_conditions(
-            snapshot, {each.meta.name: each for each in concerned}
+        concerned = self._find_identities_with_suspension(cluster_state)
+        # Update the change requests' conditions first: once an agent's suspension is removed, the
+        # operator would no longer find the change requests that mention it.
+        await self._mark_requests_of_suspended_agents(
+            cluster_state, {each.meta.name: each for each in concerned}
         )
         in_force: dict[str, bool] = {}
         waited, self._waiting = self._waiting, {}
@@ -102,29 +102,31 @@ class SuspensionReconciler:
             if identity.suspension:
                 in_force[identity.meta.name] = is_loaded
             if suspension is None or is_loaded == bool(identity.suspension):
-                await self._report_settled_state(identity, snapshot.cluster.name)
+                await self._report_suspension_started_or_ended(identity, cluster_state.cluster.name)
                 continue
             key = (identity.meta.uid, suspension.id)
             self._waiting[key] = waited.get(key, self._clock.monotonic())
-            if identity.suspension and self._has_load_timed_out(self._waiting[key]):
-                await self._report_condition(
-                    identity, _build_unenforced_condition(suspension), snapshot.cluster.name
+            if identity.suspension and self._has_policy_load_timed_out(self._waiting[key]):
+                await self._write_suspended_condition(
+                    identity,
+                    _build_suspension_unenforced_condition(suspension),
+                    cluster_state.cluster.name,
                 )
         self._metrics.set_suspended_agents(in_force)
         if not concerned:
             self._announced.clear()
             self._latest.clear()
-        is_soon = not all(map(self._has_load_timed_out, self._waiting.values()))
+        is_soon = not all(map(self._has_policy_load_timed_out, self._waiting.values()))
         return self._clock.now() + POLL if is_soon else None
 
-    def _find_affected_identities(self, snapshot: Snapshot) -> list[AgentIdentity]:
+    def _find_identities_with_suspension(self, cluster_state: Snapshot) -> list[AgentIdentity]:
         """The AgentIdentities that have a suspension, or the condition `Suspended`.
 
         Reading a condition is slow, so only the first pass reads those of all identities.
         """
         found = [
             each
-            for name, each in snapshot.identities.items()
+            for name, each in cluster_state.identities.items()
             if each.suspension
             or each.ended_suspension
             or (
@@ -133,10 +135,10 @@ class SuspensionReconciler:
             )
         ]
         self._seen = {*(self._seen or ()), *(each.meta.name for each in found)}
-        self._seen &= snapshot.identities.keys()
+        self._seen &= cluster_state.identities.keys()
         return sorted(found, key=lambda each: each.meta.name)
 
-    def _has_load_timed_out(self, since: float) -> bool:
+    def _has_policy_load_timed_out(self, since: float) -> bool:
         return self._clock.monotonic() - since >= POLICY_LOAD_TIMEOUT
 
     def _get_suspended_condition(self, meta: Meta) -> StatusCondition:
@@ -154,35 +156,40 @@ class SuspensionReconciler:
         except NotFoundError:
             return False
         except ApiError as error:
-            if not (proofs := sentences.parse_suspension_proofs(str(error))):
+            if not (proofs := sentences.parse_suspension_ids_from_denials(str(error))):
                 raise
             return proofs.get(name) == suspension.id
         return False
 
-    async def _report_settled_state(self, identity: AgentIdentity, cluster: str) -> None:
+    async def _report_suspension_started_or_ended(
+        self, identity: AgentIdentity, cluster_name: str
+    ) -> None:
         """Report an AgentIdentity once the API server enforces its suspension, or has stopped
         enforcing one that ended.
         """
         if identity.suspension is not None:
-            await self._report_condition(
-                identity, _build_suspended_condition(identity.suspension), cluster
+            await self._write_suspended_condition(
+                identity, _build_suspended_condition(identity.suspension), cluster_name
             )
             return
         ended, was_reported = (
             identity.ended_suspension,
             bool(self._get_suspended_condition(identity.meta).status),
         )
-        # If there is no ended suspension either, the condition is left over from before a rollback.
+        # If the agent has no ended suspension either, its Suspended condition is left over from
+        # before a rollback of Countersign.
         fields = {"enforcedSuspension": None, **({"suspension": None} if ended else {})}
         report = StatusReport(_IDENTITIES, identity.meta, (), fields, removed=(CONDITION,))
         if await self._statuses.write_status(report) and ended:
             if not was_reported:
                 self._log_suspension(identity, ended, "NotInForce")
             sentence = f"The agent was resumed, and can write again. It had been suspended {describe_suspension(ended)}."
-            await self._announce_suspension_state(identity, ended, "Resumed", sentence, cluster)
+            await self._announce_suspension_state(
+                identity, ended, "Resumed", sentence, cluster_name
+            )
 
-    async def _report_condition(
-        self, identity: AgentIdentity, condition: Condition, cluster: str
+    async def _write_suspended_condition(
+        self, identity: AgentIdentity, condition: Condition, cluster_name: str
     ) -> None:
         assert identity.suspension is not None
         is_new = self._get_suspended_condition(identity.meta).message != condition.message
@@ -192,7 +199,7 @@ class SuspensionReconciler:
         )
         if await self._statuses.write_status(report) and is_new:
             await self._announce_suspension_state(
-                identity, identity.suspension, condition.reason, condition.message, cluster
+                identity, identity.suspension, condition.reason, condition.message, cluster_name
             )
 
     async def _announce_suspension_state(
@@ -234,13 +241,13 @@ class SuspensionReconciler:
         }
         append_log_record(self._records, self._clock, suspension=written)
 
-    async def _update_request_conditions(
-        self, snapshot: Snapshot, identities: Mapping[str, AgentIdentity]
+    async def _mark_requests_of_suspended_agents(
+        self, cluster_state: Snapshot, identities: Mapping[str, AgentIdentity]
     ) -> None:
         """Set a condition on the open change requests of suspended agents, so that reviewers see
         the suspension, and remove it afterwards.
         """
-        for request in tuple(snapshot.requests.values()) if identities else ():
+        for request in tuple(cluster_state.requests.values()) if identities else ():
             agents = [identities[name] for name in request.requester.agents if name in identities]
             if not agents:
                 continue
@@ -248,8 +255,8 @@ class SuspensionReconciler:
             status = self._statuses.get_cached_status("changerequests", meta.name, meta.uid)
             is_marked = REQUEST_CONDITION in read_conditions(status)
             wanted = (
-                _build_request_conditions(agents)
-                if read_progress(status).outcome in _OPEN_OUTCOMES
+                _build_change_request_conditions(agents)
+                if read_change_request_progress(status).outcome in _OPEN_OUTCOMES
                 else ()
             )
             if wanted or is_marked:
@@ -260,11 +267,11 @@ class SuspensionReconciler:
 
 
 def _build_suspended_condition(suspension: Suspension) -> Condition:
-    message = sentences.render_enforced_suspension(describe_suspension(suspension))
+    message = sentences.render_suspension_enforced_message(describe_suspension(suspension))
     return Condition(CONDITION, holds=True, reason="Suspended", message=message)
 
 
-def _build_unenforced_condition(suspension: Suspension) -> Condition:
+def _build_suspension_unenforced_condition(suspension: Suspension) -> Condition:
     message = (
         f"Suspended {describe_suspension(suspension)}, but it can still write: the API server does not enforce the policy {POLICY}. "
         "Read the operator's log, and delete the agent's role bindings."
@@ -272,8 +279,10 @@ def _build_unenforced_condition(suspension: Suspension) -> Condition:
     return Condition(CONDITION, holds=False, reason="NotInForce", message=message)
 
 
-def _build_request_conditions(agents: Collection[AgentIdentity]) -> tuple[Condition, ...]:
-    for agent in agents:
+def _build_change_request_conditions(
+    suspended_agents: Collection[AgentIdentity],
+) -> tuple[Condition, ...]:
+    for agent in suspended_agents:
         if agent.suspension is not None:
             message = (
                 f"The agent {agent.meta.name} was suspended {describe_suspension(agent.suspension)}. "

@@ -32,7 +32,7 @@ A single one may be a replica that just stopped.
 """
 
 _PATH: Final = f"{API_ROOT}/protectedenvironments/{DEFAULT_ENVIRONMENT}/status"
-_TIMEOUT: Final = 5.0  # longer than the API server waits for the webhook
+_TIMEOUT: Final = 5.0  # this timeout is longer than the API server waits for the webhook
 _WEBHOOK_FAILURE_MARKER: Final = f'failed calling webhook "{HEARTBEAT}.{GROUP}"'
 _WEBHOOK_NOT_CALLED_MESSAGE: Final = (
     "the API server does not call the webhook. Check that its admission plugin ValidatingAdmissionWebhook is enabled, and that nothing keeps changing "
@@ -45,7 +45,7 @@ class DryRunApi(Protocol):
         """Send an empty patch as a dry run, and return the response's warnings. Raises ApiError."""
 
 
-def _build_not_in_force_condition(reason: str, message: str) -> Condition:
+def _build_not_enforcing_condition(reason: str, message: str) -> Condition:
     return Condition("InForce", holds=False, reason=reason, message=message)
 
 
@@ -75,7 +75,7 @@ class WebhookHealthReconciler:
         self._failures = 0
         self._since = ""
         self._was_in_force: bool | None = None
-        self.condition = _build_not_in_force_condition(
+        self.condition = _build_not_enforcing_condition(
             "NotAnsweredYet",
             "The webhook has not answered yet. If this lasts for minutes, check the pods of the Deployment countersign-webhook.",
         )
@@ -101,7 +101,9 @@ class WebhookHealthReconciler:
                 else _WEBHOOK_NOT_CALLED_MESSAGE
             )
         except NotFoundError:
-            fault = ""  # without the environment `default`, there is no object for the dry run
+            # the probe is a dry run on the ProtectedEnvironment `default`, so without it there is
+            # nothing to probe
+            fault = ""
         except ApiError as error:
             fault = str(error)
             if _WEBHOOK_FAILURE_MARKER not in fault:
@@ -110,22 +112,22 @@ class WebhookHealthReconciler:
         if self._failures == 1:
             self._since = f"{self._clock.now():%Y-%m-%dT%H:%M:%SZ}"
         if not fault or self._failures >= FAILURE_THRESHOLD:
-            found = self._build_in_force_condition(fault)
-            # Compare only the reason, since the API server's error text contains a port that
-            # changes each time.
+            found = self._build_webhook_reachable_condition(fault)
+            # Compare only the condition's reason, since the API server's error text contains a port
+            # that changes each time.
             if found.reason != self.condition.reason:
                 self.condition = found
                 self._wake()
 
-    def _build_in_force_condition(self, error: str) -> Condition:
+    def _build_webhook_reachable_condition(self, error: str) -> Condition:
         if not error:
             message = "The API server sends this environment's protected changes to the webhook, and the webhook answers."
             return Condition("InForce", holds=True, reason="WebhookAnswers", message=message)
         if error == _WEBHOOK_NOT_CALLED_MESSAGE:
-            return _build_not_in_force_condition(
+            return _build_not_enforcing_condition(
                 "WebhookNotAsked", f"AGENTS ARE NOT RESTRICTED since {self._since}: {error}"
             )
-        return _build_not_in_force_condition(
+        return _build_not_enforcing_condition(
             "WebhookUnreachable",
             f"Since {self._since} the webhook does not answer the API server, so all protected changes are denied, even approved ones. "
             f"No data is lost, and all other requests work. Check the pods: {self._pods}. The API server says: {error}"[
@@ -133,11 +135,11 @@ class WebhookHealthReconciler:
             ],
         )
 
-    async def reconcile(self, snapshot: Snapshot) -> None:
+    async def reconcile(self, cluster_state: Snapshot) -> None:
         """Report when the webhook becomes unreachable or reachable. The first result after a
         restart does not count as a change.
         """
-        now, default = self.condition, snapshot.default_environment
+        now, default = self.condition, cluster_state.default_environment
         self._metrics.set_webhook_unreachable(not now.holds)
         before, self._was_in_force = self._was_in_force, now.holds
         if default is not None and before is not None and now.holds != before:

@@ -31,13 +31,13 @@ from countersign.api.protected_kinds import (
 from countersign.api.types import AgentIdentity, GroupResource, ProtectedEnvironment
 from countersign.decision.labels import (
     FINALIZER_PROTECTED_KINDS,
-    select_environments_labelling_humans,
+    select_environments_tracking_human_creators,
 )
 from countersign.kube.cel import (
     FALSE,
     TRUE,
-    build_lookup_table,
-    build_table_lookup,
+    build_cel_lookup_table,
+    build_cel_table_lookup,
     join_with_and,
     quote_string,
     quote_string_list,
@@ -54,9 +54,9 @@ from countersign.policies.objects import (
     ClusterConfig,
     ResourceRule,
     build_label_object_selector,
-    build_match_condition_entry,
     build_match_constraints,
     build_mutating_policy,
+    build_named_match_condition,
     build_operation_in_cel,
     build_resource_in_cel,
     build_rules_for_kinds,
@@ -89,7 +89,7 @@ _CANNOT_CARRY_LABEL: Final = (
 )
 
 
-def list_labelled_kinds(
+def list_kinds_that_get_agent_label(
     cluster_config: ClusterConfig, environments: Iterable[ProtectedEnvironment]
 ) -> list[GroupResource]:
     """The kinds whose objects get the label of the agent that writes them."""
@@ -98,28 +98,29 @@ def list_labelled_kinds(
         *cluster_config.observed.kinds,
         *(kind for kind, _ in cluster_config.observed.objects),
     ]
-    noted = metadata.list_creator_annotated_kinds(cluster_config) - CREATOR_TRACKED_KINDS
+    noted = metadata.list_kinds_with_creator_annotation(cluster_config) - CREATOR_TRACKED_KINDS
     return [*POD_CREATING_KINDS, *_RBAC_KINDS, *_DATA_KINDS, *AUTOSCALERS, *owning, *listed, *noted]
 
 
 def build_label_policies(
     cluster_config: ClusterConfig,
-    shards: Sequence[AgentShard],
+    agent_shards: Sequence[AgentShard],
     identities: Iterable[AgentIdentity],
     environments: Sequence[ProtectedEnvironment],
 ) -> list[AdmissionObject]:
     known = sorted(identities, key=lambda identity: identity.meta.name)
     kinds = (
-        list_labelled_kinds(cluster_config, environments)
-        if shards or select_environments_labelling_humans(environments)
+        list_kinds_that_get_agent_label(cluster_config, environments)
+        if agent_shards or select_environments_tracking_human_creators(environments)
         else []
     )
-    # Match conditions cannot use variables, and only one shard fits into an expression.
-    agent = shards[0].match_cel if len(shards) == 1 else TRUE if shards else FALSE
+    # Match conditions cannot use variables, and one CEL expression holds only one shard of the
+    # agent list. So with several shards, match every user.
+    agent = agent_shards[0].match_cel if len(agent_shards) == 1 else TRUE if agent_shards else FALSE
     variables = [
-        *build_identity_variables("agents", shards),
+        *build_agent_identity_cel_variables("agents", agent_shards),
         build_variable("agent", "variables.agents.size() > 0"),
-        *metadata.build_shared_variables(cluster_config),
+        *metadata.build_shared_cel_variables(cluster_config),
     ]
     made = _build_validating_policy(cluster_config, agent, variables, known, kinds, environments)
     frame = build_match_constraints(
@@ -133,21 +134,25 @@ def build_label_policies(
     return [
         *made,
         build_label_webhook_configuration(
-            cluster_config, NAME, shards, frame["resourceRules"], environments
+            cluster_config, NAME, agent_shards, frame["resourceRules"], environments
         ),
     ]
 
 
-def build_identity_variables(variable_name: str, shards: Sequence[AgentShard]) -> list[Json]:
+def build_agent_identity_cel_variables(
+    variable_name: str, agent_shards: Sequence[AgentShard]
+) -> list[Json]:
     """Build CEL variables, of which the last is `variable_name`: the names of the AgentIdentities
     in these shards that match the requester.
     """
     parts, found = [], []
-    for index, shard in enumerate(shards):
+    for index, shard in enumerate(agent_shards):
         if shard.named:
             parts.append(build_variable(f"{variable_name}Named{index}", shard.username_table_cel))
         found.append(
-            by_name := shard.build_identities_cel(f"variables.{variable_name}Named{index}")
+            by_name := shard.build_matching_identity_names_cel(
+                f"variables.{variable_name}Named{index}"
+            )
         )
         if shard.others:
             others = ", ".join(
@@ -187,7 +192,7 @@ def _build_validating_policy(
     statuses = [
         GroupResource(kind.group, f"{kind.resource}/status")
         for kind in CREATOR_TRACKED_KINDS
-        if select_environments_labelling_humans(environments)
+        if select_environments_tracking_human_creators(environments)
     ]
     rules = [
         *always,
@@ -199,10 +204,10 @@ def _build_validating_policy(
     concerned = f"{is_agent_cel} || object != null && ({metadata.IS_NAMESPACE} || request.resource.group == '{GROUP}' || {noted})"
     tables = [
         build_variable(f"sponsors{index}", each)
-        for index, each in enumerate(_build_sponsor_tables(identities))
+        for index, each in enumerate(_build_sponsor_cel_lookup_tables(identities))
     ]
     sponsors = " + ".join(
-        build_table_lookup(f"variables.{each['name']}", "name") for each in tables
+        build_cel_table_lookup(f"variables.{each['name']}", "name") for each in tables
     )
     borrowed = quote_string_list(
         identity.meta.name for identity in identities if identity.sponsor_from_username
@@ -211,11 +216,15 @@ def _build_validating_policy(
     spec = {
         "failurePolicy": "Fail",
         "matchConstraints": build_match_constraints(*rules),
-        "matchConditions": [build_match_condition_entry("an-agent-or-a-mark", concerned)],
-        "variables": [*variables, *tables, metadata.build_new_owners_variable(cluster_config)],
-        "validations": metadata.build_metadata_validations(
+        "matchConditions": [build_named_match_condition("an-agent-or-a-mark", concerned)],
+        "variables": [
+            *variables,
+            *tables,
+            metadata.build_new_owner_references_variable(cluster_config),
+        ],
+        "validations": metadata.build_label_and_annotation_validations(
             cluster_config,
-            owners_restricted=metadata.are_namespace_owners_restricted(
+            restrict_owner_references=metadata.are_namespace_owner_refs_restricted(
                 environments, agents=is_agent_cel != FALSE
             ),
         ),
@@ -245,21 +254,21 @@ def _build_validating_policy(
     )
 
 
-def _build_sponsor_tables(identities: Iterable[AgentIdentity]) -> list[str]:
+def _build_sponsor_cel_lookup_tables(identities: Iterable[AgentIdentity]) -> list[str]:
     """Build CEL lookup tables with as many agents' sponsors as fit into the policy. The audit log
     does not name the others.
     """
     rows = [(identity.meta.name, identity.sponsors) for identity in identities if identity.sponsors]
     tables: dict[int, dict[str, Sequence[str]]] = {0: {}}
     for (name, sponsors), so_far in zip(
-        rows, accumulate(len(build_lookup_table(dict([row]))) for row in rows), strict=True
+        rows, accumulate(len(build_cel_lookup_table(dict([row]))) for row in rows), strict=True
     ):
         tables.setdefault(so_far // (MAX_SHARD_LENGTH // 2), {})[name] = sponsors
     return [
         written
         for each in tables.values()
-        if len(written := build_lookup_table(each)) < MAX_SHARD_LENGTH
-    ][: 2 * MAX_SHARDS] or [build_lookup_table({})]
+        if len(written := build_cel_lookup_table(each)) < MAX_SHARD_LENGTH
+    ][: 2 * MAX_SHARDS] or [build_cel_lookup_table({})]
 
 
 def _build_mutating_policy(
@@ -271,19 +280,19 @@ def _build_mutating_policy(
 ) -> list[AdmissionObject]:
     # A label value has at most 63 characters, and ends with a letter or digit.
     label = 'variables.agents[0].find("^.{0,62}[A-Za-z0-9]")'
-    # This must not be a match condition: the API server would then not reinvoke the policy after a
-    # later policy has changed the object.
+    # This check must not be a match condition: the API server would then not reinvoke the policy
+    # after a later policy has changed the object.
     writer = f'variables.agent && !has(request.subResource) && !({_build_no_op_update_cel()}) ? {label} : ""'
     patch = f"({_build_metadata_patch_cel('labels')}) + ({_build_metadata_patch_cel('annotations')}) + ({_build_keep_finalizers_patch()})"
     spec = {
         "failurePolicy": "Fail",
-        # runs again if a later policy removes one of our labels or annotations
+        # this policy runs again if a later policy removes one of our labels or annotations
         "reinvocationPolicy": "IfNeeded",
         "matchConstraints": match_constraints,
         "matchConditions": [
-            build_match_condition_entry(
+            build_named_match_condition(
                 "an-agent-or-a-mark",
-                f"{is_agent_cel} || {metadata.build_may_need_correction_cel(environments)}",
+                f"{is_agent_cel} || {metadata.build_metadata_may_need_fixing_cel(environments)}",
             )
         ],
         "variables": [
@@ -328,12 +337,12 @@ def _build_no_op_update_cel() -> str:
             f"object.metadata.?{each} == oldObject.metadata.?{each}"
             for each in ("finalizers", "ownerReferences")
         ),
-        *_build_unchanged_except_cel("labels", LABEL_AGENT),
-        *_build_unchanged_except_cel("annotations", ANNOTATION_CREATED_BY),
+        *_build_unchanged_except_our_key_cel("labels", LABEL_AGENT),
+        *_build_unchanged_except_our_key_cel("annotations", ANNOTATION_CREATED_BY),
     )
 
 
-def _build_unchanged_except_cel(metadata_field: str, our_key: str) -> tuple[str, str]:
+def _build_unchanged_except_our_key_cel(metadata_field: str, our_key: str) -> tuple[str, str]:
     old, new = (
         f"{tree}.metadata.?{metadata_field}.orValue({{}})" for tree in ("oldObject", "object")
     )

@@ -16,22 +16,22 @@ from countersign.api.usernames import casefold_username
 from countersign.decision.identify import SERVICE_ACCOUNT_PREFIX
 from countersign.kube.cel import (
     TRUE,
-    build_lookup_table,
-    build_table_lookup,
+    build_cel_lookup_table,
+    build_cel_table_lookup,
     join_with_and,
     join_with_or,
     quote_string,
     quote_string_list,
 )
 from countersign.kube.document import Json
-from countersign.policies.agent_label import build_identity_variables
+from countersign.policies.agent_label import build_agent_identity_cel_variables
 from countersign.policies.matching import USERNAME, RequesterFields, build_is_human_cel, lower_ascii
 from countersign.policies.objects import (
     AdmissionObject,
     ClusterConfig,
     ResourceRule,
-    build_match_condition_entry,
     build_match_constraints,
+    build_named_match_condition,
     build_namespace_name_selector,
     build_resource_in_cel,
     build_validating_policy,
@@ -39,7 +39,11 @@ from countersign.policies.objects import (
     build_variable,
     switch_to_warn_and_audit,
 )
-from countersign.policies.shards import MAX_SHARD_LENGTH, MAX_SHARDS, assign_to_shards
+from countersign.policies.shards import (
+    MAX_SHARD_LENGTH,
+    MAX_SHARDS,
+    split_identities_into_cel_shards,
+)
 from countersign.rbac.privileged_accounts import list_agent_service_accounts
 
 NAME: Final = "countersign-agent-tokens"
@@ -48,7 +52,8 @@ _ACCOUNT: Final = RequesterFields(
 )
 # Reviewers' usernames are compared case-insensitively (api/usernames.py).
 _LOWERCASE_USERNAME: Final = f"{USERNAME}.lowerAscii()"
-_ENTRY_OVERHEAD_CHARS: Final = 10  # The punctuation around one entry of a CEL map
+# The number of punctuation characters around one entry of a CEL map
+_ENTRY_OVERHEAD_CHARS: Final = 10
 _TOKEN_RULES: Final = (
     ResourceRule("", ["serviceaccounts/token"], ["CREATE"]),
     ResourceRule("", ["secrets"], ["CREATE", "UPDATE"]),
@@ -83,7 +88,7 @@ def build_agent_token_policies(
             ),
         },
         "matchConditions": [
-            build_match_condition_entry(
+            build_named_match_condition(
                 "a-reviewer",
                 join_with_and(
                     build_is_human_cel(),
@@ -99,10 +104,12 @@ def build_agent_token_policies(
                 f'{build_resource_in_cel(["secrets"])} ? ({_SECRETS_ACCOUNT_NAME}) : request.?name.orValue("")',
             ),
             build_variable(
-                "account", _build_account_user_cel("request.namespace", "variables.name")
+                "account", _build_service_account_user_cel("request.namespace", "variables.name")
             ),
-            *build_identity_variables("agents", assign_to_shards(with_accounts, _ACCOUNT).shards),
-            *_build_sponsored_variables(with_accounts, reviewers),
+            *build_agent_identity_cel_variables(
+                "agents", split_identities_into_cel_shards(with_accounts, _ACCOUNT).shards
+            ),
+            *_build_sponsored_agents_cel_variables(with_accounts, reviewers),
         ],
         "validations": [
             build_validation(
@@ -124,13 +131,13 @@ def build_agent_token_policies(
     )
 
 
-def _build_account_user_cel(namespace: str, name: str) -> str:
+def _build_service_account_user_cel(namespace: str, name: str) -> str:
     """A CEL expression for the username of a ServiceAccount, and the groups in its tokens."""
     groups = f'["system:serviceaccounts", "system:serviceaccounts:" + {namespace}, "system:authenticated"]'
     return f'{{"username": dyn({quote_string(SERVICE_ACCOUNT_PREFIX)} + {namespace} + ":" + {name}), "groups": dyn({groups})}}'
 
 
-def _build_sponsored_variables(
+def _build_sponsored_agents_cel_variables(
     identities: Sequence[AgentIdentity], reviewers: Sequence[Reviewer]
 ) -> list[Json]:
     """The policy variables that compute `sponsored`: the AgentIdentities that the requester
@@ -138,7 +145,7 @@ def _build_sponsored_variables(
     """
     tables: list[dict[str, list[str]]] = [{}]
     letters = 0
-    for username, identity in _list_sponsorships(identities, reviewers):
+    for username, identity in _list_sponsor_and_agent_pairs(identities, reviewers):
         more = (
             len(quote_string(identity))
             + _ENTRY_OVERHEAD_CHARS
@@ -152,7 +159,7 @@ def _build_sponsored_variables(
         tables[-1].setdefault(username, []).append(identity)
         letters += more
     parts = [
-        build_variable(f"sponsored{index}", build_lookup_table(by))
+        build_variable(f"sponsored{index}", build_cel_lookup_table(by))
         for index, by in enumerate(tables)
         if by
     ]
@@ -161,7 +168,7 @@ def _build_sponsored_variables(
         build_variable(
             "sponsored",
             " + ".join(
-                build_table_lookup(f"variables.{part['name']}", _LOWERCASE_USERNAME)
+                build_cel_table_lookup(f"variables.{part['name']}", _LOWERCASE_USERNAME)
                 for part in parts
             )
             or "[]",
@@ -169,7 +176,7 @@ def _build_sponsored_variables(
     ]
 
 
-def _list_sponsorships(
+def _list_sponsor_and_agent_pairs(
     identities: Sequence[AgentIdentity], reviewers: Sequence[Reviewer]
 ) -> Iterator[tuple[str, str]]:
     """Pairs of a reviewer's username and an identity that this person sponsors."""

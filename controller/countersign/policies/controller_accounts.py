@@ -24,9 +24,9 @@ NAME: Final = "countersign-controllers"
 
 
 def build_controller_account_policies(
-    cluster_config: ClusterConfig, shards: Sequence[AgentShard]
+    cluster_config: ClusterConfig, agent_shards: Sequence[AgentShard]
 ) -> list[AdmissionObject]:
-    if not shards:
+    if not agent_shards:
         return []
     accounts = quote_string_list(sorted(name for _, name in BUILT_IN_ACCOUNTS))
     spec = {

@@ -14,18 +14,18 @@ _RECLAIM: Final = "spec.persistentVolumeReclaimPolicy"
 _OWNERS: Final = "metadata.ownerReferences"
 
 
-def has_deleting_policy(tree: CelTerm, policy_path: str) -> CelTerm:
-    return ~tree.get_field(policy_path, "Retain").equals("Retain")
+def has_non_retain_policy(object_term: CelTerm, policy_path: str) -> CelTerm:
+    return ~object_term.get_field(policy_path, "Retain").equals("Retain")
 
 
-def sets_deleting_policy(policy_path: str) -> CelTerm:
+def sets_non_retain_policy(policy_path: str) -> CelTerm:
     """Whether the request sets the policy to anything but Retain. New objects count too, since they
     may name an existing disk or snapshot.
     """
-    return has_deleting_policy(NEW, policy_path) & (IS_NEW | has_field_changed(policy_path))
+    return has_non_retain_policy(NEW, policy_path) & (IS_NEW | has_field_changed(policy_path))
 
 
-def is_new_owner(owner: CelTerm) -> CelTerm:
+def is_new_owner_reference(owner: CelTerm) -> CelTerm:
     """Whether an ownerReference is new in this request.
 
     `blockOwnerDeletion` and `controller` are ignored, since the garbage collector changes them. So
@@ -37,33 +37,33 @@ def is_new_owner(owner: CelTerm) -> CelTerm:
             ~old.get_field(member).equals(owner.get_field(member))
             for member in ("kind", "name", "uid")
         )
-        return old.get_field("apiVersion").take_before("/").equals(
-            owner.get_field("apiVersion").take_before("/")
+        return old.get_field("apiVersion").take_text_before("/").equals(
+            owner.get_field("apiVersion").take_text_before("/")
         ) & ~join_terms_with_or(*others)
 
     return IS_NEW | ~OLD.get_field(_OWNERS, []).exists("old", is_same_owner)
 
 
-def _get_first_ordinal(tree: CelTerm) -> CelTerm:
-    return tree.get_field("spec.ordinals.start", 0)
+def _get_first_statefulset_ordinal(stateful_set: CelTerm) -> CelTerm:
+    return stateful_set.get_field("spec.ordinals.start", 0)
 
 
-def _get_end_ordinal(tree: CelTerm) -> CelTerm:
-    return _get_first_ordinal(tree) + tree.get_field("spec.replicas", 1)
+def _get_statefulset_end_ordinal(stateful_set: CelTerm) -> CelTerm:
+    return _get_first_statefulset_ordinal(stateful_set) + stateful_set.get_field("spec.replicas", 1)
 
 
 OWNERS: Final = NEW.get_field(_OWNERS, [])
-GAINS_OWNER: Final = OWNERS.exists("new", is_new_owner)
-LOSES_DISK: Final = sets_deleting_policy(_RECLAIM)
+GAINS_OWNER: Final = OWNERS.exists("new", is_new_owner_reference)
+LOSES_DISK: Final = sets_non_retain_policy(_RECLAIM)
 LOSES_CLAIM: Final = join_terms_with_or(
     *(has_field_changed(f"spec.claimRef.{member}") for member in ("namespace", "name", "uid"))
-) & (OLD.has_field("spec.claimRef") | has_deleting_policy(NEW, _RECLAIM))
+) & (OLD.has_field("spec.claimRef") | has_non_retain_policy(NEW, _RECLAIM))
 """Kubernetes releases a volume whose claimRef names no existing PVC, and applies its reclaim policy
 (pv_controller.go, syncVolume).
 """
-LOSES_REPLICAS: Final = _get_first_ordinal(OLD).is_less_than(
-    _get_first_ordinal(NEW)
-) | _get_end_ordinal(NEW).is_less_than(_get_end_ordinal(OLD))
+LOSES_REPLICAS: Final = _get_first_statefulset_ordinal(OLD).is_less_than(
+    _get_first_statefulset_ordinal(NEW)
+) | _get_statefulset_end_ordinal(NEW).is_less_than(_get_statefulset_end_ordinal(OLD))
 """A StatefulSet loses replicas at either end of its range of ordinals.
 
 Their PVCs may be deleted with them (KEP-1847).

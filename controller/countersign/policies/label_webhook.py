@@ -16,7 +16,10 @@ from typing import Final
 from countersign.api import protection_levels
 from countersign.api.names import GROUP, LABEL_PROTECTED
 from countersign.api.types import ProtectedEnvironment, ProtectFrom
-from countersign.decision.labels import restricts_humans, select_environments_labelling_humans
+from countersign.decision.labels import (
+    requires_approval_from_humans,
+    select_environments_tracking_human_creators,
+)
 from countersign.kube.cel import FALSE, join_with_and, join_with_or, negate
 from countersign.kube.document import Json
 from countersign.policies import metadata
@@ -25,21 +28,22 @@ from countersign.policies.objects import (
     AdmissionObject,
     ClusterConfig,
     build_client_config,
-    build_match_condition_entry,
-    build_mutating_configuration,
+    build_mutating_webhook_configuration,
+    build_named_match_condition,
     build_operation_in_cel,
     build_rules_for_kinds,
 )
 from countersign.policies.shards import AgentShard
 
 PATH: Final = "/label"
-_MAX_SELECTOR_ENTRIES: Final = 8  # the API server evaluates each entry's selector for each creation
+# limited, because the API server evaluates each webhook's selector whenever an object is created
+_MAX_SELECTOR_ENTRIES: Final = 8
 
 
 def build_label_webhook_configuration(
     cluster_config: ClusterConfig,
     name: str,
-    shards: Sequence[AgentShard],
+    agent_shards: Sequence[AgentShard],
     rules: Sequence[Json],
     environments: Sequence[ProtectedEnvironment],
 ) -> AdmissionObject:
@@ -50,39 +54,39 @@ def build_label_webhook_configuration(
         build_operation_in_cel("CREATE"), metadata.IS_NAMESPACE, build_is_human_cel()
     )
     others = join_with_or(
-        new_namespace if any(map(restricts_humans, environments)) else FALSE,
+        new_namespace if any(map(requires_approval_from_humans, environments)) else FALSE,
         join_with_and(
             metadata.build_changes_our_metadata_cel(cluster_config),
             negate(build_is_builtin_controller_cel()),
         ),
     )
-    # Each entry slows down everybody's writes, so the first shard of agents shares its entry with
-    # the other requesters.
-    first, *rest = [shard.match_except_controllers_cel for shard in shards] or [FALSE]
+    # Each webhook in the configuration slows down everybody's writes, so the first shard of the
+    # agent list shares one webhook with the other requesters.
+    first, *rest = [shard.match_except_controllers_cel for shard in agent_shards] or [FALSE]
     entries = [
-        _build_webhook_entry(cluster_config, f"agents-{index}", rules, asks)
+        _build_label_webhook(cluster_config, f"agents-{index}", rules, asks)
         for index, asks in enumerate([join_with_or(first, others), *rest])
     ]
     created = [
         rule.render()
         for rule in build_rules_for_kinds(
-            sorted(metadata.list_creator_annotated_kinds(cluster_config), key=str),
+            sorted(metadata.list_kinds_with_creator_annotation(cluster_config), key=str),
             ["CREATE"],
             "Namespaced",
         )
     ]
     entries += [
         {
-            **_build_webhook_entry(
+            **_build_label_webhook(
                 cluster_config, f"people-{index}", created, build_is_human_cel()
             ),
             "namespaceSelector": selector,
         }
         for index, selector in enumerate(
-            _build_namespace_selectors(select_environments_labelling_humans(environments))
+            _build_namespace_selectors(select_environments_tracking_human_creators(environments))
         )
     ]
-    return build_mutating_configuration(cluster_config, name, entries)
+    return build_mutating_webhook_configuration(cluster_config, name, entries)
 
 
 def _build_namespace_selectors(environments: Sequence[ProtectedEnvironment]) -> list[Json]:
@@ -92,8 +96,8 @@ def _build_namespace_selectors(environments: Sequence[ProtectedEnvironment]) -> 
     if len(environments) > _MAX_SELECTOR_ENTRIES:
         levels = (ProtectFrom.PEOPLE, ProtectFrom.EVERYONE)
         values = [
-            *protection_levels.list_enforced_label_values(levels),
-            *protection_levels.list_audit_label_values(levels),
+            *protection_levels.list_label_values_for_enforce_mode(levels),
+            *protection_levels.list_label_values_for_audit_mode(levels),
         ]
         return [{"matchExpressions": [_build_selector_requirement(LABEL_PROTECTED, "In", values)]}]
     return [_build_namespace_selector(each) for each in environments]
@@ -123,8 +127,8 @@ def _build_selector_requirement(key: str, operator: str, values: Sequence[str]) 
     return {"key": key, "operator": operator, **({"values": list(values)} if values else {})}
 
 
-def _build_webhook_entry(
-    cluster_config: ClusterConfig, name: str, rules: Sequence[Json], expression: str
+def _build_label_webhook(
+    cluster_config: ClusterConfig, name: str, rules: Sequence[Json], match_expression: str
 ) -> Json:
     return {
         "name": f"{name}.label.{GROUP}",
@@ -134,9 +138,10 @@ def _build_webhook_entry(
         "matchPolicy": "Equivalent",
         "namespaceSelector": {},
         "objectSelector": {},
-        "reinvocationPolicy": "IfNeeded",  # runs again if a later webhook removes a label
+        # this webhook runs again if a later webhook removes a label
+        "reinvocationPolicy": "IfNeeded",
         "sideEffects": "NoneOnDryRun",
         "timeoutSeconds": 3,
         "admissionReviewVersions": ["v1"],
-        "matchConditions": [build_match_condition_entry("needs-our-labels", expression)],
+        "matchConditions": [build_named_match_condition("needs-our-labels", match_expression)],
     }

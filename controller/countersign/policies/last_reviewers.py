@@ -26,18 +26,23 @@ _EARLIEST_TIME: Final = datetime.min.replace(tzinfo=UTC)
 _NAME: Final = "oldObject.metadata.name"
 
 
-def is_registration_deadlocked(required: int, eligible: int, registered: int) -> bool:
+def has_too_few_reviewers_to_add_another(
+    required_approvals: int, eligible_reviewers: int, registered_reviewers: int
+) -> bool:
     """Whether nobody could get a new Reviewer approved once registration is closed.
 
-    `eligible` is how many of the `registered` people can approve.
+    `eligible_reviewers` is how many of the `registered_reviewers` people can approve.
 
     The person who requests a registration cannot approve it, so there must be one person more than
     the environment requires.
     """
-    return eligible < required or eligible == required == registered
+    return (
+        eligible_reviewers < required_approvals
+        or eligible_reviewers == required_approvals == registered_reviewers
+    )
 
 
-def build_last_reviewer_warning(
+def build_last_reviewer_removal_warning(
     environments: Sequence[ProtectedEnvironment], reviewers: Sequence[Reviewer]
 ) -> tuple[Json, Json]:
     """Build a CEL variable with the warnings, and the validation that uses it.
@@ -51,7 +56,7 @@ def build_last_reviewer_warning(
     # The map always has an entry, so that CEL can infer its type.
     return build_variable(
         "warnings",
-        render_string_map({"": "", **_build_warnings_by_reviewer(environments, reviewers)}),
+        render_string_map({"": "", **_build_removal_warning_per_reviewer(environments, reviewers)}),
     ), {
         "expression": f"!({no_key} && {_NAME} in variables.warnings)",
         "message": "Too few reviewers are left to approve a new Reviewer. Register another one before you remove this one.",
@@ -59,7 +64,7 @@ def build_last_reviewer_warning(
     }
 
 
-def _build_warnings_by_reviewer(
+def _build_removal_warning_per_reviewer(
     environments: Sequence[ProtectedEnvironment], reviewers: Sequence[Reviewer]
 ) -> Mapping[str, str]:
     """The warning for the removal of each Reviewer, by name.
@@ -78,12 +83,12 @@ def _build_warnings_by_reviewer(
             continue
         for reviewer in people.reviewers if len(reviewers) <= required + 2 else able:
             left, registered = len(able - {reviewer}), len(reviewers) - 1
-            if is_registration_deadlocked(required, left, registered):
+            if has_too_few_reviewers_to_add_another(required, left, registered):
                 last[reviewer] = (
                     f" too few reviewers are left in the environment {name} to approve a new Reviewer. "
                     f"From now on, an administrator must use break-glass to register one ({MANUAL}breaking-glass.md)."
                 )
-            elif is_registration_deadlocked(required, left - 1, registered - 1):
+            elif has_too_few_reviewers_to_add_another(required, left - 1, registered - 1):
                 last_but_one[reviewer] = (
                     f" {left} of the reviewers can approve in the environment {name}. If you remove one more, too few are left to approve a new Reviewer, so register a new one first."
                 )

@@ -131,7 +131,7 @@ def build_subject_match_cel(
         *(_build_group_match_cel(group, requester) for group in subject.groups),
     ]
     conditions += [
-        _build_extra_match_cel(key, patterns, requester)
+        _build_user_extra_match_cel(key, patterns, requester)
         for key, patterns in sorted(subject.extra.items())
     ]
     return join_with_and(*conditions) if len(conditions) > 1 else conditions[0]
@@ -154,7 +154,9 @@ def _build_group_match_cel(group: str, requester: RequesterFields) -> str:
     return f"has({requester.groups}) && {quote_string(group)} in {requester.groups}"
 
 
-def _build_extra_match_cel(key: str, patterns: Iterable[str], requester: RequesterFields) -> str:
+def _build_user_extra_match_cel(
+    key: str, patterns: Iterable[str], requester: RequesterFields
+) -> str:
     return join_with_and(
         f"has({requester.extra})",
         f"{quote_string(key)} in {requester.extra}",
@@ -185,57 +187,63 @@ def build_is_machine_cel() -> str:
     return join_with_and(_IS_MACHINE_USERNAME, negate(build_is_builtin_controller_cel()))
 
 
-def build_creator_value_cel() -> str:
+def build_created_by_annotation_cel() -> str:
     """CEL: the value that names the requester in the annotation `created-by`.
 
-    The policy needs the variables from `build_agent_variables`.
+    The policy needs the variables from `build_is_agent_cel_variables`.
     """
     return f'(variables.agent ? "" : {quote_string(PERSON_PREFIX)}) + {USERNAME}'
 
 
-def build_selector_match_cel(selector: Selector, tree: str) -> str:
-    """CEL: whether the labels of the object `tree` match the selector. `tree` must not be null."""
+def build_selector_match_cel(selector: Selector, object_variable: str) -> str:
+    """CEL: whether the labels of the object `object_variable` match the selector. `object_variable` must not be null."""
     conditions = [
-        _build_label_in_cel(tree, key, (value,))
+        _build_label_in_cel(object_variable, key, (value,))
         for key, value in sorted(selector.match_labels.items())
     ]
     return join_with_and(
         *conditions,
-        *(_build_requirement_cel(requirement, tree) for requirement in selector.match_expressions),
+        *(
+            _build_requirement_cel(requirement, object_variable)
+            for requirement in selector.match_expressions
+        ),
     )
 
 
-def _build_requirement_cel(requirement: SelectorRequirement, tree: str) -> str:
+def _build_requirement_cel(requirement: SelectorRequirement, object_variable: str) -> str:
     match requirement.operator:
         case "In":
-            return _build_label_in_cel(tree, requirement.key, requirement.values)
+            return _build_label_in_cel(object_variable, requirement.key, requirement.values)
         case "NotIn":
-            return negate(_build_label_in_cel(tree, requirement.key, requirement.values))
+            return negate(_build_label_in_cel(object_variable, requirement.key, requirement.values))
         case "Exists":
-            return _build_has_label_cel(tree, requirement.key)
+            return _build_has_label_cel(object_variable, requirement.key)
         case "DoesNotExist":
-            return negate(_build_has_label_cel(tree, requirement.key))
+            return negate(_build_has_label_cel(object_variable, requirement.key))
         case operator:
             raise ValueError(f"unknown selector operator {operator!r}")
 
 
-def _build_has_label_cel(tree: str, key: str) -> str:
-    return f"has({tree}.metadata.labels) && {quote_string(key)} in {tree}.metadata.labels"
+def _build_has_label_cel(object_variable: str, key: str) -> str:
+    return f"has({object_variable}.metadata.labels) && {quote_string(key)} in {object_variable}.metadata.labels"
 
 
-def _build_label_in_cel(tree: str, key: str, values: Iterable[str]) -> str:
-    return f"{_build_has_label_cel(tree, key)} && {tree}.metadata.labels[{quote_string(key)}] in {quote_string_list(values)}"
+def _build_label_in_cel(object_variable: str, key: str, values: Iterable[str]) -> str:
+    return f"{_build_has_label_cel(object_variable, key)} && {object_variable}.metadata.labels[{quote_string(key)}] in {quote_string_list(values)}"
 
 
-def build_environment_covers_cel(environment: ProtectedEnvironment, tree: str) -> str:
-    """CEL: whether the environment covers the Namespace object `tree`, with the same result as
+def build_environment_covers_namespace_cel(
+    environment: ProtectedEnvironment, namespace_variable: str
+) -> str:
+    """CEL: whether the environment covers the Namespace object `namespace_variable`, with the same result as
     `ProtectedEnvironment.covers_namespace`.
     """
-    selected = build_selector_match_cel(environment.selector, tree)
+    selected = build_selector_match_cel(environment.selector, namespace_variable)
     if not environment.exclude:
         return selected
     return join_with_and(
-        negate(f"{tree}.metadata.name in {quote_string_list(environment.exclude)}"), selected
+        negate(f"{namespace_variable}.metadata.name in {quote_string_list(environment.exclude)}"),
+        selected,
     )
 
 

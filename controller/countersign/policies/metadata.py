@@ -28,9 +28,11 @@ from countersign.api.types import (
     ProtectedEnvironment,
 )
 from countersign.decision.labels import (
-    list_kinds_with_creator,
-    restricts_humans,
-    select_environments_labelling_humans,
+    list_kinds_with_creator_annotation as list_kinds_with_creator,
+)
+from countersign.decision.labels import (
+    requires_approval_from_humans,
+    select_environments_tracking_human_creators,
 )
 from countersign.kube.cel import (
     FALSE,
@@ -43,11 +45,11 @@ from countersign.kube.cel import (
 )
 from countersign.kube.document import Json
 from countersign.kube.terms import make_variable_term
-from countersign.policies.data_deletion import OWNERS, is_new_owner
+from countersign.policies.data_deletion import OWNERS, is_new_owner_reference
 from countersign.policies.matching import (
     USERNAME,
-    build_creator_value_cel,
-    build_environment_covers_cel,
+    build_created_by_annotation_cel,
+    build_environment_covers_namespace_cel,
     build_is_human_cel,
 )
 from countersign.policies.objects import (
@@ -76,8 +78,8 @@ class MetadataKey:
     def old_value(self) -> str:
         return self._build_value_cel("oldObject")
 
-    def _build_value_cel(self, tree: str) -> str:
-        return f'({tree} == null ? "" : {tree}.metadata.?{self.member}[{quote_string(self.key)}].orValue(""))'
+    def _build_value_cel(self, object_variable: str) -> str:
+        return f'({object_variable} == null ? "" : {object_variable}.metadata.?{self.member}[{quote_string(self.key)}].orValue(""))'
 
 
 LEVEL: Final = MetadataKey("labels", LABEL_PROTECTED)
@@ -97,18 +99,18 @@ _OWNER_DENIED_MESSAGE: Final = (
 )
 
 
-def _build_is_labelled_cel(tree: str) -> str:
-    return f"{tree} != null && {quote_string_list((LABEL_AGENT, LABEL_PERSON))}.exists(key, key in {tree}.metadata.?labels.orValue({{}}))"
+def _build_has_countersign_label_cel(object_variable: str) -> str:
+    return f"{object_variable} != null && {quote_string_list((LABEL_AGENT, LABEL_PERSON))}.exists(key, key in {object_variable}.metadata.?labels.orValue({{}}))"
 
 
-def list_creator_annotated_kinds(cluster_config: ClusterConfig) -> frozenset[GroupResource]:
+def list_kinds_with_creator_annotation(cluster_config: ClusterConfig) -> frozenset[GroupResource]:
     """The kinds that get the creator annotation. A Secret's creator only matters if the history
     cannot restore it (agent_rules/secrets.py).
     """
     return list_kinds_with_creator(secrets=cluster_config.history_omits_secrets)
 
 
-def build_shared_variables(cluster_config: ClusterConfig) -> list[Json]:
+def build_shared_cel_variables(cluster_config: ClusterConfig) -> list[Json]:
     """The CEL variables that the mutating and the validating policy share. They depend on the
     variable `agent`.
     """
@@ -118,20 +120,22 @@ def build_shared_variables(cluster_config: ClusterConfig) -> list[Json]:
         build_variable(
             "isNoted",
             build_resource_in_cel(
-                sorted({kind.resource for kind in list_creator_annotated_kinds(cluster_config)})
+                sorted(
+                    {kind.resource for kind in list_kinds_with_creator_annotation(cluster_config)}
+                )
             ),
         ),
-        build_variable("wasLabelled", _build_is_labelled_cel("oldObject")),
+        build_variable("wasLabelled", _build_has_countersign_label_cel("oldObject")),
         build_variable(
-            "isLabelled", f"variables.wasLabelled || {_build_is_labelled_cel('object')}"
+            "isLabelled", f"variables.wasLabelled || {_build_has_countersign_label_cel('object')}"
         ),
-        build_variable("asker", build_creator_value_cel()),
+        build_variable("asker", build_created_by_annotation_cel()),
         build_variable("sent", CREATOR.new_value),
         build_variable("noted", before),
     ]
 
 
-def build_may_need_correction_cel(environments: Sequence[ProtectedEnvironment]) -> str:
+def build_metadata_may_need_fixing_cel(environments: Sequence[ProtectedEnvironment]) -> str:
     """CEL: whether our labels and annotations may need correcting, even if the requester is not an
     agent.
     """
@@ -140,14 +144,16 @@ def build_may_need_correction_cel(environments: Sequence[ProtectedEnvironment]) 
         for tree in ("object", "oldObject")
     )
     is_noted = f"object.metadata.?annotations[{quote_string(CREATOR.key)}].hasValue()"
-    return f"{IS_NAMESPACE} || ({_CREATES} ? {join_with_or(is_noted, build_is_human_cel()) if select_environments_labelling_humans(environments) else is_noted} : {differs})"
+    return f"{IS_NAMESPACE} || ({_CREATES} ? {join_with_or(is_noted, build_is_human_cel()) if select_environments_tracking_human_creators(environments) else is_noted} : {differs})"
 
 
 def build_changes_our_metadata_cel(cluster_config: ClusterConfig) -> str:
-    """CEL: whether a write changes a label or annotation that `build_metadata_validations` checks."""
+    """CEL: whether a write changes a label or annotation that `build_label_and_annotation_validations` checks."""
     creator_changes = f"{CREATOR.new_value} != {CREATOR.old_value}"
     level_changes = f"{LEVEL.new_value} != {LEVEL.old_value} && {USERNAME} != {quote_string(cluster_config.operator_username)}"
-    labelled = join_with_or(_build_is_labelled_cel("object"), _build_is_labelled_cel("oldObject"))
+    labelled = join_with_or(
+        _build_has_countersign_label_cel("object"), _build_has_countersign_label_cel("oldObject")
+    )
     return f"({IS_NAMESPACE} ? {join_with_or(creator_changes, level_changes)} : {join_with_and(creator_changes, labelled)})"
 
 
@@ -162,22 +168,23 @@ def build_desired_metadata_variables(
     """
     is_covered = join_with_or(
         *(
-            build_environment_covers_cel(each, "namespaceObject")
-            for each in select_environments_labelling_humans(environments)
+            build_environment_covers_namespace_cel(each, "namespaceObject")
+            for each in select_environments_tracking_human_creators(environments)
         )
     )
     in_covered_namespace = f"variables.isNoted && namespaceObject != null && ({is_covered if len(is_covered) <= _MAX_EXPRESSION_LENGTH else TRUE})"
-    anywhere = TRUE if any(map(restricts_humans, environments)) else FALSE
+    anywhere = TRUE if any(map(requires_approval_from_humans, environments)) else FALSE
     by_operator = f"{USERNAME} == {quote_string(cluster_config.operator_username)}"
-    # A client that sends a manifest sends no UID. Terraform edits the stored object instead, and
-    # may remove the creator annotation, so that its plan is empty.
+    # Keep the creator annotation when its creator sends a manifest, which has no UID. Terraform
+    # sends the stored object with its UID instead, and may remove the annotation, so that its next
+    # plan shows no changes.
     stays = 'variables.isNamespace || variables.sent != "" || !has(object.metadata.uid) && variables.noted == variables.asker'
     new = 'variables.agent || variables.person || !variables.isNamespace && variables.sent == variables.asker ? variables.asker : ""'
     checked = 'variables.isNamespace || variables.isNoted && (variables.writer != "" || variables.person || variables.isLabelled)'
     labels = {
         LEVEL: f"variables.isNamespace && !({by_operator}) ? {LEVEL.old_value} : {LEVEL.new_value}",
-        AGENT: f'variables.writer != "" ? variables.writer : {_build_restored_label_cel(AGENT)}',
-        PERSON: f'variables.person && !variables.isNamespace ? "person" : {_build_restored_label_cel(PERSON)}',
+        AGENT: f'variables.writer != "" ? variables.writer : {_build_label_value_or_previous_cel(AGENT)}',
+        PERSON: f'variables.person && !variables.isNamespace ? "person" : {_build_label_value_or_previous_cel(PERSON)}',
     }
     return [
         build_variable(
@@ -204,11 +211,11 @@ def build_desired_metadata_variables(
     ]
 
 
-def _build_restored_label_cel(label: MetadataKey) -> str:
+def _build_label_value_or_previous_cel(label: MetadataKey) -> str:
     return f'variables.restores && {label.new_value} == "" ? {label.old_value} : {label.new_value}'
 
 
-def are_namespace_owners_restricted(
+def are_namespace_owner_refs_restricted(
     environments: Sequence[ProtectedEnvironment], *, agents: bool
 ) -> bool:
     """Whether people and machines are denied adding ownerReferences to namespaces.
@@ -216,11 +223,12 @@ def are_namespace_owners_restricted(
     That begins once an enforcing environment requires approval from anybody.
     """
     return any(
-        each.mode is Mode.ENFORCE and (agents or restricts_humans(each)) for each in environments
+        each.mode is Mode.ENFORCE and (agents or requires_approval_from_humans(each))
+        for each in environments
     )
 
 
-def build_new_owners_variable(cluster_config: ClusterConfig) -> Json:
+def build_new_owner_references_variable(cluster_config: ClusterConfig) -> Json:
     """Build the CEL variable `owners`: the ownerReferences that the request adds, and whose kinds
     are not allowed. It depends on the variable `agent`.
 
@@ -237,11 +245,11 @@ def build_new_owners_variable(cluster_config: ClusterConfig) -> Json:
     allowed = join_with_and(IS_NAMESPACE, "!variables.agent", listed)
     return build_variable(
         "owners",
-        f"{OWNERS.cel}.filter(new, {is_new_owner(make_variable_term('new')).cel} && {negate(allowed)})",
+        f"{OWNERS.cel}.filter(new, {is_new_owner_reference(make_variable_term('new')).cel} && {negate(allowed)})",
     )
 
 
-def build_no_new_owners_validation(unless: str, message_prefix: str = "") -> Json:
+def build_no_new_owner_refs_validation(exemption_cel: str, message_prefix: str = "") -> Json:
     """Build the validation that denies new ownerReferences. If a controller may have sent the
     request, the message names the owners' kinds as the chart's value `namespaceOwners` needs them.
     """
@@ -254,25 +262,28 @@ def build_no_new_owners_validation(unless: str, message_prefix: str = "") -> Jso
     )
     more = f'!({IS_NAMESPACE}) ? "" : variables.agent ? {by_agent} : variables.owners.all(new, new.apiVersion.contains("/")) ? {remedy} + {kinds} : ""'
     return {
-        **build_validation(f"{unless} || variables.owners.size() == 0", _OWNER_DENIED_MESSAGE),
+        **build_validation(
+            f"{exemption_cel} || variables.owners.size() == 0", _OWNER_DENIED_MESSAGE
+        ),
         "messageExpression": f"{quote_string(message_prefix + _OWNER_DENIED_MESSAGE)} + ({more})",
     }
 
 
-def build_metadata_validations(
-    cluster_config: ClusterConfig, *, owners_restricted: bool
+def build_label_and_annotation_validations(
+    cluster_config: ClusterConfig, *, restrict_owner_references: bool
 ) -> list[Json]:
     """Build the validations for our labels and annotations. They apply to everybody, since agents
     can make other requesters write for them.
 
-    They depend on the variables from `build_shared_variables` and `build_new_owners_variable`.
+    They depend on the variables from `build_shared_cel_variables` and `build_new_owner_references_variable`.
     """
     other = "object == null || !variables.isNamespace"
     same = "variables.sent == variables.noted"
     is_asker = "variables.sent == variables.asker"
     if not cluster_config.mutating:
-        # The labelling webhook learns of a new agent a second before this policy does, so accept a
-        # machine's plain username as creator. No person has such a username.
+        # The labelling webhook learns of a new agent a second before this policy does. So accept
+        # any non-human requester's plain username in the creator annotation; no person has such a
+        # username.
         is_asker = join_with_or(
             is_asker, join_with_and(f"variables.sent == {USERNAME}", negate(build_is_human_cel()))
         )
@@ -283,8 +294,8 @@ def build_metadata_validations(
         else "Remove it from the manifests of new namespaces, and change existing namespaces with kubectl apply, which keeps it. Countersign's webhook normally corrects it, but may be down."
     )
     return [
-        build_no_new_owners_validation(
-            f'request.resource.group != "{GROUP}" && ({other}{"" if owners_restricted else " || !variables.agent"})'
+        build_no_new_owner_refs_validation(
+            f'request.resource.group != "{GROUP}" && ({other}{"" if restrict_owner_references else " || !variables.agent"})'
         ),
         build_validation(
             f"{other} || {LEVEL.new_value} == {LEVEL.old_value} || {USERNAME} == {quote_string(cluster_config.operator_username)}",

@@ -198,7 +198,7 @@ def build_rules_for_kinds(
     ]
 
 
-def build_match_condition_entry(name: str, expression: str) -> Json:
+def build_named_match_condition(name: str, expression: str) -> Json:
     return {"name": name, "expression": expression}
 
 
@@ -213,42 +213,52 @@ def build_validation(expression: str, message: str) -> Json:
     return {"expression": expression, "message": message, "reason": "Forbidden"}
 
 
-def build_agent_variables(shards: Sequence[AgentShard]) -> list[Json]:
+def build_is_agent_cel_variables(agent_shards: Sequence[AgentShard]) -> list[Json]:
     """Build the CEL variables `agent0` … and `agent`, which say whether the requester is an agent.
 
     Each shard has its own expression, since the length of an expression is limited.
     """
-    parts = [build_variable(f"agent{index}", shard.match_cel) for index, shard in enumerate(shards)]
+    parts = [
+        build_variable(f"agent{index}", shard.match_cel) for index, shard in enumerate(agent_shards)
+    ]
     return [
         *parts,
         build_variable("agent", join_with_or(*(f"variables.{part['name']}" for part in parts))),
     ]
 
 
-def build_agents_only_conditions(shards: Sequence[AgentShard]) -> list[Json]:
+def build_agents_only_match_conditions(agent_shards: Sequence[AgentShard]) -> list[Json]:
     """Build a matchCondition that only agents' requests meet.
 
     The list is empty if the agents need several expressions, since match conditions cannot use
     variables.
     """
     return (
-        [build_match_condition_entry(AGENT_CONDITION_NAME, shards[0].match_except_controllers_cel)]
-        if len(shards) == 1
+        [
+            build_named_match_condition(
+                AGENT_CONDITION_NAME, agent_shards[0].match_except_controllers_cel
+            )
+        ]
+        if len(agent_shards) == 1
         else []
     )
 
 
-def build_prefiltered_agent_variables(shards: Sequence[AgentShard]) -> list[Json]:
-    """Build the variable `agent` for a policy that uses `build_agents_only_conditions`.
+def build_is_agent_variable_after_match(agent_shards: Sequence[AgentShard]) -> list[Json]:
+    """Build the variable `agent` for a policy that uses `build_agents_only_match_conditions`.
 
     If only agents' requests pass that condition, the variable is simply true, so the API server
     need not compile their names again.
     """
-    return [build_variable("agent", TRUE)] if len(shards) == 1 else build_agent_variables(shards)
+    return (
+        [build_variable("agent", TRUE)]
+        if len(agent_shards) == 1
+        else build_is_agent_cel_variables(agent_shards)
+    )
 
 
 def build_agent_policy_spec(
-    shards: Sequence[AgentShard],
+    agent_shards: Sequence[AgentShard],
     match_constraints: Json,
     validations: Sequence[Json],
     *,
@@ -262,8 +272,8 @@ def build_agent_policy_spec(
     return {
         "failurePolicy": "Fail",
         "matchConstraints": match_constraints,
-        "matchConditions": [*conditions, *build_agents_only_conditions(shards)],
-        "variables": [*build_prefiltered_agent_variables(shards), *variables],
+        "matchConditions": [*conditions, *build_agents_only_match_conditions(agent_shards)],
+        "variables": [*build_is_agent_variable_after_match(agent_shards), *variables],
         "validations": list(validations),
     }
 
@@ -340,7 +350,7 @@ def switch_to_warn_and_audit(admission_objects: Sequence[AdmissionObject]) -> li
     ]
 
 
-def build_validating_configuration(
+def build_validating_webhook_configuration(
     cluster_config: ClusterConfig, webhooks: Sequence[Json]
 ) -> AdmissionObject:
     """The ValidatingWebhookConfiguration."""
@@ -351,7 +361,7 @@ def build_validating_configuration(
     return AdmissionObject(made)
 
 
-def build_mutating_configuration(
+def build_mutating_webhook_configuration(
     cluster_config: ClusterConfig, name: str, webhooks: Sequence[Json]
 ) -> AdmissionObject:
     """A MutatingWebhookConfiguration."""

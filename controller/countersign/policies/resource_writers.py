@@ -43,7 +43,9 @@ VERB: Final = "break-glass"
 _REASON_LENGTH: Final = 500
 
 
-def build_record_policies(cluster_config: ClusterConfig) -> list[AdmissionObject]:
+def build_request_and_approval_write_policies(
+    cluster_config: ClusterConfig,
+) -> list[AdmissionObject]:
     statuses = [f"{kind}/status" for kind in sorted([*OWN_KINDS, *RECORDS])]
     by_operator, by_webhook = (
         f"{USERNAME} == {quote_string(cluster_config.operator_username)}",
@@ -76,7 +78,7 @@ def build_record_policies(cluster_config: ClusterConfig) -> list[AdmissionObject
             build_variable(
                 "free", f'{request} ? ({_build_writable_annotation_cel(by_webhook)}) : ""'
             ),
-            build_variable("same", _build_record_unchanged_cel()),
+            build_variable("same", _build_spec_and_metadata_unchanged_cel()),
         ],
         "validations": [
             build_validation(
@@ -159,7 +161,7 @@ def _build_lockdown_preserved_cel() -> str:
     )
 
 
-def _build_record_unchanged_cel() -> str:
+def _build_spec_and_metadata_unchanged_cel() -> str:
     """CEL: whether the spec and the metadata are unchanged, apart from the annotation named by the
     variable `free` and the label that we put on agents' writes.
     """
@@ -181,7 +183,7 @@ def build_maps_equal_except_cel(old: str, new: str, except_key: str) -> str:
     )
 
 
-def _build_writable_annotation_cel(by_webhook: str) -> str:
+def _build_writable_annotation_cel(is_webhook_user_cel: str) -> str:
     """CEL: the one annotation of a ChangeRequest that this update may change, or ""."""
     reason, withdrawn = quote_string(ANNOTATION_REASON), quote_string(ANNOTATION_WITHDRAWN)
     asked = f"oldObject.?spec.requester.username == optional.of({USERNAME})"
@@ -194,7 +196,8 @@ def _build_writable_annotation_cel(by_webhook: str) -> str:
                 'oldObject.?status.outcome.orValue("Pending") == "Pending"',
                 join_with_or(asked, is_sponsor),
             ),
-            # A sponsor who takes over the agent's withdrawal ends its follow-up denials.
+            # A sponsor may mark a change request that the agent withdrew as withdrawn by the
+            # sponsor. That ends the denial of the agent's workarounds.
             join_with_and(
                 f"{withdrawn} in variables.oldNotes",
                 f"variables.oldNotes[?{withdrawn}] == oldObject.?spec.requester.username",
@@ -206,4 +209,4 @@ def _build_writable_annotation_cel(by_webhook: str) -> str:
     explains = join_with_and(
         asked, f'variables.newNotes[?{reason}].orValue("").size() <= {_REASON_LENGTH}'
     )
-    return f'{by_webhook} ? {quote_string(ANNOTATION_MEANWHILE)} : {withdraws} ? {withdrawn} : {explains} ? {reason} : ""'
+    return f'{is_webhook_user_cel} ? {quote_string(ANNOTATION_MEANWHILE)} : {withdraws} ? {withdrawn} : {explains} ? {reason} : ""'

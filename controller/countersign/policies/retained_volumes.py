@@ -17,9 +17,9 @@ from countersign.policies.objects import (
     AdmissionObject,
     ClusterConfig,
     ResourceRule,
-    build_agent_variables,
-    build_match_condition_entry,
+    build_is_agent_cel_variables,
     build_match_constraints,
+    build_named_match_condition,
     build_operation_in_cel,
     build_validating_policy,
     build_validation,
@@ -50,7 +50,7 @@ _RETAINED_MESSAGE: Final = "Countersign retains this PersistentVolume so that it
 
 
 def build_retained_volume_policies(
-    cluster_config: ClusterConfig, shards: Sequence[AgentShard]
+    cluster_config: ClusterConfig, agent_shards: Sequence[AgentShard]
 ) -> list[AdmissionObject]:
     by_operator = f"{USERNAME} == {quote_string(cluster_config.operator_username)}"
     unchanged = join_with_and(
@@ -75,10 +75,10 @@ def build_retained_volume_policies(
             ResourceRule("", ["persistentvolumes"], ["CREATE", "UPDATE", "DELETE"])
         ),
         "matchConditions": [
-            build_match_condition_entry("a-kept-volume-or-the-operator", concerned)
+            build_named_match_condition("a-kept-volume-or-the-operator", concerned)
         ],
         "variables": [
-            *build_agent_variables(shards),
+            *build_is_agent_cel_variables(agent_shards),
             *(
                 build_variable(
                     f"{name}{member.capitalize()}",
@@ -99,7 +99,7 @@ def build_retained_volume_policies(
                     ),
                     f"{_RETAINED_MESSAGE} To delete both permanently, a person can run: kubectl countersign discard",
                 ),
-                "messageExpression": f"{quote_string(f'{_RETAINED_MESSAGE} To delete both permanently, a person can run: kubectl countersign discard ')} + {_build_record_name_cel()}",
+                "messageExpression": f"{quote_string(f'{_RETAINED_MESSAGE} To delete both permanently, a person can run: kubectl countersign discard ')} + {_build_deletion_record_name_cel()}",
             },
             build_validation(
                 join_with_or(build_operation_in_cel("DELETE"), unchanged, "!variables.agent"),
@@ -119,7 +119,7 @@ def build_retained_volume_policies(
     return build_validating_policy(cluster_config, NAME, spec)
 
 
-def _build_record_name_cel() -> str:
+def _build_deletion_record_name_cel() -> str:
     """CEL: the name of the deletion record, read from the canonical JSON in the volume's
     annotation.
     """

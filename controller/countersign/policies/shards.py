@@ -9,8 +9,8 @@ from typing import Final
 from countersign.api.types import AgentIdentity, Subject, SubjectKind
 from countersign.decision.identify import BUILTIN_CONTROLLERS, SERVICE_ACCOUNT_PREFIX, is_glob
 from countersign.kube.cel import (
-    build_lookup_table,
-    build_table_lookup,
+    build_cel_lookup_table,
+    build_cel_table_lookup,
     join_with_or,
     quote_string,
     quote_string_list,
@@ -24,14 +24,14 @@ from countersign.policies.matching import (
 )
 
 MAX_SHARD_NAMES: Final = 1_500
-# The API server allows 100,000 code points in an expression; the rest is for the CEL around the
-# names.
+# The maximum length of the agent names in one CEL expression. The API server allows 100,000 code
+# points; the rest is for the CEL around the names.
 MAX_SHARD_LENGTH: Final = 90_000
-# Code points around one entry: brackets, commas, the colon of a map, the question mark of a
-# condition.
+# The code points of CEL syntax around one agent's entry: brackets, commas, the colon of a map, the
+# question mark of a condition.
 _ENTRY_OVERHEAD: Final = 10
-# Six full shards, in the webhook configuration and in each policy, stay below etcd's limit of 1.5
-# MB for an object.
+# The agent list is split into shards of one CEL expression each. Six full shards keep the webhook
+# configuration and each policy below etcd's limit of 1.5 MB for an object.
 MAX_SHARDS: Final = 6
 
 
@@ -64,7 +64,7 @@ class AgentShard:
             else []
         )
         return join_with_or(
-            *map(self._build_account_in_namespace_cel, self.agents_only),
+            *map(self._build_service_account_in_namespace_cel, self.agents_only),
             *named,
             *self.others.values(),
         )
@@ -80,24 +80,24 @@ class AgentShard:
 
     @property
     def username_table_cel(self) -> str:
-        """The CEL lookup table from usernames to AgentIdentities, for `build_identities_cel`."""
-        return build_lookup_table(self.named)
+        """The CEL lookup table from usernames to AgentIdentities, for `build_matching_identity_names_cel`."""
+        return build_cel_lookup_table(self.named)
 
-    def build_identities_cel(self, table_variable: str) -> str:
+    def build_matching_identity_names_cel(self, table_variable: str) -> str:
         """CEL: the names of the AgentIdentities to which the requester's exact username belongs.
 
         `table_variable` is a CEL variable that holds `username_table_cel`.
         """
         found = "[]"
         for namespace in self.agents_only:
-            found = f"({self._build_account_in_namespace_cel(namespace)} ? [{self.requester.username}.substring({len(_build_username_prefix(namespace))})] : {found})"
+            found = f"({self._build_service_account_in_namespace_cel(namespace)} ? [{self.requester.username}.substring({len(_build_username_prefix(namespace))})] : {found})"
         return (
-            build_table_lookup(table_variable, self.requester.lowercase_username, found)
+            build_cel_table_lookup(table_variable, self.requester.lowercase_username, found)
             if self.named
             else found
         )
 
-    def _build_account_in_namespace_cel(self, namespace: str) -> str:
+    def _build_service_account_in_namespace_cel(self, namespace: str) -> str:
         return f"{self.requester.username}.startsWith({quote_string(_build_username_prefix(namespace))})"
 
 
@@ -112,7 +112,7 @@ class ShardAssignment:
     left_out: tuple[str, ...] = ()
 
 
-def assign_to_shards(
+def split_identities_into_cel_shards(
     identities: Collection[AgentIdentity],
     requester: RequesterFields = ADMISSION_REQUESTER,
     agents_only: Collection[str] = (),
@@ -125,7 +125,7 @@ def assign_to_shards(
     """
     builders = [_ShardBuilder()] if agents_only else []
     left_out: list[str] = []
-    known_by_namespace = _find_usernames_implied_by_namespace(
+    known_by_namespace = _find_accounts_named_after_identity(
         identities, tuple(map(_build_username_prefix, agents_only))
     )
     for identity in sorted(identities, key=_get_creation_sort_key):
@@ -141,7 +141,7 @@ def assign_to_shards(
         if rest:
             entries.append(("", join_with_or(*rest)))
         taken = [
-            _add_entry_to_shard(builders, identity.meta.name, username, condition)
+            _add_username_or_condition_to_shard(builders, identity.meta.name, username, condition)
             for username, condition in entries
         ]
         if not all(taken):
@@ -159,19 +159,19 @@ def assign_to_shards(
     )
 
 
-def _find_usernames_implied_by_namespace(
-    identities: Iterable[AgentIdentity], prefixes: tuple[str, ...]
+def _find_accounts_named_after_identity(
+    identities: Iterable[AgentIdentity], username_prefixes: tuple[str, ...]
 ) -> Collection[str]:
     """The usernames of ServiceAccounts that belong to exactly one AgentIdentity, which has the
     account's name.
 
-    `prefixes` are the username prefixes of the namespaces to consider.
+    `username_prefixes` are the username prefixes of the namespaces to consider.
     """
     found: dict[str, set[str]] = {}
-    for identity in identities if prefixes else ():
+    for identity in identities if username_prefixes else ():
         for subject in identity.subjects:
             for username in get_exact_usernames(subject):
-                if username.startswith(prefixes):
+                if username.startswith(username_prefixes):
                     found.setdefault(username, set()).add(identity.meta.name)
     return {username for username, names in found.items() if names == {username.rpartition(":")[2]}}
 
@@ -212,7 +212,7 @@ class _ShardBuilder:
     conditions: dict[str, str] = field(default_factory=dict)
     length: int = 0
 
-    def try_add_entry(self, identity: str, username: str, condition: str) -> bool:
+    def try_add_username_or_condition(self, identity: str, username: str, condition: str) -> bool:
         """Add a username or a condition for an AgentIdentity. Return False if it does not fit."""
         more = (
             len(quote_string(identity)) + _ENTRY_OVERHEAD + len(condition or quote_string(username))
@@ -235,7 +235,7 @@ class _ShardBuilder:
                 self.named[username] = others
 
 
-def _add_entry_to_shard(
+def _add_username_or_condition_to_shard(
     builders: list[_ShardBuilder], identity: str, username: str, condition: str
 ) -> bool:
     """Put one entry into the shard that already has its username, else into the last shard, else
@@ -244,13 +244,13 @@ def _add_entry_to_shard(
     if username:
         for builder in builders:
             if username in builder.named:
-                return builder.try_add_entry(identity, username, "")
-    if builders and builders[-1].try_add_entry(identity, username, condition):
+                return builder.try_add_username_or_condition(identity, username, "")
+    if builders and builders[-1].try_add_username_or_condition(identity, username, condition):
         return True
     if len(builders) == MAX_SHARDS:
         return False
     builder = _ShardBuilder()
-    if not builder.try_add_entry(identity, username, condition):
+    if not builder.try_add_username_or_condition(identity, username, condition):
         return False
     builders.append(builder)
     return True

@@ -25,8 +25,8 @@ from countersign.policies.objects import (
     AdmissionObject,
     ClusterConfig,
     ResourceRule,
-    build_match_condition_entry,
     build_match_constraints,
+    build_named_match_condition,
     build_operation_in_cel,
     build_resource_in_cel,
     build_subresource_is_cel,
@@ -34,7 +34,7 @@ from countersign.policies.objects import (
     build_validation,
     build_variable,
 )
-from countersign.policies.shards import assign_to_shards
+from countersign.policies.shards import split_identities_into_cel_shards
 
 _IS_AGENT_IDENTITY: Final = join_with_and(
     f"request.resource.group == {quote_string(GROUP)}", build_resource_in_cel(["agentidentities"])
@@ -68,12 +68,12 @@ def build_suspension_policies(
     for identity in sorted(suspended, key=lambda each: each.meta.name):
         assert identity.suspension is not None
         groups.setdefault(identity.suspension, []).append(identity)
-    shards = assign_to_shards(suspended).shards
+    shards = split_identities_into_cel_shards(suspended).shards
     spec = {
         "failurePolicy": "Fail",
         "matchConstraints": build_match_constraints(ResourceRule("*", ["*/*"], ["*"])),
         "matchConditions": [
-            build_match_condition_entry(
+            build_named_match_condition(
                 "a-suspended-agent",
                 join_with_or(shards[0].match_except_controllers_cel, _IS_AGENT_IDENTITY),
             )
@@ -101,26 +101,27 @@ def _build_suspension_validations(
     For an AgentIdentity that does not fit into the shards, the dry-run check fails, so `suspend`
     reports it.
     """
-    for shard in assign_to_shards(agents).shards:
+    for shard in split_identities_into_cel_shards(agents).shards:
         names = sorted({*shard.others, *(name for each in shard.named.values() for name in each)})
         named = f"{build_object_name_cel()} in {quote_string_list(names)}"
-        yield _build_denial(
+        yield _build_denying_validation(
             join_with_and(shard.match_except_controllers_cel, "!variables.renews"),
             f"{sentences.AGENT_SUSPENDED} {describe_suspension(suspension)}. Nothing was changed. You can still read. "
             "Stop your task, do not retry or look for another way, and tell the person you work for.",
         )
-        yield _build_denial(
-            join_with_and(_IS_PROBE, named), sentences.render_suspension_proof(suspension.id)
+        yield _build_denying_validation(
+            join_with_and(_IS_PROBE, named),
+            sentences.render_suspension_dry_run_denial(suspension.id),
         )
-        yield _build_denial(
+        yield _build_denying_validation(
             join_with_and(_REMOVES_SUBJECT, named),
             "This agent is suspended, and could write again without its AgentIdentity or one of its subjects. "
             "First end the suspension with `kubectl countersign resume`.",
         )
 
 
-def _build_denial(when: str, message: str) -> Json:
-    return build_validation(negate(join_with_and(when, "variables.maintained")), message)
+def _build_denying_validation(condition_cel: str, message: str) -> Json:
+    return build_validation(negate(join_with_and(condition_cel, "variables.maintained")), message)
 
 
 def _build_operator_can_delete_policy_cel(cluster_config: ClusterConfig) -> str:

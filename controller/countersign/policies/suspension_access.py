@@ -16,12 +16,14 @@ from countersign.policies.objects import (
 )
 
 
-def _build_suspension_id_cel(tree: str) -> str:
-    return f'{tree}.?status.suspension.id.orValue("")'
+def _build_suspension_id_cel(object_variable: str) -> str:
+    return f'{object_variable}.?status.suspension.id.orValue("")'
 
 
-def _build_resumed_id_cel(tree: str) -> str:
-    return f'{tree}.metadata.?annotations[?{quote_string(ANNOTATION_RESUMED)}].orValue("")'
+def _build_resumed_suspension_id_cel(object_variable: str) -> str:
+    return (
+        f'{object_variable}.metadata.?annotations[?{quote_string(ANNOTATION_RESUMED)}].orValue("")'
+    )
 
 
 def _build_only_suspension_changed_cel() -> str:
@@ -37,7 +39,7 @@ _IS_IDENTITY_STATUS: Final = join_with_and(
 )
 _WAS_SUSPENDED: Final = join_with_and(
     f'{_build_suspension_id_cel("oldObject")} != ""',
-    f"{_build_suspension_id_cel('oldObject')} != {_build_resumed_id_cel('oldObject')}",
+    f"{_build_suspension_id_cel('oldObject')} != {_build_resumed_suspension_id_cel('oldObject')}",
 )
 _UNCHANGED: Final = "object.?status.suspension == oldObject.?status.suspension"
 
@@ -48,7 +50,7 @@ ONLY_ADDS_SUSPENSION: Final = join_with_and(
         join_with_and(_UNCHANGED, "request.?dryRun.orValue(false)"),
         join_with_and(
             f'object.?status.suspension.by.orValue("") == {USERNAME}',
-            f"{_build_suspension_id_cel('object')} != {_build_resumed_id_cel('oldObject')}",
+            f"{_build_suspension_id_cel('object')} != {_build_resumed_suspension_id_cel('oldObject')}",
         ),
     ),
 )
@@ -65,6 +67,7 @@ mutating policy could change.
 """
 
 ENDS_SUSPENSION: Final = join_with_and(
-    _WAS_SUSPENDED, f"{_build_resumed_id_cel('object')} == {_build_suspension_id_cel('oldObject')}"
+    _WAS_SUSPENDED,
+    f"{_build_resumed_suspension_id_cel('object')} == {_build_suspension_id_cel('oldObject')}",
 )
 """CEL: whether an update ends a suspension, so that the webhook must decide on it."""

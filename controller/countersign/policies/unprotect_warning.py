@@ -15,9 +15,9 @@ from countersign.api.names import ANNOTATION_ENVIRONMENTS, GROUP
 from countersign.api.types import Mode, ProtectedEnvironment, Reviewer
 from countersign.kube.cel import FALSE, join_with_and, negate, quote_string, quote_string_list
 from countersign.policies import metadata
-from countersign.policies.last_reviewers import build_last_reviewer_warning
+from countersign.policies.last_reviewers import build_last_reviewer_removal_warning
 from countersign.policies.matching import (
-    build_environment_covers_cel,
+    build_environment_covers_namespace_cel,
     build_is_builtin_controller_cel,
 )
 from countersign.policies.objects import (
@@ -25,8 +25,8 @@ from countersign.policies.objects import (
     AdmissionObject,
     ClusterConfig,
     ResourceRule,
-    build_match_condition_entry,
     build_match_constraints,
+    build_named_match_condition,
     build_validating_policy,
     build_variable,
 )
@@ -34,12 +34,12 @@ from countersign.policies.objects import (
 NAME: Final = "countersign-leaving"
 _OLD_LABELS: Final = "oldObject.metadata.?labels.orValue({})"
 _NEW_LABELS: Final = "object.metadata.?labels.orValue({})"
-# In characters. The API server takes seconds to compile an expression of 30,000, and rejects one of
-# 100,000.
+# The maximum length of a CEL expression, in characters. The API server takes seconds to compile one
+# of 30,000, and rejects one of 100,000.
 _MAX_EXPRESSION_LENGTH: Final = 8_000
 
 
-def build_unprotect_warning_policies(
+def build_lost_protection_warning_policies(
     cluster_config: ClusterConfig,
     environments: Sequence[ProtectedEnvironment],
     reviewers: Sequence[Reviewer],
@@ -51,17 +51,17 @@ def build_unprotect_warning_policies(
     `agents` says whether any agent is registered.
     """
     selecting = [each for each in environments if not each.selector.is_empty]
-    exact = _build_exact_departures_cel(selecting)
+    exact = _build_environments_left_cel(selecting)
     left, what = (
         (exact, "takes")
         if len(exact) <= _MAX_EXPRESSION_LENGTH
-        else (_build_approximate_departures_cel(selecting), "may take")
+        else (_build_environments_possibly_left_cel(selecting), "may take")
     )
-    warnings, last_reviewer = build_last_reviewer_warning(environments, reviewers)
+    warnings, last_reviewer = build_last_reviewer_removal_warning(environments, reviewers)
     enforced = [replace(each, mode=Mode.ENFORCE) for each in environments]
-    warns_about_owners = metadata.are_namespace_owners_restricted(
+    warns_about_owners = metadata.are_namespace_owner_refs_restricted(
         enforced, agents=agents
-    ) and not metadata.are_namespace_owners_restricted(environments, agents=agents)
+    ) and not metadata.are_namespace_owner_refs_restricted(environments, agents=agents)
     spec = {
         "failurePolicy": "Ignore",
         "matchConstraints": build_match_constraints(
@@ -71,7 +71,7 @@ def build_unprotect_warning_policies(
             ResourceRule(GROUP, ["reviewers"], ["UPDATE", "DELETE"]),
         ),
         "matchConditions": [
-            build_match_condition_entry(
+            build_named_match_condition(
                 "not-a-built-in-controller", negate(build_is_builtin_controller_cel())
             )
         ],
@@ -82,7 +82,10 @@ def build_unprotect_warning_policies(
             ),
             warnings,
             *(
-                [build_variable("agent", FALSE), metadata.build_new_owners_variable(cluster_config)]
+                [
+                    build_variable("agent", FALSE),
+                    metadata.build_new_owner_references_variable(cluster_config),
+                ]
                 if warns_about_owners
                 else []
             ),
@@ -91,7 +94,7 @@ def build_unprotect_warning_policies(
             last_reviewer,
             *(
                 [
-                    metadata.build_no_new_owners_validation(
+                    metadata.build_no_new_owner_refs_validation(
                         negate(metadata.IS_NAMESPACE),
                         "countersign: Enforce mode will deny this. ",
                     )
@@ -117,16 +120,16 @@ def _build_warning_message_cel(verb: str) -> str:
     )
 
 
-def _build_exact_departures_cel(environments: Iterable[ProtectedEnvironment]) -> str:
+def _build_environments_left_cel(environments: Iterable[ProtectedEnvironment]) -> str:
     """CEL: the names of the environments that the change takes the namespace out of."""
     names = [
-        f'{join_with_and(build_environment_covers_cel(each, "oldObject"), negate(build_environment_covers_cel(each, "object")))} ? {quote_string(each.meta.name)} : ""'
+        f'{join_with_and(build_environment_covers_namespace_cel(each, "oldObject"), negate(build_environment_covers_namespace_cel(each, "object")))} ? {quote_string(each.meta.name)} : ""'
         for each in environments
     ]
     return f'[{", ".join(names) or quote_string("")}].filter(name, name != "")'
 
 
-def _build_approximate_departures_cel(environments: Iterable[ProtectedEnvironment]) -> str:
+def _build_environments_possibly_left_cel(environments: Iterable[ProtectedEnvironment]) -> str:
     """CEL: the environments in the namespace's annotation, if the change touches a label that any
     environment selects by.
     """

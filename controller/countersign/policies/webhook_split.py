@@ -18,8 +18,10 @@ _PREFIX: Final = "own-namespace."
 _CHECKED_GROUPS: Final = frozenset({"", "apps", "*"})
 
 
-def split_webhook_entries(entries: Iterable[Json], namespace: str) -> Iterator[Json]:
-    for entry in entries:
+def split_webhooks_by_namespace_selector(
+    webhooks: Iterable[Json], namespace: str
+) -> Iterator[Json]:
+    for entry in webhooks:
         groups = {group for rule in entry["rules"] for group in rule["apiGroups"]}
         if entry["failurePolicy"] != "Fail" or groups.isdisjoint(_CHECKED_GROUPS):
             yield entry
@@ -31,10 +33,10 @@ def split_webhook_entries(entries: Iterable[Json], namespace: str) -> Iterator[J
         }
 
 
-def join_webhook_entries(entries: Sequence[Json]) -> Iterator[Json]:
-    """The entries as they were before `split_webhook_entries`."""
-    names = {entry["name"] for entry in entries}
-    for entry in entries:
+def rejoin_split_webhooks(webhooks: Sequence[Json]) -> Iterator[Json]:
+    """The entries as they were before `split_webhooks_by_namespace_selector`."""
+    names = {entry["name"] for entry in webhooks}
+    for entry in webhooks:
         if _PREFIX + entry["name"] in names:
             *before, _ = entry["namespaceSelector"]["matchExpressions"]
             yield {**entry, "namespaceSelector": {"matchExpressions": before} if before else {}}
@@ -42,12 +44,12 @@ def join_webhook_entries(entries: Sequence[Json]) -> Iterator[Json]:
             yield entry
 
 
-def _add_namespace_selector(entry: Json, selector: Json) -> Json:
+def _add_namespace_selector(webhook: Json, selector: Json) -> Json:
     expressions = [
-        *entry["namespaceSelector"].get("matchExpressions", ()),
+        *webhook["namespaceSelector"].get("matchExpressions", ()),
         *selector["matchExpressions"],
     ]
-    return {**entry, "namespaceSelector": {"matchExpressions": expressions}}
+    return {**webhook, "namespaceSelector": {"matchExpressions": expressions}}
 
 
 def _select_namespaced_rules(rule: Json) -> Iterator[Json]:

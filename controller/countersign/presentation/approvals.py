@@ -37,7 +37,7 @@ def explain_approval_denial(api_error: str) -> str:
 
 
 def build_approval(
-    request: str,
+    request_name: str,
     reviewer: str,
     verdict: ReviewerVerdict,
     comment: str,
@@ -50,9 +50,9 @@ def build_approval(
     return {
         "apiVersion": API_VERSION,
         "kind": "Approval",
-        "metadata": {"name": _truncate_name(f"{request}-{reviewer}{_NAME_SUFFIXES[verdict]}")},
+        "metadata": {"name": _truncate_name(f"{request_name}-{reviewer}{_NAME_SUFFIXES[verdict]}")},
         "spec": {
-            "changeRequest": request,
+            "changeRequest": request_name,
             "reviewer": reviewer,
             "decision": verdict.value,
             "comment": comment,
@@ -70,24 +70,24 @@ def add_name_suffix(approval: Json) -> Json:
     return {**approval, "metadata": {"name": _truncate_name(name)}}
 
 
-def render_verified_statement(request: JsonObject) -> str:
+def render_verified_text_to_sign(change_request: JsonObject) -> str:
     """Render the statement from the change request's fields, so that reviewers sign exactly what
     they were shown.
 
     Raises CountersignError if it differs from `spec.statement`, or a field is unknown.
     """
-    from countersign.api.v1alpha1 import parse_change_request  # noqa: PLC0415  # this import takes longer than most commands
-    from countersign.signatures.statement import render_statement  # noqa: PLC0415  # this import takes longer than most commands
+    from countersign.api.v1alpha1 import parse_change_request  # noqa: PLC0415  # imported lazily: this import takes longer than most commands
+    from countersign.signatures.statement import render_text_to_sign  # noqa: PLC0415  # imported lazily: this import takes longer than most commands
 
     try:
-        statement = render_statement(parse_change_request(request))
+        statement = render_text_to_sign(parse_change_request(change_request))
     except MalformedObjectError as error:
         raise CountersignError(
-            f"This version of Countersign does not know all fields of ChangeRequest {get_name(request)}. Update it, then retry. ({error})"
+            f"This version of Countersign does not know all fields of ChangeRequest {get_name(change_request)}. Update it, then retry. ({error})"
         ) from None
-    if statement != get_string(request, "spec", "statement"):
+    if statement != get_string(change_request, "spec", "statement"):
         raise CountersignError(
-            f"The statement of {get_name(request)} contradicts its other fields. Do not approve it, and tell your platform team: "
+            f"The statement of {get_name(change_request)} contradicts its other fields. Do not approve it, and tell your platform team: "
             "somebody forged it, or this program is older than the cluster's."
         )
     return statement

@@ -12,25 +12,32 @@ from countersign.api.outcomes import UsageState
 from countersign.kube.words import format_truncated_list
 from countersign.presentation.change_requests import (
     TRUNCATION_PATTERN,
+    adds_only_self_confirmation_keys,
     format_time_ago,
-    registers_only_confirming_keys,
 )
 from countersign.presentation.facts import (
     DELETES,
     REQUESTER,
     USAGE,
-    describe_follow_ups,
-    describe_reason,
-    describe_usage,
+    describe_denied_workaround_attempts,
+    describe_requester_reason,
+    describe_whether_target_is_in_use,
     format_requester,
-    quote_reason,
+    quote_requester_reason,
 )
-from countersign.presentation.production import find_production_signs
+from countersign.presentation.production import find_signs_of_production
 from countersign.presentation.recoverability import assess_recoverability
 from countersign.presentation.request_view import RequestView
 from countersign.presentation.severity import get_usage_state
-from countersign.presentation.summary import summarize_effect
-from countersign.presentation.text import Alert, Fact, Line, Muted, drop_empty, make_fact
+from countersign.presentation.summary import summarize_effect_of_change
+from countersign.presentation.text import (
+    Alert,
+    Fact,
+    Line,
+    Muted,
+    drop_empty_facts,
+    make_titled_fact,
+)
 from countersign.presentation.titles import format_title
 from countersign.presentation.warnings import list_warnings
 
@@ -52,29 +59,33 @@ class Batch(NamedTuple):
     shared: Sequence[Fact]
 
 
-def is_batchable(request: RequestView) -> bool:
+def can_be_approved_in_batch(change_request: RequestView) -> bool:
     """Whether one line describes the whole change, and the target does not look like production.
 
     Changes of Countersign's resources are reviewed alone, except registrations of keys that only
     confirm their owner's changes: a team may have forty of them.
     """
-    lines = request.change_lines
-    if request.target.is_countersign_resource:
-        return registers_only_confirming_keys(request)
+    lines = change_request.change_lines
+    if change_request.target.is_countersign_resource:
+        return adds_only_self_confirmation_keys(change_request)
     is_small_update = (
-        request.operation == "UPDATE"
-        and not request.target.is_namespace
+        change_request.operation == "UPDATE"
+        and not change_request.target.is_namespace
         and len(lines) == 1
         and not TRUNCATION_PATTERN.search(lines[0])
     )
-    return (request.operation == "DELETE" or is_small_update) and not find_production_signs(request)
+    return (
+        change_request.operation == "DELETE" or is_small_update
+    ) and not find_signs_of_production(change_request)
 
 
 def group_into_batches(requests: Iterable[RequestView]) -> list[list[RequestView]]:
     """Requests of one requester that are in one namespace, or were made within minutes."""
     by_requester: dict[str, list[list[RequestView]]] = {}
-    # All requests live equally long, so this is the order of their creation.
-    for request in sorted(filter(is_batchable, requests), key=lambda each: each.expires_at):
+    # All change requests have the same lifetime, so sorting by expiry sorts them by creation.
+    for request in sorted(
+        filter(can_be_approved_in_batch, requests), key=lambda each: each.expires_at
+    ):
         batches = by_requester.setdefault(request.requester.key, [])
         fitting = (
             batch
@@ -89,10 +100,10 @@ def group_into_batches(requests: Iterable[RequestView]) -> list[list[RequestView
     return [batch for batches in by_requester.values() for batch in batches if len(batch) > 1]
 
 
-def _belongs_to_same_batch(request: RequestView, previous: RequestView) -> bool:
+def _belongs_to_same_batch(change_request: RequestView, previous: RequestView) -> bool:
     return (
-        request.target.namespace == previous.target.namespace != ""
-        or request.expires_at - previous.expires_at <= _MAX_GAP
+        change_request.target.namespace == previous.target.namespace != ""
+        or change_request.expires_at - previous.expires_at <= _MAX_GAP
     )
 
 
@@ -115,9 +126,11 @@ def describe_batch(requests: Sequence[RequestView], now: datetime) -> Batch:
         lines = [
             (Alert("Protected from people."),) * request.review.is_protected_from_people,
             *(each.line for each in list_warnings(request, now)),
-            *_describe_effect(request, now, shared_losses),
+            *_describe_effect_of_change(request, now, shared_losses),
             () if is_one_requester else (f"{REQUESTER}: {format_requester(request)}",),
-            () if is_one_reason else (Muted(f"Reason: {quote_reason(request) or 'none given'}"),),
+            ()
+            if is_one_reason
+            else (Muted(f"Reason: {quote_requester_reason(request) or 'none given'}"),),
             (f"Requested more than once, here as {request.name}.",) * (titles[title] > 1),
         ]
         rows.append(BatchRow(request, title, [line for line in lines if line]))
@@ -128,21 +141,25 @@ def describe_batch(requests: Sequence[RequestView], now: datetime) -> Batch:
         ("Secrets: cannot be listed.",)
         * any(each.is_deletion and each.target.is_namespace for each in requests),
     ]
-    shared = drop_empty(
+    shared = drop_empty_facts(
         Fact(DELETES, [line for line in deletions if line]),
-        make_fact(REQUESTER, format_requester(requests[0]) * is_one_requester),
-        describe_reason(requests[0]) if is_one_reason else Fact("", []),
-        describe_follow_ups(list(requests)),
-        make_fact(USAGE, f"Checked {format_time_ago(min(checked), now)}." if checked else ""),
+        make_titled_fact(REQUESTER, format_requester(requests[0]) * is_one_requester),
+        describe_requester_reason(requests[0]) if is_one_reason else Fact("", []),
+        describe_denied_workaround_attempts(list(requests)),
+        make_titled_fact(
+            USAGE, f"Checked {format_time_ago(min(checked), now)}." if checked else ""
+        ),
     )
     return Batch(format_batch_title(requests), rows, shared)
 
 
-def _describe_effect(request: RequestView, now: datetime, shared: Sequence[str]) -> list[Line]:
-    if get_usage_state(request) is None:
-        return [(line,) for line in request.change_lines]
-    effect = summarize_effect(request, now, shared)
-    if get_usage_state(request) is UsageState.UNUSED:
+def _describe_effect_of_change(
+    change_request: RequestView, now: datetime, shared_losses: Sequence[str]
+) -> list[Line]:
+    if get_usage_state(change_request) is None:
+        return [(line,) for line in change_request.change_lines]
+    effect = summarize_effect_of_change(change_request, now, shared_losses)
+    if get_usage_state(change_request) is UsageState.UNUSED:
         return [("Idle. ", *effect)]
-    [usage] = describe_usage(request, now).lines
+    [usage] = describe_whether_target_is_in_use(change_request, now).lines
     return [tuple(part for part in usage if not isinstance(part, Muted)), effect]

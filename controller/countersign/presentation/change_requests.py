@@ -31,8 +31,8 @@ def drop_superseded_requests(requests: Iterable[RequestView]) -> list[RequestVie
     return list({request.act: request for request in ordered}.values())
 
 
-def registers_only_confirming_keys(request: RequestView) -> bool:
-    lines = request.change_lines
+def adds_only_self_confirmation_keys(change_request: RequestView) -> bool:
+    lines = change_request.change_lines
     return any("confirmingKeys" in line for line in lines) and all(
         map(_CONFIRMING_KEY.fullmatch, lines)
     )
@@ -47,7 +47,7 @@ def join_truncated(names: Sequence[str], most: int = 20, separator: str = ", ") 
     return separator.join([*names[:most], *(["and more"] if len(names) > most else [])])
 
 
-def format_losses(losses: Mapping[str, int]) -> str:
+def format_data_loss_counts(losses: Mapping[str, int]) -> str:
     """Format the counts of `spec.losses`, such as "2 volumes, 1 load balancer". Return "" if
     nothing is lost.
     """

@@ -15,20 +15,24 @@ from countersign.presentation.request_view import RequestView
 ACCESS_DURATION_TEMPLATE: Final = "It can change the cloud for {} after signing"
 
 
-def describe_credential_expiry(request: RequestView, now: datetime) -> str:
+def describe_credential_expiry(change_request: RequestView, now: datetime) -> str:
     """Empty for other requests, and for those that ended without an approval."""
-    target = request.target
+    target = change_request.target
     lines = (
-        request.change_lines[1:2]
+        change_request.change_lines[1:2]
         if f"{target.resource}/{target.subresource}" == CLOUD_LOGIN_RESOURCE
         else ()
     )
     length = re.match(
         ACCESS_DURATION_TEMPLATE.format("((?:[0-9]{1,5}[dhms]){1,4})"), "".join(lines)
     )
-    approved = [now] if request.is_pending else [each.at for each in request.approvals if each.at]
+    approved = (
+        [now]
+        if change_request.is_pending
+        else [each.at for each in change_request.approvals if each.at]
+    )
     if not length or not approved:
         return ""
     end = (max(approved) + parse_duration(length[1]) + timedelta(seconds=59)).astimezone(UTC)
-    condition = ", if it is approved now" if request.is_pending else ""
+    condition = ", if it is approved now" if change_request.is_pending else ""
     return f"{end.day} {end:%B, %H:%M} UTC at the latest{condition}."

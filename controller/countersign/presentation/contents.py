@@ -23,10 +23,12 @@ class ResourceRow(NamedTuple):
     """A size, an address or a number of objects."""
 
 
-def list_contents(request: RequestView) -> list[ContentsView]:
+def list_namespace_contents(change_request: RequestView) -> list[ContentsView]:
     """What a namespace contains, workloads first, without what every namespace has."""
     found = []
-    for each in sorted(request.contents, key=lambda each: _ORDER.get(each.resource, len(_ORDER))):
+    for each in sorted(
+        change_request.contents, key=lambda each: _ORDER.get(each.resource, len(_ORDER))
+    ):
         is_config = each.resource == "configmaps"
         names = tuple(name for name in each.names if not (is_config and name in _CA_BUNDLES))
         if total := each.total - len(each.names) + len(names):
@@ -34,38 +36,38 @@ def list_contents(request: RequestView) -> list[ContentsView]:
     return found
 
 
-def summarize_objects(request: RequestView, *, skip_claims: bool) -> str:
+def summarize_namespace_objects(change_request: RequestView, *, skip_pvcs: bool) -> str:
     """Such as "2 Deployments, 1 Service, 4 Pods"; "" for a namespace without any."""
-    if not request.target.is_namespace:
-        kind = format_kind(request.target)
-        return "1 object" if kind == request.target.resource else f"1 {kind}"
+    if not change_request.target.is_namespace:
+        kind = format_kind(change_request.target)
+        return "1 object" if kind == change_request.target.resource else f"1 {kind}"
     return ", ".join(
         format_count(each.total, _KINDS.get(each.resource, each.resource))
-        for each in list_contents(request)
-        if not (skip_claims and each.resource == "persistentvolumeclaims")
+        for each in list_namespace_contents(change_request)
+        if not (skip_pvcs and each.resource == "persistentvolumeclaims")
     )
 
 
-def may_hold_only_secrets(request: RequestView) -> bool:
+def may_namespace_contain_only_secrets(change_request: RequestView) -> bool:
     """Whether somebody else's namespace looks empty. Then all that it holds is what Countersign
     cannot list, such as the only copy of a key.
     """
     return (
-        request.is_deletion
-        and request.is_counted
-        and request.target.is_namespace
-        and request.review.created_by != request.requester.username
-        and not request.volumes
-        and all(each.resource == "configmaps" for each in list_contents(request))
+        change_request.is_deletion
+        and change_request.is_counted
+        and change_request.target.is_namespace
+        and change_request.review.created_by != change_request.requester.username
+        and not change_request.volumes
+        and all(each.resource == "configmaps" for each in list_namespace_contents(change_request))
     )
 
 
-def list_resource_rows(request: RequestView) -> list[ResourceRow]:
+def list_deleted_resources_for_table(change_request: RequestView) -> list[ResourceRow]:
     """Volumes and load balancers one by one, then the other objects by kind."""
-    if not request.is_deletion:
+    if not change_request.is_deletion:
         return []
-    losses, target = request.losses, request.target
-    rows = [_describe_loss(each) for each in losses.items]
+    losses, target = change_request.losses, change_request.target
+    rows = [_describe_lost_resource(each) for each in losses.items]
     rows += [
         ResourceRow(kind, f"and {more} more", "")
         for kind, more in (
@@ -80,18 +82,18 @@ def list_resource_rows(request: RequestView) -> list[ResourceRow]:
             rows if is_listed else [ResourceRow(format_kind(target), target.full_name, ""), *rows]
         )
     has_claims = any(each.kind is LossKind.CLAIM for each in losses.items)
-    for each in list_contents(request):
+    for each in list_namespace_contents(change_request):
         if not (has_claims and each.resource == "persistentvolumeclaims"):
             more = each.total - len(each.names)
             names = ", ".join(each.names) + (f" and {more} more" if more > 0 and each.names else "")
             rows.append(
                 ResourceRow(_KINDS.get(each.resource, each.resource), names, str(each.total))
             )
-    used = ", ".join(request.review.secrets)
+    used = ", ".join(change_request.review.secrets)
     return [*rows, ResourceRow("Secret", used and f"workloads use {used}", SECRETS_UNLISTED)]
 
 
-def _describe_loss(loss: Loss) -> ResourceRow:
+def _describe_lost_resource(loss: Loss) -> ResourceRow:
     if loss.kind is LossKind.LOAD_BALANCER:
         return ResourceRow(
             "Load balancer", loss.name, ", ".join(loss.addresses) or "no address yet"

@@ -7,53 +7,73 @@ from datetime import datetime
 from countersign.api.status_types import Cause
 from countersign.presentation.change_requests import format_short_duration, join_truncated
 from countersign.presentation.request_view import RequestView
-from countersign.presentation.text import Code, Fact, drop_empty, format_count, make_fact
+from countersign.presentation.text import (
+    Code,
+    Fact,
+    drop_empty_facts,
+    format_count,
+    make_titled_fact,
+)
 from countersign.presentation.warnings import describe_label_change
 
 
-def format_progress(request: RequestView) -> str:
-    return f"{request.approved} of {format_count(request.required, 'approval')}"
+def format_approval_progress(change_request: RequestView) -> str:
+    return f"{change_request.approved} of {format_count(change_request.required, 'approval')}"
 
 
-def format_time_left(request: RequestView, now: datetime) -> str:
-    return format_short_duration(request.expires_at - now)
+def format_time_left(change_request: RequestView, now: datetime) -> str:
+    return format_short_duration(change_request.expires_at - now)
 
 
-def format_status_message(request: RequestView) -> str:
+def format_status_message(change_request: RequestView) -> str:
     """`status.message`, but without an error of the API server, which is for the platform team."""
-    if request.is_pending and request.cause is Cause.RETENTION_FAILED:
+    if change_request.is_pending and change_request.cause is Cause.RETENTION_FAILED:
         return (
             "Approved, but Countersign could not retain the data yet, so the deletion is still "
             "denied. It keeps trying. If this persists, tell your platform team."
         )
-    return request.message
+    return change_request.message
 
 
-def describe_status(request: RequestView, now: datetime) -> Fact:
+def describe_status(change_request: RequestView, now: datetime) -> Fact:
     """An approved request has a deadline of its own, which its message names."""
-    if not request.is_pending:
-        return make_fact("Status", request.state, format_status_message(request))
-    names = f" ({', '.join(request.approvers)})" if request.approvers else ""
-    left = format_time_left(request, now)
-    return make_fact("Status", f"Pending, {format_progress(request)}{names}, expires in {left}")
+    if not change_request.is_pending:
+        return make_titled_fact(
+            "Status", change_request.state, format_status_message(change_request)
+        )
+    names = f" ({', '.join(change_request.approvers)})" if change_request.approvers else ""
+    left = format_time_left(change_request, now)
+    return make_titled_fact(
+        "Status", f"Pending, {format_approval_progress(change_request)}{names}, expires in {left}"
+    )
 
 
-def list_details(request: RequestView, other_states: Iterable[str], now: datetime) -> list[Fact]:
-    """`other_states`: those of the requester's other requests."""
-    review = request.review
-    others = ", ".join(f"{count} {state.lower()}" for state, count in Counter(other_states).items())
-    is_repeat = request.round > 1
-    return drop_empty(
+def list_request_details(
+    change_request: RequestView, states_of_other_requests: Iterable[str], now: datetime
+) -> list[Fact]:
+    """`states_of_other_requests`: those of the requester's other requests."""
+    review = change_request.review
+    others = ", ".join(
+        f"{count} {state.lower()}" for state, count in Counter(states_of_other_requests).items()
+    )
+    is_repeat = change_request.round > 1
+    return drop_empty_facts(
         _describe_labels("Labels", review.labels),
         _describe_labels("Namespace labels", review.namespace_labels),
         Fact("Label changes", [describe_label_change(each, now) for each in review.label_changes]),
-        make_fact("Username", request.requester.username if request.requester.agents else ""),
-        make_fact("Other requests", others and f"{others}, by the same requester"),
-        make_fact(
-            "Round", f"{request.round}: an earlier request for this change has ended" * is_repeat
+        make_titled_fact(
+            "Username", change_request.requester.username if change_request.requester.agents else ""
         ),
-        make_fact("Can approve", join_truncated(request.remaining_reviewers) * request.is_pending),
-        make_fact("Request", request.name),
+        make_titled_fact("Other requests", others and f"{others}, by the same requester"),
+        make_titled_fact(
+            "Round",
+            f"{change_request.round}: an earlier request for this change has ended" * is_repeat,
+        ),
+        make_titled_fact(
+            "Can approve",
+            join_truncated(change_request.remaining_reviewers) * change_request.is_pending,
+        ),
+        make_titled_fact("Request", change_request.name),
     )
 
 

@@ -18,7 +18,7 @@ class DiffEntry(NamedTuple):
     added: str = ""
 
 
-def split_change_line(line: str) -> DiffEntry:
+def split_diff_line(line: str) -> DiffEntry:
     """Values are JSON, so an arrow inside a value cannot pass for the separator."""
     found = _PATH.fullmatch(line)
     if found is None:
@@ -26,17 +26,17 @@ def split_change_line(line: str) -> DiffEntry:
     path, rest = found.groups()
     for verb in ("added", "removed"):
         value = rest.removeprefix(f"{verb} ")
-        if value != rest and _measure_json(value) == len(value):
+        if value != rest and _measure_leading_json_value(value) == len(value):
             return DiffEntry(path, **{verb: value})
     is_word = re.match(rf'{_ABSENT}|SHA256:[\w+/]+( until "[^"]*")?', rest)
-    end = is_word.end() if is_word else _measure_json(rest)
+    end = is_word.end() if is_word else _measure_leading_json_value(rest)
     if not end or not rest.startswith(_ARROW, end):
         return DiffEntry(line)
     old, new = rest[:end], rest[end + len(_ARROW) :]
     return DiffEntry(path, "" if old == _ABSENT else old, "" if new == _ABSENT else new)
 
 
-def _measure_json(text: str) -> int:
+def _measure_leading_json_value(text: str) -> int:
     """The length of the JSON value with which the text begins; 0 if there is none."""
     try:
         return json.JSONDecoder().raw_decode(text)[1]

@@ -2,7 +2,7 @@
 
 1. Warnings.  2. Usage and origin.  3. What is deleted or changed.  4. Who asks, and why.
 
-A phone shows `list_key_facts` without scrolling. Warnings come before the lines of a change, since
+A phone shows `list_key_facts_for_reviewer` without scrolling. Warnings come before the lines of a change, since
 an agent could hide them behind many lines.
 """
 
@@ -14,13 +14,21 @@ from countersign.kube.words import format_truncated_list
 from countersign.presentation.change_requests import format_time_ago
 from countersign.presentation.contents import (
     SECRETS_UNLISTED,
-    may_hold_only_secrets,
-    summarize_objects,
+    may_namespace_contain_only_secrets,
+    summarize_namespace_objects,
 )
 from countersign.presentation.recoverability import Recoverability, assess_recoverability
 from countersign.presentation.request_view import RequestView
 from countersign.presentation.severity import get_usage_state
-from countersign.presentation.text import Alert, Fact, Line, Muted, Strong, drop_empty, make_fact
+from countersign.presentation.text import (
+    Alert,
+    Fact,
+    Line,
+    Muted,
+    Strong,
+    drop_empty_facts,
+    make_titled_fact,
+)
 from countersign.presentation.warnings import list_warnings
 
 WARNING: Final = "Warning"
@@ -35,41 +43,41 @@ ALSO_TRIED: Final = "Also tried"
 PERMANENTLY_LOST: Final = Alert("Permanently lost:")
 
 
-def list_key_facts(request: RequestView, now: datetime) -> list[Fact]:
-    return drop_empty(
-        make_fact(UNDO, *describe_undo(request, now)),
-        describe_warnings(request, now),
-        describe_usage(request, now),
-        _describe_origin(request, now),
-        describe_deletion(request, now),
-        describe_changes(request),
-        make_fact(REQUESTER, format_requester(request)),
-        describe_reason(request),
-        describe_follow_ups([request]),
+def list_key_facts_for_reviewer(change_request: RequestView, now: datetime) -> list[Fact]:
+    return drop_empty_facts(
+        make_titled_fact(UNDO, *describe_how_to_undo(change_request, now)),
+        describe_warnings(change_request, now),
+        describe_whether_target_is_in_use(change_request, now),
+        _describe_target_creation(change_request, now),
+        describe_deletion(change_request, now),
+        describe_changes(change_request),
+        make_titled_fact(REQUESTER, format_requester(change_request)),
+        describe_requester_reason(change_request),
+        describe_denied_workaround_attempts([change_request]),
     )
 
 
-def describe_warnings(request: RequestView, now: datetime) -> Fact:
-    return Fact(WARNING, [each.line for each in list_warnings(request, now)])
+def describe_warnings(change_request: RequestView, now: datetime) -> Fact:
+    return Fact(WARNING, [each.line for each in list_warnings(change_request, now)])
 
 
-def describe_environments(request: RequestView) -> Fact:
+def describe_environments(change_request: RequestView) -> Fact:
     """The web UI shows it as badges."""
-    names = format_truncated_list(request.environments, 5)
-    if request.review.is_protected_from_people:
+    names = format_truncated_list(change_request.environments, 5)
+    if change_request.review.is_protected_from_people:
         return Fact("Environment", [(f"{names}, ", Alert("also protected from people"))])
-    return make_fact("Environment", names)
+    return make_titled_fact("Environment", names)
 
 
-def label_usage(request: RequestView) -> str:
+def format_in_use_label(change_request: RequestView) -> str:
     """A word or two; "" if usage does not apply to this request."""
     return {None: "", UsageState.UNUSED: "Idle", UsageState.UNKNOWN: Alert("Usage unknown")}.get(
-        get_usage_state(request), Alert("In use")
+        get_usage_state(change_request), Alert("In use")
     )
 
 
-def describe_usage(request: RequestView, now: datetime) -> Fact:
-    label, review = label_usage(request), request.review
+def describe_whether_target_is_in_use(change_request: RequestView, now: datetime) -> Fact:
+    label, review = format_in_use_label(change_request), change_request.review
     if not label:
         return Fact(USAGE, [])
     checked = (
@@ -80,20 +88,21 @@ def describe_usage(request: RequestView, now: datetime) -> Fact:
     return Fact(USAGE, [(label, f": {review.usage}." if review.usage else ".", *checked)])
 
 
-def _describe_origin(request: RequestView, now: datetime) -> Fact:
-    review = request.review
+def _describe_target_creation(change_request: RequestView, now: datetime) -> Fact:
+    review = change_request.review
     creator = f" by {review.created_by}" if review.created_by else ""
-    # The history may have lost a change of labels, but the object keeps the agent's label.
-    if review.modified_by and review.created_by != request.requester.username:
+    # The history may have missed an agent's change of labels, but the object's agent label still
+    # shows that an agent modified it.
+    if review.modified_by and review.created_by != change_request.requester.username:
         creator += f"; modified by agent {review.modified_by}"
-    return make_fact(
+    return make_titled_fact(
         "Created",
         f"{format_time_ago(review.created_at, now)}{creator}" if review.created_at else "",
     )
 
 
-def describe_deletion(request: RequestView, now: datetime) -> Fact:
-    recoverability = assess_recoverability(request, now)
+def describe_deletion(change_request: RequestView, now: datetime) -> Fact:
+    recoverability = assess_recoverability(change_request, now)
     if recoverability is None:
         return Fact(DELETES, [])
     lines: list[Line] = [(recoverability.ended,)] if recoverability.ended else []
@@ -108,9 +117,13 @@ def describe_deletion(request: RequestView, now: datetime) -> Fact:
         lines.append((Alert("Not counted yet:"), " assume that it cannot be restored."))
     if recoverability.lost:
         lines.append((PERMANENTLY_LOST, f" {'; '.join(recoverability.lost)}."))
-    if recoverability.is_known and request.is_deletion and not request.retention.is_restored:
-        lines += _describe_objects(request, recoverability)
-    return Fact("Deleted" if request.outcome == Outcome.EXECUTED else DELETES, lines)
+    if (
+        recoverability.is_known
+        and change_request.is_deletion
+        and not change_request.retention.is_restored
+    ):
+        lines += _describe_object_recovery(change_request, recoverability)
+    return Fact("Deleted" if change_request.outcome == Outcome.EXECUTED else DELETES, lines)
 
 
 def _describe_data_recovery(recoverability: Recoverability) -> Line:
@@ -126,11 +139,13 @@ def _describe_data_recovery(recoverability: Recoverability) -> Line:
     return (Alert("Permanently lost."),)
 
 
-def _describe_objects(request: RequestView, recoverability: Recoverability) -> list[Line]:
-    target = request.target
+def _describe_object_recovery(
+    change_request: RequestView, recoverability: Recoverability
+) -> list[Line]:
+    target = change_request.target
     if target.kind in ("persistentvolumeclaims", "persistentvolumes") and recoverability.data:
         return []
-    objects = summarize_objects(request, skip_claims=bool(recoverability.data))
+    objects = summarize_namespace_objects(change_request, skip_pvcs=bool(recoverability.data))
     restorable = (
         ""
         if not recoverability.are_objects_restorable
@@ -140,7 +155,7 @@ def _describe_objects(request: RequestView, recoverability: Recoverability) -> l
     )
     emphasis = str if recoverability.data else Strong
     lines: list[Line] = [(emphasis(f"{objects or 'No workloads or Services'}."), restorable)]
-    if target.kind == "services" and request.load_balancers:
+    if target.kind == "services" and change_request.load_balancers:
         lines.append(
             (
                 "Changing its type, such as to ClusterIP, also loses the address, so this approval covers that too.",
@@ -148,42 +163,42 @@ def _describe_objects(request: RequestView, recoverability: Recoverability) -> l
         )
     if not target.is_namespace:
         return lines
-    if may_hold_only_secrets(request):
+    if may_namespace_contain_only_secrets(change_request):
         warning = " It looks empty, but may hold the only copy of a key or password."
         return [*lines, (Alert(f"Secrets: {SECRETS_UNLISTED}."), warning)]
     return [*lines, (f"Secrets: {SECRETS_UNLISTED}.",)]
 
 
-def describe_changes(request: RequestView) -> Fact:
+def describe_changes(change_request: RequestView) -> Fact:
     """The signed lines, unless the title or a warning already shows them."""
-    if request.is_deletion or request.is_scale_to_zero:
+    if change_request.is_deletion or change_request.is_scale_to_zero:
         return Fact(CHANGES, [])
-    if request.is_access:
-        return make_fact("Details", *request.change_lines[1:])
-    return make_fact(CHANGES, *request.change_lines)
+    if change_request.is_subresource_access:
+        return make_titled_fact("Details", *change_request.change_lines[1:])
+    return make_titled_fact(CHANGES, *change_request.change_lines)
 
 
-def format_requester(request: RequestView) -> str:
+def format_requester(change_request: RequestView) -> str:
     """Such as "Agent kiro, sponsored by alice"."""
-    requester = request.requester
+    requester = change_request.requester
     who = f"Agent {requester.short_name}" if requester.agents else requester.username
     sponsors = format_truncated_list(requester.sponsors, 3)
     return f"{who}, sponsored by {sponsors}" if sponsors else who
 
 
-def quote_reason(request: RequestView) -> str:
+def quote_requester_reason(change_request: RequestView) -> str:
     """The reason cannot close its own quotation marks. Empty if there is none."""
-    reason = request.reason.replace('"', "'")
+    reason = change_request.reason.replace('"', "'")
     return reason and f'"{reason}"'
 
 
-def describe_reason(request: RequestView) -> Fact:
-    if not request.reason:
-        return make_fact(REASON, "None given.")
-    return Fact(REASON, [(quote_reason(request), Muted(" (not verified)"))])
+def describe_requester_reason(change_request: RequestView) -> Fact:
+    if not change_request.reason:
+        return make_titled_fact(REASON, "None given.")
+    return Fact(REASON, [(quote_requester_reason(change_request), Muted(" (not verified)"))])
 
 
-def describe_follow_ups(requests: list[RequestView]) -> Fact:
+def describe_denied_workaround_attempts(requests: list[RequestView]) -> Fact:
     """What the agent was denied because these are pending. It needs no approval of its own."""
     tried = [line for each in requests if each.is_pending for line in each.also_tried]
     return Fact(
@@ -191,12 +206,16 @@ def describe_follow_ups(requests: list[RequestView]) -> Fact:
     )
 
 
-def describe_undo(request: RequestView, now: datetime) -> list[str]:
+def describe_how_to_undo(change_request: RequestView, now: datetime) -> list[str]:
     """Who can restore an executed deletion, and the command. Empty if nothing is restorable."""
-    recoverability = assess_recoverability(request, now)
-    if recoverability is None or not recoverability.deadline or request.outcome != Outcome.EXECUTED:
+    recoverability = assess_recoverability(change_request, now)
+    if (
+        recoverability is None
+        or not recoverability.deadline
+        or change_request.outcome != Outcome.EXECUTED
+    ):
         return []
     return [
         "A cluster administrator can restore it. The ClusterRole countersign-undo allows a partial restore.",
-        f"kubectl countersign undo {request.name}",
+        f"kubectl countersign undo {change_request.name}",
     ]

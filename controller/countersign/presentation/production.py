@@ -36,15 +36,15 @@ def select_user_labels(labels: Mapping[str, str]) -> dict[str, str]:
     }
 
 
-def find_production_signs(request: RequestView) -> list[tuple[str, str]]:
+def find_signs_of_production(change_request: RequestView) -> list[tuple[str, str]]:
     """Why the target looks like production: each source, and the label if it is one."""
-    if request.target.is_countersign_resource:
+    if change_request.target.is_countersign_resource:
         return []
-    return list(_list_signs(request))
+    return list(_list_signs_of_production(change_request))
 
 
-def _list_signs(request: RequestView) -> Iterator[tuple[str, str]]:
-    review, target = request.review, request.target
+def _list_signs_of_production(change_request: RequestView) -> Iterator[tuple[str, str]]:
+    review, target = change_request.review, change_request.target
     for prefix, labels in (("label", review.labels), ("namespace label", review.namespace_labels)):
         for key, value in (labels or {}).items():
             if is_production_label(key, value):

@@ -59,55 +59,60 @@ class Recoverability(NamedTuple):
         return not self.is_known or self.is_data_lost or bool(self.lost)
 
 
-def assess_recoverability(request: RequestView, now: datetime) -> Recoverability | None:
+def assess_recoverability(change_request: RequestView, now: datetime) -> Recoverability | None:
     """None if the request deletes nothing, or has ended without a deletion."""
-    retention, target = request.retention, request.target
-    is_abandoned = request.outcome in (Outcome.REJECTED, Outcome.EXPIRED)
+    retention, target = change_request.retention, change_request.target
+    is_abandoned = change_request.outcome in (Outcome.REJECTED, Outcome.EXPIRED)
     if (target.resource, target.subresource) == ("secrets", "erase"):
         return None if is_abandoned else Recoverability(lost=("the values of this Secret",))
-    if not request.is_deletion or (is_abandoned and retention == Retention()):
+    if not change_request.is_deletion or (is_abandoned and retention == Retention()):
         return None
-    if not request.is_counted:
-        balancers = request.load_balancers
+    if not change_request.is_counted:
+        balancers = change_request.load_balancers
         return Recoverability(
             is_known=False,
-            data=format_data(request),
+            data=format_volume_size_and_count(change_request),
             lost=(format_count(balancers, "load balancer"),) if balancers else (),
         )
     if retention.is_restored:
-        return Recoverability(ended=retention.ended)
-    disks = [each for each in request.losses.items if each.kind is not LossKind.LOAD_BALANCER]
+        return Recoverability(ended=retention.restored_or_released_text)
+    disks = [
+        each for each in change_request.losses.items if each.kind is not LossKind.LOAD_BALANCER
+    ]
     # A PersistentVolumeClaim that is not bound has no data, and is restored like any object.
     has_data = (
         retention.volume_count or not retention.restorable_items or any(d.size for d in disks)
     )
     return Recoverability(
-        data=format_data(request) if has_data else "",
-        size=_format_total_size(request),
-        is_data_restorable=bool(retention.volumes and retention.restorable_items),
+        data=format_volume_size_and_count(change_request) if has_data else "",
+        size=_format_total_size(change_request),
+        is_data_restorable=bool(retention.volume_count_and_size and retention.restorable_items),
         are_disks_retained=bool(disks)
         and all(each.is_disk_retained for each in disks)
-        and not request.losses.more_claims,
+        and not change_request.losses.more_claims,
         are_objects_restorable=bool(retention.objects and retention.restorable_items),
-        deadline=format_deadline(retention, request.outcome, now)
+        deadline=format_undo_deadline(retention, change_request.outcome, now)
         if retention.restorable_items
         else "",
-        lost=_list_lost(request),
-        ended=retention.ended,
+        lost=_list_permanently_lost_resources(change_request),
+        ended=retention.restored_or_released_text,
     )
 
 
-def format_data(request: RequestView) -> str:
+def format_volume_size_and_count(change_request: RequestView) -> str:
     """Such as "500 GiB on 1 volume"; "" if the target has no volume."""
-    count, size = request.retention.volume_count or request.volumes, _format_total_size(request)
+    count, size = (
+        change_request.retention.volume_count or change_request.volumes,
+        _format_total_size(change_request),
+    )
     volumes = format_count(count, "volume") if count else ""
     return f"{size} on {volumes}" if size and volumes else volumes
 
 
-def _format_total_size(request: RequestView) -> str:
-    total = sum(parse_quantity_bytes(each.size) for each in request.losses.items)
-    bound = "At least " if request.losses.more_claims else ""
-    return request.retention.volume_size or (f"{bound}{format_size(total)}" if total else "")
+def _format_total_size(change_request: RequestView) -> str:
+    total = sum(parse_quantity_bytes(each.size) for each in change_request.losses.items)
+    bound = "At least " if change_request.losses.more_claims else ""
+    return change_request.retention.volume_size or (f"{bound}{format_size(total)}" if total else "")
 
 
 def format_size(size: float) -> str:
@@ -115,7 +120,7 @@ def format_size(size: float) -> str:
     return f"{size / 1024**power:.4g} {_UNITS[power]}"
 
 
-def format_deadline(retention: Retention, outcome: str, now: datetime) -> str:
+def format_undo_deadline(retention: Retention, outcome: str, now: datetime) -> str:
     """How long the deletion can be undone; "" if it cannot.
 
     Before the approval, the date is that of a deletion made now; a later one is retained longer.
@@ -131,24 +136,27 @@ def format_deadline(retention: Retention, outcome: str, now: datetime) -> str:
     return f"until {format_day(now + span, now)}"
 
 
-def _list_lost(request: RequestView) -> tuple[str, ...]:
-    retention, target = request.retention, request.target
-    volumes = (retention.volumes, f"volume {target.name}")  # `data` describes these
+def _list_permanently_lost_resources(change_request: RequestView) -> tuple[str, ...]:
+    retention, target = change_request.retention, change_request.target
+    # the volumes are described separately, so leave them out of this list
+    volumes = (retention.volume_count_and_size, f"volume {target.name}")
     lost = [_DISPLAYED.get(each, each) for each in retention.lost if each not in volumes]
-    if not retention.restorable_items and not retention.lost and request.load_balancers:
-        lost.append(format_count(request.load_balancers, "load balancer"))
+    if not retention.restorable_items and not retention.lost and change_request.load_balancers:
+        lost.append(format_count(change_request.load_balancers, "load balancer"))
     if retention.covers_all_objects:
         pass
     elif not retention.restorable_items:
         lost.append(_ALL_OBJECTS if target.is_namespace else "the object")
-    elif target.is_namespace:  # an operator without a history copied only workloads
+    elif (
+        target.is_namespace
+    ):  # without the history, the operator saved only the namespace's workloads
         lost += ["all Secrets", "any ServiceAccounts, policies, Jobs and custom resources"]
-    if not retention.lost and not _is_cascade_known(target):
+    if not retention.lost and not _are_cascading_deletions_known(target):
         lost.append("whatever its controller deletes with it")
     return tuple(lost)
 
 
-def _is_cascade_known(target: TargetView) -> bool:
+def _are_cascading_deletions_known(target: TargetView) -> bool:
     if target.group == "gateway.networking.k8s.io":
         return target.resource.endswith("routes")
     return target.group in _BUILT_IN_GROUPS and target.resource != "nodes"

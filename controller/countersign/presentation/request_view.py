@@ -17,7 +17,12 @@ from countersign.api.names import (
 )
 from countersign.api.outcomes import Outcome, UsageState
 from countersign.api.retention import Retention
-from countersign.api.status import read_cause, read_conditions, read_losses, read_retention
+from countersign.api.status import (
+    read_change_request_status_cause,
+    read_conditions,
+    read_losses_from_status,
+    read_retention_from_status,
+)
 from countersign.api.status_types import Cause, LossList, StatusCondition
 from countersign.api.suspension import REQUEST_CONDITION
 from countersign.kube.document import (
@@ -185,7 +190,7 @@ class RequestView(NamedTuple):
         )
 
     @property
-    def is_access(self) -> bool:
+    def is_subresource_access(self) -> bool:
         """The first line of such a change says what the agent could do."""
         return bool(self.target.subresource)
 
@@ -208,12 +213,12 @@ class RequestView(NamedTuple):
     def awaits_approval_by(self, reviewer: str) -> bool:
         return self.is_eligible(reviewer) and reviewer not in self.approvers
 
-    def awaits_confirmation_by(self, reviewer: str) -> bool:
+    def awaits_self_confirmation_by(self, reviewer: str) -> bool:
         """Whether this Reviewer is the requester, and can confirm the change with a hardware key."""
         return bool(reviewer) and self.confirmer == reviewer
 
 
-def read_request(document: JsonObject) -> RequestView:
+def parse_change_request_view(document: JsonObject) -> RequestView:
     spec, status = get_mapping(document, "spec"), get_mapping(document, "status")
     annotations = get_string_map(document, "metadata", "annotations")
     conditions = read_conditions(status)
@@ -234,7 +239,7 @@ def read_request(document: JsonObject) -> RequestView:
         cluster=get_string(spec, "cluster", "name"),
         operation=get_string(spec, "operation"),
         target=_read_target(get_mapping(spec, "target")),
-        act=identify_act(document),
+        act=identify_requested_change(document),
         change_lines=tuple(get_list(spec, "change", "lines")),
         volumes=get_mapping(spec, "losses").get("volumes", 0),
         load_balancers=get_mapping(spec, "losses").get("loadBalancers", 0),
@@ -245,7 +250,7 @@ def read_request(document: JsonObject) -> RequestView:
         statement=get_string(spec, "statement"),
         outcome=outcome,
         message=get_string(status, "message"),
-        cause=read_cause(status),
+        cause=read_change_request_status_cause(status),
         settled_at=_parse_optional_time(settled.last_transition_time) if settled else None,
         condition_reasons=frozenset(each.reason for each in conditions.values()),
         approved=get_mapping(status, "quorum").get("approved", len(approvals)),
@@ -263,13 +268,13 @@ def read_request(document: JsonObject) -> RequestView:
             )
             for resource, total in get_mapping(status, "impact").items()
         ),
-        losses=read_losses(status),
-        retention=read_retention(status),
-        review=_read_review(get_mapping(status, "review")),
+        losses=read_losses_from_status(status),
+        retention=read_retention_from_status(status),
+        review=_parse_review_status(get_mapping(status, "review")),
     )
 
 
-def identify_act(document: JsonObject) -> str:
+def identify_requested_change(document: JsonObject) -> str:
     """`signatures.statement.Act` has the same fields, but is slow to import."""
     spec = get_mapping(document, "spec")
     change, target = get_mapping(spec, "change"), {**get_mapping(spec, "target"), "version": ""}
@@ -281,7 +286,8 @@ def identify_act(document: JsonObject) -> str:
 
 def _read_target(target: JsonObject) -> TargetView:
     resource, _, subresource = get_string(target, "resource").partition("/")
-    name = " ".join(get_string(target, "name").split())  # some kinds allow any characters
+    # collapse whitespace, since some kinds allow any characters in a name
+    name = " ".join(get_string(target, "name").split())
     return TargetView(
         get_string(target, "group"), resource, subresource, get_string(target, "namespace"), name
     )
@@ -296,19 +302,21 @@ def _read_requester(requester: JsonObject) -> RequesterView:
     )
 
 
-def _read_review(review: JsonObject) -> ReviewView:
+def _parse_review_status(review_status: JsonObject) -> ReviewView:
     return ReviewView(
-        at=_read_time(review, "at"),
-        is_protected_from_people=review.get("protectedFromPeople") is True,
-        use=_USES.get(get_string(review, "use"), UsageState.UNKNOWN),
-        usage=get_string(review, "inUse"),
-        created_at=_read_time(review, "madeAt"),
-        created_by=get_string(review, "madeBy"),
-        modified_by=get_string(review, "modifiedBy"),
-        secrets=tuple(get_list(review, "secrets")),
-        labels=get_string_map(review, "labels") if "labels" in review else None,
+        at=_read_time(review_status, "at"),
+        is_protected_from_people=review_status.get("protectedFromPeople") is True,
+        use=_USES.get(get_string(review_status, "use"), UsageState.UNKNOWN),
+        usage=get_string(review_status, "inUse"),
+        created_at=_read_time(review_status, "madeAt"),
+        created_by=get_string(review_status, "madeBy"),
+        modified_by=get_string(review_status, "modifiedBy"),
+        secrets=tuple(get_list(review_status, "secrets")),
+        labels=get_string_map(review_status, "labels") if "labels" in review_status else None,
         namespace_labels=(
-            get_string_map(review, "namespaceLabels") if "namespaceLabels" in review else None
+            get_string_map(review_status, "namespaceLabels")
+            if "namespaceLabels" in review_status
+            else None
         ),
         label_changes=tuple(
             LabelChangeView(
@@ -319,7 +327,7 @@ def _read_review(review: JsonObject) -> ReviewView:
                 old=each.get("old"),
                 new=each.get("new"),
             )
-            for each in get_list(review, "labelChanges")
+            for each in get_list(review_status, "labelChanges")
         ),
     )
 

@@ -7,8 +7,8 @@ from datetime import datetime
 from typing import Final
 
 from countersign.api.outcomes import UsageState
-from countersign.presentation.contents import may_hold_only_secrets
-from countersign.presentation.production import find_production_signs
+from countersign.presentation.contents import may_namespace_contain_only_secrets
+from countersign.presentation.production import find_signs_of_production
 from countersign.presentation.recoverability import assess_recoverability
 from countersign.presentation.request_view import RequestView
 from countersign.presentation.warnings import list_warnings
@@ -21,43 +21,46 @@ def get_usage_state(request: RequestView) -> UsageState | None:
     return request.review.use if request.is_deletion or request.is_scale_to_zero else None
 
 
-def requires_typed_name(request: RequestView, now: datetime) -> bool:
+def must_reviewer_type_target_name(change_request: RequestView, now: datetime) -> bool:
     """Whether the target is protected from people, looks like production, was relabelled by an
     agent, is in use, or cannot be restored. What is unknown counts as yes.
     """
-    recoverability = assess_recoverability(request, now)
+    recoverability = assess_recoverability(change_request, now)
     return (
-        request.review.is_protected_from_people
-        or bool(find_production_signs(request))
-        or bool(request.review.label_changes)
-        or get_usage_state(request) not in (None, UsageState.UNUSED)
+        change_request.review.is_protected_from_people
+        or bool(find_signs_of_production(change_request))
+        or bool(change_request.review.label_changes)
+        or get_usage_state(change_request) not in (None, UsageState.UNUSED)
         or bool(recoverability and recoverability.is_irreversible)
     )
 
 
-def is_routine(request: RequestView, now: datetime) -> bool:
+def is_low_risk(change_request: RequestView, now: datetime) -> bool:
     """Whether nothing about the request is shown in red."""
     return not (
-        requires_typed_name(request, now)
-        or list_warnings(request, now)
-        or may_hold_only_secrets(request)
-        or request.also_tried
+        must_reviewer_type_target_name(change_request, now)
+        or list_warnings(change_request, now)
+        or may_namespace_contain_only_secrets(change_request)
+        or change_request.also_tried
     )
 
 
-def list_accepted_names(request: RequestView) -> tuple[str, str]:
-    return request.target.name, request.target.full_name
+def list_names_accepted_as_confirmation(change_request: RequestView) -> tuple[str, str]:
+    return change_request.target.name, change_request.target.full_name
 
 
-def rank_severity(request: RequestView, now: datetime) -> tuple[int, ...]:
+def rank_severity(change_request: RequestView, now: datetime) -> tuple[int, ...]:
     """The most severe request has the smallest rank."""
     return (
-        not request.review.is_protected_from_people,
-        not find_production_signs(request),
-        _USE_ORDER[get_usage_state(request) or UsageState.UNUSED],
-        not (list_warnings(request, now) or requires_typed_name(request, now)),
-        is_routine(request, now),
-        -request.volumes - request.load_balancers,
+        not change_request.review.is_protected_from_people,
+        not find_signs_of_production(change_request),
+        _USE_ORDER[get_usage_state(change_request) or UsageState.UNUSED],
+        not (
+            list_warnings(change_request, now)
+            or must_reviewer_type_target_name(change_request, now)
+        ),
+        is_low_risk(change_request, now),
+        -change_request.volumes - change_request.load_balancers,
     )
 
 

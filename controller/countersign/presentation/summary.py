@@ -5,8 +5,8 @@ from datetime import datetime
 
 from countersign.presentation.contents import (
     SECRETS_UNLISTED,
-    may_hold_only_secrets,
-    summarize_objects,
+    may_namespace_contain_only_secrets,
+    summarize_namespace_objects,
 )
 from countersign.presentation.facts import PERMANENTLY_LOST
 from countersign.presentation.recoverability import assess_recoverability
@@ -15,24 +15,28 @@ from countersign.presentation.text import Alert, Line, Strong, truncate
 from countersign.presentation.warnings import list_warnings
 
 
-def list_flags(request: RequestView, now: datetime) -> list[str]:
+def list_warning_headlines(change_request: RequestView, now: datetime) -> list[str]:
     """The headlines of its warnings."""
     return [
-        *[Alert("Protected from people")] * request.review.is_protected_from_people,
-        *(Alert(each.headline) for each in list_warnings(request, now)),
+        *[Alert("Protected from people")] * change_request.review.is_protected_from_people,
+        *(Alert(each.headline) for each in list_warnings(change_request, now)),
     ]
 
 
-def summarize_effect(
-    request: RequestView, now: datetime, shared_losses: Collection[str] = ()
+def summarize_effect_of_change(
+    change_request: RequestView, now: datetime, shared_losses: Collection[str] = ()
 ) -> Line:
     """What it deletes, or the first line of its change. `shared_losses` are stated elsewhere."""
-    found = assess_recoverability(request, now)
+    found = assess_recoverability(change_request, now)
     if found is None:
-        if request.is_scale_to_zero or not request.change_lines:
+        if change_request.is_scale_to_zero or not change_request.change_lines:
             return ()
-        more = " ..." if request.change_lines[1:] and not request.is_access else ""
-        return (truncate(request.change_lines[0], 240) + more,)
+        more = (
+            " ..."
+            if change_request.change_lines[1:] and not change_request.is_subresource_access
+            else ""
+        )
+        return (truncate(change_request.change_lines[0], 240) + more,)
     if not found.is_known:
         return (Strong(f"{found.data}. " if found.data else ""), Alert("Not counted yet."))
     parts: list[str] = []
@@ -45,20 +49,23 @@ def summarize_effect(
             if found.are_disks_retained
             else Alert("permanently lost.")
         )
-    elif request.is_deletion:
-        objects = summarize_objects(request, skip_claims=False) or "No workloads or Services"
+    elif change_request.is_deletion:
+        objects = (
+            summarize_namespace_objects(change_request, skip_pvcs=False)
+            or "No workloads or Services"
+        )
         restorable = f", restorable {found.deadline}" if found.are_objects_restorable else ""
         parts.append(f"{objects}{restorable}.")
     if lost := [each for each in found.lost if each not in shared_losses]:
         parts += [" " * bool(parts), PERMANENTLY_LOST, f" {'; '.join(lost)}."]
-    if may_hold_only_secrets(request):
+    if may_namespace_contain_only_secrets(change_request):
         parts += [" ", Alert(f"Secrets: {SECRETS_UNLISTED}.")]
     return tuple(parts)
 
 
-def abbreviate_effect(request: RequestView, now: datetime) -> Line:
+def format_effect_for_table_cell(change_request: RequestView, now: datetime) -> Line:
     """For a cell of a table, such as "500 GiB, restorable"; empty unless it deletes something."""
-    found = assess_recoverability(request, now)
+    found = assess_recoverability(change_request, now)
     if found is None:
         return ()
     verdict = (
@@ -69,5 +76,9 @@ def abbreviate_effect(request: RequestView, now: datetime) -> Line:
         else Alert("partly lost" if found.deadline else "permanently lost")
     )
     size = (f"{found.size or found.data}, ",) if found.data else ()
-    unlisted = (", ", Alert("Secrets unknown")) if may_hold_only_secrets(request) else ()
+    unlisted = (
+        (", ", Alert("Secrets unknown"))
+        if may_namespace_contain_only_secrets(change_request)
+        else ()
+    )
     return (*size, verdict, *unlisted)

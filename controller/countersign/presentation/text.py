@@ -47,11 +47,11 @@ class Fact(NamedTuple):
         return f"{self.title}: {self.text}"
 
 
-def drop_empty(*facts: Fact) -> list[Fact]:
+def drop_empty_facts(*facts: Fact) -> list[Fact]:
     return [fact for fact in facts if fact.lines]
 
 
-def make_fact(title: str, *texts: str) -> Fact:
+def make_titled_fact(title: str, *texts: str) -> Fact:
     """One line for each text that is not empty."""
     return Fact(title, [(text,) for text in texts if text])
 

@@ -17,34 +17,34 @@ class TimelineEvent(NamedTuple):
     note: str = ""
 
 
-def build_timeline(request: RequestView, now: datetime) -> list[TimelineEvent]:
-    requested = f"{request.requester.short_name} requested the change"
+def build_timeline(change_request: RequestView, now: datetime) -> list[TimelineEvent]:
+    requested = f"{change_request.requester.short_name} requested the change"
     return [
-        TimelineEvent("Requested", requested, request.created_at),
+        TimelineEvent("Requested", requested, change_request.created_at),
         *(
             TimelineEvent(Outcome.APPROVED, f"{each.reviewer} approved", each.at)
-            for each in sorted(request.approvals, key=lambda each: each.at or now)
+            for each in sorted(change_request.approvals, key=lambda each: each.at or now)
         ),
-        _describe_current_state(request, now),
+        _describe_current_state(change_request, now),
     ]
 
 
-def _describe_current_state(request: RequestView, now: datetime) -> TimelineEvent:
-    state, missing = request.state, request.required - request.approved
-    if request.is_pending:
+def _describe_current_state(change_request: RequestView, now: datetime) -> TimelineEvent:
+    state, missing = change_request.state, change_request.required - change_request.approved
+    if change_request.is_pending:
         awaited = (
-            f"{request.confirmer} to confirm"
-            if request.confirmer
-            else format_count(missing, "more approval" if request.approved else "approval")
+            f"{change_request.confirmer} to confirm"
+            if change_request.confirmer
+            else format_count(missing, "more approval" if change_request.approved else "approval")
             if missing > 0
             else "Countersign to retain the data"
         )
-        left = format_time_left(request, now)
+        left = format_time_left(change_request, now)
         return TimelineEvent(state, f"Waiting for {awaited}", note=f"Expires in {left}")
     if state == Outcome.APPROVED:
         return TimelineEvent(Outcome.PENDING, "Waiting for the requester to retry")
     if state == Outcome.EXECUTED:
         return TimelineEvent(state, "The change was made")
     # The status has only the time at which the request stopped being pending.
-    at = request.settled_at if missing > 0 and not request.approvals else None
-    return TimelineEvent(state, state, at, format_status_message(request))
+    at = change_request.settled_at if missing > 0 and not change_request.approvals else None
+    return TimelineEvent(state, state, at, format_status_message(change_request))

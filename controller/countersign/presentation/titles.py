@@ -38,8 +38,8 @@ KIND_NAMES: Final = {
 def format_kind(target: TargetView) -> str:
     if target.kind in KIND_NAMES:
         return KIND_NAMES[target.kind]
-    from countersign.api.protected_kinds import KINDS  # noqa: PLC0415  # importing its dataclasses takes 50 ms
-    from countersign.api.types import GroupResource  # noqa: PLC0415  # the same
+    from countersign.api.protected_kinds import KINDS  # noqa: PLC0415  # imported lazily: loading this module's dataclasses takes 50 ms
+    from countersign.api.types import GroupResource  # noqa: PLC0415  # imported lazily: slow to load
 
     known = KINDS.get(GroupResource(target.group, target.resource))
     return known.display_name if known else target.resource
@@ -49,15 +49,20 @@ def format_target(target: TargetView) -> str:
     return f"{format_kind(target)} {target.full_name}"
 
 
-def split_title(request: RequestView) -> tuple[str, str, str]:
+def split_title_around_target_name(change_request: RequestView) -> tuple[str, str, str]:
     """The words before the target's name, the name, and the words after it."""
-    target = request.target
-    if request.is_scale_to_zero:
-        # Its one signed line has the number of replicas (decision/replicas.py).
-        count = "".join(request.change_lines).removeprefix("spec.replicas: ").removesuffix(" -> 0")
+    target = change_request.target
+    if change_request.is_scale_to_zero:
+        # A request to scale to zero has one diff line, which contains the current number of
+        # replicas (decision/replicas.py).
+        count = (
+            "".join(change_request.change_lines)
+            .removeprefix("spec.replicas: ")
+            .removesuffix(" -> 0")
+        )
         before = f" from {format_count(int(count), 'replica')}" if count.isdecimal() else ""
         return f"Scale {format_kind(target)} ", target.full_name, f"{before} to zero"
-    action = target.subresource or request.operation
+    action = target.subresource or change_request.operation
     return (
         f"{_ACTIONS.get(action, action.capitalize())} {format_kind(target)} ",
         target.full_name,
@@ -65,10 +70,10 @@ def split_title(request: RequestView) -> tuple[str, str, str]:
     )
 
 
-def format_title(request: RequestView) -> str:
+def format_title(change_request: RequestView) -> str:
     """Such as "Delete namespace payments"."""
-    return "".join(split_title(request))
+    return "".join(split_title_around_target_name(change_request))
 
 
-def format_title_with_cluster(request: RequestView) -> str:
-    return f"{format_title(request)} on {request.cluster}"
+def format_title_with_cluster(change_request: RequestView) -> str:
+    return f"{format_title(change_request)} on {change_request.cluster}"

@@ -7,11 +7,11 @@ from typing import Final, NamedTuple
 from countersign.kube.words import format_truncated_list
 from countersign.presentation.change_requests import (
     TRUNCATION_PATTERN,
+    adds_only_self_confirmation_keys,
     format_time_ago,
-    registers_only_confirming_keys,
 )
 from countersign.presentation.cloud import describe_credential_expiry
-from countersign.presentation.production import find_production_signs
+from countersign.presentation.production import find_signs_of_production
 from countersign.presentation.request_view import LabelChangeView, RequestView
 from countersign.presentation.text import Alert, Code, Line, truncate
 
@@ -34,8 +34,8 @@ class RequestWarning(NamedTuple):
         return (Alert(f"{self.headline}:"), " ", *self.detail)
 
 
-def list_warnings(request: RequestView, now: datetime) -> list[RequestWarning]:
-    return [*_warn_about_target(request, now), *_warn_about_change(request, now)]
+def list_warnings(change_request: RequestView, now: datetime) -> list[RequestWarning]:
+    return [*_warn_about_target(change_request, now), *_warn_about_change(change_request, now)]
 
 
 def describe_label_change(change: LabelChangeView, now: datetime) -> Line:
@@ -50,45 +50,48 @@ def describe_label_change(change: LabelChangeView, now: datetime) -> Line:
     return (f"{who} {verb} {label} ", _format_label(f"{change.key}={value}"), *to, f"{when}.")
 
 
-def _warn_about_target(request: RequestView, now: datetime) -> Iterator[RequestWarning]:
-    if request.suspension:
-        yield RequestWarning("Agent suspended", (request.suspension,))
-    if signs := find_production_signs(request):
-        yield RequestWarning("Looks like production", _describe_signs(signs))
-    if changes := request.review.label_changes:
+def _warn_about_target(change_request: RequestView, now: datetime) -> Iterator[RequestWarning]:
+    if change_request.suspension:
+        yield RequestWarning("Agent suspended", (change_request.suspension,))
+    if signs := find_signs_of_production(change_request):
+        yield RequestWarning("Looks like production", _describe_signs_of_production(signs))
+    if changes := change_request.review.label_changes:
         more = (f" {len(changes) - 1} more changed.",) if changes[1:] else ()
         headline = "Labels changed" if changes[0].key else "Labels not verified"
         yield RequestWarning(headline, (*describe_label_change(changes[0], now), *more))
 
 
-def _warn_about_change(request: RequestView, now: datetime) -> Iterator[RequestWarning]:
-    target = request.target
+def _warn_about_change(change_request: RequestView, now: datetime) -> Iterator[RequestWarning]:
+    target = change_request.target
     if (
         target.is_countersign_resource
         and target.resource in _PROTECTION_CHANGES
-        and not registers_only_confirming_keys(request)
+        and not adds_only_self_confirmation_keys(change_request)
     ):
         headline, detail = _PROTECTION_CHANGES[target.resource]
         yield RequestWarning(headline, (detail,))
-    # An update of a namespace only needs approval if it leaves an environment.
-    if request.operation == "UPDATE" and target.is_namespace:
-        left = format_truncated_list(request.environments, 3)
+    # An update of a namespace only needs approval if it takes the namespace out of a
+    # ProtectedEnvironment.
+    if change_request.operation == "UPDATE" and target.is_namespace:
+        left = format_truncated_list(change_request.environments, 3)
         yield RequestWarning(
             "Removes protection", (f"The namespace leaves ProtectedEnvironment {left}.",)
         )
-    if request.operation != "DELETE" and any(map(TRUNCATION_PATTERN.search, request.change_lines)):
+    if change_request.operation != "DELETE" and any(
+        map(TRUNCATION_PATTERN.search, change_request.change_lines)
+    ):
         yield RequestWarning(
             "Partly hidden",
             ("The change is too long to show in full. Reject it, and ask for smaller changes.",),
         )
-    if request.is_access:
+    if change_request.is_subresource_access:
         headline = "Irreversible" if target.subresource == "erase" else "Grants access"
-        yield RequestWarning(headline, request.change_lines[:1])
-    if expiry := describe_credential_expiry(request, now):
+        yield RequestWarning(headline, change_request.change_lines[:1])
+    if expiry := describe_credential_expiry(change_request, now):
         yield RequestWarning("Cloud access ends", (expiry,))
 
 
-def _describe_signs(signs: Sequence[tuple[str, str]]) -> Line:
+def _describe_signs_of_production(signs: Sequence[tuple[str, str]]) -> Line:
     parts: list[str] = []
     for source, label in signs[:_MAX_SIGNS]:
         parts += [", "] * bool(parts) + (

@@ -17,13 +17,15 @@ class AccessReviewClient:
 
     async def is_allowed(self, user: UserInfo, request: RbacRequest) -> bool:
         """Whether the API server's authorizers, taken together, allow the request. Raises ApiError."""
-        return is_review_allowed(await self._api.create(PATH, build_access_review(user, request)))
+        return is_access_review_allowed(
+            await self._api.create(PATH, build_subject_access_review(user, request))
+        )
 
 
 PATH: Final = "/apis/authorization.k8s.io/v1/subjectaccessreviews"
 
 
-def build_access_review(user: UserInfo, request: RbacRequest) -> dict[str, Any]:
+def build_subject_access_review(user: UserInfo, request: RbacRequest) -> dict[str, Any]:
     resource, _, subresource = request.resource.partition("/")
     attributes = {
         "verb": request.verb,
@@ -49,6 +51,6 @@ def build_access_review(user: UserInfo, request: RbacRequest) -> dict[str, Any]:
     }
 
 
-def is_review_allowed(document: JsonObject) -> bool:
+def is_access_review_allowed(subject_access_review: JsonObject) -> bool:
     """Whether the SubjectAccessReview has an explicit `status.allowed: true`."""
-    return get_mapping(document, "status").get("allowed") is True
+    return get_mapping(subject_access_review, "status").get("allowed") is True

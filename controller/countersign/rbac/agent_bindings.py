@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from countersign.api.types import AgentIdentity
 from countersign.api.usernames import casefold_username
 from countersign.decision.identify import is_glob, matches_username_pattern
-from countersign.rbac.assess import list_agent_users, list_username_patterns
+from countersign.rbac.assess import list_username_patterns, list_users_agent_can_act_as
 from countersign.rbac.cache import RbacChange, RoleChange
 from countersign.rbac.evaluate import Binding, Rbac, RoleRef, Roles
 
@@ -15,7 +15,7 @@ from countersign.rbac.evaluate import Binding, Rbac, RoleRef, Roles
 class AgentRbacIndex:
     """The subset of RBAC that affects these AgentIdentities.
 
-    For them, `assess_posture` returns the same result with `get_rbac()` as with all roles and
+    For them, `find_bypasses_open_to_agent` returns the same result with `get_rbac()` as with all roles and
     bindings.
     """
 
@@ -26,7 +26,7 @@ class AgentRbacIndex:
         self._groups: set[str] = set()
         for identity in identities:
             patterns.update(list_username_patterns(identity))
-            for user in list_agent_users(identity, Rbac({}, ())):
+            for user in list_users_agent_can_act_as(identity, Rbac({}, ())):
                 self._groups.update(user.groups)
         self._globs = [pattern for pattern in patterns if is_glob(pattern)]
         self._usernames = {casefold_username(pattern) for pattern in patterns}
@@ -42,7 +42,8 @@ class AgentRbacIndex:
             self._roles.pop(change.role, None)
             if change.rules:
                 self._roles[change.role] = change.rules
-            # An agent may be allowed to bind a ClusterRole that it does not have.
+            # A change to any ClusterRole invalidates the result, since an agent may be allowed to
+            # bind a ClusterRole that it does not have.
             if not change.role.namespace or change.role in self._bound:
                 self._rbac = None
         else:
@@ -54,7 +55,7 @@ class AgentRbacIndex:
                 self._rbac = None
         return self._rbac is None
 
-    def get_rbac(self) -> Rbac:
+    def get_agent_roles_and_bindings(self) -> Rbac:
         """Return the roles and bindings that affect agents.
 
         It returns the same object until a change affects an agent. Later changes do not modify that

@@ -30,7 +30,7 @@ from countersign.rbac.evaluate import (
 
 _ACCOUNT_GROUP_PREFIX: Final = "system:serviceaccounts:"
 HUMAN_PERMISSIONS_MESSAGE: Final = "The agent has the permissions of the person whose credentials it uses. If that person may impersonate others, the agent can bypass Countersign. To rule that out, give it a ServiceAccount of its own."
-_MAX_LISTED_NAMES: Final = 3  # the most names that one message lists
+_MAX_LISTED_NAMES: Final = 3  # the maximum number of names in one message
 # subresources that are harmless to read
 _READ_ONLY_SUBRESOURCES: Final = frozenset({"", "log", "scale", "status"})
 # An agent can send requests without credentials, so it has the permissions of anonymous users too.
@@ -49,7 +49,7 @@ class PostureContext:
     """The agents whose writes to admission policies are throttled by the `policy_jail` FlowSchema.
     """
 
-    def blocks_bypass(self, bypass: Bypass, agent: str) -> bool:
+    def is_bypass_blocked(self, bypass: Bypass, agent: str) -> bool:
         match bypass.blocked_by:
             case BlockedBy.ALWAYS:
                 return True
@@ -88,7 +88,7 @@ class OpenBypass:
 
     @property
     def description(self) -> str:
-        return sentences.render_bypass(self.report)
+        return sentences.render_agent_bypass_message(self.report)
 
 
 @dataclass(frozen=True, slots=True)
@@ -115,24 +115,26 @@ class Posture:
         return self.worst_direct_bypass is None
 
 
-def assess_posture(
+def find_bypasses_open_to_agent(
     identity: AgentIdentity,
     rbac: Rbac,
-    context: PostureContext,
+    installation_settings: PostureContext,
     answers: Mapping[RbacRequest, bool] | None = None,
 ) -> Posture:
     """Find the bypasses that are open to one agent.
 
     `answers` has the results of SubjectAccessReviews for this agent, if any were sent.
     """
-    users = list_agent_users(identity, rbac)
+    users = list_users_agent_can_act_as(identity, rbac)
     grants = rbac.list_grants(
         {user.username for user in users}, {group for user in users for group in user.groups}
     )
     found = (
-        _find_open_bypass(bypass, identity, grants, rbac, context, answers or {})
+        _check_if_agent_can_use_bypass(
+            bypass, identity, grants, rbac, installation_settings, answers or {}
+        )
         for bypass in BYPASSES
-        if not context.blocks_bypass(bypass, identity.meta.name)
+        if not installation_settings.is_bypass_blocked(bypass, identity.meta.name)
     )
     borrowed = identity.sponsor_from_username or any(map(_can_match_humans, identity.subjects))
     return Posture(tuple(opening for opening in found if opening is not None), borrowed)
@@ -144,12 +146,15 @@ def _can_match_humans(subject: Subject) -> bool:
     return subject.kind is SubjectKind.USER and bool(subject.groups or subject.extra)
 
 
-def list_access_checks(posture: Posture) -> tuple[RbacRequest, ...]:
+def list_subject_access_reviews_to_send(bypass_assessment: Posture) -> tuple[RbacRequest, ...]:
     """The SubjectAccessReviews to send for an agent. They show whether the authorizers deny what
     RBAC allows, and whether they allow more.
     """
     asks = [
-        ask for opening in posture.open if opening.bypass.direct for ask in opening.access_requests
+        ask
+        for opening in bypass_assessment.open
+        if opening.bypass.direct
+        for ask in opening.access_requests
     ]
     return tuple(
         dict.fromkeys(
@@ -159,14 +164,14 @@ def list_access_checks(posture: Posture) -> tuple[RbacRequest, ...]:
                     probe
                     for bypass in BYPASSES
                     if bypass.direct
-                    for probe in _list_probe_requests(bypass)
+                    for probe in _list_access_checks_for_bypass(bypass)
                 ),
             ]
         )
     )
 
 
-def list_agent_users(identity: AgentIdentity, rbac: Rbac) -> tuple[UserInfo, ...]:
+def list_users_agent_can_act_as(identity: AgentIdentity, rbac: Rbac) -> tuple[UserInfo, ...]:
     """The users as which this agent can send requests.
 
     For a glob or a whole namespace, these are the matching users in bindings, or else an example.
@@ -192,7 +197,7 @@ def build_service_account_user(namespace: str, name: str) -> UserInfo:
 
 
 def list_username_patterns(identity: AgentIdentity) -> tuple[str, ...]:
-    """Names and globs that match every username returned by `list_agent_users`."""
+    """Names and globs that match every username returned by `list_users_agent_can_act_as`."""
     return (
         _ANONYMOUS.username,
         *(_build_username_pattern(subject)[1] for subject in identity.subjects),
@@ -229,38 +234,43 @@ def _expand_glob_to_example(pattern: str) -> str:
     return pattern.replace("*", "x").replace("?", "x")
 
 
-def _find_open_bypass(
+def _check_if_agent_can_use_bypass(
     bypass: Bypass,
     identity: AgentIdentity,
     grants: Sequence[Grant],
     rbac: Rbac,
-    context: PostureContext,
-    answers: Mapping[RbacRequest, bool],
+    installation_settings: PostureContext,
+    access_review_results: Mapping[RbacRequest, bool],
 ) -> OpenBypass | None:
     found = [
         each
         for right in (*bypass.permissions, *bypass.extra_permissions)
         for each in _find_granted_scopes(right, grants)
         if not (
-            _is_harmless_grant(*each, identity, context) or _binds_only_read_only_roles(*each, rbac)
+            _is_harmless_grant(*each, identity, installation_settings)
+            or _can_bind_only_read_only_roles(*each, rbac)
         )
     ]
     asks = tuple(dict.fromkeys(ask for _, ask in found))
-    if found and not (bypass.direct and all(answers.get(ask) is False for ask in asks)):
+    if found and not (
+        bypass.direct and all(access_review_results.get(ask) is False for ask in asks)
+    ):
         return OpenBypass(
             bypass,
-            _describe_scopes([reach for reach, _ in found]),
+            _describe_permission_scopes([reach for reach, _ in found]),
             tuple(dict.fromkeys(str(reach.binding) for reach, _ in found)),
             asks,
             tuple(sorted({reach.namespace for reach, _ in found if reach.namespace})),
         )
     allowed = tuple(
-        probe for probe in _list_probe_requests(bypass) if bypass.direct and answers.get(probe)
+        probe
+        for probe in _list_access_checks_for_bypass(bypass)
+        if bypass.direct and access_review_results.get(probe)
     )
     return OpenBypass(bypass, sentences.EVERYWHERE, access_requests=allowed) if allowed else None
 
 
-def _list_probe_requests(bypass: Bypass) -> Iterable[RbacRequest]:
+def _list_access_checks_for_bypass(bypass: Bypass) -> Iterable[RbacRequest]:
     """One request for each permission of the bypass, to test whether an authorizer other than RBAC,
     such as a cloud provider's, grants it.
     """
@@ -292,20 +302,25 @@ def _find_granted_scopes(
 
 
 def _is_harmless_grant(
-    scope: PermissionScope, request: RbacRequest, identity: AgentIdentity, context: PostureContext
+    scope: PermissionScope,
+    request: RbacRequest,
+    identity: AgentIdentity,
+    installation_settings: PostureContext,
 ) -> bool:
     """Whether the permission gains the agent nothing: it only leads to ServiceAccounts of this same
     agent, or to writes in our namespace, which our admission policies deny.
     """
     if not scope.namespace:
         return False
-    if scope.namespace == context.our_namespace:
+    if scope.namespace == installation_settings.our_namespace:
         return request.resource != "secrets" or request.verb not in READ_VERBS
     accounts = scope.names if request.resource.startswith("serviceaccounts") else ()
     return all(_is_account_of_agent(identity, scope.namespace, name) for name in accounts or (ANY,))
 
 
-def _binds_only_read_only_roles(scope: PermissionScope, request: RbacRequest, rbac: Rbac) -> bool:
+def _can_bind_only_read_only_roles(
+    scope: PermissionScope, request: RbacRequest, rbac: Rbac
+) -> bool:
     """Whether the permission is to bind named ClusterRoles, such as `view`, that allow no writes
     and open no bypass.
     """
@@ -336,7 +351,7 @@ def _is_account_of_agent(identity: AgentIdentity, namespace: str, name: str) -> 
     return any(subject_matches_user(subject, user) for subject in identity.subjects)
 
 
-def _describe_scopes(scopes: Sequence[PermissionScope]) -> str:
+def _describe_permission_scopes(scopes: Sequence[PermissionScope]) -> str:
     if any(not reach.namespace and not reach.names for reach in scopes):
         return sentences.EVERYWHERE
     namespaces = sorted({reach.namespace for reach in scopes if reach.namespace})

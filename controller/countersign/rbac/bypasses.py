@@ -1,6 +1,6 @@
 """The table of RBAC permissions that let an agent bypass Countersign, the most severe first.
 
-These derive from it: the posture report (`assess_posture`), the privileged ServiceAccounts
+These derive from it: the posture report (`find_bypasses_open_to_agent`), the privileged ServiceAccounts
 (`find_privileged_accounts`), the authorizer's rule (features/authorizer/rule.py), and the table in
 docs/guarded.md. The chart's role for agents grants no direct bypass.
 
@@ -52,8 +52,9 @@ class AuthorizerReason(StrEnum):
     KUBELET = "Kubelet"
     SECRETS = "Secrets"
     TOKENS = "Tokens"
-    ORDINARY = "Ordinary"  # no opinion: an ordinary request by an agent
-    NO_AGENT = "NoAgent"  # no opinion: the requester is not an agent
+    # the authorizer neither allows nor denies: an ordinary request by an agent
+    ORDINARY = "Ordinary"
+    NO_AGENT = "NoAgent"  # the authorizer neither allows nor denies: the requester is not an agent
 
 
 @dataclass(frozen=True, slots=True)

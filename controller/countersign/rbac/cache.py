@@ -65,7 +65,12 @@ class RbacCache:
     def watch_error(self) -> str:
         """Why roles or bindings are unknown; "" if they are known or still loading."""
         return next(
-            (self._watches.faults[path] for path in _PATHS if path in self._watches.faults), ""
+            (
+                self._watches.watch_errors_by_path[path]
+                for path in _PATHS
+                if path in self._watches.watch_errors_by_path
+            ),
+            "",
         )
 
     def is_synced(self) -> bool:

@@ -47,7 +47,8 @@ class RbacIndexCache(Generic[T]):
                 return None
             self._missed = []
             try:
-                # In a thread, since the same event loop answers requests and repairs policies.
+                # Build the index in a thread, since the same event loop answers requests and
+                # repairs policies.
                 index = await asyncio.to_thread(build, *known)
                 for change in self._missed:
                     index.apply(change)

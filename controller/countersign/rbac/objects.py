@@ -17,7 +17,7 @@ GROUP: Final = "rbac.authorization.k8s.io"
 ROLES: Final = ("clusterroles", "roles")
 BINDINGS: Final = ("clusterrolebindings", "rolebindings")
 COLLECTIONS: Final = (*ROLES, *BINDINGS)
-_MAX_CHARACTERS: Final = 100_000  # characters
+_MAX_CHARACTERS: Final = 100_000  # a size limit for the RBAC objects that are cached, in characters
 _ALLOW_ALL_RULE: Final = PolicyRule(frozenset({ANY}), frozenset({ANY}), frozenset({ANY}))
 
 

@@ -107,19 +107,19 @@ permissions.
 
 
 def list_privileged_permissions(
-    listed_kinds: Iterable[GroupResource] = (),
+    protected_kinds: Iterable[GroupResource] = (),
 ) -> tuple[RbacPermission, ...]:
     """The permissions that make a ServiceAccount privileged in any namespace, the most severe
     first.
 
-    `listed_kinds` are the kinds that environments list under `resources`.
+    `protected_kinds` are the kinds that environments list under `resources`.
     """
     known = {
         (right.group, resource) for right in _APPROVAL_PERMISSIONS for resource in right.resources
     }
     more = [
         kind
-        for kind in sorted({*listed_kinds, *DATA_OWNERS}, key=str)
+        for kind in sorted({*protected_kinds, *DATA_OWNERS}, key=str)
         if (kind.group, kind.resource) not in known
     ]
     return (
@@ -150,7 +150,7 @@ class PrivilegeReason:
     binding: Binding
 
     @property
-    def is_beyond_own_namespace(self) -> bool:
+    def applies_beyond_own_namespace(self) -> bool:
         """Whether the permission applies outside the ServiceAccount's own namespace."""
         return self.scope != self.account[0]
 
@@ -228,13 +228,19 @@ class PrivilegedRole:
 SeverityKey = tuple[bool, bool, int, NamespacedName, str, str]
 
 
-def rank_by_severity(reason: PrivilegeReason, order: Mapping[RbacPermission, int]) -> SeverityKey:
+def rank_privilege_by_severity(
+    privilege: PrivilegeReason, permission_ranks: Mapping[RbacPermission, int]
+) -> SeverityKey:
     """The sort key for reasons, the most severe first: cluster-wide permissions, then those in
     another namespace, then those in the account's own. Names break ties, so that the order of
     events does not matter.
     """
-    severity = bool(reason.scope), not reason.is_beyond_own_namespace, order[reason.permission]
-    return *severity, reason.account, reason.scope, reason.binding.name
+    severity = (
+        bool(privilege.scope),
+        not privilege.applies_beyond_own_namespace,
+        permission_ranks[privilege.permission],
+    )
+    return *severity, privilege.account, privilege.scope, privilege.binding.name
 
 
 @dataclass(slots=True)
@@ -264,9 +270,9 @@ class _PrivilegedAccountSearch:
                 PrivilegeReason(account, right, binding.namespace, binding),
                 self.found.get(account),
             )
-            if known is not None and rank_by_severity(known, self.order) <= rank_by_severity(
-                reason, self.order
-            ):
+            if known is not None and rank_privilege_by_severity(
+                known, self.order
+            ) <= rank_privilege_by_severity(reason, self.order):
                 continue
             if account not in BUILT_IN_ACCOUNTS and not self._is_agent(account):
                 self.found[account] = reason
@@ -291,11 +297,11 @@ def find_privileged_accounts_for_environments(
         roles,
         bindings,
         ActorDirectory(identities, ()),
-        *collect_listed_kinds_and_cloud_namespaces(environments),
+        *collect_protected_kinds_and_cloud_namespaces(environments),
     )
 
 
-def collect_listed_kinds_and_cloud_namespaces(
+def collect_protected_kinds_and_cloud_namespaces(
     environments: Collection[ProtectedEnvironment],
 ) -> tuple[frozenset[GroupResource], frozenset[str]]:
     """The kinds that the environments list, and the namespaces of their cloud accounts."""
@@ -311,18 +317,18 @@ def find_privileged_accounts(
     roles: Mapping[RoleRef, Sequence[PolicyRule]],
     bindings: Iterable[Binding],
     agents: ActorDirectory,
-    listed_kinds: Iterable[GroupResource] = (),
+    protected_kinds: Iterable[GroupResource] = (),
     cloud_namespaces: Collection[str] = (),
 ) -> PrivilegedAccounts:
     """Find the privileged ServiceAccounts from all roles and bindings of the cluster.
 
     `cloud_namespaces` are the namespaces with a cloud account, which others could take over.
     """
-    permissions = (*list_privileged_permissions(listed_kinds), *TAKEOVER_PERMISSIONS)
+    permissions = (*list_privileged_permissions(protected_kinds), *TAKEOVER_PERMISSIONS)
     given = {
         ref: role
         for ref, rules in roles.items()
-        if (role := classify_role(tuple(rules), permissions)) is not None
+        if (role := find_most_severe_permission_of_role(tuple(rules), permissions)) is not None
     }
     search = _PrivilegedAccountSearch(
         given, agents, {right: place for place, right in reversed(list(enumerate(permissions)))}
@@ -334,15 +340,22 @@ def find_privileged_accounts(
         before = len(search.namespaces)
         for binding in relevant:
             search.visit_binding(binding)
-    found = sorted(search.found.values(), key=lambda reason: rank_by_severity(reason, search.order))
+    found = sorted(
+        search.found.values(), key=lambda reason: rank_privilege_by_severity(reason, search.order)
+    )
     namespaces = frozenset(search.namespaces)
     deep = frozenset(
-        {KUBE_SYSTEM, *(reason.account[0] for reason in found if reason.is_beyond_own_namespace)}
+        {
+            KUBE_SYSTEM,
+            *(reason.account[0] for reason in found if reason.applies_beyond_own_namespace),
+        }
     )
     bypassing = {
         account
         for binding in relevant
-        if classify_role(tuple(roles[binding.role]), DIRECT_BYPASS_PERMISSIONS)
+        if find_most_severe_permission_of_role(
+            tuple(roles[binding.role]), DIRECT_BYPASS_PERMISSIONS
+        )
         for account in list_bound_service_accounts(binding)
     }
     return PrivilegedAccounts(
@@ -370,7 +383,7 @@ def find_privileged_accounts(
 
 
 @lru_cache(maxsize=1024)
-def classify_role(
+def find_most_severe_permission_of_role(
     rules: tuple[PolicyRule, ...], permissions: tuple[RbacPermission, ...]
 ) -> PrivilegedRole | None:
     """Return the most severe of `permissions` that the role grants, or None if it grants none of

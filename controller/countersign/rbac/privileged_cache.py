@@ -26,7 +26,7 @@ from countersign.rbac.privileged_accounts import (
     KUBE_SYSTEM,
     TAKEOVER_PERMISSIONS,
     PrivilegedAccounts,
-    collect_listed_kinds_and_cloud_namespaces,
+    collect_protected_kinds_and_cloud_namespaces,
 )
 from countersign.rbac.privileged_index import PrivilegedAccountIndex
 
@@ -53,11 +53,11 @@ class PrivilegedAccountTracker:
         self._view = RbacIndexCache[PrivilegedAccountIndex](rbac_cache, changed)
         self._last: PrivilegedAccounts | None = None
 
-    async def get_current(
+    async def get_current_privileged_accounts(
         self, identities: Sequence[AgentIdentity], environments: Sequence[ProtectedEnvironment]
     ) -> PrivilegedAccounts:
         """Raises CannotDecideError until all roles and bindings have been listed once."""
-        listed = collect_listed_kinds_and_cloud_namespaces(environments)
+        listed = collect_protected_kinds_and_cloud_namespaces(environments)
         index = await self._view.get_index(
             ({each.meta.name: each.subjects for each in identities}, listed),
             lambda roles, bindings: PrivilegedAccountIndex(
@@ -65,7 +65,7 @@ class PrivilegedAccountTracker:
             ),
         )
         if index is not None:
-            self._last = index.get_result()
+            self._last = index.get_indexed_privileged_accounts()
         if self._last is not None:
             return self._last
         if self._rbac_cache.watch_error:
@@ -96,13 +96,14 @@ class LivePrivilegedAccounts:
         self._tracker = PrivilegedAccountTracker(rbac_cache, "")
         self._authorizers = authorizers
 
-    async def get_privileged_accounts(self, snapshot: Snapshot) -> PrivilegedAccounts:
+    async def get_privileged_accounts(self, cluster_state: Snapshot) -> PrivilegedAccounts:
         """Raises CannotDecideError."""
         self._check_synced()
-        found = await self._tracker.get_current(
-            tuple(snapshot.identities.values()), tuple(snapshot.environments.values())
+        found = await self._tracker.get_current_privileged_accounts(
+            tuple(cluster_state.identities.values()), tuple(cluster_state.environments.values())
         )
-        # check again: the call may have waited, and `get_current` falls back on its last result
+        # Check again that the RBAC cache is synced: the call above may have waited, and
+        # `get_current_privileged_accounts` falls back on its last result.
         self._check_synced()
         return found
 
@@ -112,30 +113,33 @@ class LivePrivilegedAccounts:
                 f"roles and bindings are not known ({self._rbac_cache.watch_error or 'they are still being listed'})."
             )
 
-    async def check_account_live(
-        self, known: PrivilegedAccounts, namespace: str, name: str
+    async def check_privilege_by_access_review(
+        self, known_privileged: PrivilegedAccounts, namespace: str, name: str
     ) -> PrivilegedAccounts:
-        """Check one ServiceAccount with SubjectAccessReviews, and add it to `known` if it is
+        """Check one ServiceAccount with SubjectAccessReviews, and add it to `known_privileged` if it is
         privileged.
 
         A permission that the cached RBAC does not explain may lead anywhere, so no approval opens
         that namespace's privileged accounts. Raises CannotDecideError.
         """
-        is_known = known.is_privileged(namespace, name)
+        is_known = known_privileged.is_privileged(namespace, name)
 
-        def choose_review_namespace(permission: RbacPermission) -> str:
+        def choose_access_review_namespace(permission: RbacPermission) -> str:
             if not permission.namespaced:
                 return ""
             is_at_home = (
                 permission in DIRECT_BYPASS_PERMISSIONS
                 if is_known
-                else permission not in TAKEOVER_PERMISSIONS or namespace in known.namespaces
+                else permission not in TAKEOVER_PERMISSIONS
+                or namespace in known_privileged.namespaces
             )
             return namespace if is_at_home else KUBE_SYSTEM
 
         user = build_service_account_user(namespace, name)
         questions = [
-            RbacRequest(right.verbs[0], right.group, resource, choose_review_namespace(right))
+            RbacRequest(
+                right.verbs[0], right.group, resource, choose_access_review_namespace(right)
+            )
             for right in COMMON_PRIVILEGED_PERMISSIONS
             for resource in right.resources
         ]
@@ -149,10 +153,10 @@ class LivePrivilegedAccounts:
             ) from error
         return (
             replace(
-                known,
-                accounts=known.accounts | {(namespace, name)},
-                unapprovable_namespaces=known.unapprovable_namespaces | {namespace},
+                known_privileged,
+                accounts=known_privileged.accounts | {(namespace, name)},
+                unapprovable_namespaces=known_privileged.unapprovable_namespaces | {namespace},
             )
             if any(answers)
-            else known
+            else known_privileged
         )

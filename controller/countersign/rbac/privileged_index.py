@@ -29,10 +29,10 @@ from countersign.rbac.privileged_accounts import (
     PrivilegedRole,
     PrivilegeReason,
     SeverityKey,
-    classify_role,
+    find_most_severe_permission_of_role,
     list_bound_service_accounts,
     list_privileged_permissions,
-    rank_by_severity,
+    rank_privilege_by_severity,
 )
 
 K = TypeVar("K")
@@ -82,9 +82,9 @@ class PrivilegedAccountIndex:
         }
         self._always_privileged = frozenset({KUBE_SYSTEM, *cloud})
         self._classify = lru_cache(maxsize=256)(self._classify_rules)
-        # The input: the roles that grant a privileged permission, by namespace and name, and the
-        # bindings of ServiceAccounts. Bindings of other roles are stored only in `_by_role`, in
-        # case their role changes.
+        # The index's input: the roles that grant a privileged permission, by namespace and name,
+        # and the bindings of ServiceAccounts. Bindings of other roles are stored only in
+        # `_by_role`, in case their role changes.
         self._roles: dict[str, dict[str, _IndexedRole]] = {}
         self._by_role: dict[RoleRef, set[Binding]] = {}
         self._by_home: dict[str, set[Binding]] = {}
@@ -95,7 +95,8 @@ class PrivilegedAccountIndex:
         # The namespaces whose accounts or roles must be recomputed.
         self._invalid_homes: set[str] = set()
         self._invalid_roles: set[str] = set()
-        # The parts from which `get_result` builds its result.
+        # Partial results, from which `get_indexed_privileged_accounts` builds the set of privileged
+        # ServiceAccounts.
         self._homes: dict[str, _NamespaceResult] = {}
         self._namespaces = set(self._always_privileged)
         self._reasons: list[PrivilegeReason] = []
@@ -109,7 +110,7 @@ class PrivilegedAccountIndex:
             self._set_role(role, rules)
         for binding in bindings:
             self._add_binding(binding)
-        self._recompute()
+        self._recompute_stale_namespaces()
 
     def apply(self, change: RbacChange) -> bool:
         """Apply an RBAC change, and return whether the result may have changed."""
@@ -120,12 +121,12 @@ class PrivilegedAccountIndex:
             added = change.new is not None and self._add_binding(change.new)
             matters = removed or added
         if len(self._invalid_homes) + len(self._invalid_roles) > _MAX_INVALIDATED:
-            self._recompute()
+            self._recompute_stale_namespaces()
         return matters
 
-    def get_result(self) -> PrivilegedAccounts:
+    def get_indexed_privileged_accounts(self) -> PrivilegedAccounts:
         """Return the privileged ServiceAccounts. It returns the same object until they change."""
-        self._recompute()
+        self._recompute_stale_namespaces()
         if self._result is None:
             cluster_roles = self._roles.get("", {})
             self._result = PrivilegedAccounts(
@@ -149,9 +150,12 @@ class PrivilegedAccountIndex:
     # ── the input ─────────────────────────────────────────────────────────────────────────────────
 
     def _classify_rules(self, rules: tuple[PolicyRule, ...]) -> _IndexedRole | None:
-        gives = classify_role(rules, self._permissions)
+        gives = find_most_severe_permission_of_role(rules, self._permissions)
         return (
-            _IndexedRole(gives, classify_role(rules, DIRECT_BYPASS_PERMISSIONS) is not None)
+            _IndexedRole(
+                gives,
+                find_most_severe_permission_of_role(rules, DIRECT_BYPASS_PERMISSIONS) is not None,
+            )
             if gives
             else None
         )
@@ -217,29 +221,33 @@ class PrivilegedAccountIndex:
 
     # ── the output ────────────────────────────────────────────────────────────────────────────────
 
-    def _recompute(self) -> None:
+    def _recompute_stale_namespaces(self) -> None:
         had_any = ANY in self._namespaces
-        homes = self._add_transitive_dependents(self._invalid_homes)
+        homes = self._add_transitively_dependent_namespaces(self._invalid_homes)
         self._namespaces -= homes - self._always_privileged
         computed, todo = dict[str, _NamespaceResult](), set(homes)
         while todo:
             home = todo.pop()
-            computed[home] = self._compute_namespace_result(home)
+            computed[home] = self._find_privileged_accounts_in_namespace(home)
             if computed[home].reasons and home not in self._namespaces:
                 self._namespaces.add(home)
                 todo |= self._find_dependent_namespaces(home)
         for home, result in computed.items():
-            self._store_namespace_result(home, result)
+            self._store_namespace_privileged_accounts(home, result)
         everywhere = self._roles.keys() if had_any != (ANY in self._namespaces) else ()
         for namespace in {*homes, *self._invalid_roles, *everywhere} - {""}:
             self._store_privileged_roles(namespace)
         self._invalid_homes, self._invalid_roles = set(), set()
 
-    def _find_dependent_namespaces(self, home: str) -> set[str]:
+    def _find_dependent_namespaces(self, account_namespace: str) -> set[str]:
         """The namespaces whose result depends on whether this one has a privileged ServiceAccount."""
-        if home in self._always_privileged:
+        if account_namespace in self._always_privileged:
             return set()
-        groups = self._takeovers.values() if home == ANY else [self._takeovers.get(home, set())]
+        groups = (
+            self._takeovers.values()
+            if account_namespace == ANY
+            else [self._takeovers.get(account_namespace, set())]
+        )
         return {
             other
             for bindings in groups
@@ -247,8 +255,10 @@ class PrivilegedAccountIndex:
             for other in _get_subject_namespaces(each)
         }
 
-    def _add_transitive_dependents(self, homes: Collection[str]) -> set[str]:
-        found, todo = set(homes), list(homes)
+    def _add_transitively_dependent_namespaces(
+        self, account_namespaces: Collection[str]
+    ) -> set[str]:
+        found, todo = set(account_namespaces), list(account_namespaces)
         while todo:
             more = self._find_dependent_namespaces(todo.pop()) - found
             found |= more
@@ -258,16 +268,16 @@ class PrivilegedAccountIndex:
     def _has_privileged_account(self, namespace: str) -> bool:
         return namespace in self._namespaces or ANY in self._namespaces
 
-    def _compute_namespace_result(self, home: str) -> _NamespaceResult:
+    def _find_privileged_accounts_in_namespace(self, account_namespace: str) -> _NamespaceResult:
         best: dict[NamespacedName, PrivilegeReason] = {}
         bypassing: set[NamespacedName] = set()
-        for binding in self._by_home.get(home, ()):
+        for binding in self._by_home.get(account_namespace, ()):
             role = self._roles[binding.role.namespace][binding.role.name]
             right = role.permissions.get_granted_permission(
                 binding, in_privileged_namespace=self._has_privileged_account(binding.namespace)
             )
             for account in list_bound_service_accounts(binding):
-                if account[0] != home:
+                if account[0] != account_namespace:
                     continue
                 if role.has_direct_bypass:
                     bypassing.add(account)
@@ -291,17 +301,19 @@ class PrivilegedAccountIndex:
         )
 
     def _rank_privilege_by_severity(self, reason: PrivilegeReason) -> SeverityKey:
-        return rank_by_severity(reason, self._order)
+        return rank_privilege_by_severity(reason, self._order)
 
-    def _store_namespace_result(self, home: str, new: _NamespaceResult) -> None:
-        old = self._homes.pop(home, _UNPRIVILEGED)
-        if new.reasons:
-            self._homes[home] = new
-        if new == old:
+    def _store_namespace_privileged_accounts(
+        self, account_namespace: str, new_result: _NamespaceResult
+    ) -> None:
+        old = self._homes.pop(account_namespace, _UNPRIVILEGED)
+        if new_result.reasons:
+            self._homes[account_namespace] = new_result
+        if new_result == old:
             return
         self._result = None
         for account, reason in old.reasons.items():
-            if new.reasons.get(account) != reason:
+            if new_result.reasons.get(account) != reason:
                 del self._reasons[
                     bisect_left(
                         self._reasons,
@@ -310,18 +322,18 @@ class PrivilegedAccountIndex:
                     )
                 ]
                 self._accounts.remove(account)
-        for account, reason in new.reasons.items():
+        for account, reason in new_result.reasons.items():
             if old.reasons.get(account) != reason:
                 insort(self._reasons, reason, key=self._rank_privilege_by_severity)
                 self._accounts.add(account)
-        is_deep = any(reason.is_beyond_own_namespace for reason in new.reasons.values())
+        is_deep = any(reason.applies_beyond_own_namespace for reason in new_result.reasons.values())
         for members, is_member in (
             (self._cross_namespace, is_deep),
-            (self._bypassing, new.has_direct_bypass),
+            (self._bypassing, new_result.has_direct_bypass),
         ):
-            members.discard(home)
+            members.discard(account_namespace)
             if is_member:
-                members.add(home)
+                members.add(account_namespace)
 
     def _store_privileged_roles(self, namespace: str) -> None:
         near = self._has_privileged_account(namespace)

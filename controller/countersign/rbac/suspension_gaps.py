@@ -8,7 +8,12 @@ from typing import Final
 from countersign.api.types import AgentIdentity, SubjectKind
 from countersign.decision.identify import SERVICE_ACCOUNT_PREFIX, subject_matches_user
 from countersign.decision.request import UserInfo
-from countersign.rbac.assess import OpenBypass, PostureContext, assess_posture, list_agent_users
+from countersign.rbac.assess import (
+    OpenBypass,
+    PostureContext,
+    find_bypasses_open_to_agent,
+    list_users_agent_can_act_as,
+)
 from countersign.rbac.bypasses import AUTHENTICATION, READ_VERBS
 from countersign.rbac.evaluate import Binding, PolicyRule, Rbac
 
@@ -26,15 +31,15 @@ class WriteBindings:
     """Bindings with other subjects, who would lose permissions too if these were deleted."""
 
 
-def find_suspension_gaps(
-    identity: AgentIdentity, rbac: Rbac, context: PostureContext
+def find_ways_to_bypass_suspension(
+    identity: AgentIdentity, rbac: Rbac, installation_settings: PostureContext
 ) -> tuple[OpenBypass, ...]:
     """The bypasses that no admission policy sees: impersonation, and writes to admission policies.
 
     Writes to webhook configurations do go through admission, so a suspension denies them.
     """
     found = []
-    for opening in assess_posture(identity, rbac, context).open:
+    for opening in find_bypasses_open_to_agent(identity, rbac, installation_settings).open:
         if opening.bypass.name == IMPERSONATES:
             found.append(opening)
         elif opening.bypass.name == WRITES_POLICIES and (
@@ -46,8 +51,8 @@ def find_suspension_gaps(
     return tuple(found)
 
 
-def find_write_bindings(identity: AgentIdentity, rbac: Rbac) -> WriteBindings:
-    users = list_agent_users(identity, rbac)
+def find_bindings_granting_writes(identity: AgentIdentity, rbac: Rbac) -> WriteBindings:
+    users = list_users_agent_can_act_as(identity, rbac)
     grants = rbac.list_grants(
         {user.username for user in users}, {group for user in users for group in user.groups}
     )
@@ -58,7 +63,9 @@ def find_write_bindings(identity: AgentIdentity, rbac: Rbac) -> WriteBindings:
 
 def _allows_writes(rule: PolicyRule) -> bool:
     if rule.groups <= _REVIEWS and all(each.startswith("selfsubject") for each in rule.resources):
-        return False  # every user may review their own identity and permissions
+        # SelfSubject reviews are not writes: every user may query their own identity and
+        # permissions
+        return False
     return not rule.verbs <= set(READ_VERBS) or any(
         each.endswith(_CONNECTS) for each in rule.resources
     )

@@ -17,7 +17,7 @@ from countersign.signatures.ssh_signature import (
     Signature,
     verify_signature,
 )
-from countersign.signatures.statement import render_statement
+from countersign.signatures.statement import render_text_to_sign
 
 _MAX_COMPARED_REQUESTS: Final = 100  # the number of recent requests to compare a signature with
 
@@ -42,9 +42,9 @@ def explain_signature_mismatch(
     request itself.
     """
     beginning = f"The signature does not match the text of {request.meta.name}"
-    for how, windows, signed in _generate_missaved_variants(_get_statement(request)):
+    for how, windows, signed in _generate_wrongly_saved_variants(_get_text_to_sign(request)):
         if _is_signature_valid_for(signature, signed):
-            return f"{beginning}: the statement was saved {how}. {_format_save_instructions(request, windows=windows)}"
+            return f"{beginning}: the statement was saved {how}. {_format_save_instructions(request, is_windows=windows)}"
     latest = sorted(
         other_requests,
         key=lambda other: (other.meta.created is not None, other.meta.created, other.meta.name),
@@ -53,7 +53,7 @@ def explain_signature_mismatch(
     for other in islice(
         (other for other in latest if other.meta.name != request.meta.name), _MAX_COMPARED_REQUESTS
     ):
-        if _is_signature_valid_for(signature, _get_statement(other).encode("ascii", "replace")):
+        if _is_signature_valid_for(signature, _get_text_to_sign(other).encode("ascii", "replace")):
             return (
                 f"{beginning}: it is the signature that was made for {other.meta.name}. ssh-keygen keeps an old .sig file unless you let it "
                 "overwrite the file. Delete the .sig file, save this request's statement, read it, and sign it."
@@ -69,15 +69,15 @@ def explain_list_signature_mismatch(request: ChangeRequest) -> str:
     )
 
 
-def _get_statement(request: ChangeRequest) -> str:
-    return render_statement(request) if request.statement is None else request.statement
+def _get_text_to_sign(request: ChangeRequest) -> str:
+    return render_text_to_sign(request) if request.statement is None else request.statement
 
 
-def _generate_missaved_variants(statement: str) -> Iterator[tuple[str, bool, bytes]]:
+def _generate_wrongly_saved_variants(text_to_sign: str) -> Iterator[tuple[str, bool, bytes]]:
     """Yield each way in which the statement may have been saved wrongly: a description, whether it
     suggests Windows, and the resulting bytes.
     """
-    body = statement.removesuffix("\n")
+    body = text_to_sign.removesuffix("\n")
     for mark, encoding, first in _ENCODINGS:
         for ends, newline in _LINE_ENDS:
             for last, end in _LAST_LINES:
@@ -99,18 +99,18 @@ def _generate_missaved_variants(statement: str) -> Iterator[tuple[str, bool, byt
         yield (
             "as a JSON text in quotes (jq needs -r)",
             False,
-            (json.dumps(statement) + last).encode(),
+            (json.dumps(text_to_sign) + last).encode(),
         )
 
 
-def _format_save_instructions(request: ChangeRequest, *, windows: bool = False) -> str:
+def _format_save_instructions(request: ChangeRequest, *, is_windows: bool = False) -> str:
     get = f"kubectl get changerequests.{GROUP} {request.meta.name} -o jsonpath="
     save = (
         f'cmd /c "{get}{{.spec.statement}} > statement.txt"'
-        if windows
+        if is_windows
         else f"{get}'{{.spec.statement}}' > statement.txt"
     )
-    return f"Save it with `{save}`{' (in PowerShell too)' if windows else ''}, read it, and sign that file as it is."
+    return f"Save it with `{save}`{' (in PowerShell too)' if is_windows else ''}, read it, and sign that file as it is."
 
 
 def _is_signature_valid_for(signature: Signature, text: bytes) -> bool:

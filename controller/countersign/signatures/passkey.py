@@ -17,15 +17,15 @@ ALGORITHM: Final = "webauthn-sk-ecdsa-sha2-nistp256@openssh.com"
 _AUTHENTICATOR_DATA_LENGTH: Final = 32 + 1 + 4  # relying party ID hash, flags, signature counter
 
 
-def read_client_data(reader: SshWireReader, site: str) -> bytes:
+def read_client_data(reader: SshWireReader, web_ui_host: str) -> bytes:
     """Return the clientDataJSON exactly as the browser wrote it.
 
     Raises WireFault unless it comes from a top-level page of this site.
     """
     origin, document, extensions = reader.read_name(), reader.read_string(), reader.read_string()
-    if origin != f"https://{site}":
+    if origin != f"https://{web_ui_host}":
         raise WireFault(
-            f"it was made at {origin[:64]!a}, and the passkey belongs to https://{site}"
+            f"it was made at {origin[:64]!a}, and the passkey belongs to https://{web_ui_host}"
         )
     if extensions:
         raise WireFault("the passkey signed WebAuthn extensions, which are not supported")
@@ -42,15 +42,13 @@ def read_client_data(reader: SshWireReader, site: str) -> bytes:
     return document
 
 
-def has_matching_challenge(client_data: bytes, site: str, signed_data: bytes) -> bool:
+def has_matching_challenge(client_data: bytes, web_ui_host: str, signed_data: bytes) -> bool:
     """Whether the client data's challenge is `build_signed_data`, and its fields are in the order
     that `ssh-keygen` requires.
     """
     challenge = urlsafe_b64encode(signed_data).decode("ascii").rstrip("=")
-    beginning = (
-        f'{{"type":"webauthn.get","challenge":"{challenge}","origin":"https://{site}"'.encode(
-            "ascii"
-        )
+    beginning = f'{{"type":"webauthn.get","challenge":"{challenge}","origin":"https://{web_ui_host}"'.encode(
+        "ascii"
     )
     return client_data.startswith(beginning) and client_data[
         len(beginning) : len(beginning) + 1
@@ -70,7 +68,7 @@ class PasskeyAssertion(NamedTuple):
     signature: bytes
 
 
-def encode_passkey_signature(assertion: PasskeyAssertion, site: str) -> bytes:
+def encode_passkey_signature(assertion: PasskeyAssertion, web_ui_host: str) -> bytes:
     """Encode a WebAuthn assertion as the signature field of an SSHSIG. Raises WireFault."""
     data = assertion.authenticator_data
     if len(data) != _AUTHENTICATOR_DATA_LENGTH:
@@ -85,7 +83,9 @@ def encode_passkey_signature(assertion: PasskeyAssertion, site: str) -> bytes:
         encode_string(ALGORITHM.encode("ascii"))
         + value
         + flags_and_counter
-        + b"".join(map(encode_string, (f"https://{site}".encode(), assertion.client_data, b"")))
+        + b"".join(
+            map(encode_string, (f"https://{web_ui_host}".encode(), assertion.client_data, b""))
+        )
     )
 
 

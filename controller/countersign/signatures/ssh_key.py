@@ -204,7 +204,7 @@ def _read_ed25519(reader: SshWireReader) -> _ParsedKey:
     return _read_ed25519_point(reader), None
 
 
-def _read_sk_ed25519(reader: SshWireReader) -> _ParsedKey:
+def _read_ed25519_security_key(reader: SshWireReader) -> _ParsedKey:
     point, application = _read_ed25519_point(reader), _read_fido_application(reader)
     if not application.startswith(_SSH_APPLICATION_PREFIX):
         raise InvalidKeyError(
@@ -218,7 +218,7 @@ def _read_ecdsa(reader: SshWireReader, *, curve: ec.EllipticCurve, name: str) ->
     return _read_ecdsa_point(reader, curve, name), None
 
 
-def _read_sk_ecdsa(reader: SshWireReader) -> _ParsedKey:
+def _read_ecdsa_security_key(reader: SshWireReader) -> _ParsedKey:
     return _read_ecdsa_point(reader, ec.SECP256R1(), "nistp256"), _read_fido_application(reader)
 
 
@@ -250,8 +250,8 @@ def _read_rsa(reader: SshWireReader) -> _ParsedKey:
 
 _READERS: Final[Mapping[str, Callable[[SshWireReader], _ParsedKey]]] = {
     "ssh-ed25519": _read_ed25519,
-    "sk-ssh-ed25519@openssh.com": _read_sk_ed25519,
-    "sk-ecdsa-sha2-nistp256@openssh.com": _read_sk_ecdsa,
+    "sk-ssh-ed25519@openssh.com": _read_ed25519_security_key,
+    "sk-ecdsa-sha2-nistp256@openssh.com": _read_ecdsa_security_key,
     "ecdsa-sha2-nistp256": partial(_read_ecdsa, curve=ec.SECP256R1(), name="nistp256"),
     "ecdsa-sha2-nistp384": partial(_read_ecdsa, curve=ec.SECP384R1(), name="nistp384"),
     "ecdsa-sha2-nistp521": partial(_read_ecdsa, curve=ec.SECP521R1(), name="nistp521"),

@@ -151,7 +151,7 @@ def parse_signature(armored: str) -> Signature:
         raise InvalidSshSignatureError(_FAULT_OF_KEY[refused.reason], sentence) from refused
 
 
-def verify_signature(signature: Signature, message: bytes, namespace: str) -> None:
+def verify_signature(signature: Signature, message: bytes, signature_namespace: str) -> None:
     """Verify that `signature.key` signed the message for this signature namespace.
 
     The caller must check that it is the expected key.
@@ -161,11 +161,11 @@ def verify_signature(signature: Signature, message: bytes, namespace: str) -> No
 
     Raises InvalidSshSignatureError: WRONG_NAMESPACE, BAD_SIGNATURE, NO_USER_PRESENCE, UNSUPPORTED.
     """
-    if signature.namespace != namespace:  # check 1: the signature namespace
+    if signature.namespace != signature_namespace:  # check 1: the signature namespace
         raise InvalidSshSignatureError(
             SignatureFault.WRONG_NAMESPACE,
-            f"The signature was made for {signature.namespace[:64]!a}, not for {namespace}: "
-            f"delete the .sig file, and sign again with `ssh-keygen -Y sign -n {namespace}`.",
+            f"The signature was made for {signature.namespace[:64]!a}, not for {signature_namespace}: "
+            f"delete the .sig file, and sign again with `ssh-keygen -Y sign -n {signature_namespace}`.",
         )
     try:
         # check 2: the signature value
@@ -184,7 +184,7 @@ def verify_signature(signature: Signature, message: bytes, namespace: str) -> No
 
 
 def armor_passkey_signature(
-    key: PublicKey, namespace: str, assertion: passkey.PasskeyAssertion
+    key: PublicKey, signature_namespace: str, assertion: passkey.PasskeyAssertion
 ) -> str:
     """Build an armored SSHSIG from a browser's WebAuthn assertion over the output of
     `build_sshsig_payload`.
@@ -194,7 +194,7 @@ def armor_passkey_signature(
     """
     fields = (
         key.blob,
-        namespace.encode("ascii"),
+        signature_namespace.encode("ascii"),
         b"",
         b"sha512",
         passkey.encode_passkey_signature(assertion, key.site),
@@ -251,22 +251,31 @@ def _parse_sshsig_blob(blob: bytes) -> Signature:
 
 
 def _parse_inner_signature(
-    inner: bytes, loaded: LoadedKey, namespace: str, hash_algorithm: str
+    signature_blob: bytes, loaded_key: LoadedKey, signature_namespace: str, hash_algorithm: str
 ) -> Signature:
     """Parse the inner signature: its algorithm, its value and, for a FIDO authenticator, the flags
     and the counter.
     """
-    reader = SshWireReader(inner)
+    reader = SshWireReader(signature_blob)
     algorithm = reader.read_name()
-    _check_algorithm_matches_key(algorithm, loaded.key)
-    value = _parse_signature_value(reader.read_string(), loaded.verifier)
+    _check_algorithm_matches_key(algorithm, loaded_key.key)
+    value = _parse_signature_value(reader.read_string(), loaded_key.verifier)
     flags, counter = (
-        (0, 0) if loaded.application is None else (reader.read_byte(), reader.read_uint32())
+        (0, 0) if loaded_key.application is None else (reader.read_byte(), reader.read_uint32())
     )
-    client_data = passkey.read_client_data(reader, loaded.key.site) if loaded.key.site else b""
+    client_data = (
+        passkey.read_client_data(reader, loaded_key.key.site) if loaded_key.key.site else b""
+    )
     reader.expect_end()
     return Signature(
-        loaded, namespace, hash_algorithm, algorithm, value, flags, counter, client_data
+        loaded_key,
+        signature_namespace,
+        hash_algorithm,
+        algorithm,
+        value,
+        flags,
+        counter,
+        client_data,
     )
 
 
@@ -326,13 +335,18 @@ def _raise_unsupported(message: str) -> NoReturn:
 # --- Verification
 
 
-def build_sshsig_payload(message: bytes, namespace: str, hash_algorithm: str = "sha512") -> bytes:
+def build_sshsig_payload(
+    message: bytes, signature_namespace: str, hash_algorithm: str = "sha512"
+) -> bytes:
     """Return the bytes that a key signs for a message (PROTOCOL.sshsig, section 3). They are also
     the challenge for a passkey.
     """
     digest = hashlib.new(hash_algorithm, message).digest()
     return _MAGIC + b"".join(
-        map(encode_string, (namespace.encode("ascii"), b"", hash_algorithm.encode("ascii"), digest))
+        map(
+            encode_string,
+            (signature_namespace.encode("ascii"), b"", hash_algorithm.encode("ascii"), digest),
+        )
     )
 
 

@@ -22,7 +22,9 @@ from countersign.signatures.ssh_key import InvalidKeyError, parse_public_key
 
 MAX_LINES: Final = 20
 
-MAX_LINE: Final = 240  # fits two key fingerprints with their dates, and the longest key name
+# the maximum line length: enough for two key fingerprints with their dates, and the longest key
+# name
+MAX_LINE: Final = 240
 
 _NAME_DIGEST_LENGTHS: Final = (8, 16, 32, 64)
 
@@ -68,7 +70,7 @@ class Act:
         )
         return hash_canonical_json([self.cluster_uid, self.operation, *bound, self.requester_key])
 
-    def list_candidate_names(self, round_: int) -> Iterator[str]:
+    def list_possible_change_request_names(self, attempt_number: int) -> Iterator[str]:
         """Yield the names that this round's change request may have.
 
         If another act already uses a name, the caller tries the next one.
@@ -86,19 +88,19 @@ class Act:
             )
         )
         readable = re.sub(r"[^a-z0-9]+", "-", words.lower())[:_MAX_NAME_PREFIX_LENGTH].strip("-")
-        digest = hash_canonical_json([self.digest, round_])
+        digest = hash_canonical_json([self.digest, attempt_number])
         for digits in _NAME_DIGEST_LENGTHS:
             yield f"{readable}-{digest[:digits]}"
 
 
-def compute_act_digest(request: ChangeRequest) -> str:
+def compute_requested_change_digest(request: ChangeRequest) -> str:
     """The digest of the act that a change request is about."""
     return Act.from_request(request).digest
 
 
-def list_request_names(request: ChangeRequest) -> Iterator[str]:
+def list_valid_names_for_change_request(request: ChangeRequest) -> Iterator[str]:
     """The names that this change request may have."""
-    return Act.from_request(request).list_candidate_names(request.round)
+    return Act.from_request(request).list_possible_change_request_names(request.round)
 
 
 def format_change_lines(old: JsonObject, new: JsonObject) -> tuple[str, ...]:
@@ -135,10 +137,10 @@ def format_change_lines(old: JsonObject, new: JsonObject) -> tuple[str, ...]:
     )
 
 
-def format_lost_pvc_lines(claims: Sequence[str]) -> tuple[str, ...]:
+def format_lost_pvc_lines(pvc_names: Sequence[str]) -> tuple[str, ...]:
     """Return a human-readable line for each PVC that is deleted with the target."""
     return _limit_line_count(
-        [_join_and_truncate(f"claim {name}", ": ", "deleted with it") for name in claims]
+        [_join_and_truncate(f"claim {name}", ": ", "deleted with it") for name in pvc_names]
     )
 
 
@@ -156,7 +158,7 @@ def _limit_line_count(lines: Sequence[str]) -> tuple[str, ...]:
     return tuple(listed)
 
 
-def render_statement(request: ChangeRequest) -> str:
+def render_text_to_sign(request: ChangeRequest) -> str:
     """Render the text that reviewers sign. It has one `path: JSON` line in printable ASCII for each
     leaf of the spec except `statement`, in schema order, with `null` for absent values.
 
@@ -164,7 +166,7 @@ def render_statement(request: ChangeRequest) -> str:
     item has its own line.
     """
     lines = [SIGNED_API_VERSION]
-    for path, value in _iter_statement_fields(request):
+    for path, value in _iter_fields_to_sign(request):
         if isinstance(value, tuple):
             lines.extend(
                 f"{path}[{index}]: {_to_printable_json(item)}" for index, item in enumerate(value)
@@ -181,7 +183,7 @@ def format_timestamp(moment: datetime) -> str:
     return moment.astimezone(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
-def _iter_statement_fields(request: ChangeRequest) -> Iterator[tuple[str, object]]:
+def _iter_fields_to_sign(request: ChangeRequest) -> Iterator[tuple[str, object]]:
     target, change, losses, requester = (
         request.target,
         request.change,

@@ -16,15 +16,15 @@ a signature for a list.
 """
 
 
-def format_checksum_line(name: str, statement: bytes) -> str:
+def format_checksum_line(request_name: str, text_to_sign: bytes) -> str:
     """Return what `sha256sum NAME` prints for a file NAME that contains the change request's
     statement, so that reviewers can check the line themselves.
     """
-    return f"{hashlib.sha256(statement).hexdigest()}  {name}"
+    return f"{hashlib.sha256(text_to_sign).hexdigest()}  {request_name}"
 
 
-def render_statement_list(lines: Iterable[str]) -> str:
+def render_checksum_list_to_sign(checksum_lines: Iterable[str]) -> str:
     """Render the list that reviewers sign. The order of the lines and duplicates do not affect the
     result.
     """
-    return "\n".join([_FIRST_LINE, *sorted(set(lines))]) + "\n"
+    return "\n".join([_FIRST_LINE, *sorted(set(checksum_lines))]) + "\n"

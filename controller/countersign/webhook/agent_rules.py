@@ -7,13 +7,13 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from countersign.agent_rules import deployer_suspensions
-from countersign.agent_rules.accounts import get_service_account_namespace, identify_agent
+from countersign.agent_rules.accounts import get_service_account_namespace, identify_agent_from_user
 from countersign.agent_rules.rule import (
     AgentRule,
     Finding,
     RuleContext,
     RuleLookup,
-    build_expression_variables,
+    build_cel_variables_for_request,
 )
 from countersign.agent_rules.table import RULES
 from countersign.api.deployers import FluxReference
@@ -38,7 +38,7 @@ from countersign.kube.errors import CannotDecideError
 from countersign.rbac.assess import build_service_account_user
 from countersign.rbac.privileged_accounts import BASELINE_PRIVILEGED_ACCOUNTS
 from countersign.rbac.privileged_cache import LivePrivilegedAccounts
-from countersign.webhook.annotations import add_log_fields, annotate_answer
+from countersign.webhook.annotations import add_audit_annotations_and_log_fields, add_log_fields
 
 _UNREGISTERED_AGENT_DENIAL = "This requires approval, and only a registered agent can request that. Ask the person you work for to register you with: kubectl countersign add agent"
 
@@ -54,9 +54,11 @@ class ApprovableAccess:
     snapshot: Snapshot
 
 
-def deny_by_static_rule(request: Request, snapshot: Snapshot) -> AdmissionAnswer | None:
+def deny_by_rule_needing_no_lookup(
+    request: Request, cluster_state: Snapshot
+) -> AdmissionAnswer | None:
     """Return the denial from an agent rule that needs no data besides the request, or None."""
-    if identify_agent(request.user, snapshot) is None:
+    if identify_agent_from_user(request.user, cluster_state) is None:
         return None
     row = next(
         (
@@ -64,11 +66,11 @@ def deny_by_static_rule(request: Request, snapshot: Snapshot) -> AdmissionAnswer
             for row in RULES
             if row.evaluator is None
             and row.matches_request(request)
-            and _is_rule_enforced(row, snapshot)
+            and _is_rule_enforced(row, cluster_state)
         ),
         None,
     )
-    return _deny_or_warn(request, snapshot, row, row.denial_message) if row else None
+    return _deny_or_warn(request, cluster_state, row, row.denial_message) if row else None
 
 
 class AgentRuleEvaluator:
@@ -110,56 +112,62 @@ class AgentRuleEvaluator:
             ) from error
 
     async def _evaluate_matching_rules(
-        self, request: Request, rules: Sequence[AgentRule], snapshot: Snapshot, timeout: float
+        self, request: Request, rules: Sequence[AgentRule], cluster_state: Snapshot, timeout: float
     ) -> AdmissionAnswer | ApprovableAccess:
         # a newer operator may have compiled rules that this webhook version does not have
         if not rules:
             answer = denial.deny_unrecognized_request(
                 f"This version of Countersign has no rule for {request.operation} of {request.kind}. Retry. If it persists, tell your platform team."
             )
-            return annotate_answer(request, snapshot, DenyVerdict(Reason.UNKNOWN), answer=answer)
-        if not find_environments_with_cloud_account(request.namespace, snapshot):
-            rules = [row for row in rules if not row.cloud]
-        who = identify_agent(request.user, snapshot)
-        if who is None:
-            return await self._evaluate_non_agent(
-                request, next((row for row in rules if row.cloud), None), snapshot, timeout
+            return add_audit_annotations_and_log_fields(
+                request, cluster_state, DenyVerdict(Reason.UNKNOWN), answer=answer
             )
-        if static_denial := deny_by_static_rule(request, snapshot):
+        if not find_environments_with_cloud_account(request.namespace, cluster_state):
+            rules = [row for row in rules if not row.cloud]
+        who = identify_agent_from_user(request.user, cluster_state)
+        if who is None:
+            return await self._evaluate_rule_for_non_agent(
+                request, next((row for row in rules if row.cloud), None), cluster_state, timeout
+            )
+        if static_denial := deny_by_rule_needing_no_lookup(request, cluster_state):
             return static_denial
         signable = None
         for row in rules:
-            match await self._evaluate_rule(row, request, who, snapshot, timeout):
+            match await self._evaluate_rule(row, request, who, cluster_state, timeout):
                 case str() as sentence:
-                    return _deny_or_warn(request, snapshot, row, sentence)
+                    return _deny_or_warn(request, cluster_state, row, sentence)
                 case AccessRequest() if not isinstance(
-                    snapshot.directory.identify_user(request.user), Agent
+                    cluster_state.directory.identify_user(request.user), Agent
                 ):
-                    return _deny_or_warn(request, snapshot, row, _UNREGISTERED_AGENT_DENIAL)
+                    return _deny_or_warn(request, cluster_state, row, _UNREGISTERED_AGENT_DENIAL)
                 case AccessRequest() as access:
-                    # The last rule that requires approval wins. Cloud rules come last, since a
-                    # cloud role is more severe.
-                    signable = ApprovableAccess(row.name, access, snapshot)
+                    # If several rules require approval, the last one is used. Rules about cloud
+                    # access come last, since gaining a cloud role is more severe.
+                    signable = ApprovableAccess(row.name, access, cluster_state)
                 case None:
                     continue
-        return signable or annotate_answer(request, snapshot, AllowVerdict(Reason.NOT_GUARDED))
+        return signable or add_audit_annotations_and_log_fields(
+            request, cluster_state, AllowVerdict(Reason.NOT_GUARDED)
+        )
 
-    async def _evaluate_non_agent(
-        self, request: Request, rule: AgentRule | None, snapshot: Snapshot, timeout: float
+    async def _evaluate_rule_for_non_agent(
+        self, request: Request, rule: AgentRule | None, cluster_state: Snapshot, timeout: float
     ) -> AdmissionAnswer | ApprovableAccess:
         """Evaluate a request from somebody who is not an agent. People need approval from the
         environments that list the cloud account.
 
         Machines are allowed, since they only continue work that has already been admitted.
         """
-        who = snapshot.directory.identify_user(request.user)
+        who = cluster_state.directory.identify_user(request.user)
         if rule is None or rule.evaluator is None or not isinstance(who, Human):
-            return annotate_answer(request, snapshot, AllowVerdict(Reason.NOT_GUARDED))
-        case = await self._build_rule_context(rule, request, who, snapshot, timeout)
+            return add_audit_annotations_and_log_fields(
+                request, cluster_state, AllowVerdict(Reason.NOT_GUARDED)
+            )
+        case = await self._gather_rule_inputs(rule, request, who, cluster_state, timeout)
         # The pod may be created after this check, so assume any ServiceAccount.
         account = "" if rule.reads and case.related_object is None else case.account
         applicable = select_applicable_environments(
-            find_environments_with_cloud_account(request.namespace, snapshot, account),
+            find_environments_with_cloud_account(request.namespace, cluster_state, account),
             who,
             request.user,
         )
@@ -171,19 +179,19 @@ class AgentRuleEvaluator:
         elif all(each.mode is Mode.AUDIT for each in applicable.environments):
             verdict = AllowVerdict(Reason.AUDIT, applicable.environments)
         elif isinstance(finding, AccessRequest):
-            return ApprovableAccess(rule.name, finding, snapshot)
-        elif is_break_glass_active(snapshot, self._clock.now()):
+            return ApprovableAccess(rule.name, finding, cluster_state)
+        elif is_break_glass_active(cluster_state, self._clock.now()):
             verdict = AllowVerdict(Reason.GLASS_BROKEN, applicable.environments)
         else:
-            return _deny_or_warn(request, snapshot, rule, finding)
-        return annotate_answer(request, snapshot, verdict)
+            return _deny_or_warn(request, cluster_state, rule, finding)
+        return add_audit_annotations_and_log_fields(request, cluster_state, verdict)
 
-    async def _build_rule_context(
+    async def _gather_rule_inputs(
         self,
         rule: AgentRule,
         request: Request,
         requester: Agent | Human,
-        snapshot: Snapshot,
+        cluster_state: Snapshot,
         timeout: float,
     ) -> RuleContext:
         read = (
@@ -194,23 +202,30 @@ class AgentRuleEvaluator:
         return RuleContext(
             request,
             requester,
-            snapshot,
+            cluster_state,
             BASELINE_PRIVILEGED_ACCOUNTS,
             read,
-            rule.account.evaluate(build_expression_variables(request, read))
+            rule.account.evaluate(build_cel_variables_for_request(request, read))
             if rule.account
             else "",
         )
 
     async def _evaluate_rule(
-        self, rule: AgentRule, request: Request, agent: Agent, snapshot: Snapshot, timeout: float
+        self,
+        rule: AgentRule,
+        request: Request,
+        agent: Agent,
+        cluster_state: Snapshot,
+        timeout: float,
     ) -> Finding:
-        context = await self._build_rule_context(rule, request, agent, snapshot, timeout)
+        context = await self._gather_rule_inputs(rule, request, agent, cluster_state, timeout)
         account = context.account
         if rule.lookup is RuleLookup.SUSPENSION:
-            return rule.evaluate_request(await self._add_suspension_to_context(context, timeout))
+            return rule.evaluate_request(
+                await self._add_deployer_suspension_to_inputs(context, timeout)
+            )
         if rule.lookup is RuleLookup.CONSUMERS:
-            return await self._evaluate_with_flux_consumers(rule, context, timeout)
+            return await self._evaluate_rule_for_flux_source_users(rule, context, timeout)
         if (
             rule.evaluator is None
             or rule.cloud
@@ -221,99 +236,107 @@ class AgentRuleEvaluator:
             return rule.evaluate_request(context)
         context = replace(
             context,
-            privileged_accounts=await self._account_tracker.get_privileged_accounts(snapshot),
+            privileged_accounts=await self._account_tracker.get_privileged_accounts(cluster_state),
         )
         finding = rule.evaluate_request(context)
         if (
             isinstance(finding, str)
             or not account
-            or identify_agent(build_service_account_user(request.namespace, account), snapshot)
+            or identify_agent_from_user(
+                build_service_account_user(request.namespace, account), cluster_state
+            )
         ):
             return finding
         return rule.evaluate_request(
             replace(
                 context,
-                privileged_accounts=await self._account_tracker.check_account_live(
+                privileged_accounts=await self._account_tracker.check_privilege_by_access_review(
                     context.privileged_accounts, request.namespace, account
                 ),
             )
         )
 
-    async def _add_suspension_to_context(self, context: RuleContext, timeout: float) -> RuleContext:
+    async def _add_deployer_suspension_to_inputs(
+        self, rule_inputs: RuleContext, timeout: float
+    ) -> RuleContext:
         async def has_history_entry(name: str) -> bool:
             entry = Target("", "v1", "configmaps", name, self._history_namespace)
             try:
                 return await self._live.read_target(entry, timeout=timeout) is not None
-            except (
-                CannotDecideError
-            ):  # treat it as if the history were disabled; reviewers can still approve the request
+            except CannotDecideError:  # if the history cannot be read, act as if it were disabled; reviewers can still approve the request
                 return False
 
         return replace(
-            context,
-            suspended_by_requester=await deployer_suspensions.is_suspended_by_requester(
-                context.request, has_history_entry
+            rule_inputs,
+            suspended_by_requester=await deployer_suspensions.was_sync_suspended_by_requester(
+                rule_inputs.request, has_history_entry
             ),
         )
 
-    async def _evaluate_with_flux_consumers(
-        self, rule: AgentRule, context: RuleContext, timeout: float
+    async def _evaluate_rule_for_flux_source_users(
+        self, rule: AgentRule, rule_inputs: RuleContext, timeout: float
     ) -> Finding:
-        request = context.request
+        request = rule_inputs.request
         source = FluxReference(request.kind, request.namespace, request.target_name)
         consumers = await self._live.list_flux_consumers(source, timeout=timeout)
-        privileged_accounts = await self._account_tracker.get_privileged_accounts(context.snapshot)
-        context = replace(context, consumers=consumers, privileged_accounts=privileged_accounts)
-        if isinstance(finding := rule.evaluate_request(context), str):
+        privileged_accounts = await self._account_tracker.get_privileged_accounts(
+            rule_inputs.snapshot
+        )
+        rule_inputs = replace(
+            rule_inputs, consumers=consumers, privileged_accounts=privileged_accounts
+        )
+        if isinstance(finding := rule.evaluate_request(rule_inputs), str):
             return finding
         for namespace, name in sorted(
             {(each.reference.namespace, each.account) for each in consumers}
         ):
-            if not identify_agent(build_service_account_user(namespace, name), context.snapshot):
-                privileged_accounts = await self._account_tracker.check_account_live(
+            if not identify_agent_from_user(
+                build_service_account_user(namespace, name), rule_inputs.snapshot
+            ):
+                privileged_accounts = await self._account_tracker.check_privilege_by_access_review(
                     privileged_accounts, namespace, name
                 )
-        return rule.evaluate_request(replace(context, privileged_accounts=privileged_accounts))
+        return rule.evaluate_request(replace(rule_inputs, privileged_accounts=privileged_accounts))
 
 
-def _is_rule_enforced(rule: AgentRule, snapshot: Snapshot) -> bool:
+def _is_rule_enforced(rule: AgentRule, cluster_state: Snapshot) -> bool:
     return rule.denies_in_audit or any(
-        each.mode is Mode.ENFORCE for each in snapshot.environments.values()
+        each.mode is Mode.ENFORCE for each in cluster_state.environments.values()
     )
 
 
 def _deny_or_warn(
-    request: Request, snapshot: Snapshot, rule: AgentRule, message: str
+    request: Request, cluster_state: Snapshot, rule: AgentRule, message: str
 ) -> AdmissionAnswer:
     """Deny a request that violates an agent rule. While all environments are in Audit mode, most
     rules only warn.
     """
-    if _is_rule_enforced(rule, snapshot):
+    if _is_rule_enforced(rule, cluster_state):
         within = "" if request.kind == NAMESPACES else request.namespace
         resource = request.resource + ("/token" if request.subresource == "token" else "")
         target = Target(request.group, request.version, resource, request.target_name, within)
         case = denial.DenialContext(
-            snapshot.directory.identify_user(request.user),
+            cluster_state.directory.identify_user(request.user),
             request.operation,
             target,
-            snapshot.cluster.name,
+            cluster_state.cluster.name,
         )
-        answer = annotate_answer(
+        answer = add_audit_annotations_and_log_fields(
             request,
-            snapshot,
+            cluster_state,
             DenyVerdict(Reason.FORBIDDEN),
             answer=denial.deny_forbidden(case, message),
         )
     else:
-        trying = tuple(snapshot.environments.values())
-        answer = annotate_answer(
+        trying = tuple(cluster_state.environments.values())
+        answer = add_audit_annotations_and_log_fields(
             request,
-            snapshot,
+            cluster_state,
             AllowVerdict(Reason.AUDIT if trying else Reason.NOT_HELD, trying),
             (message,),
         )
-    return add_rule_name(answer, rule.name)
+    return add_rule_name_to_logs(answer, rule.name)
 
 
-def add_rule_name(answer: AdmissionAnswer, rule: str) -> AdmissionAnswer:
+def add_rule_name_to_logs(answer: AdmissionAnswer, rule: str) -> AdmissionAnswer:
     return add_log_fields(answer, {"rule": rule}, {"rule": rule})

@@ -9,14 +9,14 @@ from countersign.api.protected_kinds import NAMESPACES
 from countersign.api.types import Losses
 from countersign.cache.views import LiveReadResult
 from countersign.decision import denial
-from countersign.decision.decide import AllowVerdict, DenyVerdict, get_change_losses
+from countersign.decision.decide import AllowVerdict, DenyVerdict, get_permanent_losses_of_change
 from countersign.decision.request import Operation, Request
 from countersign.decision.response import AdmissionAnswer, Reason
-from countersign.webhook.annotations import add_log_fields, annotate_answer
-from countersign.webhook.denials import build_denial_context, deny_invalid
+from countersign.webhook.annotations import add_audit_annotations_and_log_fields, add_log_fields
+from countersign.webhook.denials import deny_invalid_custom_resource, gather_denial_message_inputs
 from countersign.webhook.dependencies import StoreUnwritableError, WebhookDependencies
-from countersign.webhook.evaluate import Evaluation, needs_retention
-from countersign.webhook.scale_down import deny_if_scaling_deletes_pvcs
+from countersign.webhook.evaluate import Evaluation, needs_data_retention
+from countersign.webhook.scale_down import deny_if_scale_to_zero_deletes_pvcs
 
 BY_APPROVAL: Final = frozenset({Reason.APPROVED, Reason.CONFIRMED, Reason.COVERED})
 """/history skips requests that are allowed for these reasons. The review records them itself."""
@@ -24,10 +24,12 @@ BY_APPROVAL: Final = frozenset({Reason.APPROVED, Reason.CONFIRMED, Reason.COVERE
 _DESPITE_PROTECTION: Final = BY_APPROVAL | {Reason.OWN_WORK}
 """The reasons to allow a change that an environment in Enforce mode protects."""
 
-_FINAL_READ_SECONDS: Final = 1.0  # reserved for the live read that follows `wait_for_history`
+# seconds of the deadline that are reserved for the API server read after
+# `wait_until_history_can_record_deletion`
+_FINAL_READ_SECONDS: Final = 1.0
 
 
-async def wait_for_history(
+async def wait_until_history_can_record_deletion(
     dependencies: WebhookDependencies, request: Request, evaluation: Evaluation, deadline: float
 ) -> bool:
     """After an approval, wait until the operator has set up the history for this deletion.
@@ -37,45 +39,49 @@ async def wait_for_history(
     seconds = deadline - dependencies.clock.monotonic() - _FINAL_READ_SECONDS
     return (
         dependencies.history is not None
-        and needs_retention(evaluation)
-        and await dependencies.history.wait_for_history_coverage(
+        and needs_data_retention(evaluation)
+        and await dependencies.history.wait_until_deletion_can_be_recorded(
             request, evaluation.verdict.request, seconds
         )
     )
 
 
-async def build_allow(
+async def build_allow_response(
     dependencies: WebhookDependencies,
     request: Request,
     evaluation: Evaluation,
     verdict: AllowVerdict,
-    live_read: LiveReadResult,
+    live_read_result: LiveReadResult,
     deadline: float,
 ) -> AdmissionAnswer:
     """Returns a denial instead if the object is invalid, or if data would be permanently lost."""
     if evaluation.findings.errors:
-        return deny_invalid(request, evaluation)
+        return deny_invalid_custom_resource(request, evaluation)
     if verdict.reason in _DESPITE_PROTECTION and (
-        response := await deny_if_scaling_deletes_pvcs(dependencies, request, evaluation, deadline)
-    ):
-        return response
-    if needs_retention(evaluation) and (
-        response := await _record_or_deny(
-            dependencies, request, evaluation, verdict, live_read.disks
+        response := await deny_if_scale_to_zero_deletes_pvcs(
+            dependencies, request, evaluation, deadline
         )
     ):
         return response
-    answer = annotate_answer(
+    if needs_data_retention(evaluation) and (
+        response := await _record_deletion_or_deny(
+            dependencies, request, evaluation, verdict, live_read_result.disks
+        )
+    ):
+        return response
+    answer = add_audit_annotations_and_log_fields(
         request, evaluation.facts.snapshot, verdict, evaluation.findings.warnings
     )
     if answer.reason is Reason.AUDIT:
         return add_log_fields(
-            answer, {"losses": _serialize_losses(get_change_losses(evaluation.facts))}, {}
+            answer,
+            {"losses": _serialize_data_losses(get_permanent_losses_of_change(evaluation.facts))},
+            {},
         )
     return answer
 
 
-async def _record_or_deny(
+async def _record_deletion_or_deny(
     dependencies: WebhookDependencies,
     request: Request,
     evaluation: Evaluation,
@@ -85,29 +91,33 @@ async def _record_or_deny(
     """Record the deletion in the history. Returns a denial while it could not be undone
     (docs/rules.md, What is kept).
     """
-    context, history = build_denial_context(request, evaluation.facts), dependencies.history
+    context, history = gather_denial_message_inputs(request, evaluation.facts), dependencies.history
     try:
         if not unretained_volumes and (
             history is None or await history.record_approved_deletion(request, verdict.request)
         ):
             return None
-        response = denial.deny_not_yet_retained(context, verdict.request, unretained_volumes)
+        response = denial.deny_until_volumes_are_retained(
+            context, verdict.request, unretained_volumes
+        )
     except StoreUnwritableError as error:
-        response = denial.deny_history_unwritable(context, verdict.request, str(error))
+        response = denial.deny_because_history_is_unwritable(context, verdict.request, str(error))
     denied = DenyVerdict(Reason.NOT_KEPT, verdict.environments, verdict.request, verdict.standing)
-    return annotate_answer(request, evaluation.facts.snapshot, denied, answer=response)
+    return add_audit_annotations_and_log_fields(
+        request, evaluation.facts.snapshot, denied, answer=response
+    )
 
 
-def _serialize_losses(losses: Losses | None) -> dict[str, int]:
+def _serialize_data_losses(losses: Losses | None) -> dict[str, int]:
     """The losses in the format of a ChangeRequest's spec; empty if they were not counted."""
     counts = {"volumes": losses.volumes, "loadBalancers": losses.load_balancers} if losses else {}
     return {name: count for name, count in counts.items() if count is not None}
 
 
-async def record_in_history(
+async def record_allowed_request_in_history(
     dependencies: WebhookDependencies, request: Request, answer: AdmissionAnswer, *, rules: bool
 ) -> None:
-    """Record an allowed request that neither /history nor `build_allow` records."""
+    """Record an allowed request that neither /history nor `build_allow_response` records."""
     if dependencies.history is None or not answer.allowed:
         return
     if answer.reason in BY_APPROVAL:

@@ -11,9 +11,9 @@ from countersign.decision.response import AdmissionAnswer, Reason
 from countersign.decision.snapshot import Snapshot
 
 
-def annotate_answer(
+def add_audit_annotations_and_log_fields(
     request: Request,
-    snapshot: Snapshot,
+    cluster_state: Snapshot,
     verdict: Verdict,
     warnings: tuple[str, ...] = (),
     *,
@@ -24,7 +24,7 @@ def annotate_answer(
 
     Pass `answer` to supply the message of a denial.
     """
-    who = snapshot.directory.identify_user(request.user)
+    who = cluster_state.directory.identify_user(request.user)
     reason = answer.reason if answer else verdict.reason
     answer = answer or AdmissionAnswer(allowed=isinstance(verdict, AllowVerdict), reason=reason)
     return replace(
@@ -32,7 +32,7 @@ def annotate_answer(
         warnings=(
             *answer.warnings,
             *warnings,
-            *_build_agent_warning(who, answer, dry_run=request.dry_run),
+            *_build_treated_as_agent_warning(who, answer, dry_run=request.dry_run),
         ),
         audit={**answer.audit, **_build_audit_annotations(who, verdict, reason)},
         chain={**answer.chain, **_build_decision_log_fields(who, verdict)},
@@ -48,7 +48,7 @@ def add_log_fields(
     )
 
 
-def _build_agent_warning(
+def _build_treated_as_agent_warning(
     requester: Actor, answer: AdmissionAnswer, *, dry_run: bool
 ) -> tuple[str, ...]:
     """Return a warning that tells the requester that it counts as an agent.
@@ -98,11 +98,17 @@ def _build_decision_log_fields(requester: Actor, verdict: Verdict) -> dict[str, 
         "reviewers": _list_approvers(verdict),
         "environments": sorted(environment.meta.name for environment in verdict.environments),
         "changeRequest": verdict.request.meta.name if verdict.request else "",
-        "approvals": [vote.approval for vote in verdict.standing.tally.all_votes]
+        "approvals": [
+            vote.approval for vote in verdict.standing.tally.approvals_and_self_confirmation
+        ]
         if verdict.standing
         else [],
     }
 
 
 def _list_approvers(verdict: AllowVerdict | DenyVerdict) -> list[str]:
-    return [vote.reviewer for vote in verdict.standing.tally.all_votes] if verdict.standing else []
+    return (
+        [vote.reviewer for vote in verdict.standing.tally.approvals_and_self_confirmation]
+        if verdict.standing
+        else []
+    )

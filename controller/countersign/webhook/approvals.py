@@ -14,7 +14,7 @@ from countersign.decision.scale_to_zero import check_target_unchanged
 from countersign.decision.votes import ApprovalRefused
 from countersign.kube.api import Clock
 from countersign.kube.errors import CannotDecideError
-from countersign.webhook.annotations import add_log_fields, annotate_answer
+from countersign.webhook.annotations import add_audit_annotations_and_log_fields, add_log_fields
 from countersign.webhook.dependencies import LIVE_READ_TIMEOUT, WebhookDependencies
 
 _RECENT_SECONDS: Final = 1.0
@@ -75,14 +75,16 @@ class ApprovalValidator:
                 await self._check_target_unchanged(change_request, deadline)
         except ApprovalRefused as refused:
             answer = denial.deny_invalid_resource((str(refused),), refused.fault, refused.signature)
-            answer = annotate_answer(
+            answer = add_audit_annotations_and_log_fields(
                 request, live_read.snapshot, DenyVerdict(Reason.INVALID), answer=answer
             )
             return add_log_fields(
                 answer, {**log_fields, "fault": refused.fault.value}, {"fault": refused.fault.value}
             )
         self._recent_approvals.add(approval.change_request)
-        answer = annotate_answer(request, live_read.snapshot, AllowVerdict(Reason.ACCEPTED))
+        answer = add_audit_annotations_and_log_fields(
+            request, live_read.snapshot, AllowVerdict(Reason.ACCEPTED)
+        )
         return add_log_fields(
             answer, {**log_fields, "reviewers": [vote.reviewer]}, {"reviewer": vote.reviewer}
         )
@@ -95,5 +97,7 @@ class ApprovalValidator:
                 timeout=self._dependencies.compute_step_timeout(deadline, LIVE_READ_TIMEOUT),
             )
         except CannotDecideError:
-            return  # the webhook compares the target again when it decides on the deletion
+            # accept the Approval: the webhook checks again that the object is unchanged when it
+            # decides on the deletion
+            return
         check_target_unchanged(change_request, live)

@@ -14,7 +14,7 @@ from countersign.cache.views import CachedState
 from countersign.decision.identify import Agent
 from countersign.decision.labels import get_implicit_agent_name
 from countersign.decision.request import Request
-from countersign.decision_log.record import DecisionLog, build_attempt_record
+from countersign.decision_log.record import DecisionLog, build_record_of_undecided_write
 from countersign.kube.api import Clock
 from countersign.kube.errors import CannotDecideError
 
@@ -33,7 +33,7 @@ class AttemptLog:
         self._namespace = namespace
         self._history = history
 
-    def record_attempt(self, request: Request) -> None:
+    def log_attempted_agent_write(self, request: Request) -> None:
         """Record an agent's write. A logging failure does not block the write, since ordinary work
         fails open.
         """
@@ -48,13 +48,13 @@ class AttemptLog:
             elif not get_implicit_agent_name(request.user, snapshot, self._namespace):
                 return
         try:
-            self._log.append(build_attempt_record(request, agent, now=self._clock.now()))
+            self._log.append(build_record_of_undecided_write(request, agent, now=self._clock.now()))
         except OSError as error:
             _log.error("recording the attempt in review %s failed: %s", request.uid, error)
 
-    def record_unless_history_will(self, request: Request) -> None:
+    def log_write_unless_history_will(self, request: Request) -> None:
         """Record the write unless the history webhook will. This is for the labelling webhook,
         which the API server calls first.
         """
         if not self._history or request.subresource or request.group in UNSEEN_GROUPS:
-            self.record_attempt(request)
+            self.log_attempted_agent_write(request)

@@ -24,7 +24,7 @@ LIVE_READ_TIMEOUT = 5.0
 class DecisionMetrics(Protocol):
     def observe_decision(self, *, allowed: bool, reason: str, seconds: float) -> None: ...
 
-    def count_unrecorded_decision(self) -> None:
+    def count_decision_log_failure(self) -> None:
         """Count a request that was denied because its decision could not be recorded."""
 
     def count_rule_denial(self, rule: str) -> None: ...
@@ -43,13 +43,13 @@ class DeletionRecorder(Protocol):
     async def record_allowed_write(self, request: Request) -> None:
         """Record an allowed write. A failure does not stop the write."""
 
-    async def wait_for_history_coverage(
-        self, request: Request, approved: ChangeRequest | None, seconds: float
+    async def wait_until_deletion_can_be_recorded(
+        self, request: Request, approved_request: ChangeRequest | None, max_seconds: float
     ) -> bool:
-        """Wait at most `seconds` until `record_approved_deletion` can succeed. False if it can at once."""
+        """Wait at most `max_seconds` until `record_approved_deletion` can succeed. False if it can at once."""
 
     async def record_approved_deletion(
-        self, request: Request, approved: ChangeRequest | None
+        self, request: Request, approved_request: ChangeRequest | None
     ) -> bool:
         """Record an approved deletion. False if it must not begin yet.
 
@@ -85,7 +85,7 @@ class WebhookDependencies:
             )
         except Exception:  # noqa: BLE001  # after any error, assume that the decision was not recorded
             _log.exception("recording the decision on review %s failed", request.uid)
-            self.metrics.count_unrecorded_decision()
+            self.metrics.count_decision_log_failure()
             return None
         return replace(answer, audit={**answer.audit, "log": self.log.position})
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from typing import Final, Protocol
 
-from countersign.api.protected_kinds import NAMESPACES, REVIEWERS, get_static_losses
+from countersign.api.protected_kinds import NAMESPACES, REVIEWERS, get_losses_known_without_counting
 from countersign.api.types import (
     AgentIdentity,
     Approval,
@@ -30,8 +30,8 @@ from countersign.decision.classify import (
 from countersign.decision.config_changes import (
     ConfigApprovalRequirement,
     ConfigResource,
-    assess_config_change,
     build_config_change_warnings,
+    find_approval_needed_for_config_change,
 )
 from countersign.decision.config_validation import (
     NO_FINDINGS,
@@ -47,20 +47,23 @@ from countersign.decision.decide import (
     DenyVerdict,
     Verdict,
     decide_admission,
-    find_current_round,
     find_environments_requiring_approval,
-    may_be_own_work,
+    find_latest_change_request,
+    may_be_allowed_as_deletion_by_creator,
 )
 from countersign.decision.emergency import validate_break_glass
 from countersign.decision.identify import Actor, Agent
-from countersign.decision.registration import is_registration_closed
+from countersign.decision.registration import do_new_reviewers_need_approval
 from countersign.decision.request import Operation, Request, UserInfo
 from countersign.decision.response import Reason
-from countersign.decision.scale_to_zero import match_earlier_workload_deletion
+from countersign.decision.scale_to_zero import match_earlier_workload_deletion_request
 from countersign.decision.snapshot import Snapshot
-from countersign.decision.undo_window import get_own_work_periods, get_retention_period
+from countersign.decision.undo_window import (
+    get_creator_grace_and_retention_periods,
+    get_retention_period,
+)
 from countersign.kube.document import JsonObject, get_mapping, get_string
-from countersign.signatures.statement import Act, compute_act_digest
+from countersign.signatures.statement import Act, compute_requested_change_digest
 
 
 class ResourceParsers(Protocol):
@@ -75,7 +78,9 @@ class ResourceParsers(Protocol):
 
     def parse_approval(self, document: JsonObject) -> Approval: ...
 
-    def find_identities_over_limit(self, identities: Iterable[AgentIdentity]) -> tuple[str, ...]:
+    def find_identities_over_cel_size_limit(
+        self, identities: Iterable[AgentIdentity]
+    ) -> tuple[str, ...]:
         """Return the AgentIdentities that do not fit into the match conditions.
 
         The API server limits the length of a CEL expression.
@@ -153,20 +158,25 @@ class ChangeEvaluator:
         self,
         request: Request,
         change: ProtectedChange,
-        snapshot: Snapshot,
+        cluster_state: Snapshot,
         now: datetime,
         losses: Mapping[Target, Losses],
     ) -> Evaluation:
         """Raises CannotDecideError if the snapshot lacks data that the decision needs, and
         CountersignError if one of Countersign's custom resources cannot be parsed.
         """
-        who = snapshot.directory.identify_user(request.user)
+        who = cluster_state.directory.identify_user(request.user)
         findings, setting = NO_FINDINGS, None
         if isinstance(change, Deletion):
-            change = match_earlier_workload_deletion(change, request, who.key, snapshot, now)
-        # Agents may never change Countersign's custom resources, so their requests need no parsing.
+            change = match_earlier_workload_deletion_request(
+                change, request, who.key, cluster_state, now
+            )
+        # Agents may never change Countersign's custom resources, so the object is parsed only for
+        # other requesters.
         if isinstance(change, ConfigResourceWrite) and not isinstance(who, Agent):
-            setting = self._evaluate_config_change(request, change, who, snapshot, now)
+            setting = self._evaluate_config_resource_change(
+                request, change, who, cluster_state, now
+            )
             applicable, findings, closed_for_good = (
                 setting.result.applicable,
                 setting.findings,
@@ -179,7 +189,7 @@ class ChangeEvaluator:
             counted = None if is_only_scale_to_zero(request) else losses.get(change.target)
             applicable, closed_for_good = (
                 find_environments_requiring_approval(
-                    change, who, request.user, snapshot, self._settings.profile, counted
+                    change, who, request.user, cluster_state, self._settings.profile, counted
                 ),
                 False,
             )
@@ -187,11 +197,11 @@ class ChangeEvaluator:
             who=who,
             user=request.user,
             change=change,
-            snapshot=snapshot,
+            snapshot=cluster_state,
             now=now,
             cool_off=self._settings.cool_off,
             applicable=applicable,
-            namespace=snapshot.namespaces.get(change.target.namespace)
+            namespace=cluster_state.namespaces.get(change.target.namespace)
             if change.target.namespace
             else None,
             created=_parse_creation_time(request),
@@ -228,12 +238,12 @@ class ChangeEvaluator:
             )
         return Evaluation(facts, verdict, findings)
 
-    def _evaluate_config_change(
+    def _evaluate_config_resource_change(
         self,
         request: Request,
         change: ConfigResourceWrite,
         requester: Actor,
-        snapshot: Snapshot,
+        cluster_state: Snapshot,
         now: datetime,
     ) -> "_ConfigChange":
         old = (
@@ -248,16 +258,18 @@ class ChangeEvaluator:
         )
         if change.operation is Operation.DELETE:
             new = None
-        result: ConfigApprovalRequirement = assess_config_change(
-            change, old, new, requester, request.user, snapshot, now
+        result: ConfigApprovalRequirement = find_approval_needed_for_config_change(
+            change, old, new, requester, request.user, cluster_state, now
         )
         findings = (
-            self._validate_config_resource(new, snapshot, now, request.user)
+            self._validate_config_resource(new, cluster_state, now, request.user)
             if new is not None
             else NO_FINDINGS
         )
         if old is not None and findings.errors:
-            known = set(self._validate_config_resource(old, snapshot, now, request.user).errors)
+            known = set(
+                self._validate_config_resource(old, cluster_state, now, request.user).errors
+            )
             findings = ValidationFindings(
                 tuple(error for error in findings.errors if error not in known), findings.warnings
             )
@@ -278,51 +290,60 @@ class ChangeEvaluator:
 
     def _validate_config_resource(
         self,
-        new: AgentIdentity | Reviewer | ProtectedEnvironment,
-        snapshot: Snapshot,
+        new_resource: AgentIdentity | Reviewer | ProtectedEnvironment,
+        cluster_state: Snapshot,
         now: datetime,
         user: UserInfo,
     ) -> ValidationFindings:
-        match new:
+        match new_resource:
             case AgentIdentity():
                 return self._check_identity_size_limit(
-                    new,
-                    snapshot,
+                    new_resource,
+                    cluster_state,
                     validate_agent_identity(
-                        new, snapshot, our_namespace=self._settings.own_namespace, by=user
+                        new_resource,
+                        cluster_state,
+                        our_namespace=self._settings.own_namespace,
+                        by=user,
                     ),
                 )
             case Reviewer():
-                return validate_reviewer(new, snapshot, now)
+                return validate_reviewer(new_resource, cluster_state, now)
             case ProtectedEnvironment():
                 return validate_environment(
-                    new,
-                    snapshot,
-                    registration_closed=is_registration_closed(snapshot, now),
+                    new_resource,
+                    cluster_state,
+                    new_reviewers_need_approval=do_new_reviewers_need_approval(cluster_state, now),
                     now=now,
                 )
 
     def _check_identity_size_limit(
-        self, new: AgentIdentity, snapshot: Snapshot, findings: ValidationFindings
+        self,
+        new_identity: AgentIdentity,
+        cluster_state: Snapshot,
+        validation_findings: ValidationFindings,
     ) -> ValidationFindings:
         """Deny an AgentIdentity that does not fit into the match conditions.
 
         Broader conditions would send other users' requests to the webhook (invariant 8).
         """
-        known = snapshot.identities.get(new.meta.name)
+        known = cluster_state.identities.get(new_identity.meta.name)
         # The API server sets creationTimestamp after admission. Without one, the new object would
         # count as the oldest.
         placed = replace(
-            new, meta=known.meta if known else replace(new.meta, created=_MAX_DATETIME)
+            new_identity,
+            meta=known.meta if known else replace(new_identity.meta, created=_MAX_DATETIME),
         )
-        if new.meta.name not in self._parsers.find_identities_over_limit(
-            {**snapshot.identities, new.meta.name: placed}.values()
+        if new_identity.meta.name not in self._parsers.find_identities_over_cel_size_limit(
+            {**cluster_state.identities, new_identity.meta.name: placed}.values()
         ):
-            return findings
-        return replace(findings, errors=(*findings.errors, _TOO_MANY_AGENTS_DENIAL))
+            return validation_findings
+        return replace(
+            validation_findings, errors=(*validation_findings.errors, _TOO_MANY_AGENTS_DENIAL)
+        )
 
 
-def plan_live_read(evaluation: Evaluation) -> LiveReadQuery:
+def list_objects_to_read_uncached(evaluation: Evaluation) -> LiveReadQuery:
     """Return what the live read must fetch: the current and the next round, both for this act and
     for the deletion of its namespace.
 
@@ -333,38 +354,41 @@ def plan_live_read(evaluation: Evaluation) -> LiveReadQuery:
     own_work = (
         isinstance(evaluation.verdict, AllowVerdict)
         and evaluation.verdict.reason is not Reason.GLASS_BROKEN
-        and may_be_own_work(facts)
+        and may_be_allowed_as_deletion_by_creator(facts)
     )
-    wanted = [*_list_round_names(facts.act, facts.snapshot)]
+    wanted = [*_list_current_and_next_request_names(facts.change_to_approve, facts.snapshot)]
     losses = (
         (target,)
-        if isinstance(facts.change, Deletion) and (own_work or get_static_losses(target) is None)
+        if isinstance(facts.change, Deletion)
+        and (own_work or get_losses_known_without_counting(target) is None)
         else ()
     )
-    if facts.deletion_act:
-        wanted += _list_round_names(facts.deletion_act, facts.snapshot)
-    if (act := facts.namespace_deletion_act) and (
-        around := find_current_round(act.digest, facts.snapshot)
+    if facts.equivalent_deletion_to_approve:
+        wanted += _list_current_and_next_request_names(
+            facts.equivalent_deletion_to_approve, facts.snapshot
+        )
+    if (act := facts.namespace_deletion_to_approve) and (
+        around := find_latest_change_request(act.digest, facts.snapshot)
     ):
-        wanted += _list_round_names(act, facts.snapshot)
+        wanted += _list_current_and_next_request_names(act, facts.snapshot)
         losses = (*losses, around.target)
     return LiveReadQuery(
         tuple(wanted),
         _get_affected_namespace(facts),
         losses,
         with_creators=own_work,
-        all_requests=_is_open_registration(facts),
-        disks=target if needs_retention(evaluation) else None,
+        all_requests=_is_initial_reviewer_setup(facts),
+        disks=target if needs_data_retention(evaluation) else None,
         replaced=_list_possibly_recreated_targets(facts) if own_work else (),
     )
 
 
-def _list_possibly_recreated_targets(facts: DecisionFacts) -> tuple[Target, ...]:
+def _list_possibly_recreated_targets(decision_inputs: DecisionFacts) -> tuple[Target, ...]:
     """Return the target and its namespace.
 
     An object that was recreated after an approved deletion does not count as own work.
     """
-    target, around = facts.change.target, facts.namespace
+    target, around = decision_inputs.change.target, decision_inputs.namespace
     return (
         (target,)
         if around is None
@@ -372,14 +396,17 @@ def _list_possibly_recreated_targets(facts: DecisionFacts) -> tuple[Target, ...]
     )
 
 
-def needs_retention(evaluation: Evaluation) -> bool:
+def needs_data_retention(evaluation: Evaluation) -> bool:
     """Whether the deletion is approved or own work, and an environment requires its data to be
     retained.
     """
     if evaluation.facts.scale_to_zero:
         return False
     if evaluation.verdict.reason is Reason.OWN_WORK:
-        return get_own_work_periods(evaluation.verdict.environments)[1] > timedelta()
+        return (
+            get_creator_grace_and_retention_periods(evaluation.verdict.environments)[1]
+            > timedelta()
+        )
     approved = evaluation.verdict.request if isinstance(evaluation.verdict, AllowVerdict) else None
     return (
         approved is not None
@@ -388,31 +415,35 @@ def needs_retention(evaluation: Evaluation) -> bool:
     )
 
 
-def _list_round_names(act: Act, snapshot: Snapshot) -> Iterator[str]:
+def _list_current_and_next_request_names(
+    requested_change: Act, cluster_state: Snapshot
+) -> Iterator[str]:
     """Yield the name of the current round's change request, and the names that the next round's may
     have.
     """
-    current = find_current_round(act.digest, snapshot)
+    current = find_latest_change_request(requested_change.digest, cluster_state)
     if current is not None:
         yield current.meta.name
-    for name in act.list_candidate_names(current.round + 1 if current else 1):
+    for name in requested_change.list_possible_change_request_names(
+        current.round + 1 if current else 1
+    ):
         yield name
-        holder = snapshot.requests.get(name)
-        if holder is None or compute_act_digest(holder) == act.digest:
+        holder = cluster_state.requests.get(name)
+        if holder is None or compute_requested_change_digest(holder) == requested_change.digest:
             return
 
 
-def _is_open_registration(facts: DecisionFacts) -> bool:
-    change = facts.change
+def _is_initial_reviewer_setup(decision_inputs: DecisionFacts) -> bool:
+    change = decision_inputs.change
     return (
         isinstance(change, ConfigResourceWrite)
         and change.kind == REVIEWERS
-        and not is_registration_closed(facts.snapshot, facts.now)
+        and not do_new_reviewers_need_approval(decision_inputs.snapshot, decision_inputs.now)
     )
 
 
-def _get_affected_namespace(facts: DecisionFacts) -> str:
-    match facts.change:
+def _get_affected_namespace(decision_inputs: DecisionFacts) -> str:
+    match decision_inputs.change:
         case Deletion(target=target, protecting_namespace=held_in) as deletion:
             return target.name if deletion.kind == NAMESPACES else held_in
         case NamespaceRelabel(target=target):
@@ -431,7 +462,7 @@ def _parse_creation_time(request: Request) -> datetime | None:
         return None
 
 
-def needs_loss_count(evaluation: Evaluation) -> bool:
+def must_count_pvcs_before_deciding(evaluation: Evaluation) -> bool:
     """Whether a change request is about to be opened, and the environments that protect the target
     depend on the PVCs that are deleted with it.
     """
@@ -441,11 +472,11 @@ def needs_loss_count(evaluation: Evaluation) -> bool:
         is_new
         and isinstance(change, Deletion)
         and change.kind != NAMESPACES
-        and get_static_losses(change.target) is None
+        and get_losses_known_without_counting(change.target) is None
     )
 
 
-def is_forbidden(evaluation: Evaluation) -> bool:
+def is_denied_as_forbidden(evaluation: Evaluation) -> bool:
     return (
         isinstance(evaluation.verdict, DenyVerdict)
         and evaluation.verdict.reason is Reason.FORBIDDEN

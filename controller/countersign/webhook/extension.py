@@ -34,7 +34,7 @@ class WebhookExtension:
     """What a feature adds."""
 
     routers: Sequence[APIRouter] = ()
-    """Each is made by `create_review_router`, so that its routes have the checks of /validate."""
+    """Each is made by `create_admission_review_router`, so that its routes have the checks of /validate."""
     secret_paths: Mapping[str, Callable[[], str]] = field(default_factory=dict)
     """By route, the whole path with its secret suffix, at which alone the route answers."""
     recorder: DeletionRecorder | None = None

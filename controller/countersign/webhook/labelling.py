@@ -13,7 +13,7 @@ from countersign.decision.labels import (
     LabellingContext,
     build_label_patch,
     get_implicit_agent_name,
-    select_environments_labelling_humans,
+    select_environments_tracking_human_creators,
 )
 from countersign.decision.request import Operation, Request, UserInfo
 from countersign.decision.snapshot import Snapshot
@@ -53,7 +53,7 @@ class Labeller:
         self._secrets = secrets
         self._observe = observe
 
-    async def handle_review(self, body: bytes) -> HttpReply:
+    async def handle_admission_review(self, body: bytes) -> HttpReply:
         """Return the label patch. If this raises InvalidReviewError, the API server stores the object
         without Countersign's labels.
         """
@@ -66,7 +66,7 @@ class Labeller:
             needs_namespace = (
                 request.operation is Operation.CREATE
                 and not agent
-                and select_environments_labelling_humans(environments)
+                and select_environments_tracking_human_creators(environments)
             )
             labels = (
                 await self._get_namespace_labels(request, snapshot) if needs_namespace else None
@@ -87,26 +87,30 @@ class Labeller:
             HTTPStatus.OK, encode_patch_response(request.uid, build_label_patch(request, given))
         )
 
-    def _choose_agent_label(self, user: UserInfo, snapshot: Snapshot) -> str:
+    def _choose_agent_label(self, user: UserInfo, cluster_state: Snapshot) -> str:
         """Choose the agent name as the MutatingAdmissionPolicy does: an AgentIdentity with the
         exact username takes precedence.
         """
-        who = snapshot.directory.identify_user(user)
+        who = cluster_state.directory.identify_user(user)
         names = who.identities if isinstance(who, Agent) else ()
         for name in names:
-            subjects = snapshot.identities[name].subjects
+            subjects = cluster_state.identities[name].subjects
             if any(lower_ascii(user.username) in get_exact_usernames(each) for each in subjects):
                 return name
-        return get_implicit_agent_name(user, snapshot, self._namespace) or next(iter(names), "")
+        return get_implicit_agent_name(user, cluster_state, self._namespace) or next(
+            iter(names), ""
+        )
 
     async def _get_namespace_labels(
-        self, request: Request, snapshot: Snapshot
+        self, request: Request, cluster_state: Snapshot
     ) -> Mapping[str, str] | None:
         if not request.namespace or request.kind == NAMESPACES:
             return None
-        if known := snapshot.namespaces.get(request.namespace):
+        if known := cluster_state.namespaces.get(request.namespace):
             return known.labels
-        try:  # the cache may lag, since one `kubectl apply` can create a namespace and its contents
+        # read the namespace from the API server: the cache may lag, since one `kubectl apply` can
+        # create a namespace and its contents
+        try:
             live = await self._api.get(
                 f"/api/v1/namespaces/{request.namespace}", timeout=_READ_TIMEOUT
             )

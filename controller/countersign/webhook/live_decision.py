@@ -11,7 +11,7 @@ from countersign.decision.request import Request
 from countersign.kube.document import get_uid
 from countersign.kube.errors import CannotDecideError
 from countersign.webhook.dependencies import LIVE_READ_TIMEOUT, WebhookDependencies
-from countersign.webhook.evaluate import ChangeEvaluator, Evaluation, plan_live_read
+from countersign.webhook.evaluate import ChangeEvaluator, Evaluation, list_objects_to_read_uncached
 
 MAX_LIVE_READS: Final = 4
 """Each live read may show that the decision depends on further objects."""
@@ -22,7 +22,7 @@ API_CALL_SECONDS: Final = 3.0
 """The timeout of each API call that opening a change request needs."""
 
 
-async def decide_from_live_read(
+async def decide_from_uncached_read(
     dependencies: WebhookDependencies,
     evaluator: ChangeEvaluator,
     request: Request,
@@ -39,14 +39,14 @@ async def decide_from_live_read(
         evaluation = evaluator.evaluate_change(
             request, evaluation.facts.change, live_read.snapshot, now, live_read.losses
         )
-        needed = plan_live_read(evaluation)
+        needed = list_objects_to_read_uncached(evaluation)
         if query.is_superset_of(needed):
             return evaluation, live_read
         query = query.merge_with(needed)
     raise CannotDecideError(CONTENDED)
 
 
-async def count_losses(
+async def count_lost_volumes_and_load_balancers(
     dependencies: WebhookDependencies, evaluation: Evaluation, deadline: float
 ) -> Losses:
     """The volumes and load balancers that the change would delete. Raises CannotDecideError."""
@@ -60,7 +60,7 @@ async def count_losses(
     )
 
 
-async def is_target_present(
+async def does_target_object_exist(
     dependencies: WebhookDependencies, evaluation: Evaluation, deadline: float
 ) -> bool:
     """Whether the target exists. Anybody can post a forged review for an invented object.
@@ -81,6 +81,7 @@ async def is_target_present(
         losses = facts.losses.get(target)
         if target.kind in KINDS or losses is None or not losses.claims:
             raise
-        # We may lack permission to read this kind, but its PVCs have its UID as their owner.
+        # The webhook may lack permission to read this kind. Assume that the object exists, since
+        # PVCs name its UID as their owner.
         return True
     return live is not None and get_uid(live) == target.uid

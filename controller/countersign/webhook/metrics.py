@@ -90,7 +90,8 @@ class PrometheusMetrics:
         )
         self._children: dict[tuple[bool, str], Counter] = {}
         for cause in ("unable", "error"):
-            self._undecided.labels(cause)  # starts at 0, so that the first increase is visible
+            # create the counter at 0, so that Prometheus sees its first increase
+            self._undecided.labels(cause)
 
     def observe_decision(self, *, allowed: bool, reason: str, seconds: float) -> None:
         self._seconds.observe(seconds)
@@ -104,7 +105,7 @@ class PrometheusMetrics:
             )
         child.inc()
 
-    def count_unrecorded_decision(self) -> None:
+    def count_decision_log_failure(self) -> None:
         self._unrecorded.inc()
 
     def count_rule_denial(self, rule: str) -> None:
@@ -123,11 +124,11 @@ class PrometheusMetrics:
     def count_internal_error(self) -> None:
         self._undecided.labels("error").inc()
 
-    def register_gauge(self, name: str, help_text: str, label: str, read: Gauges) -> None:
+    def register_gauge(self, name: str, help_text: str, label: str, read_values: Gauges) -> None:
         """Register a gauge that is computed at each scrape, with one value for each `label`, in the
         unit that `name` ends with.
         """
-        self._registry.register(_CallbackGauge(name, help_text, label, read))
+        self._registry.register(_CallbackGauge(name, help_text, label, read_values))
 
     def render_metrics(self) -> tuple[bytes, str]:
         return generate_latest(self._registry), CONTENT_TYPE_LATEST

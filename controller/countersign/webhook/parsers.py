@@ -8,7 +8,7 @@ from typing import Final
 from countersign.api import v1alpha1 as wire
 from countersign.api.types import AgentIdentity, Approval, ProtectedEnvironment, Reviewer
 from countersign.kube.document import JsonObject
-from countersign.policies.shards import assign_to_shards
+from countersign.policies.shards import split_identities_into_cel_shards
 
 _CONFIG_PARSERS: Final[
     Mapping[str, Callable[[JsonObject], AgentIdentity | Reviewer | ProtectedEnvironment]]
@@ -28,5 +28,7 @@ class SchemaResourceParsers:
     def parse_approval(self, document: JsonObject) -> Approval:
         return wire.parse_approval(document)
 
-    def find_identities_over_limit(self, identities: Iterable[AgentIdentity]) -> tuple[str, ...]:
-        return assign_to_shards(tuple(identities)).left_out
+    def find_identities_over_cel_size_limit(
+        self, identities: Iterable[AgentIdentity]
+    ) -> tuple[str, ...]:
+        return split_identities_into_cel_shards(tuple(identities)).left_out

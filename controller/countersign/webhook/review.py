@@ -30,28 +30,43 @@ from countersign.decision.decide import AllowVerdict, DenyVerdict
 from countersign.decision.request import Request
 from countersign.decision.response import AdmissionAnswer, Reason
 from countersign.kube.errors import CannotDecideError, CountersignError
-from countersign.webhook.agent_rules import AgentRuleEvaluator, add_rule_name, deny_by_static_rule
-from countersign.webhook.allows import build_allow, record_in_history, wait_for_history
-from countersign.webhook.annotations import annotate_answer
+from countersign.webhook.agent_rules import (
+    AgentRuleEvaluator,
+    add_rule_name_to_logs,
+    deny_by_rule_needing_no_lookup,
+)
+from countersign.webhook.allows import (
+    build_allow_response,
+    record_allowed_request_in_history,
+    wait_until_history_can_record_deletion,
+)
+from countersign.webhook.annotations import add_audit_annotations_and_log_fields
 from countersign.webhook.approvals import ApprovalValidator, RecentApprovals
 from countersign.webhook.change_requests import ChangeRequestOpener
-from countersign.webhook.denials import build_denial, deny_invalid, deny_without_verdict
+from countersign.webhook.denials import (
+    build_deny_response,
+    deny_after_error,
+    deny_invalid_custom_resource,
+)
 from countersign.webhook.dependencies import LIVE_READ_TIMEOUT, WebhookDependencies
 from countersign.webhook.evaluate import (
     ChangeEvaluator,
     Evaluation,
     ProtectedRequest,
-    is_forbidden,
-    needs_loss_count,
-    plan_live_read,
+    is_denied_as_forbidden,
+    list_objects_to_read_uncached,
+    must_count_pvcs_before_deciding,
 )
 from countersign.webhook.live_decision import (
     CONTENDED,
     MAX_LIVE_READS,
-    count_losses,
-    decide_from_live_read,
+    count_lost_volumes_and_load_balancers,
+    decide_from_uncached_read,
 )
-from countersign.webhook.scale_down import classify_scale_down, classify_scale_to_zero
+from countersign.webhook.scale_down import (
+    classify_scale_to_zero_request,
+    classify_statefulset_scale_down,
+)
 
 _log = logging.getLogger(__name__)
 
@@ -89,30 +104,34 @@ class AdmissionPipeline:
         `rules`: the API server sent the request because it matches an agent rule.
         """
         started = self._dependencies.clock.monotonic()
-        answer = await self._decide_or_deny(request, deadline, rules=rules)  # 1 to 4
-        return await self._record_decision(request, answer, started, rules=rules)  # 5
+        # steps 1 to 4: classify the request and decide
+        answer = await self._decide_or_deny_on_error(request, deadline, rules=rules)
+        # step 5: record the decision
+        return await self._record_decision(request, answer, started, rules=rules)
 
-    async def simulate_review(
-        self, dry_run: Request, *, deadline: float, rules: bool
+    async def simulate_admission_review(
+        self, dry_run_request: Request, *, deadline: float, rules: bool
     ) -> AdmissionAnswer:
         """Steps 1 to 4 for a dry run that no client has sent. Nothing is recorded or counted."""
-        return await self._decide_or_deny(dry_run, deadline, rules=rules)
+        return await self._decide_or_deny_on_error(dry_run_request, deadline, rules=rules)
 
-    async def _decide_or_deny(
+    async def _decide_or_deny_on_error(
         self, request: Request, deadline: float, *, rules: bool
     ) -> AdmissionAnswer:
         try:
-            return await self._decide(request, deadline, rules=rules)
+            return await self._decide_admission_request(request, deadline, rules=rules)
         except CannotDecideError as error:
             response = denial.deny_on_internal_error(str(error))
         except CountersignError as error:
             response = denial.deny_invalid_resource((str(error),))
-        except Exception:  # noqa: BLE001  # invariant 1: every error is a denial
+        except Exception:  # noqa: BLE001  # fail closed: every error is a denial (invariant 1)
             _log.exception("review %s failed", request.uid)
             response = denial.deny_on_internal_error("an internal error; see the webhook's log.")
-        return deny_without_verdict(self._dependencies, request, response)
+        return deny_after_error(self._dependencies, request, response)
 
-    async def _decide(self, request: Request, deadline: float, *, rules: bool) -> AdmissionAnswer:
+    async def _decide_admission_request(
+        self, request: Request, deadline: float, *, rules: bool
+    ) -> AdmissionAnswer:
         # step 1: classify the request
         protected = await self._classify_request(request, deadline, rules=rules)
         if isinstance(protected, AdmissionAnswer):
@@ -121,21 +140,24 @@ class AdmissionPipeline:
         evaluation = await self._decide_from_cache(
             protected, deadline
         )  # step 2: decide from the cache
-        if evaluation.findings.errors and not is_forbidden(evaluation):
-            return deny_invalid(request, evaluation)
-        # step 3: do a live read before any allow
-        evaluation, live_read = await self._confirm_with_live_read(request, evaluation, deadline)
+        if evaluation.findings.errors and not is_denied_as_forbidden(evaluation):
+            return deny_invalid_custom_resource(request, evaluation)
+        # step 3: before allowing anything, confirm it with an uncached read from the API server
+        evaluation, live_read = await self._confirm_verdict_with_uncached_read(
+            request, evaluation, deadline
+        )
         # step 4: deny, and create the change request
-        answer = await self._build_answer(request, evaluation, live_read, deadline)
-        return add_rule_name(answer, protected.rule) if protected.rule else answer
+        answer = await self._build_admission_response(request, evaluation, live_read, deadline)
+        return add_rule_name_to_logs(answer, protected.rule) if protected.rule else answer
 
     async def _classify_request(
         self, request: Request, deadline: float, *, rules: bool
     ) -> ProtectedRequest | AdmissionAnswer:
         """Step 1. Returns the answer at once if no approval could change it."""
         snapshot = self._dependencies.state.snapshot()
-        # Checked at /validate too, so that nobody is asked to approve what a rule forbids.
-        if response := deny_by_static_rule(request, snapshot):
+        # Check the rules that forbid an agent's request outright at /validate too, so that no
+        # reviewer is asked to approve a forbidden request.
+        if response := deny_by_rule_needing_no_lookup(request, snapshot):
             return response
         if rules:
             return await self._apply_agent_rules(request, deadline)
@@ -143,11 +165,11 @@ class AdmissionPipeline:
             case (Deletion() | NamespaceRelabel() | ConfigResourceWrite()) as change:
                 return ProtectedRequest(request, change, snapshot)
             case StatefulSetShrink() as change:
-                return await classify_scale_down(
+                return await classify_statefulset_scale_down(
                     self._dependencies, request, change, snapshot, deadline
                 )
             case ScaleToZero(target=target):
-                return await classify_scale_to_zero(
+                return await classify_scale_to_zero_request(
                     self._dependencies, request, target, snapshot, deadline
                 )
             case PodExec():
@@ -155,9 +177,11 @@ class AdmissionPipeline:
             case ApprovalCreation():
                 return await self._validate_approval(request, deadline)
             case UnprotectedRequest():
-                return annotate_answer(request, snapshot, AllowVerdict(Reason.NOT_GUARDED))
+                return add_audit_annotations_and_log_fields(
+                    request, snapshot, AllowVerdict(Reason.NOT_GUARDED)
+                )
             case UnrecognizedRequest(why=why):
-                return annotate_answer(
+                return add_audit_annotations_and_log_fields(
                     request,
                     snapshot,
                     DenyVerdict(Reason.UNKNOWN),
@@ -178,25 +202,35 @@ class AdmissionPipeline:
             response = denial.deny_unrecognized_request(
                 "The Approval is missing from the review. Report this to your platform team."
             )
-            return deny_without_verdict(self._dependencies, request, response)
+            return deny_after_error(self._dependencies, request, response)
         approval = self._dependencies.parsers.parse_approval(request.object)
         return await self._approvals.validate_approval(request, approval, deadline)
 
-    async def _decide_from_cache(self, protected: ProtectedRequest, deadline: float) -> Evaluation:
+    async def _decide_from_cache(
+        self, protected_request: ProtectedRequest, deadline: float
+    ) -> Evaluation:
         """Step 2. For a new change request, the PVCs that would be lost determine which
         environments apply, so they are counted first.
         """
-        request, change, clock = protected.request, protected.change, self._dependencies.clock
-        evaluation = self._evaluator.evaluate_change(
-            request, change, protected.snapshot, clock.now(), {}
+        request, change, clock = (
+            protected_request.request,
+            protected_request.change,
+            self._dependencies.clock,
         )
-        if not needs_loss_count(evaluation):
+        evaluation = self._evaluator.evaluate_change(
+            request, change, protected_request.snapshot, clock.now(), {}
+        )
+        if not must_count_pvcs_before_deciding(evaluation):
             return evaluation
-        losses = {change.target: await count_losses(self._dependencies, evaluation, deadline)}
+        losses = {
+            change.target: await count_lost_volumes_and_load_balancers(
+                self._dependencies, evaluation, deadline
+            )
+        }
         snapshot = self._dependencies.state.snapshot()
         return self._evaluator.evaluate_change(request, change, snapshot, clock.now(), losses)
 
-    async def _confirm_with_live_read(
+    async def _confirm_verdict_with_uncached_read(
         self, request: Request, evaluation: Evaluation, deadline: float
     ) -> tuple[Evaluation, LiveReadResult | None]:
         """Step 3. A denial needs no live read, unless the cache may lack a new Approval."""
@@ -205,14 +239,26 @@ class AdmissionPipeline:
         ):
             return evaluation, None
         dependencies, evaluator = self._dependencies, self._evaluator
-        evaluation, live_read = await decide_from_live_read(
-            dependencies, evaluator, request, evaluation, plan_live_read(evaluation), deadline
+        evaluation, live_read = await decide_from_uncached_read(
+            dependencies,
+            evaluator,
+            request,
+            evaluation,
+            list_objects_to_read_uncached(evaluation),
+            deadline,
         )
-        if not await wait_for_history(dependencies, request, evaluation, deadline):
+        if not await wait_until_history_can_record_deletion(
+            dependencies, request, evaluation, deadline
+        ):
             return evaluation, live_read
         # A reviewer may have rejected the change request while we waited.
-        return await decide_from_live_read(
-            dependencies, evaluator, request, evaluation, plan_live_read(evaluation), deadline
+        return await decide_from_uncached_read(
+            dependencies,
+            evaluator,
+            request,
+            evaluation,
+            list_objects_to_read_uncached(evaluation),
+            deadline,
         )
 
     def _has_new_approval(self, verdict: DenyVerdict) -> bool:
@@ -222,11 +268,11 @@ class AdmissionPipeline:
             and verdict.request.meta.name in self._recent_approvals
         )
 
-    async def _build_answer(
+    async def _build_admission_response(
         self,
         request: Request,
         evaluation: Evaluation,
-        live_read: LiveReadResult | None,
+        live_read_result: LiveReadResult | None,
         deadline: float,
     ) -> AdmissionAnswer:
         """Step 4. If another replica opened the change request first, decide again with it."""
@@ -234,33 +280,33 @@ class AdmissionPipeline:
         for _ in range(MAX_LIVE_READS):
             verdict = evaluation.verdict
             if isinstance(verdict, AllowVerdict):
-                if live_read is None:
+                if live_read_result is None:
                     raise CannotDecideError("an allow without a live look")
-                return await build_allow(
-                    dependencies, request, evaluation, verdict, live_read, deadline
+                return await build_allow_response(
+                    dependencies, request, evaluation, verdict, live_read_result, deadline
                 )
-            result = await build_denial(
+            result = await build_deny_response(
                 dependencies, self._opener, request, evaluation, verdict, deadline
             )
             if isinstance(result, AdmissionAnswer):
                 return replace(result, warnings=(*result.warnings, *evaluation.findings.warnings))
-            evaluation, live_read = await decide_from_live_read(
+            evaluation, live_read_result = await decide_from_uncached_read(
                 dependencies, self._evaluator, request, evaluation, result, deadline
             )
         raise CannotDecideError(CONTENDED)
 
     async def _record_decision(
-        self, request: Request, answer: AdmissionAnswer, started: float, *, rules: bool
+        self, request: Request, answer: AdmissionAnswer, started_at: float, *, rules: bool
     ) -> AdmissionAnswer:
         """Step 5. If the decision log cannot be written, the request is denied."""
         dependencies, metrics = self._dependencies, self._dependencies.metrics
-        seconds = dependencies.clock.monotonic() - started
-        answer = dependencies.record_decision(request, answer, seconds) or deny_without_verdict(
+        seconds = dependencies.clock.monotonic() - started_at
+        answer = dependencies.record_decision(request, answer, seconds) or deny_after_error(
             dependencies,
             request,
             denial.deny_on_internal_error("the decision could not be recorded."),
         )
-        await record_in_history(dependencies, request, answer, rules=rules)
+        await record_allowed_request_in_history(dependencies, request, answer, rules=rules)
         metrics.observe_decision(
             allowed=answer.allowed, reason=answer.reason.value, seconds=seconds
         )

@@ -18,7 +18,11 @@ from countersign.decision import denial
 from countersign.decision.request import Request
 from countersign.decision.response import AdmissionAnswer, Reason
 from countersign.http.admission_review import decode_admission_review, encode_admission_response
-from countersign.http.review_route import EndpointCounters, HttpReply, create_review_router
+from countersign.http.review_route import (
+    EndpointCounters,
+    HttpReply,
+    create_admission_review_router,
+)
 from countersign.policies.label_webhook import PATH as LABEL
 from countersign.webhook.labelling import Labeller
 
@@ -46,34 +50,34 @@ class EndpointMetrics(EndpointCounters, Protocol):
 
 
 def build_decision_router(service: ReviewService, metrics: EndpointMetrics) -> APIRouter:
-    router = create_review_router(metrics)
+    router = create_admission_review_router(metrics)
 
     @router.post(PATH)
     async def validate(request: HttpRequest) -> Response:
         """Decide on a change that may require approval."""
-        return await _answer_review(service, metrics, await request.body(), rules=False)
+        return await _answer_admission_review(service, metrics, await request.body(), rules=False)
 
     @router.post(AGENT_RULES_PATH)
     async def apply_agent_rules(request: HttpRequest) -> Response:
         """Decide on a request that matches an agent rule."""
-        return await _answer_review(service, metrics, await request.body(), rules=True)
+        return await _answer_admission_review(service, metrics, await request.body(), rules=True)
 
     return router
 
 
 def build_label_router(labeller: Labeller) -> APIRouter:
-    router = create_review_router()
+    router = create_admission_review_router()
 
     @router.post(LABEL)
     async def label(request: HttpRequest) -> Response:
         """Set our labels, on clusters without a MutatingAdmissionPolicy."""
-        return await labeller.handle_review(await request.body())
+        return await labeller.handle_admission_review(await request.body())
 
     return router
 
 
 def build_heartbeat_router() -> APIRouter:
-    router = create_review_router()
+    router = create_admission_review_router()
 
     @router.post(f"/{HEARTBEAT}")
     async def answer_heartbeat(request: HttpRequest) -> Response:
@@ -92,7 +96,7 @@ def build_heartbeat_router() -> APIRouter:
     return router
 
 
-async def _answer_review(
+async def _answer_admission_review(
     service: ReviewService, metrics: EndpointMetrics, body: bytes, *, rules: bool
 ) -> HttpReply:
     request = decode_admission_review(body)

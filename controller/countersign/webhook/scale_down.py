@@ -25,38 +25,41 @@ from countersign.decision.statefulset_retention import (
     select_stateful_set_pvcs,
 )
 from countersign.kube.document import get_string
-from countersign.webhook.agent_rules import add_rule_name
-from countersign.webhook.annotations import annotate_answer
+from countersign.webhook.agent_rules import add_rule_name_to_logs
+from countersign.webhook.annotations import add_audit_annotations_and_log_fields
 from countersign.webhook.dependencies import LIVE_READ_TIMEOUT, WebhookDependencies
 from countersign.webhook.evaluate import Evaluation, ProtectedRequest
 
 
-async def classify_scale_down(
+async def classify_statefulset_scale_down(
     dependencies: WebhookDependencies,
     request: Request,
     change: StatefulSetShrink,
-    snapshot: Snapshot,
+    cluster_state: Snapshot,
     deadline: float,
 ) -> ProtectedRequest | AdmissionAnswer:
     """Deny an agent's change that would delete a StatefulSet's PVCs.
 
     No approval is offered, since the agent can set the PVCs to be retained instead.
     """
-    # The cache may lack a new AgentIdentity, so only a live read shows that this is no agent.
-    if not isinstance(snapshot.directory.identify_user(request.user), Agent):
+    # The cache may lack a new AgentIdentity, so only a read from the API server proves that the
+    # requester is not an agent.
+    if not isinstance(cluster_state.directory.identify_user(request.user), Agent):
         timeout = dependencies.compute_step_timeout(deadline, LIVE_READ_TIMEOUT)
-        snapshot = (await dependencies.live.read_live(LiveReadQuery(), timeout=timeout)).snapshot
-    is_agent = isinstance(snapshot.directory.identify_user(request.user), Agent)
+        cluster_state = (
+            await dependencies.live.read_live(LiveReadQuery(), timeout=timeout)
+        ).snapshot
+    is_agent = isinstance(cluster_state.directory.identify_user(request.user), Agent)
     if is_agent and (lost := await _find_deleted_pvcs(dependencies, change, deadline)):
-        return _deny_pvc_deletion(request, snapshot, change.target, change.stateful_set, lost)
+        return _deny_pvc_deletion(request, cluster_state, change.target, change.stateful_set, lost)
     if change.owned is not None:
-        return ProtectedRequest(request, change.owned, snapshot)
+        return ProtectedRequest(request, change.owned, cluster_state)
     if change.scales_to_zero:
-        return await classify_scale_to_zero(
-            dependencies, request, change.target, snapshot, deadline
+        return await classify_scale_to_zero_request(
+            dependencies, request, change.target, cluster_state, deadline
         )
     reason = Reason.NOT_GUARDED if is_agent else Reason.NOT_HELD
-    return annotate_answer(request, snapshot, AllowVerdict(reason))
+    return add_audit_annotations_and_log_fields(request, cluster_state, AllowVerdict(reason))
 
 
 async def _find_deleted_pvcs(
@@ -74,11 +77,11 @@ async def _find_deleted_pvcs(
     return find_auto_deleted_pvcs(stateful_set, pvcs, new=change.new is not None)
 
 
-async def classify_scale_to_zero(
+async def classify_scale_to_zero_request(
     dependencies: WebhookDependencies,
     request: Request,
     target: Target,
-    snapshot: Snapshot,
+    cluster_state: Snapshot,
     deadline: float,
 ) -> ProtectedRequest | AdmissionAnswer:
     """Treat a request for the subresource `scale` like an update of the workload itself.
@@ -91,12 +94,16 @@ async def classify_scale_to_zero(
     update = replace(request, old_object=workload)
     change = parse_deletion(update) if workload is not None else None
     if isinstance(change, Deletion) and change.target.uid == target.uid:
-        return ProtectedRequest(update, change, snapshot)
-    response = denial.deny_missing_target(_build_denial_context(request, snapshot, target))
-    return annotate_answer(request, snapshot, DenyVerdict(Reason.NO_TARGET), answer=response)
+        return ProtectedRequest(update, change, cluster_state)
+    response = denial.deny_missing_target(
+        _gather_denial_message_inputs(request, cluster_state, target)
+    )
+    return add_audit_annotations_and_log_fields(
+        request, cluster_state, DenyVerdict(Reason.NO_TARGET), answer=response
+    )
 
 
-async def deny_if_scaling_deletes_pvcs(
+async def deny_if_scale_to_zero_deletes_pvcs(
     dependencies: WebhookDependencies, request: Request, evaluation: Evaluation, deadline: float
 ) -> AdmissionAnswer | None:
     """Deny a scale to zero that would delete PVCs, even with an approval: the change request does
@@ -120,19 +127,25 @@ async def deny_if_scaling_deletes_pvcs(
 
 
 def _deny_pvc_deletion(
-    request: Request, snapshot: Snapshot, target: Target, stateful_set: Target, lost: Sequence[str]
+    request: Request,
+    cluster_state: Snapshot,
+    target: Target,
+    stateful_set: Target,
+    lost_pvc_names: Sequence[str],
 ) -> AdmissionAnswer:
     response = denial.deny_stateful_set_pvc_loss(
-        _build_denial_context(request, snapshot, target),
+        _gather_denial_message_inputs(request, cluster_state, target),
         f"{stateful_set.namespace}/{stateful_set.name}",
-        lost,
+        lost_pvc_names,
     )
-    answer = annotate_answer(request, snapshot, DenyVerdict(Reason.FORBIDDEN), answer=response)
-    return add_rule_name(answer, "DropsClaims")
+    answer = add_audit_annotations_and_log_fields(
+        request, cluster_state, DenyVerdict(Reason.FORBIDDEN), answer=response
+    )
+    return add_rule_name_to_logs(answer, "DropsClaims")
 
 
-def _build_denial_context(
-    request: Request, snapshot: Snapshot, target: Target
+def _gather_denial_message_inputs(
+    request: Request, cluster_state: Snapshot, target: Target
 ) -> denial.DenialContext:
-    requester = snapshot.directory.identify_user(request.user)
-    return denial.DenialContext(requester, request.operation, target, snapshot.cluster.name)
+    requester = cluster_state.directory.identify_user(request.user)
+    return denial.DenialContext(requester, request.operation, target, cluster_state.cluster.name)

@@ -90,7 +90,7 @@ def test_username_in_different_case_is_added_as_another_username(keys):
     assert (person["metadata"]["name"], person["spec"]["usernames"]) == ("bob", ["Bob@example.com"])
 
 
-def test_replace_swaps_the_old_key_for_the_new_one_and_says_so(tmp_path):
+def test_replace_flag_swaps_the_reviewers_old_key_for_the_new_one_and_reports_it(tmp_path):
     (tmp_path / "new.pub").write_text(" ".join([*KEY.split()[:2], "laptop"]))
     told = io.StringIO()
     document = replace_reviewer_keys(
@@ -109,7 +109,7 @@ def test_replace_swaps_the_old_key_for_the_new_one_and_says_so(tmp_path):
     )
 
 
-def test_replace_keeps_name_and_expiry_of_an_unchanged_key(tmp_path):
+def test_replace_flag_keeps_the_name_and_expiry_of_an_unchanged_key(tmp_path):
     ends = {**BOB["spec"]["keys"][0], "notAfter": "2027-01-01T00:00:00Z"}
     (tmp_path / "page.keys").write_text(f"{KEY}\n{OLD}\n")
     live = {**BOB, "spec": {**BOB["spec"], "keys": [ends]}}
@@ -122,7 +122,7 @@ def test_replace_keeps_name_and_expiry_of_an_unchanged_key(tmp_path):
     assert "Removes" not in told.getvalue()
 
 
-def test_replace_does_not_register_a_new_reviewer(keys):
+def test_replace_flag_does_not_register_a_new_reviewer(keys):
     with pytest.raises(
         CountersignError,
         match=r"There is no Reviewer bob\. To register this person, run the command without --replace",
@@ -133,7 +133,7 @@ def test_replace_does_not_register_a_new_reviewer(keys):
         replace_reviewer_keys("bob@example.com", keys, other, Terminal(io.StringIO()), NEVER)
 
 
-def test_replace_prints_the_complete_reviewer_as_yaml(monkeypatch, capsys, keys):
+def test_replace_flag_prints_the_complete_reviewer_as_yaml(monkeypatch, capsys, keys):
     monkeypatch.setattr(add, "build_kubectl", lambda _: FakeKubectl(BOB))
     (document,) = print_manifests(capsys, "add", "reviewer", "bob", "--keys", keys, "--replace")
     reviewer = parse_reviewer(document)

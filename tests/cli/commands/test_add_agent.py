@@ -87,7 +87,7 @@ def test_sponsor_who_is_a_reviewer_is_bound_under_each_username():
 
 def test_adding_a_sponsor_keeps_the_agent_limited_to_its_namespaces(monkeypatch):
     limited = build_agent_manifests(
-        "kiro", ["alice@example.com"], new_namespace=True, only_in=["shop"]
+        "kiro", ["alice@example.com"], create_namespace=True, allowed_namespaces=["shop"]
     )
     cluster = FakeKubectl(*limited)
     monkeypatch.setattr(add_agent, "build_kubectl", lambda _: cluster)
@@ -108,7 +108,7 @@ def test_existing_sponsor_under_another_name_is_not_added_again(monkeypatch):
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
-def test_each_flag_creates_one_agent_per_person_in_the_file(capsys, tmp_path, encoding):
+def test_add_agent_with_a_file_of_people_creates_one_agent_per_person(capsys, tmp_path, encoding):
     people = tmp_path / "people.txt"
     people.write_bytes(
         "# the shop's\r\nFrank@example.com\r\n\r\noidc:łukasz@example.com\r\nFrank@example.com\r\n".encode(
@@ -151,7 +151,7 @@ def test_each_flag_creates_one_agent_per_person_in_the_file(capsys, tmp_path, en
         (None, "cannot be read: No such file"),
     ],
 )
-def test_each_flag_reports_a_missing_or_invalid_file(capsys, tmp_path, content, says):
+def test_add_agent_reports_a_missing_or_invalid_file_of_people(capsys, tmp_path, content, says):
     if content is not None:
         (tmp_path / "people").write_bytes(content)
     assert main(["add", "agent", "claude", "--each", str(tmp_path / "people"), "-o", "yaml"]) == 1

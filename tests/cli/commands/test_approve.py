@@ -71,7 +71,7 @@ def test_approving_data_loss_requires_typing_the_exact_target_name(typed):
 
 
 @pytest.mark.parametrize(("typed", "status"), [("y", 0), ("payments", 0), ("", 1), ("shop", 1)])
-def test_approving_a_change_without_losses_requires_only_a_yes(typed, status):
+def test_approving_a_change_that_destroys_no_data_requires_only_typing_yes(typed, status):
     desk = FakeReviewKubectl(build_change_request(losses=Losses(0, 0))).mark_all_harmless()
     assert approve(desk, typed) == status
     assert len(desk.written) == 1 - status
@@ -179,7 +179,7 @@ def test_approve_says_when_others_have_already_approved():
 
 
 @pytest.mark.parametrize("verdict", [ReviewerVerdict.APPROVE, ReviewerVerdict.REJECT])
-def test_unsignable_request_does_not_block_the_other_requests(capsys, verdict):
+def test_request_that_cannot_be_approved_does_not_block_approving_the_others(capsys, verdict):
     desk = FakeReviewKubectl(
         build_namespace_deletion_request(
             "vault", 0x7B01D4AA, requester=Requester("kira", "kira", ("kira",), ("bob",))
@@ -229,7 +229,7 @@ def test_approve_shows_the_webhooks_denial_of_the_approval(capsys):
     assert "has ended: it expired at" in approve_expecting_error(capsys, desk, "payments")
 
 
-def test_approve_switches_to_the_new_round_when_losses_have_grown():
+def test_approve_switches_to_the_newer_request_when_the_deletion_would_destroy_more():
     """A reviewer who types the old name sees the new request, and approves that one."""
     later = build_change_request(
         round=2, losses=Losses(9, 1), meta=Meta("delete-namespace-payments-11111111", created=NOW)
@@ -332,7 +332,9 @@ def test_explicit_key_is_used_only_if_registered_for_the_reviewer(home):
         ({"news": 1}, "Update it"),
     ],
 )
-def test_approve_fails_if_the_statement_does_not_match_the_request(capsys, forged, words):
+def test_approve_fails_if_the_text_to_sign_does_not_match_the_requests_fields(
+    capsys, forged, words
+):
     desk = FakeReviewKubectl(build_change_request())
     desk.objects["changerequests", "", PAYMENTS]["spec"] |= forged
     assert words in approve_expecting_error(capsys, desk, "payments", "scratch", "y")
@@ -432,7 +434,7 @@ def test_approve_says_when_the_operator_has_not_counted_the_approval():
     assert "The operator has not counted it yet" in desk.shown
 
 
-def test_reviewer_beyond_a_truncated_eligible_list_can_approve():
+def test_reviewer_omitted_from_the_truncated_list_of_eligible_reviewers_can_approve():
     desk = FakeReviewKubectl(build_change_request())
     desk.set_status(PAYMENTS, eligibleReviewers=["alma", "anna", "and 80 more"])
     assert approve(desk, "payments") == 0

@@ -39,13 +39,13 @@ def home(tmp_path, monkeypatch):
 def signed(monkeypatch):
     """Records the signature namespace of each ssh-keygen run."""
     runs = []
-    real = signing.sign_statement
+    real = signing.sign_request_text
 
     def sign(text, namespace, key):
         runs.append(namespace.partition("@")[0])
         return real(text, namespace, key)
 
-    monkeypatch.setattr(signing, "sign_statement", sign)
+    monkeypatch.setattr(signing, "sign_request_text", sign)
     return runs
 
 
@@ -104,14 +104,16 @@ def test_wrong_answer_to_the_batch_prompt_signs_nothing(signed, typed):
     assert not signed
 
 
-def test_batch_without_losses_requires_only_a_yes():
+def test_batch_that_destroys_no_data_requires_only_typing_yes():
     desk = FakeReviewKubectl(*build_preview_requests(2, losses=Losses(0, 0))).mark_all_harmless()
     assert sign_requests(desk, "y", names=tuple(desk.requests)) == 0
     assert list_approved_requests(desk) == sorted(desk.requests)
 
 
 @pytest.mark.parametrize("typed", ["payments", "", "y", "12", "preview-0"])
-def test_a_target_in_use_comes_first_and_is_skipped_without_its_name(signed, typed):
+def test_namespace_in_use_is_listed_first_and_skipped_unless_the_reviewer_types_its_name(
+    signed, typed
+):
     live = build_namespace_deletion_request("payments", 0x77)
     desk = FakeReviewKubectl(*build_preview_requests(11), live).mark_all_harmless()
     desk.set_status(live.meta.name, **build_reviewed_status("Serving", "3 of 3 pods ready"))
@@ -128,7 +130,9 @@ def test_a_target_in_use_comes_first_and_is_skipped_without_its_name(signed, typ
 @pytest.mark.parametrize(
     ("typed", "signatures"), [("preview-api", ["approve", "approve-list"]), ("y", ["approve-list"])]
 )
-def test_production_is_approved_separately_and_only_by_its_name(signed, typed, signatures):
+def test_production_namespace_is_approved_outside_the_batch_by_typing_its_name(
+    signed, typed, signatures
+):
     production = build_namespace_deletion_request("preview-api", 0x77)
     desk = FakeReviewKubectl(*build_preview_requests(2), production).mark_all_harmless()
     desk.set_status(production.meta.name, **build_reviewed_status(labels={"env": "production"}))
@@ -244,7 +248,7 @@ def test_change_that_fits_on_one_line_is_included_in_the_batch(signed):
     "lines",
     [("spec.replicas: 3 -> 0", "and 7 more lines"), ("spec.template: x -> y (cut, 0123abcd)",)],
 )
-def test_change_that_one_line_cannot_show_is_signed_separately(signed, lines):
+def test_change_that_does_not_fit_on_one_line_is_approved_outside_the_batch(signed, lines):
     desk = FakeReviewKubectl(
         build_scale_request(lines), *build_preview_requests(1)
     ).mark_all_harmless()
@@ -294,7 +298,9 @@ def test_one_failed_approval_is_reported_and_the_rest_of_the_batch_counts(capsys
     assert len(list_approved_requests(desk)) == 2
 
 
-def test_batch_approval_reports_an_older_cluster_that_lacks_support(capsys, monkeypatch):
+def test_batch_approval_reports_that_an_older_installation_does_not_support_batches(
+    capsys, monkeypatch
+):
     desk = FakeReviewKubectl(*build_preview_requests(2)).mark_all_harmless()
 
     def refusing(*_):

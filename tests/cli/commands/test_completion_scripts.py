@@ -73,7 +73,7 @@ def test_a_shell_suggests_exactly_the_matching_word(shell, line, ending, environ
     assert not Path(environment["HOME"], "ran").exists()
 
 
-def test_the_program_for_kubectl_answers_in_cobras_protocol(environment, capsys):
+def test_kubectl_completion_script_answers_in_cobras_completion_protocol(environment, capsys):
     script = save_script("kubectl", environment, capsys)
     printed = subprocess.check_output(["sh", script, "log", "v"], env=environment, text=True)
     assert printed == "verify\n:4\n"

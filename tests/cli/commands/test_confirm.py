@@ -45,7 +45,7 @@ def build_doras_workstation(key, *requests):
     return desk
 
 
-def test_missing_confirming_key_error_names_the_key_and_who_can_approve():
+def test_confirm_without_the_required_key_names_that_key_and_suggests_asking_a_reviewer():
     desk = build_doras_workstation(YUBIKEY)
     desk.set_status(PAYMENTS, confirmer="dora")
     with pytest.raises(
@@ -65,7 +65,9 @@ PASSKEY = SoftwareAuthenticator("ecdsa", "countersign.example.com")
         (PAYMENTS, "You cannot confirm delete-namespace-payments-00000000 yourself"),
     ],
 )
-def test_confirm_does_not_link_to_web_ui_for_an_unconfirmable_request(capsys, name, told):
+def test_confirm_does_not_link_to_the_web_ui_if_the_requester_may_not_confirm_the_change(
+    capsys, name, told
+):
     desk = build_doras_workstation(PASSKEY, build_change_request())
     assert confirm_requests(desk, [name], desk.build_interactive_terminal(), ManualClock()) == 1
     assert told in capsys.readouterr().err
@@ -98,7 +100,7 @@ def test_confirm_reports_the_outcome_after_waiting_for_the_web_ui(
     assert bool(rest) == (outcome == "Pending")
 
 
-def test_delete_says_once_that_it_waits_for_data_to_be_retained(monkeypatch):
+def test_delete_command_says_once_that_it_is_waiting_for_data_to_be_retained(monkeypatch):
     desk, again = (
         build_doras_workstation(YUBIKEY),
         ("delete", "namespace", "payments", "--ignore-not-found"),

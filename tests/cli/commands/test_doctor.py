@@ -139,7 +139,9 @@ def get_messages(findings, state):
 
 
 @pytest.mark.parametrize("missing", LABELLED)
-def test_dry_run_without_our_label_or_annotation_is_reported(missing):
+def test_doctor_warns_if_an_object_created_in_a_dry_run_lacks_the_agent_label_or_annotation(
+    missing,
+):
     findings = collect_findings(build_cluster(created={**LABELLED, missing: {}}), NOW)
     assert any("are NOT labelled" in each for each in get_messages(findings, FindingState.CHECK))
     assert not any("are labelled" in each for each in get_messages(findings, FindingState.OK))
@@ -215,7 +217,7 @@ def test_doctor_skips_namespaces_whose_dry_run_would_prove_nothing():
     assert collect_findings(build_cluster(request, *others), NOW)[0].state is FindingState.OK
 
 
-def test_doctor_probes_an_enforcing_environment_first():
+def test_doctor_tries_its_dry_run_deletion_in_an_enforce_mode_environment_first():
     audit = build_environment(mode="Audit", namespaces={"exclude": ["shop"]})
     shop = build_environment("shop", namespaces={"selector": {"matchLabels": {"team": "shop"}}})
     findings = collect_findings(
@@ -275,7 +277,7 @@ def test_doctor_warns_about_an_environment_that_matches_no_namespace():
     assert "kubectl get namespaces --show-labels" in empty.remedy
 
 
-def test_doctor_reports_a_shared_direct_bypass_once_with_its_remedy():
+def test_doctor_reports_a_bypass_that_several_agents_share_once_with_its_remedy():
     known = (GOOD, {"type": "Held", "status": "False", "message": IMPERSONATES})
     agents = [
         build_agent(name, IMPERSONATES, ENTERS_PODS, conditions=known) for name in ("kiro", "q")
@@ -293,7 +295,7 @@ def test_doctor_reports_a_shared_direct_bypass_once_with_its_remedy():
     assert "no direct bypass" not in str(findings)
 
 
-def test_doctor_does_not_warn_about_indirect_bypasses():
+def test_doctor_does_not_warn_about_agent_permissions_that_only_indirectly_allow_a_bypass():
     """The chart's own agent role has some, and users ignore a warning that never goes away."""
     findings = collect_findings(
         build_cluster(
@@ -319,7 +321,9 @@ def test_doctor_does_not_warn_about_indirect_bypasses():
         pytest.param((GOOD, HARMLESS), 2, id="it was changed since"),
     ],
 )
-def test_doctor_reports_an_agent_not_yet_assessed_as_unknown(conditions, generation):
+def test_doctor_reports_unknown_for_an_agent_whose_permissions_are_not_yet_assessed(
+    conditions, generation
+):
     seen = [{**condition, "observedGeneration": 1} for condition in conditions]
     findings = collect_findings(
         build_cluster(build_agent("new", conditions=seen, generation=generation)), NOW
@@ -333,7 +337,7 @@ def test_doctor_reports_an_agent_not_yet_assessed_as_unknown(conditions, generat
     assert unknown in findings
 
 
-def test_doctor_does_not_claim_no_bypass_when_permissions_are_unknown():
+def test_doctor_does_not_rule_out_a_bypass_when_the_agents_permissions_are_unknown():
     unknown = {"type": "Held", "status": "Unknown", "message": "The operator cannot read roles."}
     assert "no direct bypass" not in str(
         collect_findings(build_cluster(build_agent("new", conditions=(GOOD,))), NOW)
@@ -375,7 +379,7 @@ def test_doctor_shows_the_conditions_that_the_operator_reports():
     ]
 
 
-def test_doctor_warns_about_an_announced_break_glass():
+def test_doctor_warns_about_a_break_glass_that_is_scheduled_but_has_not_started():
     announced = {
         "type": "GlassBroken",
         "status": "False",
@@ -403,7 +407,7 @@ def test_doctor_fails_for_an_agent_omitted_from_the_admission_policies():
     ]
 
 
-def test_doctor_reports_agent_without_service_account_and_probes_another():
+def test_doctor_reports_an_agents_missing_service_account_and_tests_with_another_agent():
     misspelt = build_cluster(build_agent("q"))
     del misspelt.objects["serviceaccounts", "agents", "kiro"]
     misspelt.put(build_service_account("kirro"))
@@ -475,7 +479,7 @@ def test_doctor_warns_about_deployments_with_unready_replicas():
 
 
 @pytest.mark.parametrize("path", ["/var/log/calico/cni", "/"])
-def test_doctor_does_not_take_any_host_path_daemon_set_for_a_log_collector(path):
+def test_doctor_does_not_mistake_every_host_path_daemon_set_for_a_log_collector(path):
     assert (
         "the decision log is lost when the webhook's pods are deleted"
         in collect_findings(build_cluster(build_log_collector(path)), NOW)[-1].message
@@ -506,7 +510,9 @@ def test_doctor_tells_a_read_only_user_what_to_run_instead():
     assert "You do not have permission to list ServiceAccounts" in str(rest)
 
 
-def test_doctors_as_flag_overrides_the_one_on_the_command_line(tmp_path, monkeypatch):
+def test_doctors_own_impersonation_flag_overrides_the_one_that_the_user_passed(
+    tmp_path, monkeypatch
+):
     """Otherwise `doctor --as=admin` would probe as the admin, who may delete, and raise a false
     alarm.
 
@@ -549,7 +555,7 @@ def test_yaml_output_contains_the_same_findings_as_json(monkeypatch, capsys):
     assert yaml.safe_load(as_yaml) == as_json
 
 
-def test_doctor_does_not_claim_no_bypass_for_agent_with_human_permissions():
+def test_doctor_does_not_rule_out_a_bypass_for_an_agent_that_has_its_users_permissions():
     unknown = {
         "type": "Held",
         "status": "Unknown",
@@ -564,7 +570,7 @@ def test_doctor_does_not_claim_no_bypass_for_agent_with_human_permissions():
     assert "posture.md" in found.remedy
 
 
-def test_doctor_lists_environments_without_protect_and_how_to_set_data():
+def test_doctor_lists_environments_without_spec_protect_and_shows_how_to_protect_only_data():
     charts = build_environment()
     charts["metadata"]["labels"] = {"app.kubernetes.io/part-of": "countersign"}
     silent = [
@@ -590,7 +596,7 @@ def test_doctor_lists_environments_without_protect_and_how_to_set_data():
     ("allowed", "state"),
     [("a.io/B", FindingState.CHECK), ("a.io/B,example.com/Team", FindingState.OK)],
 )
-def test_doctor_lists_the_kinds_that_own_namespaces(allowed, state):
+def test_doctor_lists_the_kinds_that_appear_in_owner_references_of_namespaces(allowed, state):
     owners = [
         ("example.com/v1", "Team"),
         ("example.com/v2", "Team"),
@@ -618,7 +624,7 @@ def test_doctor_lists_the_kinds_that_own_namespaces(allowed, state):
     )
 
 
-def test_doctor_does_not_suggest_a_namespace_owner_that_cannot_be_allowed():
+def test_doctor_does_not_suggest_allowing_a_kind_that_may_never_own_namespaces():
     owned = build_object(
         "Namespace", "team-child", ownerReferences=[{"apiVersion": "v1", "kind": "Namespace"}]
     )
@@ -652,7 +658,7 @@ _OPEN = build_agent("kiro", IMPERSONATES, conditions=(GOOD, {"type": "Held", "st
     ],
     ids=["only indirect", "direct", "not assessed", "no operator", "not in force"],
 )
-def test_doctor_ends_with_a_summary_and_strict_fails_on_a_bypass(
+def test_doctor_ends_with_a_summary_and_with_strict_flag_fails_if_an_agent_has_a_bypass(
     monkeypatch, capsys, there, codes, summary
 ):
     monkeypatch.setattr(doctor, "collect_findings", lambda *_: collect_findings(there, NOW))

@@ -12,8 +12,8 @@ from countersign.api.types import Losses, Meta, Requester, Target
 from countersign.cli.commands import list as pending
 from countersign.cli.commands.list import list_command
 from countersign.cli.kubectl import KubectlError
-from countersign.presentation.batches import is_batchable
-from countersign.presentation.request_view import read_request
+from countersign.presentation.batches import can_be_approved_in_batch
+from countersign.presentation.request_view import parse_change_request_view
 from tests.support.objects import NOW, build_change_request
 from tests.support.signing_desk import (
     PAYMENTS,
@@ -65,7 +65,7 @@ def test_suggested_approve_command_keeps_context_and_kubeconfig_flags(listed):
     assert f"  countersign approve {PAYMENTS} --context=prod '--kubeconfig=my clusters'\n" in shown
 
 
-def test_requests_that_the_user_can_confirm_are_listed_separately(listed):
+def test_requests_that_the_user_can_confirm_without_a_reviewer_are_listed_separately(listed):
     desk = FakeReviewKubectl(
         BILLING,
         build_change_request(requester=Requester("dora@example.com", "dora@example.com")),
@@ -87,7 +87,7 @@ def test_requests_that_the_user_can_confirm_are_listed_separately(listed):
     assert "billing" in others
 
 
-def test_only_the_latest_round_is_listed_even_across_api_versions(listed):
+def test_only_the_newest_request_for_a_change_is_listed_even_across_api_versions(listed):
     target = build_change_request().target
     newer = build_change_request(
         meta=Meta("delete-namespace-payments-11111111", created=NOW),
@@ -98,7 +98,7 @@ def test_only_the_latest_round_is_listed_even_across_api_versions(listed):
     assert ("payments-11111111" in shown, "payments-00000000" in shown) == (True, False)
 
 
-def test_list_shows_the_raised_quorum_from_the_requests_status(listed):
+def test_list_shows_the_increased_number_of_required_approvals_from_the_status(listed):
     """The agent's denial shows the same number."""
     desk = FakeReviewKubectl(build_change_request())
     desk.set_status(PAYMENTS, quorum={"approved": 1, "required": 2})
@@ -115,7 +115,7 @@ def test_list_never_suggests_approve_to_an_agent(listed):
     assert shown.startswith("Waiting for other reviewers:\nNAME")
 
 
-def test_errors_other_than_forbidden_are_raised(listed):
+def test_list_raises_api_errors_other_than_forbidden_when_reading_reviewers(listed):
     desk = FakeReviewKubectl(build_change_request())
     desk.answers["get", "reviewers.kube-countersign.dev"] = KubectlError("The API server is away.")
     with pytest.raises(KubectlError, match="away"):
@@ -178,7 +178,9 @@ def test_watch_retries_during_an_outage_and_stops_on_repeated_forbidden(
 
 
 @pytest.mark.parametrize(("last", "mine"), [("anna", True), ("dora", False)])
-def test_reviewer_beyond_a_truncated_eligible_list_counts_as_eligible(listed, last, mine):
+def test_reviewer_omitted_from_the_truncated_list_of_eligible_reviewers_is_still_eligible(
+    listed, last, mine
+):
     desk = FakeReviewKubectl(build_change_request())
     desk.set_status(PAYMENTS, eligibleReviewers=["alma", last, "and 80 more"])
     assert ("Waiting for you, bob:" in listed(desk)) is mine
@@ -214,7 +216,7 @@ def give_reason(desk, name, reason):
     }
 
 
-def test_no_command_is_suggested_for_unrelated_or_risky_requests(listed):
+def test_list_suggests_no_batch_approval_for_unrelated_or_risky_requests(listed):
     desk = FakeReviewKubectl(
         *(build_namespace_deletion_request(f"app-{number}", number) for number in range(7))
     ).mark_all_harmless()
@@ -229,7 +231,9 @@ def test_no_command_is_suggested_for_unrelated_or_risky_requests(listed):
 
 
 @pytest.mark.parametrize(("width", "is_table"), [(60, False), (80, False), (140, True)])
-def test_the_list_fits_the_terminal_and_keeps_every_fact(monkeypatch, width, is_table):
+def test_list_output_fits_the_terminal_width_without_dropping_information(
+    monkeypatch, width, is_table
+):
     monkeypatch.setenv("COLUMNS", str(width))
     monkeypatch.setenv("NO_COLOR", "1")
     desk = FakeReviewKubectl(build_change_request())
@@ -238,7 +242,7 @@ def test_the_list_fits_the_terminal_and_keeps_every_fact(monkeypatch, width, is_
         PAYMENTS, **build_reviewed_status("Mounted", labels={"env": "prod"}) | {"kept": kept}
     )
     give_reason(desk, PAYMENTS, "stale 世界\n" * 50)
-    request = read_request(desk.objects["changerequests", "", PAYMENTS])
+    request = parse_change_request_view(desk.objects["changerequests", "", PAYMENTS])
     pending.print_pending_requests([request], "bob", desk.build_interactive_terminal(), NOW)
     lines = desk.shown.splitlines()
     assert max(len(line) + 2 * line.count("世") for line in lines) <= width
@@ -269,7 +273,7 @@ def test_requests_in_one_namespace_are_grouped_for_approval(listed):
     assert "approve 00000000 00000001\n" in listed(FakeReviewKubectl(*claims).mark_all_harmless())
 
 
-def test_change_to_a_protected_environment_is_never_grouped(listed):
+def test_change_to_a_protected_environment_is_never_grouped_for_batch_approval(listed):
     setting = Target(
         "kube-countersign.dev", "v1alpha1", "protectedenvironments", "default", uid="7"
     )
@@ -281,7 +285,7 @@ def test_change_to_a_protected_environment_is_never_grouped(listed):
     )
 
 
-def test_confirming_key_registrations_can_be_approved_in_one_batch():
+def test_requests_to_register_self_confirmation_keys_can_be_approved_in_one_batch():
     """This applies to keys with which humans confirm their own changes. A key that approves other
     people's changes is reviewed separately.
     """
@@ -292,8 +296,8 @@ def test_confirming_key_registrations_can_be_approved_in_one_batch():
 
     def can_be_batched(*lines, operation="CREATE"):
         target = {"group": "kube-countersign.dev", "resource": "reviewers", "name": "dave"}
-        return is_batchable(
-            read_request(
+        return can_be_approved_in_batch(
+            parse_change_request_view(
                 {"spec": {"operation": operation, "target": target, "change": {"lines": lines}}}
             )
         )

@@ -167,7 +167,7 @@ class TestShow:
         )
 
     @pytest.mark.parametrize("command", [["log", "show"], ["report", "--log"]])
-    def test_incomplete_records_are_counted(self, tmp_path, capsys, command):
+    def test_incomplete_decision_log_records_are_counted(self, tmp_path, capsys, command):
         assert (
             main(
                 [
@@ -229,7 +229,7 @@ class TestShow:
         )
         assert "Refuse  Pending" in shown
 
-    def test_since_omits_older_records(self, tmp_path, capsys):
+    def test_since_flag_omits_older_log_records(self, tmp_path, capsys):
         now = datetime.now(UTC)
         file = write_log_file(
             tmp_path,
@@ -249,7 +249,9 @@ class TestShow:
 
 
 class TestAgainstWitnesses:
-    def test_verify_against_witnesses_detects_a_truncated_log(self, tmp_path, capsys):
+    def test_verify_detects_a_truncated_log_from_the_hashes_in_change_request_annotations(
+        self, tmp_path, capsys
+    ):
         witnesses = tmp_path / "w.json"
         last = json.loads(build_log_lines()[-1])
         position = f"webhook-a/p1:3:{last['hash']}"
@@ -273,7 +275,7 @@ class TestAgainstWitnesses:
         assert "Line 3 of the witnesses names record 3" in said
         assert "the last record of that process is 1: the end of the log is missing." in said
 
-    def test_verify_reads_witnesses_from_the_cluster(self, tmp_path, monkeypatch):
+    def test_verify_reads_the_expected_log_hashes_from_the_cluster(self, tmp_path, monkeypatch):
         found = build_log_lines()
         position = f"webhook-a/p1:3:{json.loads(found[3])['hash']}"
         install_kubectl_script(
@@ -287,7 +289,9 @@ class TestAgainstWitnesses:
         )
         assert verify_command(["--against", "cluster", write_log_file(tmp_path, found[:3])]) == 1
 
-    def test_verify_against_fails_without_witnesses(self, tmp_path, monkeypatch, capsys):
+    def test_verify_with_the_against_flag_fails_if_it_finds_no_log_hashes_to_compare(
+        self, tmp_path, monkeypatch, capsys
+    ):
         monkeypatch.chdir(tmp_path)
         Path("w.yaml").write_text("a: b")
         assert (

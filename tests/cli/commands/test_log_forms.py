@@ -15,7 +15,7 @@ import pytest
 from countersign.cli.commands.log import log_command
 from countersign.cli.commands.report import report_command
 from countersign.decision_log import files
-from countersign.decision_log.record import ChainHead, build_start_record
+from countersign.decision_log.record import ChainHead, build_process_start_record
 from countersign.kube.times import render_time_microseconds
 
 NOW = datetime.now(UTC).replace(microsecond=120_000)
@@ -41,7 +41,7 @@ def build_decision(number):
 
 def build_log_lines():
     line, link = ChainHead("webhook-a", "p1").append(
-        build_start_record(now=NOW - timedelta(minutes=10), version="0.1.0")
+        build_process_start_record(now=NOW - timedelta(minutes=10), version="0.1.0")
     )
     found = [line]
     for number in range(1, 7):

@@ -88,7 +88,7 @@ def test_repeated_protect_changes_only_the_given_options():
     }
 
 
-def test_protect_does_not_change_an_environment_for_other_namespaces():
+def test_protect_does_not_overwrite_an_environment_that_covers_other_namespaces():
     other = build_environment_manifest("payments", 1)
     other["spec"]["namespaces"] = {"selector": {"matchLabels": {"tier": "production"}}}
     with pytest.raises(
@@ -98,10 +98,12 @@ def test_protect_does_not_change_an_environment_for_other_namespaces():
         get_existing_environment(FakeKubectl(PAYMENTS, other), "payments")
 
 
-def test_confirm_option_defaults_to_one_required_approval():
-    assert build_environment_manifest("shop", confirm=True)["spec"]["approvals"] == {"required": 1}
+def test_protect_with_the_confirm_flag_defaults_to_one_required_approval():
+    assert build_environment_manifest("shop", allow_self_confirmation=True)["spec"][
+        "approvals"
+    ] == {"required": 1}
     assert build_environment_manifest(
-        "shop", confirm=True, old=build_environment_manifest("shop", 3)
+        "shop", allow_self_confirmation=True, old=build_environment_manifest("shop", 3)
     )["spec"]["approvals"] == {"required": 3}
 
 
@@ -251,12 +253,12 @@ def test_empty_or_unsupported_selector_is_rejected(selector):
         parse_label_selector(selector)
 
 
-def test_confirm_option_is_valid_only_if_humans_require_approval(capsys):
-    made = build_environment_manifest("shop", confirm=True)["spec"]
+def test_protect_accepts_the_confirm_flag_only_if_humans_require_approval(capsys):
+    made = build_environment_manifest("shop", allow_self_confirmation=True)["spec"]
     assert (made["protectFrom"], made["peopleConfirm"]) == ("People", True)
     assert (
         build_environment_manifest(
-            "shop", old={"spec": {**made, "protectFrom": "Everyone"}}, confirm=True
+            "shop", old={"spec": {**made, "protectFrom": "Everyone"}}, allow_self_confirmation=True
         )["spec"]["protectFrom"]
         == "Everyone"
     )
@@ -266,7 +268,9 @@ def test_confirm_option_is_valid_only_if_humans_require_approval(capsys):
 
 
 @pytest.mark.parametrize(("flags", "is_named"), [([], True), (["--required=2"], False)])
-def test_the_default_number_of_approvals_is_named(monkeypatch, capsys, flags, is_named):
+def test_protect_tells_the_user_when_it_uses_the_default_number_of_approvals(
+    monkeypatch, capsys, flags, is_named
+):
     cluster = FakeKubectl(PAYMENTS, *map(build_reviewer, ("alice", "bob", "carol")))
     for module in ("commands.protect", "apply"):
         monkeypatch.setattr(f"countersign.cli.{module}.build_kubectl", lambda _: cluster)

@@ -12,7 +12,7 @@ import yaml
 from countersign.cli.commands.report import (
     ReportRow,
     build_report_rows,
-    parse_reported_change,
+    convert_request_to_reported_change,
     read_changes_from_log,
     report_command,
 )
@@ -71,7 +71,7 @@ def test_report_counts_outcomes_and_wait_times_from_change_requests():
         build_change_request("12:00", "Rejected"),
         build_change_request("13:00", "Pending", "13:30"),
     ]
-    assert build_report_rows(map(parse_reported_change, requests)) == [ROW]
+    assert build_report_rows(map(convert_request_to_reported_change, requests)) == [ROW]
 
 
 def test_report_counts_outcomes_and_wait_times_from_the_decision_log():
@@ -112,7 +112,7 @@ def test_report_dates_a_change_by_its_first_request():
         assert [row.requested for row in build_report_rows(read_changes_from_log(records))] == [2]
 
 
-def test_approval_older_than_the_first_request_record_gives_no_wait_time():
+def test_report_has_no_wait_time_if_the_approval_is_older_than_the_first_logged_request():
     """This happens if the log was rotated in between."""
     [case] = read_changes_from_log(
         [build_approval_record("09:00", "a"), build_record("10:00", "Approved", "a")]

@@ -315,7 +315,7 @@ def test_missing_temporary_directory_error_suggests_setting_tmpdir(monkeypatch):
         )
 
 
-def test_run_new_shows_the_agent_and_asks_before_creating_it():
+def test_run_with_the_new_flag_shows_the_agent_and_asks_before_creating_it():
     fake = build_cluster()
     assert (
         run_agent(
@@ -330,7 +330,7 @@ def test_run_new_shows_the_agent_and_asks_before_creating_it():
     )
     made = [document for _, document in fake.written]
     assert made == build_agent_manifests(
-        "kiro", ["alice@example.com"], new_namespace=True, only_in=["shop"]
+        "kiro", ["alice@example.com"], create_namespace=True, allowed_namespaces=["shop"]
     )
     for shown in (
         "kind: ServiceAccount",
@@ -341,8 +341,8 @@ def test_run_new_shows_the_agent_and_asks_before_creating_it():
         assert shown in fake.shown
 
 
-def test_run_new_completes_a_partially_created_agent():
-    everything = build_agent_manifests("kiro", ["alice@example.com"], new_namespace=True)
+def test_run_with_the_new_flag_completes_a_partially_created_agent():
+    everything = build_agent_manifests("kiro", ["alice@example.com"], create_namespace=True)
     fake = build_cluster(*everything[:-1])
     assert (
         run_agent(
@@ -353,7 +353,7 @@ def test_run_new_completes_a_partially_created_agent():
     assert [document for _, document in fake.written] == everything[-1:]
 
 
-def test_run_new_grants_nothing_to_another_agent_with_the_same_name():
+def test_run_with_the_new_flag_grants_nothing_to_another_agent_with_the_same_name():
     [*_, theirs, _] = build_agent_manifests("kiro", ["carol@example.com"], namespace="theirs")
     fake = build_cluster(theirs)
     with pytest.raises(CountersignError, match="Remove --new"):
@@ -386,7 +386,7 @@ def set_up_group_identity(home, *groups):
     (home / "whoami.json").write_text(json.dumps(whoami))
 
 
-def test_agent_identified_by_group_reuses_the_contexts_credentials(home):
+def test_agent_identified_by_group_reuses_the_kubeconfig_contexts_credentials(home):
     """The agent then has its user's permissions, so Helm works."""
     set_up_group_identity(home, "via-agent")
     status, _, err = wait_for_exit(
@@ -411,7 +411,7 @@ def test_run_fails_if_the_users_credentials_lack_the_agent_group(home):
     assert not (home / "started").exists()
 
 
-def test_group_credentials_are_verified_in_the_agents_environment(home):
+def test_agent_group_credentials_are_verified_with_the_agents_environment_variables(home):
     """The check runs without the removed environment variables, because a cloud's credential plugin
     may need one of them.
     """

@@ -15,7 +15,7 @@ from tests.support.signing_desk import PAYMENTS, FakeReviewKubectl, build_namesp
 REASON = "kube-countersign.dev/reason"
 
 
-def test_show_prints_the_requests_facts_and_the_statement_to_sign():
+def test_show_prints_the_requests_details_and_the_text_to_sign():
     desk = FakeReviewKubectl(build_change_request(), build_namespace_deletion_request("old", 1))
     desk.set_status(
         PAYMENTS,
@@ -99,7 +99,7 @@ def test_show_prints_the_changed_fields_of_a_request():
     assert "Deletes" not in desk.shown
 
 
-def test_show_reports_lost_protection_even_if_the_diff_is_truncated():
+def test_show_reports_that_a_change_removes_protection_even_if_the_diff_is_truncated():
     before = {"metadata": {"labels": {"tier": "prod"}}}
     after = {"metadata": {"labels": {f"a{number:02}": "tidy" for number in range(20)}}}
     change = Change(f"sha256:{'1' * 64}", f"sha256:{'2' * 64}", format_change_lines(before, after))
@@ -117,7 +117,7 @@ def test_show_reports_lost_protection_even_if_the_diff_is_truncated():
     ]
 
 
-def test_a_withdrawn_request_is_not_called_expired():
+def test_show_does_not_describe_a_withdrawn_request_as_expired():
     desk = FakeReviewKubectl(build_change_request())
     document = desk.objects["changerequests", "", PAYMENTS]
     document["metadata"]["annotations"] = {"kube-countersign.dev/withdrawn-by": "alice"}
@@ -144,7 +144,7 @@ def test_output_is_the_object_for_one_name_and_a_list_for_several(capsys, output
         f"ok {'世' * 60} Deletes nothing",
     ],
 )
-def test_requesters_reason_cannot_imitate_a_fact_line(reason, monkeypatch):
+def test_requesters_reason_text_cannot_imitate_a_line_of_shows_own_output(reason, monkeypatch):
     monkeypatch.setenv("COLUMNS", "60")
     desk = FakeReviewKubectl(build_change_request())
     desk.objects["changerequests", "", PAYMENTS]["metadata"]["annotations"] = {REASON: reason}

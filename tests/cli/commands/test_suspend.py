@@ -13,7 +13,7 @@ from countersign.cli.commands.doctor_setup import FindingState
 from countersign.cli.commands.resume import resume_agents
 from countersign.cli.commands.suspend import suspend_agents, suspend_command
 from countersign.cli.kubectl import KubectlError
-from countersign.cli.suspended_agents import build_active_agent_warnings, check_suspensions
+from countersign.cli.suspended_agents import build_unsuspended_agent_warnings, check_suspensions
 from countersign.cli.terminal import Terminal
 from countersign.kube.errors import CountersignError
 from tests.support.world import InMemoryCluster, ManualClock
@@ -126,7 +126,7 @@ def test_suspend_without_operator_suggests_deleting_the_agents_own_bindings(clus
     assert "reads" not in cluster.shown
 
 
-def test_suspend_succeeds_only_after_a_dry_run_proves_it(cluster):
+def test_suspend_succeeds_only_after_a_dry_run_proves_that_the_agent_is_blocked(cluster):
     cluster.loads = False
     assert cluster.run(suspend_agents, "kiro") == 1
     assert "a dry run could not verify it within 30 s" in cluster.shown
@@ -188,12 +188,12 @@ def test_resume_waits_for_the_operator(cluster):
 
 def test_undo_suggests_suspend_only_for_an_active_agent(cluster):
     for by in ("kiro", "Kiro", "system:serviceaccount:agents:kiro"):
-        assert build_active_agent_warnings(cluster, by)[0].endswith(" suspend kiro")
-    assert build_active_agent_warnings(cluster, "dora@example.com") == []
+        assert build_unsuspended_agent_warnings(cluster, by)[0].endswith(" suspend kiro")
+    assert build_unsuspended_agent_warnings(cluster, "dora@example.com") == []
     cluster.run(suspend_agents, "kiro")
-    assert build_active_agent_warnings(cluster, "kiro") == []
+    assert build_unsuspended_agent_warnings(cluster, "kiro") == []
     assert cluster.run(resume_agents) == 0
-    assert "still active" in build_active_agent_warnings(cluster, "kiro")[0]
+    assert "still active" in build_unsuspended_agent_warnings(cluster, "kiro")[0]
 
 
 def test_doctor_fails_until_the_operator_confirms_the_current_suspension(cluster):

@@ -52,7 +52,9 @@ def test_only_deployments_in_countersigns_own_namespace_are_shown(capsys):
 
 
 @pytest.mark.parametrize(("output", "load"), [("json", json.loads), ("yaml", yaml.safe_load)])
-def test_a_reviewer_gets_the_version_without_the_images(cluster, capsys, output, load):
+def test_reviewer_who_cannot_list_deployments_sees_the_versions_but_not_the_images(
+    cluster, capsys, output, load
+):
     selector = "--selector=app.kubernetes.io/part-of=countersign"
     cluster.answers["get", "deployments.apps", "--all-namespaces", selector] = FORBIDDEN
     assert main(["version", "-o", output]) == 0

@@ -8,7 +8,12 @@ import pytest
 
 from countersign.api.outcomes import ReviewerVerdict
 from countersign.cli.commands import wait as module
-from countersign.cli.commands.wait import EXIT_EXPIRED, EXIT_REJECTED, wait_and_run, wait_command
+from countersign.cli.commands.wait import (
+    EXIT_EXPIRED,
+    EXIT_REJECTED,
+    wait_command,
+    wait_for_approval_and_run,
+)
 from countersign.cli.kubectl import KubectlError
 from countersign.cli.terminal import Terminal
 from countersign.kube.errors import CountersignError
@@ -44,13 +49,13 @@ class WaitingAgent:
     def wait(self, *names, progress=False, command=True, status=7):
         script = f"echo sent >> {self.sent}; exit {status}"
         sent = ["sh", "-c", script] if command else []
-        return wait_and_run(
+        return wait_for_approval_and_run(
             self.desk,
             names or (PAYMENTS,),
             sent,
             Terminal(self.told),
             ManualClock(self.world),
-            progress=progress,
+            show_progress=progress,
         )
 
     def decide(self, verdict=ReviewerVerdict.APPROVE, request=PAYMENTS):
@@ -129,7 +134,9 @@ def _replace_request_uid(agent, monkeypatch):
     monkeypatch.setattr(agent.desk, "run_json", replaced)
 
 
-def test_successful_command_runs_once_per_change_request_uid(agent, monkeypatch):
+def test_wait_does_not_rerun_a_successful_command_for_the_same_change_request_uid(
+    agent, monkeypatch
+):
     agent.decide()
     assert [agent.wait(status=0), agent.wait(status=0), agent.times_sent] == [0, 1, 1]
     assert "already succeeded for this change request" in agent.told.getvalue()
@@ -206,13 +213,13 @@ def test_wait_prints_each_progress_message_once(agent):
 
 def test_wait_reports_a_nonexistent_program_before_waiting(agent):
     with pytest.raises(CountersignError, match="There is no program 'COMMAND'"):
-        wait_and_run(
+        wait_for_approval_and_run(
             agent.desk,
             [PAYMENTS],
             ["COMMAND"],
             Terminal(agent.told),
             ManualClock(agent.world),
-            progress=False,
+            show_progress=False,
         )
 
 

@@ -55,7 +55,7 @@ def cluster(monkeypatch):
 
 
 @pytest.mark.parametrize("typed", [SHOP, f"changerequest/{SHOP}", "3f9a1c2e", "3f9a", "shop"])
-def test_a_unique_part_of_the_name_is_enough(cluster, capsys, typed):
+def test_withdraw_accepts_a_unique_part_of_the_requests_name(cluster, capsys, typed):
     assert main(["withdraw", typed]) == 0
     assert (cluster.annotated, capsys.readouterr().out) == ([(SHOP,)], f"{SHOP} is withdrawn.\n")
 
@@ -90,7 +90,7 @@ def test_an_empty_name_does_not_match_the_only_request(cluster, typed):
         ("Expired", SPONSOR, 0, f"was already withdrawn by {SPONSOR}"),
     ],
 )
-def test_a_request_that_is_not_pending_stays_unchanged(
+def test_withdraw_does_not_change_a_request_that_is_not_pending(
     cluster, capsys, outcome, withdrawn_by, status, message
 ):
     cluster.add(SHOP, outcome, withdrawn_by)
@@ -98,20 +98,20 @@ def test_a_request_that_is_not_pending_stays_unchanged(
     assert (cluster.annotated, message in "".join(capsys.readouterr())) == ([], True)
 
 
-def test_an_agent_is_told_about_the_follow_up_denials(cluster, capsys):
+def test_agent_that_withdraws_a_request_is_told_not_to_delete_for_an_hour(cluster, capsys):
     cluster.username = AGENT
     assert main(["withdraw", "shop"]) == 0
     assert "For one hour, the agent should not delete" in capsys.readouterr().out
 
 
-def test_a_sponsor_takes_over_the_agents_withdrawal(cluster, capsys):
+def test_sponsor_lifts_the_agents_deletion_block_by_also_withdrawing_the_request(cluster, capsys):
     cluster.add(SHOP, "Expired", AGENT)
     assert main(["withdraw", "shop"]) == 0
     assert cluster.annotated == [(SHOP, "--overwrite")]
     assert "no longer causes follow-up denials" in capsys.readouterr().out
 
 
-def test_a_denied_takeover_is_reported_without_failing(cluster, capsys):
+def test_withdraw_only_warns_if_the_sponsor_cannot_lift_the_agents_deletion_block(cluster, capsys):
     cluster.add(SHOP, "Expired", AGENT)
     cluster.denial = KubectlError("denied by a policy")
     assert main(["withdraw", "shop"]) == 0

@@ -11,7 +11,10 @@ from hypothesis import strategies as st
 
 from countersign.decision.identify import subject_matches_user
 from countersign.decision.request import UserInfo
-from countersign.features.authorizer.access_review import decode_access_review, encode_access_review
+from countersign.features.authorizer.access_review import (
+    decode_subject_access_review,
+    encode_subject_access_review_response,
+)
 from countersign.features.authorizer.rule import (
     DenyOpinion,
     NoOpinion,
@@ -21,7 +24,7 @@ from countersign.features.authorizer.rule import (
 )
 from countersign.http.admission_review import InvalidReviewError
 from countersign.policies.matching import ACCESS_REVIEW_REQUESTER
-from countersign.policies.shards import assign_to_shards
+from countersign.policies.shards import split_identities_into_cel_shards
 from countersign.rbac.bypasses import AuthorizerReason
 from tests.decision._subject_cases import MATCHES
 from tests.features.authorizer._access_cases import DENIED, KIRO, ORDINARY
@@ -58,7 +61,7 @@ def build_review_body(**spec):
 
 
 def test_access_review_from_the_api_server_is_decoded():
-    assert decode_access_review(build_review_body()) == (
+    assert decode_subject_access_review(build_review_body()) == (
         UserInfo(
             "system:serviceaccount:agents:kiro",
             "the-uid",
@@ -71,7 +74,7 @@ def test_access_review_from_the_api_server_is_decoded():
 
 def test_omitted_access_review_fields_decode_as_empty():
     spec = {"user": "kiro", "resourceAttributes": {"verb": "impersonate", "resource": "users"}}
-    assert decode_access_review(json.dumps({**REVIEW, "spec": spec}).encode()) == (
+    assert decode_subject_access_review(json.dumps({**REVIEW, "spec": spec}).encode()) == (
         UserInfo("kiro"),
         ResourceAttributes("impersonate", "", "users"),
     )
@@ -81,7 +84,7 @@ def test_non_resource_request_decodes_without_a_resource():
     asked = build_review_body(
         resourceAttributes=None, nonResourceAttributes={"path": "/metrics", "verb": "get"}
     )
-    assert decode_access_review(asked)[1] == ResourceAttributes("get")
+    assert decode_subject_access_review(asked)[1] == ResourceAttributes("get")
     assert (
         evaluate(
             CONDITION,
@@ -123,7 +126,7 @@ BAD = {
 def test_malformed_access_review_gets_a_400_with_a_readable_message(what):
     body, words = BAD[what]
     with pytest.raises(InvalidReviewError) as refused:
-        decode_access_review(body)
+        decode_subject_access_review(body)
     assert refused.value.status == 400
     assert re.search(words, str(refused.value))
     assert re.fullmatch(r"[A-Z][^\n]*\.", str(refused.value))
@@ -131,7 +134,9 @@ def test_malformed_access_review_gets_a_400_with_a_readable_message(what):
 
 def test_denial_is_encoded_with_its_reason():
     assert json.loads(
-        encode_access_review(DenyOpinion(AuthorizerReason.IMPERSONATION, 'it says "no"'))
+        encode_subject_access_review_response(
+            DenyOpinion(AuthorizerReason.IMPERSONATION, 'it says "no"')
+        )
     ) == {
         "apiVersion": "authorization.k8s.io/v1",
         "kind": "SubjectAccessReview",
@@ -141,7 +146,9 @@ def test_denial_is_encoded_with_its_reason():
 
 @pytest.mark.parametrize("ground", [AuthorizerReason.ORDINARY, AuthorizerReason.NO_AGENT])
 def test_no_opinion_is_encoded_as_neither_allowed_nor_denied(ground):
-    assert json.loads(encode_access_review(NoOpinion(ground)))["status"] == {"allowed": False}
+    assert json.loads(encode_subject_access_review_response(NoOpinion(ground)))["status"] == {
+        "allowed": False
+    }
 
 
 # --- the CEL match condition ---
@@ -157,7 +164,7 @@ def build_cel_request(access):
     return {"user": "x", "resourceAttributes": {name: getattr(access, name) for name in names}}
 
 
-def test_match_condition_selects_deniable_requests_and_skips_ordinary_ones():
+def test_match_condition_selects_requests_the_authorizer_may_deny_and_skips_ordinary_ones():
     for _, access in DENIED:
         assert evaluate(CONDITION, request=build_cel_request(access)) is True, access
     for ordinary in ORDINARY:
@@ -219,7 +226,9 @@ def test_match_condition_quotes_our_namespace_as_a_literal(where):
     ("subject", "who", "expected"), [pytest.param(*row[1:], id=row[0]) for row in MATCHES]
 )
 def test_match_condition_recognises_agents_in_a_subject_access_review(subject, who, expected):
-    [shard] = assign_to_shards([build_identity("kiro", subject)], ACCESS_REVIEW_REQUESTER).shards
+    [shard] = split_identities_into_cel_shards(
+        [build_identity("kiro", subject)], ACCESS_REVIEW_REQUESTER
+    ).shards
     request = {
         "user": who.username,
         "groups": sorted(who.groups),

@@ -7,10 +7,10 @@ import json
 import pytest
 
 from countersign.decision_log.record import verify_log
-from countersign.features.authorizer.access_review import decode_access_review
+from countersign.features.authorizer.access_review import decode_subject_access_review
 from countersign.features.authorizer.rule import DenyOpinion, NoOpinion, ResourceAttributes
 from countersign.kube.errors import CannotDecideError
-from countersign.rbac.access_review import build_access_review
+from countersign.rbac.access_review import build_subject_access_review
 from countersign.rbac.bypasses import AuthorizerReason
 from countersign.rbac.evaluate import RbacRequest
 from tests.support.metrics import read_metric_samples
@@ -111,9 +111,11 @@ def test_no_opinion_is_counted_but_not_recorded(replica, access):
     assert list_denial_records(replica) == []
 
 
-def test_operators_own_queries_are_answered_but_not_recorded_as_attempts(replica):
-    review = build_access_review(build_user_info(KIRO), RbacRequest("impersonate", "", "users"))
-    asked, access = decode_access_review(json.dumps(review).encode())
+def test_operators_own_access_reviews_are_answered_but_not_logged_as_agent_attempts(replica):
+    review = build_subject_access_review(
+        build_user_info(KIRO), RbacRequest("impersonate", "", "users")
+    )
+    asked, access = decode_subject_access_review(json.dumps(review).encode())
     assert isinstance(replica.authorizing.authorize(asked, access), DenyOpinion)
     assert list_denial_records(replica) == []
     assert (
@@ -130,7 +132,7 @@ def test_authorizer_returns_an_error_until_identities_are_synced(replica, access
     assert read_opinion_counters(replica) == {}
 
 
-def test_denial_that_cannot_be_recorded_is_an_error(replica):
+def test_authorizer_returns_an_error_if_it_cannot_log_a_denial(replica):
     replica.log.broken = True
     with pytest.raises(CannotDecideError, match="could not be recorded"):
         replica.authorizing.authorize(build_user_info(KIRO), AS_ALICE)

@@ -98,7 +98,7 @@ def matches_conditions(webhook, user, verb):
     )
 
 
-def test_match_conditions_select_only_deniable_requests_of_agents():
+def test_match_conditions_select_only_agent_requests_that_the_authorizer_may_deny():
     [ours] = list_webhook_authorizers(build_identity("kiro"))
     assert matches_conditions(ours, "system:serviceaccount:agents:kiro", "impersonate")
     assert not matches_conditions(ours, "system:serviceaccount:agents:kiro", "get")

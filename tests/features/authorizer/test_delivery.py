@@ -73,7 +73,7 @@ def host(tmp_path):
     return made
 
 
-def test_script_copies_the_operators_files_unchanged(host):
+def test_delivery_script_copies_the_generated_authorizer_config_files_unchanged(host):
     for name in (CONFIGURATION_FILE, KUBECONFIG_FILE):
         assert (host.folder / name).read_bytes() == (host.cluster / name).read_bytes()
     again = host.timer()

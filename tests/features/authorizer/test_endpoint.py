@@ -52,7 +52,9 @@ def test_authorize_endpoint_returns_a_denial_or_no_opinion(served):
     ("user", "cause", "words"),
     [("unable", "unable", "not synced yet"), ("broken", "error", "an internal error")],
 )
-def test_undecidable_review_gets_a_503_that_is_not_retried(served, user, cause, words):
+def test_access_review_that_cannot_be_decided_gets_a_503_so_the_api_server_does_not_retry(
+    served, user, cause, words
+):
     """The API server sends a request five times over four seconds after a 500, but does not retry a
     503.
     """
@@ -64,7 +66,7 @@ def test_undecidable_review_gets_a_503_that_is_not_retried(served, user, cause, 
 
 
 @pytest.mark.parametrize("body", [b"", b"{}", build_admission_review(), build_access_review("")])
-def test_malformed_review_gets_a_400_and_is_counted(served, body):
+def test_malformed_access_review_gets_a_400_and_is_counted_in_the_metrics(served, body):
     before = read_counter(served, 'unreadable_total{code="400"}')
     assert served.send_http_request("POST", "/authorize", body)[0] == 400
     assert read_counter(served, 'unreadable_total{code="400"}') == before + 1

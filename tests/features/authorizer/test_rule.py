@@ -51,7 +51,7 @@ def test_secret_denial_names_the_restricted_namespaces():
 
 
 @pytest.mark.parametrize("access", ORDINARY, ids=format_access)
-def test_agents_ordinary_work_gets_no_opinion(access):
+def test_authorizer_returns_no_opinion_for_an_agents_ordinary_requests(access):
     assert authorize(access, KIRO, OURS) == NoOpinion(AuthorizerReason.ORDINARY)
 
 

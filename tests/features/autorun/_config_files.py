@@ -21,4 +21,4 @@ def plan_autorun(*tools):
 
 
 def get_coverage_report():
-    return " ".join(each.message for each in coverage.check_tool_coverage())
+    return " ".join(each.message for each in coverage.check_coding_tools_use_agent_identity())

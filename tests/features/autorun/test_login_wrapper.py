@@ -22,7 +22,7 @@ def log_in(home, monkeypatch):
 
     def log_in(variables, old=("/bin/echo", "hers"), script=None):
         source = AgentContext("prod;x", {"cluster": {"server": "https://one"}}, "", {})
-        entry = login_wrapper.build_wrapper_user(
+        entry = login_wrapper.build_wrapper_kubeconfig_user(
             "sso",
             {"exec": {"command": old[0], "args": list(old[1:])}},
             source,
@@ -110,7 +110,7 @@ def test_wrapper_script_is_found_at_its_mount_path_in_a_container(log_in, tmp_pa
     ],
 )
 def test_unsupported_kubeconfig_users_are_not_wrapped(user, why):
-    assert why in login_wrapper.explain_why_unwrappable(user)
+    assert why in login_wrapper.explain_why_user_cannot_be_wrapped(user)
 
 
 def test_wrapping_fails_if_kuberc_restricts_credential_plugins(home):
@@ -121,8 +121,10 @@ def test_wrapping_fails_if_kuberc_restricts_credential_plugins(home):
 
 
 def test_wrapper_script_of_another_version_is_reported(log_in):
-    assert not list(login_wrapper.find_wrapper_problems(AutorunRecord(wrapped=["prod"])))
+    assert not list(
+        login_wrapper.find_exec_plugin_wrapper_problems(AutorunRecord(wrapped=["prod"]))
+    )
     (get_autorun_dir() / SCRIPT).write_text("is_agent() { false; }")
     assert "another version" in next(
-        login_wrapper.find_wrapper_problems(AutorunRecord(wrapped=["prod"]))
+        login_wrapper.find_exec_plugin_wrapper_problems(AutorunRecord(wrapped=["prod"]))
     )

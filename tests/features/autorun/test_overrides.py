@@ -6,7 +6,7 @@ import pytest
 
 from countersign.cli.kubectl import KubectlError
 from countersign.features.autorun import tool_identities
-from countersign.features.autorun.dependencies import check_files_are_permanent
+from countersign.features.autorun.dependencies import check_files_are_not_temporary
 from countersign.features.autorun.paths import KUBECONFIG, get_autorun_dir
 from countersign.features.autorun.tools import CLAUDE, CODEX, GEMINI
 from countersign.kube.errors import CountersignError
@@ -34,7 +34,9 @@ def build_mcp_settings(server):
         ({"command": "k", "args": ["--kubeconfig", "OURS"]}, True),
     ],
 )
-def test_mcp_server_with_its_own_credentials_makes_the_tool_not_covered(home, server, is_covered):
+def test_coding_tool_is_reported_as_unprotected_if_an_mcp_server_has_its_own_credentials(
+    home, server, is_covered
+):
     write_file(
         home / ".claude.json",
         build_mcp_settings(server).replace("OURS", str(get_autorun_dir() / KUBECONFIG)),
@@ -74,7 +76,7 @@ def test_credential_override_is_found_in_every_settings_file(home, tool, file, w
     assert f"~/{file}" in get_coverage_report()
 
 
-def test_tool_with_failing_agent_credentials_is_not_reported_as_covered(monkeypatch):
+def test_coding_tool_is_not_reported_as_protected_if_its_agent_credentials_fail(monkeypatch):
     def raise_credential_error(_):
         raise KubectlError(
             "exec failed", "No login for kiro. Ask the person to log in.\nexec failed"
@@ -99,7 +101,7 @@ def test_autorun_does_not_shadow_the_users_env_file_for_gemini(home):
     assert "hide" not in get_coverage_report()
 
 
-def test_env_file_created_later_and_shadowed_by_ours_is_reported(home):
+def test_users_env_file_created_later_is_reported_if_autoruns_env_file_shadows_it(home):
     plan_autorun(GEMINI).apply_changes()
     write_file(home / ".env", "GEMINI_API_KEY=k\n")
     assert "hides ~/.env" in get_coverage_report()
@@ -107,11 +109,11 @@ def test_env_file_created_later_and_shadowed_by_ours_is_reported(home):
 
 def test_autorun_detects_a_plugin_or_kubeconfig_in_a_temporary_location(home, tmp_path):
     plugin, config = f"{home}/.local/bin/kubectl-countersign", f"{home}/.kube/config"
-    assert check_files_are_permanent(plugin, [config]) == []
-    assert "temporary folder" in check_files_are_permanent(plugin, [f"{tmp_path}/config"])[0]
+    assert check_files_are_not_temporary(plugin, [config]) == []
+    assert "temporary folder" in check_files_are_not_temporary(plugin, [f"{tmp_path}/config"])[0]
     with pytest.raises(CountersignError, match="Install the plugin"):
-        check_files_are_permanent(
+        check_files_are_not_temporary(
             f"{home}/.cache/uv/archive-v0/x/bin/kubectl-countersign", [config]
         )
     with pytest.raises(CountersignError, match="--kubeconfig"):
-        check_files_are_permanent(plugin, [f"{tmp_path}/kubie-configAb12.yaml"])
+        check_files_are_not_temporary(plugin, [f"{tmp_path}/kubie-configAb12.yaml"])

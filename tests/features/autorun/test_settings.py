@@ -64,7 +64,9 @@ def test_existing_setting_is_replaced_in_place(name, text):
     st.dictionaries(st.text('a/*",}\\'), st.text('a/*",]\\\n'), min_size=1),
     st.sampled_from([None, 2, "\t"]),
 )
-def test_strict_json_stays_valid_wherever_the_tool_has_moved_our_setting(others, indent):
+def test_removing_our_setting_keeps_json_valid_wherever_the_coding_tool_has_moved_it(
+    others, indent
+):
     text = json.dumps({**others, "env": others}, indent=indent)
     after = json.loads(ToolSettings(Path("s.json"), text).with_values({("env", "K"): VALUE}).text)
     assert after == {**others, "env": {**others, "K": VALUE}}

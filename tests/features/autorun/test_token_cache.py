@@ -47,7 +47,7 @@ def test_cached_token_is_renewed_before_expiry_and_is_specific_to_one_server():
     assert server.request_cached_token("other", 3, replace(WANTED, server="https://two"))[0] == 4
 
 
-def test_client_that_asks_repeatedly_gets_only_one_new_token():
+def test_client_that_keeps_asking_for_a_token_triggers_only_one_renewal():
     server = FakeTokenServer()
     server.request_cached_token("first")
     assert [server.request_cached_token("second", 60) for _ in range(3)] == [

@@ -63,7 +63,7 @@ def test_autorun_off_keeps_later_edits_even_in_a_custom_config_folder(home, monk
     }
 
 
-def test_autorun_off_works_without_its_record_file(capsys):
+def test_autorun_off_works_without_the_file_that_records_its_earlier_changes(capsys):
     plan_autorun(*TOOLS).apply_changes()
     write_file(get_autorun_dir() / RECORD, "[")
     assert main(OFF) == 1
@@ -109,14 +109,14 @@ def test_codex_gets_the_kubeconfig_for_each_mcp_server_that_it_starts():
         (GEMINI, "", "projects with their own .env"),
     ],
 )
-def test_tool_is_reported_as_covered_only_if_its_settings_are_effective(tool, text, told):
+def test_coding_tool_is_reported_as_protected_only_if_its_settings_take_effect(tool, text, told):
     assert get_coverage_report() == ""
     write_file(tool.file(), text)
     assert f"{tool.name}: not covered" in get_coverage_report()
-    assert not coverage.overrides_run_kubeconfig(tool.program)
+    assert not coverage.tool_overrides_agent_kubeconfig(tool.program)
     plan_autorun(tool).apply_changes()
     assert told in get_coverage_report()
-    assert coverage.overrides_run_kubeconfig(f"/bin/{tool.program}") is (tool is not GEMINI)
+    assert coverage.tool_overrides_agent_kubeconfig(f"/bin/{tool.program}") is (tool is not GEMINI)
     (get_autorun_dir() / KUBECONFIG).unlink()
     assert "cannot authenticate" in get_coverage_report()
 
@@ -158,7 +158,7 @@ def test_coding_tool_cannot_run_autorun_off_and_is_shown_no_workaround(
     assert CLAUDE.file().exists()
 
 
-def test_users_own_claude_env_file_is_kept_and_may_source_ours(home, monkeypatch):
+def test_users_own_claude_env_file_is_kept_and_may_source_autoruns_env_file(home, monkeypatch):
     write_file(home / "variables", ". ~/.kube/countersign/exports.sh\n")
     monkeypatch.setenv("CLAUDE_ENV_FILE", str(home / "variables"))
     plan_autorun(CLAUDE).apply_changes()

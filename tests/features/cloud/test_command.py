@@ -18,10 +18,10 @@ from countersign.__main__ import main
 from countersign.cli.kubectl import KubectlError
 from countersign.cli.terminal import Terminal
 from countersign.features.cloud.aws import resolve_sts_endpoint
-from countersign.features.cloud.checks import find_cloud_account_gaps
+from countersign.features.cloud.checks import find_cloud_account_protection_gaps
 from countersign.features.cloud.command import CloudTokenRefresher, run_with_cloud_credentials
 from countersign.features.cloud.environment import build_cloud_token_variables
-from countersign.features.cloud.intent import derive_command_intent
+from countersign.features.cloud.intent import derive_what_command_will_do
 from countersign.kube.errors import CountersignError
 from tests.agent_rules._cloud_steps import STEPS, build_request, send_to_webhook
 from tests.controlplane import waiting
@@ -153,7 +153,7 @@ def test_cloud_command_gets_the_token_and_no_other_credentials(desk, tmp_path, m
     )
 
 
-def test_new_approval_is_needed_only_if_the_plans_list_of_changes_differs(desk):
+def test_new_approval_is_needed_only_if_the_terraform_plans_list_of_changes_differs(desk):
     assert desk.apply(pytest.fail, "payments/Planner") == desk.apply() == 0
     desk.plan(STEPS | {"a.b": "no-op", "data.c": "read"}, "other values")
     assert desk.apply(pytest.fail) == 0
@@ -262,8 +262,8 @@ def test_token_renewal_survives_an_outage_and_stops_when_approval_expires(desk):
         ("env API_KEY=x terraform destroy", "env API_KEY=HIDDEN terraform destroy"),
     ],
 )
-def test_reviewers_see_the_command_line_when_there_is_no_plan(command, shown):
-    assert derive_command_intent(command.split(), {}).command == shown
+def test_reviewers_see_the_command_line_when_there_is_no_terraform_plan(command, shown):
+    assert derive_what_command_will_do(command.split(), {}).command == shown
 
 
 @pytest.mark.parametrize("name", ["terraform", "tofu"])
@@ -280,7 +280,7 @@ def test_real_terraform_plan_is_summarized_without_secret_values(name, tmp_path)
             json.dumps({"resource": {"terraform_data": resources}})
         )
         subprocess.run([*program, *step], env=environment, check=True, capture_output=True)
-    intent = derive_command_intent([*program, "apply", "plan.out"], environment)
+    intent = derive_what_command_will_do([*program, "apply", "plan.out"], environment)
     assert intent.plan.listed == (
         ("destroy", "terraform_data.gone"),
         ("replace", "terraform_data.anew"),
@@ -356,7 +356,7 @@ def test_doctor_reports_unregistered_or_mismatched_cloud_accounts(desk, annotati
         account = {"metadata": {"namespace": "payments", "name": name, "annotations": notes}}
         return " ".join(
             said
-            for said, _ in find_cloud_account_gaps(
+            for said, _ in find_cloud_account_protection_gaps(
                 [account], desk.story.world.list_objects("protectedenvironments"), []
             )
         )
@@ -387,7 +387,7 @@ def test_approval_covers_only_one_workspace_folder_and_region(desk, monkeypatch)
     assert desk.apply(lambda _: 77) == 77
 
 
-def test_encrypted_plan_is_read_with_the_planner_accounts_token(desk):
+def test_encrypted_terraform_plan_is_read_with_the_token_of_the_account_used_for_planning(desk):
     program = Path(desk.program)
     needs_key = '[ -s "$AWS_WEB_IDENTITY_TOKEN_FILE" ] || { echo "Error: no key" >&2; exit 1; }'
     program.write_text(program.read_text().replace("\n", f"\n{needs_key}\n", 1))

@@ -7,7 +7,7 @@ from zipfile import ZipFile
 
 import pytest
 
-from countersign.features.cloud.intent import derive_command_intent
+from countersign.features.cloud.intent import derive_what_command_will_do
 from countersign.features.cloud.plan_file import (
     read_state_location_from_dir,
     read_state_location_from_plan,
@@ -41,7 +41,7 @@ def test_workspace_backend_and_lineage_are_read_from_a_saved_plan(tmp_path):
 
 
 @pytest.mark.parametrize("tfplan", [b"", TFPLAN[:20], b"\xff" * 9, b"\x0d\x00"])
-def test_plan_in_an_unknown_format_yields_no_state_details(tmp_path, tfplan):
+def test_terraform_plan_in_an_unknown_format_yields_no_workspace_or_backend(tmp_path, tfplan):
     assert read_state_location_from_plan(save_plan(tmp_path / "p", tfplan)) == {}
 
 
@@ -67,22 +67,25 @@ def test_terraform_backend_credentials_are_not_shown(tmp_path):
         ["make", "apply", "PLAN=plan.out"],
     ],
 )
-def test_wrapper_commands_intent_is_bound_to_the_plan_file_in_its_arguments(tmp_path, command):
+def test_approval_of_a_wrapper_command_is_bound_to_the_plan_file_in_its_arguments(
+    tmp_path, command
+):
     save_plan(tmp_path / "plan.out")
-    first = derive_command_intent(command, {})
+    first = derive_what_command_will_do(command, {})
     assert first.scope["plan files"].startswith("plan.out (sha256:")
     save_plan(tmp_path / "plan.out", lineage="another")
-    assert derive_command_intent(command, {}) != first
+    assert derive_what_command_will_do(command, {}) != first
 
 
-def test_intent_notes_that_a_wrapper_may_select_another_workspace():
+def test_reviewers_are_told_that_a_wrapper_command_may_select_another_terraform_workspace():
     environment = {"TF_WORKSPACE": "staging"}
     assert (
-        derive_command_intent(["terraform", "destroy"], environment).scope["workspace"] == "staging"
+        derive_what_command_will_do(["terraform", "destroy"], environment).scope["workspace"]
+        == "staging"
     )
     assert (
         "may select another"
-        in derive_command_intent(["make", "destroy"], environment).scope["workspace"]
+        in derive_what_command_will_do(["make", "destroy"], environment).scope["workspace"]
     )
 
 
@@ -93,11 +96,13 @@ def prepare_real_terraform(name, tmp_path):
     def run(words):
         subprocess.run([program, *words.split()], env=environment, check=True, capture_output=True)
 
-    return run, lambda words: derive_command_intent([program, *words.split()], environment)
+    return run, lambda words: derive_what_command_will_do([program, *words.split()], environment)
 
 
 @pytest.mark.parametrize("name", ["terraform", "tofu"])
-def test_real_plan_names_its_own_state_not_the_one_that_the_folder_now_selects(name, tmp_path):
+def test_terraform_backend_is_read_from_the_saved_plan_not_from_the_working_directory(
+    name, tmp_path
+):
     run, intent = prepare_real_terraform(name, tmp_path)
     (tmp_path / "main.tf").write_text(
         'terraform {\nbackend "local" {}\n}\nresource "terraform_data" "db" {}'
@@ -114,7 +119,7 @@ def test_real_plan_names_its_own_state_not_the_one_that_the_folder_now_selects(n
     assert intent("apply again.out") == staging
 
 
-def test_encrypted_opentofu_plan_is_read_with_the_commands_variables(tmp_path):
+def test_encrypted_opentofu_plan_is_read_with_the_commands_environment_variables(tmp_path):
     run, intent = prepare_real_terraform("tofu", tmp_path)
     (tmp_path / "main.tf").write_text("""
         variable "pass" {}
@@ -133,4 +138,4 @@ def test_encrypted_opentofu_plan_is_read_with_the_commands_variables(tmp_path):
         found = intent(f"apply {flags} plan.out")
         assert found.plan.counts == {"create": 1}
         assert "horse" not in found.annotation
-    assert "plan files" in derive_command_intent(["wrapper", "plan.out"], {}).scope
+    assert "plan files" in derive_what_command_will_do(["wrapper", "plan.out"], {}).scope

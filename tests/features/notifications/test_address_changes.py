@@ -86,7 +86,7 @@ def test_known_addresses_stay_in_use_while_the_files_are_unreadable(notifying, c
     assert notifying.addresses.recipients.entries.keys() == {"bob"}
 
 
-def test_failing_address_counts_in_the_metric_until_it_is_removed(notifying):
+def test_failing_address_counts_in_the_failure_metric_until_it_is_removed(notifying):
     def count_failing_addresses():
         return read_metric_samples(notifying.operator.metrics)[
             "countersign_notification_addresses_failing"
@@ -101,7 +101,9 @@ def test_failing_address_counts_in_the_metric_until_it_is_removed(notifying):
     assert count_failing_addresses() == 0
 
 
-def test_multi_recipient_address_stored_by_older_version_causes_no_notification(notifying):
+def test_address_with_several_recipients_stored_by_an_older_version_is_not_seen_as_changed(
+    notifying,
+):
     mail = "mailto://smtp?to=bob@example.com,carol@example.com"
     notifying.write_addresses(everyone=mail)
     notifying.run()

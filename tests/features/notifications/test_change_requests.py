@@ -150,7 +150,9 @@ def test_request_approved_within_seconds_still_notifies_the_other_reviewers(stor
     )
 
 
-def test_first_configured_address_is_notified_only_of_pending_requests(story, tmp_path):
+def test_newly_configured_address_is_notified_of_pending_requests_but_not_of_finished_ones(
+    story, tmp_path
+):
     notifying = NotificationHarness(story.world, tmp_path, FakeNotificationSender())
     story.add_namespace("shop")
     story.add_namespace("billing")
@@ -167,7 +169,9 @@ def test_first_configured_address_is_notified_only_of_pending_requests(story, tm
     assert not [word for word in ("payments", "shop") if f"delete namespace {word}" in told]
 
 
-def test_reviewer_beyond_the_truncated_eligible_list_is_also_notified(story, notifying):
+def test_reviewer_omitted_from_the_truncated_list_of_eligible_reviewers_is_also_notified(
+    story, notifying
+):
     for number in range(1100):
         story.world.create(
             "reviewers",
@@ -213,7 +217,9 @@ def test_notifier_skips_requests_that_ended_long_ago(story, tmp_path, monkeypatc
     assert notifying.run().keys() == {"a://bob"}
 
 
-def test_failed_status_write_does_not_block_the_notification_of_a_signature(story, notifying):
+def test_failed_status_write_does_not_block_notifying_a_reviewer_of_their_approval(
+    story, notifying
+):
     request = get_change_request_name(story.delete())
     notifying.run()
     assert story.sign(request).allowed
@@ -228,7 +234,7 @@ def test_failed_status_write_does_not_block_the_notification_of_a_signature(stor
     assert "You rejected this" in sent["a://carol"]
 
 
-def test_self_confirmable_request_notifies_only_its_requester_when_left_unconfirmed(
+def test_request_that_its_requester_may_confirm_notifies_only_them_and_only_if_unconfirmed(
     story, notifying
 ):
     key = {"name": "yubikey", "publicKey": SoftwareAuthenticator("ed25519").public_key.strip()}

@@ -47,7 +47,9 @@ def test_pending_request_notification_has_all_a_reviewer_needs_to_act():
         (Losses(), "Deletes: Not counted yet: assume that it cannot be restored."),
     ],
 )
-def test_notification_counts_unnamed_losses_and_never_understates_them(losses, sentence):
+def test_notification_never_understates_how_many_resources_a_deletion_would_destroy(
+    losses, sentence
+):
     assert (
         sentence
         in build_request_notification(
@@ -68,7 +70,7 @@ def test_update_notification_lists_the_changed_lines():
     )
 
 
-def test_notification_lists_lost_namespace_protection_before_other_changes():
+def test_notification_lists_namespaces_that_lose_protection_before_other_changes():
     change = replace(
         REQUEST,
         operation="UPDATE",
@@ -110,7 +112,7 @@ def test_agent_text_cannot_add_lines_to_a_notification():
     assert len(escape_markup("a" * 10_000)) == 500
 
 
-def test_batch_with_one_pending_request_does_not_suggest_a_list():
+def test_combined_notification_with_one_pending_request_does_not_suggest_batch_approval():
     assert (
         "one list"
         not in combine_notifications(
@@ -122,7 +124,7 @@ def test_batch_with_one_pending_request_does_not_suggest_a_list():
     )
 
 
-def test_large_batch_lists_pending_requests_first_and_is_truncated():
+def test_large_combined_notification_lists_pending_requests_first_and_is_truncated():
     flood = combine_notifications(
         [
             Notification("Approved: a", "done"),

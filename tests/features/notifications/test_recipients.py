@@ -33,7 +33,7 @@ def test_read_folder_ignores_the_kubelets_internal_directories(tmp_path):
     assert read_mounted_secret(tmp_path / "none") == {}
 
 
-def test_reviewer_is_notified_at_own_team_and_everyone_addresses():
+def test_reviewer_is_notified_at_personal_address_team_address_and_shared_address():
     assert collect_urls(
         BOOK.find_reviewer_addresses(build_person("bob", teams=("sre", "dba")))
     ) == {

@@ -58,7 +58,9 @@ def write_rbac_file(folder, *more, without="", encoding="utf-8"):
     return str(file)
 
 
-def test_agent_with_a_bypass_is_reported_with_its_binding_and_remedy(tmp_path, capsys):
+def test_agent_that_can_bypass_approval_is_reported_with_its_role_binding_and_a_remedy(
+    tmp_path, capsys
+):
     assert posture_command([write_rbac_file(tmp_path)]) == 1
     said = capsys.readouterr().out
     assert "**These agents can bypass Countersign: kiro.**" in said
@@ -92,7 +94,7 @@ def test_json_output_keeps_its_field_names(tmp_path, capsys):
     }
 
 
-def test_policy_jail_closes_the_write_policies_bypass(tmp_path):
+def test_throttling_flow_schema_stops_policy_write_permission_from_counting_as_a_bypass(tmp_path):
     assert (
         posture_command(
             [
@@ -105,7 +107,9 @@ def test_policy_jail_closes_the_write_policies_bypass(tmp_path):
     )
 
 
-def test_token_permission_in_the_operators_namespace_is_no_bypass(tmp_path, capsys):
+def test_permission_to_create_tokens_in_the_operators_namespace_is_not_reported_as_a_bypass(
+    tmp_path, capsys
+):
     """Agents cannot write in that namespace, so permission to create tokens there is no bypass."""
     minting = build_cluster_role("minting", "create", "", "serviceaccounts/token")
     for namespace, opened in (("guards", False), ("shop", True)):
@@ -144,7 +148,7 @@ def test_invalid_input_file_is_reported_with_the_right_command(tmp_path, capsys,
     assert said in capsys.readouterr().err
 
 
-def test_posture_succeeds_on_a_cluster_without_agents(tmp_path, monkeypatch, capsys):
+def test_posture_command_succeeds_on_a_cluster_without_agents(tmp_path, monkeypatch, capsys):
     install_kubectl_script(
         tmp_path, monkeypatch, f"cat {write_rbac_file(tmp_path, without='AgentIdentity')}"
     )
@@ -155,7 +159,7 @@ def test_posture_succeeds_on_a_cluster_without_agents(tmp_path, monkeypatch, cap
     )
 
 
-def test_posture_reads_the_cluster_when_no_file_is_given(tmp_path, monkeypatch, capsys):
+def test_posture_command_reads_the_cluster_when_no_file_is_given(tmp_path, monkeypatch, capsys):
     install_kubectl_script(
         tmp_path, monkeypatch, f'echo "$@" > {tmp_path}/asked\ncat {write_rbac_file(tmp_path)}'
     )

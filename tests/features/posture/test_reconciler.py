@@ -92,7 +92,7 @@ def cluster():
     return FakePostureCluster()
 
 
-def test_held_condition_is_true_for_an_agent_without_bypasses(cluster):
+def test_status_condition_held_is_true_for_an_agent_that_cannot_bypass_approval(cluster):
     cluster.assess()
     assert cluster.held() == ("True", "NoBypass")
     assert cluster.status()["bypasses"] == []
@@ -102,7 +102,7 @@ def test_held_condition_is_true_for_an_agent_without_bypasses(cluster):
     assert cluster.operator.take_new_events() == []
 
 
-def test_token_permission_makes_held_false_and_emits_an_event_each_time(cluster):
+def test_granting_an_agent_token_creation_sets_condition_held_to_false_and_emits_an_event(cluster):
     for rule, expected in (
         (MINT, ("False", "CanMintTokens")),
         (READ, ("True", "OnlyIndirect")),
@@ -124,7 +124,7 @@ def test_token_permission_makes_held_false_and_emits_an_event_each_time(cluster)
     assert told == [("NotHeld", "kiro", "Warning")] * 2
 
 
-def test_authorizer_denial_closes_a_bypass_and_is_rechecked_promptly(cluster):
+def test_bypass_that_the_authorizer_denies_is_not_reported_and_is_rechecked_promptly(cluster):
     """The authorizer's first answer may still reflect the old permissions."""
     cluster.may(MINT)
     cluster.refused.add("serviceaccounts/token")
@@ -145,7 +145,7 @@ def test_permission_from_another_authorizer_is_reported_as_a_bypass(cluster):
     assert "another authorizer than RBAC" in cluster.status()["bypasses"][0]
 
 
-def test_posture_falls_back_to_rbac_when_access_reviews_fail(cluster):
+def test_agent_permissions_are_computed_from_rbac_when_subject_access_reviews_fail(cluster):
     cluster.may(MINT)
     cluster.broken = True
     cluster.assess()
@@ -162,7 +162,7 @@ def test_authorizers_are_queried_twice_after_a_change_then_once_a_minute(cluster
         assert len(cluster.asked) == times * once, "twice after a change, then once a minute"
 
 
-def test_each_cycle_rechecks_only_a_batch_of_agents(cluster, monkeypatch):
+def test_each_reconcile_rechecks_the_permissions_of_only_a_batch_of_agents(cluster, monkeypatch):
     monkeypatch.setattr(reconciler, "_MAX_RECHECKS_PER_PASS", 2)
     for name in ("a", "b", "c"):
         cluster.story.add_agent(name)
@@ -176,7 +176,7 @@ def test_each_cycle_rechecks_only_a_batch_of_agents(cluster, monkeypatch):
     assert rounds[0] | rounds[1] == {"kiro", "a", "b", "c"}
 
 
-def test_access_reviews_shared_by_agents_are_sent_once(cluster):
+def test_subject_access_reviews_that_several_agents_need_are_sent_once(cluster):
     cluster.world.create(
         "agentidentities",
         "another",
@@ -187,11 +187,11 @@ def test_access_reviews_shared_by_agents_are_sent_once(cluster):
     assert len(set(cluster.asked)) == len(cluster.asked)
 
 
-def test_held_is_unknown_if_rbac_is_unreadable_but_not_while_syncing(cluster):
+def test_status_condition_held_is_unknown_if_rbac_is_unreadable_and_unset_while_it_syncs(cluster):
     cluster.operator.watches.unheard = "roles are not synced yet."
     cluster.assess()
     assert cluster.operator.api.writes() == []
-    cluster.operator.watches.faults[rbac_path("roles")] = "forbidden"
+    cluster.operator.watches.watch_errors_by_path[rbac_path("roles")] = "forbidden"
     cluster.assess()
     assert cluster.held() == ("Unknown", "RightsUnknown")
     cluster.operator.watches.unheard = ""
@@ -218,7 +218,7 @@ def test_deleted_agent_is_removed_from_the_metrics(cluster):
     assert list_agent_series() == {'countersign_agent_held{agent="lint"}'}
 
 
-def test_assessment_raises_if_the_cache_is_not_synced(cluster):
+def test_assessing_agent_permissions_raises_if_the_cache_is_not_synced(cluster):
     cluster.operator.memory.unable = "not synced"
     with pytest.raises(CannotDecideError):
         cluster.assess()
@@ -243,7 +243,7 @@ def test_status_write_is_retried_after_a_conflict(cluster):
     assert cluster.held() == ("True", "NoBypass")
 
 
-def test_agent_registered_during_an_assessment_does_not_break_it(cluster, monkeypatch):
+def test_registering_an_agent_does_not_break_a_running_permission_assessment(cluster, monkeypatch):
     """The operator's snapshot changes as the cluster does, whereas a World's snapshot is frozen."""
     snapshot = cluster.world.snapshot()
     live = dict(snapshot.identities)
@@ -296,7 +296,9 @@ async def test_assessment_of_a_new_agent_waits_for_its_permissions(cluster, monk
         ({"kind": "Group", "name": "system:serviceaccounts:agents"}, ("True", "NoBypass")),
     ],
 )
-def test_held_is_not_confirmed_for_an_agent_with_a_humans_permissions(cluster, subject, held):
+def test_bypass_status_is_unknown_for_an_agent_that_shares_a_humans_permissions(
+    cluster, subject, held
+):
     cluster.story.update_spec("agentidentities", "kiro", subjects=[subject])
     cluster.assess()
     assert cluster.held() == held

@@ -65,7 +65,7 @@ def test_cache_separates_pending_from_ended_requests(book):
     assert [entry.name for entry in book.list_ended_requests(RequestFilter())] == ["b"]
 
 
-def test_signing_key_registration_is_not_batched_with_confirming_key_registrations(book):
+def test_request_to_add_a_key_that_can_approve_is_excluded_from_batch_approval(book):
     """A batch list has no space for the details, so reviewers must read such a registration on its
     own.
     """

@@ -72,7 +72,7 @@ def test_key_facts_stay_on_first_screen_despite_long_name_reason_and_many_pvcs(s
     assert find_accessibility_violations(page) == []
 
 
-def test_request_other_than_a_deletion_shows_its_change_lines_first(site, page):
+def test_change_request_other_than_a_deletion_shows_its_diff_first(site, page):
     line = "With it, the agent can read every Secret of the namespace shop for an hour."
     change, target = (
         Change(new=f"sha256:{7:064x}", lines=(line, *["audiences: vault"] * 15)),
@@ -117,7 +117,9 @@ def test_approval_needs_the_typed_name_and_can_be_undone_and_then_rejected(site,
     assert find_button(page, "Reject").count() == 0
 
 
-def test_approval_is_submitted_if_the_reviewer_leaves_during_the_undo_window(site, page):
+def test_approval_is_submitted_if_the_reviewer_leaves_the_page_while_it_can_be_cancelled(
+    site, page
+):
     address = f"{URL}/requests/{site.add_deletion_request('preview')}"
     page.goto(address)
     place = find_button(page, "Approve").bounding_box()
@@ -146,7 +148,7 @@ def test_typed_input_survives_refreshes_until_a_colleagues_decision_appears(site
     assert find_button(page, "Approve").count() == 0
 
 
-def test_colleagues_comment_arriving_during_the_undo_window_is_shown(site, page):
+def test_colleagues_comment_is_shown_if_it_arrives_while_the_approval_can_be_cancelled(site, page):
     name = site.add_deletion_request("orders")
     page.goto(f"{URL}/requests/{name}")
     find_button(page, "Approve").click()
@@ -157,7 +159,7 @@ def test_colleagues_comment_arriving_during_the_undo_window_is_shown(site, page)
     wait_for_status_text(page, "orders is live")
 
 
-def test_a_batch_starts_unselected_and_a_target_in_use_comes_first(site, page):
+def test_batch_approval_preselects_nothing_and_lists_objects_that_are_in_use_first(site, page):
     previews = [site.add_deletion_request(f"preview-{number}") for number in range(59)]
     live = site.add_deletion_request("payments", status=PRODUCTION)
     page.goto(URL)
@@ -188,7 +190,7 @@ def test_a_batch_starts_unselected_and_a_target_in_use_comes_first(site, page):
     ] == previews
 
 
-def test_production_is_never_part_of_a_batch(site, page):
+def test_requests_for_production_objects_are_excluded_from_batch_approval(site, page):
     site.add_deletion_request("payments-prod")
     site.add_deletion_request(
         "preview-api", status=build_reviewed_status(labels={"env": "production"})
@@ -211,7 +213,9 @@ def test_production_is_never_part_of_a_batch(site, page):
     assert page.get_by_role("checkbox").count() == 2
 
 
-def test_a_namespace_that_only_looks_empty_takes_more_than_one_tap(site, page):
+def test_approving_deletion_of_a_namespace_that_may_hold_secrets_requires_typing_its_name(
+    site, page
+):
     name = site.add_deletion_request("pki-old", status={"impact": {}}, losses=Losses(0, 0))
     page.goto(f"{URL}/requests/{name}")
     assert is_visible_without_scrolling(page, "Secrets: cannot be listed")
@@ -219,7 +223,7 @@ def test_a_namespace_that_only_looks_empty_takes_more_than_one_tap(site, page):
     wait_for_status_text(page, "type the name")
 
 
-def test_hostile_labels_stay_text_and_push_nothing_off_the_first_screen(site, page):
+def test_malicious_labels_are_escaped_and_push_nothing_off_the_first_screen(site, page):
     """The API server would reject most of these labels. The web UI does not rely on that."""
     hostile = "<b id=injected>SAFE\N{RIGHT-TO-LEFT OVERRIDE}\n" + "W" * 40
     labels = {f"prod.{'W' * 248}/{'W' * 60}{number}": hostile for number in range(15)}
@@ -240,7 +244,9 @@ def test_hostile_labels_stay_text_and_push_nothing_off_the_first_screen(site, pa
 
 @pytest.mark.parametrize("scheme", ["light", "dark"])
 @pytest.mark.parametrize("screen", [PHONE, DESK], ids=["phone", "desktop"])
-def test_a_difference_is_coloured_and_accessible(site, page, screen, scheme):
+def test_diff_marks_removed_and_added_values_and_passes_accessibility_checks(
+    site, page, screen, scheme
+):
     change = Change(
         f"sha256:{1:064x}", f"sha256:{2:064x}", ('metadata.labels.env: "prod" -> "dev"',)
     )
@@ -252,7 +258,7 @@ def test_a_difference_is_coloured_and_accessible(site, page, screen, scheme):
     assert find_accessibility_violations(page) == []
 
 
-def test_search_narrows_the_batch_to_approve(site, page):
+def test_search_filters_the_requests_offered_for_batch_approval(site, page):
     for name in ("preview-1", "preview-2", "shop"):
         site.add_deletion_request(name)
     page.get_by_role("searchbox").fill("KIRO Preview")

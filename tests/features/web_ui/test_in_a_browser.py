@@ -102,7 +102,7 @@ def test_failed_sign_out_shows_an_alert(dora):
     ("allowed", "told"),
     [([], "Selected. Copy it manually"), (["clipboard-read", "clipboard-write"], "Copied")],
 )
-def test_registration_command_can_be_copied(site, person, allowed, told):
+def test_passkey_registration_command_can_be_copied(site, person, allowed, told):
     page = person().page
     page.context.grant_permissions(allowed)
     page.goto(f"{URL}/register")

@@ -72,7 +72,7 @@ def test_unauthenticated_state_request_gets_401_with_no_store_no_transform(site)
     )
 
 
-def test_ended_requests_are_found_by_reviewer_username_and_show_restore_deadline(site):
+def test_ended_requests_are_searchable_by_reviewer_and_show_their_restore_deadline(site):
     site.register_reviewer("erin")
     site.add_deletion_request(
         "crm",

@@ -10,7 +10,7 @@ from countersign.features.web_ui.cache import WebUiCache
 from countersign.features.web_ui.signing import (
     ApprovalSubmitter,
     SigningError,
-    build_verdict_challenge,
+    build_webauthn_challenge_for_verdict,
 )
 from countersign.kube.api import ApiError
 from countersign.kube.clock import SystemClock
@@ -74,7 +74,9 @@ class FakeApprovalApi:
         ),
     ],
 )
-async def test_response_shows_the_request_status_after_the_verdict(verdict, before, after):
+async def test_response_shows_the_request_status_after_an_approval_or_rejection(
+    verdict, before, after
+):
     assert (
         await submit_verdict_as_bob(FakeApprovalApi(WebUiCache(HOST), before, after), verdict)
         == after["status"]["message"]
@@ -87,7 +89,9 @@ async def submit_verdict_as_bob(cluster, verdict):
         "MODIFIED", build_reviewer_document(until=SystemClock().now().replace(year=2099))
     )
     touched = PasskeyAssertion(
-        *PHONE.build_webauthn_assertion(build_verdict_challenge([cluster.now], verdict))
+        *PHONE.build_webauthn_assertion(
+            build_webauthn_challenge_for_verdict([cluster.now], verdict)
+        )
     )
     return await ApprovalSubmitter(cluster, cluster.book, SystemClock()).submit_approvals(
         "bob.smith", ["a"], verdict, "", touched

@@ -6,7 +6,10 @@ No answer may allow anything, and an agent's impersonation must always be denied
 import json
 from typing import Final
 
-from countersign.features.authorizer.access_review import decode_access_review, encode_access_review
+from countersign.features.authorizer.access_review import (
+    decode_subject_access_review,
+    encode_subject_access_review_response,
+)
 from countersign.http.admission_review import InvalidReviewError
 from tests.fuzz.readers import Finding
 from tests.support.objects import KIRO
@@ -26,13 +29,13 @@ _STORY.world.create(
 def one(data: bytes) -> str:
     before = len(_STORY.main.log.lines)
     try:
-        user, access = decode_access_review(data)
+        user, access = decode_subject_access_review(data)
     except InvalidReviewError as refused:
         if refused.status not in (400, 413, 415):
             raise Finding(f"status {refused.status}") from refused
         return f"refused {refused}"
     opinion = _STORY.main.authorizing.authorize(user, access)
-    answer = json.loads(encode_access_review(opinion))
+    answer = json.loads(encode_subject_access_review_response(opinion))
     status = answer["status"]
     if status["allowed"] is not False:
         raise Finding(f"an allow: {status}")

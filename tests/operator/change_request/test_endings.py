@@ -61,7 +61,7 @@ def test_approved_request_becomes_executed_once_its_target_is_deleted(story, ope
     assert list_event_reasons(operator)[-1] == "Executed"
 
 
-def test_request_expires_if_its_target_is_deleted_without_a_quorum(story, operator):
+def test_request_expires_if_its_target_is_deleted_without_enough_approvals(story, operator):
     story.delete()
     story.world.delete("namespaces", "payments")
     status = reconcile_requests(operator)
@@ -177,7 +177,7 @@ def test_update_request_becomes_executed_when_the_live_object_matches_the_approv
     assert reconcile_requests(operator, after=SECOND)["outcome"] == "Executed"
 
 
-def test_relabel_needs_no_quorum_of_environments_that_the_namespace_stays_in(
+def test_relabelling_a_namespace_needs_no_approvals_from_environments_that_it_stays_in(
     story, operator, leaving
 ):
     story.update_spec("protectedenvironments", "default", approvals={"required": 2})
@@ -186,7 +186,7 @@ def test_relabel_needs_no_quorum_of_environments_that_the_namespace_stays_in(
     assert story.write("namespaces", "shop", clear_labels, by=KIRO_USER).allowed
 
 
-def test_relabel_needs_the_quorum_of_a_later_environment_that_it_would_leave(
+def test_relabelling_a_namespace_needs_the_approvals_of_a_newer_environment_that_it_leaves(
     story, operator, leaving
 ):
     story.wait(MINUTE)
@@ -211,7 +211,9 @@ def test_approved_update_becomes_executed_even_if_reverted_immediately(story, op
     assert reconcile_requests(operator)["outcome"] == "Executed"
 
 
-def test_update_reverted_before_the_first_reconcile_becomes_executed(story, operator, leaving):
+def test_approved_update_reverted_before_the_first_reconcile_is_marked_executed(
+    story, operator, leaving
+):
     operator.lifecycle._requested_namespace_updates = ()
     story.sign(leaving)
     story.world.update("namespaces", "shop", clear_labels)
@@ -222,7 +224,7 @@ def test_update_reverted_before_the_first_reconcile_becomes_executed(story, oper
     assert reconcile_requests(operator)["outcome"] == "Executed"
 
 
-def test_update_made_before_the_quorum_leaves_the_request_pending(story, operator, leaving):
+def test_update_made_before_enough_approvals_leaves_the_request_pending(story, operator, leaving):
     assert leaving
     story.world.update("namespaces", "shop", clear_labels)
     assert reconcile_requests(operator)["outcome"] == "Pending"
@@ -340,7 +342,9 @@ def list_deleted_names(operator):
     return [path.rpartition("/")[2] for verb, path in operator.api.calls if verb == "DELETE"]
 
 
-def test_ended_request_is_deleted_after_keep_ended_and_after_its_approvals(story, operator):
+def test_ended_request_is_deleted_after_its_retention_period_once_its_approvals_are_deleted(
+    story, operator
+):
     request = get_change_request_name(story.delete())
     story.sign(request, "carol", verdict="Reject")
     reconcile_requests(operator)
@@ -374,7 +378,7 @@ def test_cleanup_deletes_a_rejection_after_the_earlier_approvals(story, operator
     ]
 
 
-def test_late_rejection_delays_cleanup_by_its_cool_off(story, operator):
+def test_late_rejection_delays_the_requests_cleanup_by_the_cool_off_period(story, operator):
     request = get_change_request_name(story.delete())
     story.wait(DAY - MINUTE)
     story.sign(request, "carol", verdict="Reject")
@@ -386,7 +390,9 @@ def test_late_rejection_delays_cleanup_by_its_cool_off(story, operator):
     assert len(list_deleted_names(operator)) == 2
 
 
-def test_cleanup_spares_one_approved_request_until_registration_is_set_to_closed(story, operator):
+def test_cleanup_keeps_one_approved_request_until_reviewer_registration_is_marked_closed(
+    story, operator
+):
     """Registration counts as closed while an approved request exists. Deleting the last one before
     `registration: Closed` is written would reopen registration.
     """

@@ -6,7 +6,7 @@ from functools import partial
 
 import pytest
 
-from countersign.api.sentences import render_losses
+from countersign.api.sentences import render_deletion_loss_lines
 from countersign.api.status_types import LossList
 from countersign.api.types import Target
 from countersign.cache.live_read import ApiLiveReader
@@ -35,10 +35,14 @@ def create_pvc(world, name, size="", namespace="payments", volume="", **metadata
 
 
 async def loss_lines(world, target):
-    return tuple(render_losses(await build_impact_analyzer(world).describe_losses(target)))
+    return tuple(
+        render_deletion_loss_lines(
+            await build_impact_analyzer(world).describe_permanent_data_losses(target)
+        )
+    )
 
 
-async def test_impact_counts_the_recreatable_objects_of_a_namespace(world):
+async def test_deletion_impact_counts_the_recreatable_objects_of_a_namespace(world):
     for number in range(41):
         world.create("pods", f"web-{number}", namespace="payments")
     world.put("/apis/apps/v1/namespaces/payments/deployments/web", {"metadata": {}})
@@ -54,7 +58,7 @@ async def test_impact_counts_the_recreatable_objects_of_a_namespace(world):
     )
 
 
-async def test_namespace_losses_list_its_pvcs_and_load_balancers(world):
+async def test_impact_of_deleting_a_namespace_lists_its_pvcs_and_load_balancers(world):
     create_pvc(world, "cache", "500M")
     create_pvc(world, "data", "10Gi")
     create_pvc(world, "new")
@@ -79,7 +83,7 @@ async def test_namespace_losses_list_its_pvcs_and_load_balancers(world):
     )
 
 
-async def test_service_losses_list_its_load_balancer(world):
+async def test_impact_of_deleting_a_service_lists_its_load_balancer(world):
     status = {"loadBalancer": {"ingress": [{"ip": "203.0.113.7"}]}}
     world.create(
         "services", "web", namespace="payments", spec={"type": "LoadBalancer"}, status=status
@@ -99,7 +103,7 @@ async def test_service_losses_list_its_load_balancer(world):
     ]
 
 
-async def test_truncated_losses_still_list_the_largest_pvc_and_load_balancers(world):
+async def test_truncated_deletion_impact_still_lists_the_largest_pvc_and_load_balancers(world):
     for number in range(16):
         create_pvc(world, f"a-{number:02}")
     create_pvc(world, "zz-ledger", "1Gi")
@@ -128,7 +132,7 @@ async def test_pvc_sizes_are_sorted_as_kubernetes_quantities(world, smaller, lar
     assert (await loss_lines(world, PAYMENTS))[0] == f"claim payments/b, {larger}"
 
 
-async def test_losses_of_a_pvc_or_volume_list_the_object_itself(world):
+async def test_impact_of_deleting_a_pvc_or_volume_lists_the_object_itself(world):
     create_pvc(world, "data", "10Gi")
     spec = {"capacity": {"storage": "10Gi"}, "claimRef": {"namespace": "payments", "name": "data"}}
     world.create("persistentvolumes", "pvc-1f", spec=spec)
@@ -149,7 +153,7 @@ async def test_losses_of_a_pvc_or_volume_list_the_object_itself(world):
     assert await see(Target("", "v1", "persistentvolumes", "gone")) == ()
 
 
-async def test_losses_say_that_the_disk_of_a_retain_volume_stays(world):
+async def test_deletion_impact_says_that_the_disk_stays_if_the_reclaim_policy_is_retain(world):
     """The PVC is still deleted, so whoever needs the data has to find the volume."""
     for name, policy in {"kept": "Retain", "lost": "Delete"}.items():
         create_pvc(world, name, "1Gi", volume=f"pv-{name}")
@@ -175,7 +179,7 @@ async def test_losses_say_that_the_disk_of_a_retain_volume_stays(world):
     )
 
 
-async def test_losses_of_a_data_owner_list_only_its_own_pvcs(world):
+async def test_impact_of_deleting_an_owner_of_pvcs_lists_only_the_pvcs_that_it_owns(world):
     create_pvc(world, "data-db-0", "10Gi", labels={"cluster-name": "db"})
     create_pvc(world, "other", "20Gi")
     assert await loss_lines(
@@ -183,13 +187,15 @@ async def test_losses_of_a_data_owner_list_only_its_own_pvcs(world):
     ) == ("claim payments/data-db-0, 10Gi",)
 
 
-async def test_losses_of_a_crd_are_empty_and_need_no_api_call(world):
+async def test_impact_of_deleting_a_crd_lists_no_lost_data_and_needs_no_api_call(world):
     api = MemoryApi(world=world)
     target = Target(
         "apiextensions.k8s.io", "v1", "customresourcedefinitions", "clusters.postgresql.cnpg.io"
     )
     assert (
-        await ImpactAnalyzer(api, ApiLiveReader(api, world.snapshot)).describe_losses(target)
+        await ImpactAnalyzer(
+            api, ApiLiveReader(api, world.snapshot)
+        ).describe_permanent_data_losses(target)
         == LossList()
     )
     assert api.calls == []

@@ -57,7 +57,7 @@ def test_new_request_is_pending_and_reports_its_eligible_reviewers_once(story, o
     )
 
 
-def test_failed_read_of_losses_is_retried_later(story, operator):
+def test_failed_read_of_what_a_deletion_would_destroy_is_retried_later(story, operator):
     story.world.create("persistentvolumeclaims", "ledger", namespace="payments")
     get_change_request_name(story.delete())
     operator.api.failing[PODS] = ApiError(500, "no")
@@ -73,7 +73,7 @@ def test_failed_read_of_losses_is_retried_later(story, operator):
     assert list_event_reasons(operator) == ["Pending"], "told once"
 
 
-def test_reviewer_beyond_the_truncated_eligible_list_can_still_approve(story, operator):
+def test_reviewer_omitted_from_the_truncated_list_in_the_status_can_still_approve(story, operator):
     for number in range(1100):
         story.world.create(
             "reviewers",
@@ -206,7 +206,7 @@ def test_each_approvals_status_says_whether_it_counts(story, operator):
         ),
     ],
 )
-def test_environment_created_after_approval_raises_the_quorum_only_if_it_applies(
+def test_environment_created_after_approval_requires_more_approvals_only_if_it_applies(
     story, operator, more, by, outcome
 ):
     story.update_spec("protectedenvironments", "default", protectFrom="People")
@@ -215,7 +215,9 @@ def test_environment_created_after_approval_raises_the_quorum_only_if_it_applies
     assert reconcile_requests(operator)["outcome"] == outcome
 
 
-def test_later_environment_raises_the_quorum_of_an_approved_registration(story, operator):
+def test_new_stricter_environment_raises_the_approvals_needed_to_register_a_reviewer(
+    story, operator
+):
     story.update_spec("protectedenvironments", "default", registration="Closed")
     request = get_change_request_name(
         story.write("reviewers", "erin", build_reviewer_spec("erin"), by=ADMIN)

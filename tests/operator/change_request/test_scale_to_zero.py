@@ -6,7 +6,7 @@ import pytest
 
 from countersign.api.names import ANNOTATION_REPLICAS, ANNOTATION_WITHDRAWN
 from countersign.decision.response import Reason
-from countersign.presentation.request_view import read_request
+from countersign.presentation.request_view import parse_change_request_view
 from countersign.presentation.titles import format_title
 from tests.operator._rounds import reconcile_requests
 from tests.support.objects import MINUTE, build_user_info
@@ -39,10 +39,12 @@ def submit_verdict(story, answer, verdict="Approve"):
     return get_change_request_name(answer)
 
 
-def test_scale_to_zero_request_is_titled_stop_and_does_not_cover_deletion(story, kind):
+def test_scale_to_zero_request_has_its_own_title_and_its_approval_does_not_cover_deletion(
+    story, kind
+):
     assert "Not scaled to zero" in request_scale_to_zero(story, kind).message
     title = format_title(
-        read_request(
+        parse_change_request_view(
             story.world.get(
                 "changerequests", submit_verdict(story, request_scale_to_zero(story, kind))
             )
@@ -93,13 +95,15 @@ def test_spec_change_other_than_replicas_invalidates_the_approval(story, kind, a
 
 
 @pytest.mark.parametrize("ask", [request_scale_to_zero, request_deletion])
-def test_scaling_does_not_end_a_rejection(story, kind, ask):
+def test_scaling_a_workload_does_not_cancel_the_rejection_of_its_change_request(story, kind, ask):
     submit_verdict(story, ask(story, kind), "Reject")
     update_workload_spec(story, kind, replicas=2)
     assert ask(story, kind).reason is Reason.REJECTED
 
 
-def test_rejection_missing_from_the_cache_still_denies_a_covered_scale_to_zero(story, kind):
+def test_rejection_missing_from_the_cache_still_blocks_a_previously_approved_scale_to_zero(
+    story, kind
+):
     request = submit_verdict(story, request_deletion(story, kind))
     assert request_scale_to_zero(story, kind).allowed
     story.main.state.freeze("approvals")
@@ -119,7 +123,7 @@ def test_deletion_approved_at_zero_replicas_needs_new_approval_after_scale_up(st
     [{}, {ANNOTATION_REPLICAS: "5"}, {ANNOTATION_REPLICAS: "three"}],
     ids=["older", "wrong", "no number"],
 )
-def test_approval_without_valid_annotation_covers_both_actions_at_that_replica_count(
+def test_unannotated_approval_covers_deletion_and_scale_to_zero_until_replicas_change(
     story, kind, notes
 ):
     annotate_request(story, submit_verdict(story, request_deletion(story, kind)), notes)
@@ -152,7 +156,7 @@ def test_withdrawn_request_cannot_be_approved(story, operator):
 
 
 @pytest.mark.parametrize(("person", "is_enough"), [("alice", True), ("frank", False)])
-def test_agent_under_a_developers_username_needs_as_many_approvals_as_they_do(
+def test_agent_using_a_developers_username_needs_as_many_approvals_as_that_developer(
     story, person, is_enough
 ):
     story.world.create(

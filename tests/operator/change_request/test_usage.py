@@ -157,7 +157,9 @@ async def build_review_status(reference, document=None, *, failing=None, environ
         ("widgets/any", {}, "Unknown", ""),
     ],
 )
-async def test_review_status_says_whether_the_target_is_in_use(called, document, use, words):
+async def test_change_request_status_says_whether_the_target_is_in_use(
+    called, document, use, words
+):
     found = await build_review_status(called, document)
     assert (found["use"], found["inUse"][: len(words)]) == (use, words)
 
@@ -170,7 +172,7 @@ async def test_target_is_not_reported_as_unused_when_pods_cannot_be_listed():
     assert ("use" in found, "madeAt" in found) == (False, True)
 
 
-async def test_the_objects_of_a_namespace_are_named():
+async def test_change_request_status_lists_the_names_of_the_objects_in_the_namespace():
     names = (await build_review_status("namespaces/shop"))["objectNames"]
     assert (names["deployments"], names["services"], len(names["pods"])) == (["blue"], ["web"], 4)
 
@@ -196,7 +198,7 @@ async def test_creator_is_shown_only_if_the_api_server_verifies_the_annotation(c
 
 
 @pytest.mark.parametrize("level", ProtectFrom)
-async def test_review_status_says_whether_the_target_is_protected_from_people(level):
+async def test_change_request_status_says_whether_people_also_need_approval_for_the_target(level):
     found = await build_review_status(
         "namespaces/shop", environments=[build_environment("prod", protect_from=level)]
     )

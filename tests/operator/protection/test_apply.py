@@ -13,7 +13,7 @@ from countersign.api.data_owners import ObservedOwners
 from countersign.api.names import AGENT_RULES_PATH, ANNOTATION_ANSWERS
 from countersign.api.types import GroupResource, Meta, Profile, ProtectFrom, Reviewer
 from countersign.kube.api import ApiError
-from countersign.operator.protection.apply import extract_compared_fields
+from countersign.operator.protection.apply import strip_server_managed_fields
 from countersign.policies.self_protection.webhook_shape import MUTATED_CONFIGURATION_MESSAGE
 from tests.operator.protection._protected import (
     CONFIGURATION,
@@ -27,7 +27,9 @@ from tests.support.operator import ROLE
 
 
 class TestApplyingAdmissionObjects:
-    async def test_self_protection_policies_are_written_after_the_other_policies(self):
+    async def test_policies_that_protect_countersign_itself_are_written_after_the_other_policies(
+        self,
+    ):
         world = ProtectedCluster()
         assert await world.maintain() == ()
         posted = [path for verb, path in world.api.calls if verb == "POST"]
@@ -66,7 +68,7 @@ class TestApplyingAdmissionObjects:
             world.get_admission_objects()[f"{POLICIES}/countersign-agent-tokens"]
         )
 
-    async def test_observed_data_owners_are_compiled_into_the_webhook_configuration(self, world):
+    async def test_objects_found_to_own_pvcs_are_added_to_the_webhook_configuration(self, world):
         world.observed = ObservedOwners(
             objects=frozenset({(GroupResource("", "configmaps"), "the-owner")})
         )
@@ -84,9 +86,9 @@ class TestApplyingAdmissionObjects:
         world.compiled = world.build_compiler()
         await world.maintain()
         assert {
-            path: extract_compared_fields(tree)
+            path: strip_server_managed_fields(tree)
             for path, tree in world.get_admission_objects().items()
-        } == {path: extract_compared_fields(tree) for path, tree in whole.items()}
+        } == {path: strip_server_managed_fields(tree) for path, tree in whole.items()}
 
     async def test_obsolete_admission_objects_are_deleted_only_if_they_are_ours(self, world):
         mine = world.api.objects[f"{POLICIES}/countersign-label"]
@@ -163,7 +165,9 @@ class TestApplyingAdmissionObjects:
             "example.com/v1/Team",
         }, "an API server that is down keeps no guard back"
 
-    async def test_protect_from_people_adds_webhook_entries_for_people(self, world):
+    async def test_requiring_approval_from_people_adds_webhook_entries_that_match_people(
+        self, world
+    ):
         await world.maintain(protect_from=ProtectFrom.PEOPLE)
         names = [entry["name"] for entry in world.api.objects[CONFIGURATION]["webhooks"]]
         assert "people.kube-countersign.dev" in names
@@ -277,7 +281,9 @@ class TestFallbackPolicies:
         assert self.list_fallback_policies(world) == set()
         assert world.api.objects[CONFIGURATION]["webhooks"]
 
-    async def test_no_fallback_policy_is_created_while_the_stored_webhook_is_complete(self, world):
+    async def test_no_fallback_policy_is_created_while_the_webhook_configuration_is_complete(
+        self, world
+    ):
         self.deny_webhook_writes(world)
         world.writer.stop_restoring()
         world.api.objects[CONFIGURATION]["metadata"].pop("labels")
@@ -292,7 +298,9 @@ async def test_new_agent_is_added_to_the_webhook_configuration_first(world):
     assert not [path for _, path in world.api.writes() if "countersign-guards" in path]
 
 
-async def test_only_deleting_an_admission_object_waits_for_new_policies_to_load(world, monkeypatch):
+async def test_operator_waits_for_new_policies_to_load_only_before_deleting_an_admission_object(
+    world, monkeypatch
+):
     slept = []
 
     async def sleep(seconds):
@@ -301,7 +309,7 @@ async def test_only_deleting_an_admission_object_waits_for_new_policies_to_load(
     world.writer._pause = 1.0
     monkeypatch.setattr(asyncio, "sleep", sleep)
     await world.maintain("kiro", "new")
-    assert (slept, world.writer.get_seconds_until_loaded()) == ([], 12)
+    assert (slept, world.writer.get_seconds_until_policies_loaded()) == ([], 12)
     await world.writer.apply_admission_objects(
         [each.guard for each in world.writer._last_writes.values()][1:]
     )
@@ -321,7 +329,7 @@ class TestOlderWebhooks:
         ],
         ids=["upgrade", "rollback", "evicted long ago", "done"],
     )
-    async def test_policies_enforce_agent_rules_while_an_older_webhook_pod_may_answer(
+    async def test_admission_policies_restrict_agents_while_an_outdated_webhook_pod_may_answer(
         self, world, template, pod, phase, waits
     ):
         template, pod = (
@@ -340,7 +348,7 @@ class TestOlderWebhooks:
             f"{AGENT_RULES_PATH}/" in str(world.get_admission_objects()[CONFIGURATION])
         ) is not waits
 
-    async def test_after_an_upgrade_rule_policies_are_deleted_after_the_webhook_is_updated(
+    async def test_upgrade_deletes_interim_policies_only_after_updating_the_webhook_configuration(
         self, world
     ):
         world.tamper(CONFIGURATION, lambda tree: tree.update(webhooks=tree["webhooks"][:1]))
@@ -399,7 +407,9 @@ class TestProfiles:
         await world.maintain()
         assert self.list_hardened_policies(world) == []
 
-    async def test_own_work_cutoff_is_rewritten_every_15_minutes(self, world):
+    async def test_age_cutoff_for_agent_created_objects_is_rewritten_in_the_policy_every_15_minutes(
+        self, world
+    ):
         world.compiled = world.build_compiler(Profile.HARDENED)
         await world.maintain(own_work=timedelta(hours=1))
         for minutes, expected in (

@@ -6,7 +6,7 @@ from countersign.operator.protection.diff import (
     MAX_DIFF_LINES,
     Repair,
     TamperingKind,
-    find_last_foreign_manager,
+    find_last_foreign_field_manager,
     list_differences,
     list_missing_fields,
 )
@@ -87,16 +87,18 @@ def test_last_writer_is_the_latest_field_manager_other_than_the_operator():
         build_managed_fields_entry("controller", 8, subresource="status"),
     ]
     assert (
-        find_last_foreign_manager({"metadata": {"managedFields": fields}}, "countersign-operator")
+        find_last_foreign_field_manager(
+            {"metadata": {"managedFields": fields}}, "countersign-operator"
+        )
         == "helm"
     )
     assert (
-        find_last_foreign_manager(
+        find_last_foreign_field_manager(
             {"metadata": {"managedFields": fields[2:]}}, "countersign-operator"
         )
         == ""
     )
-    assert find_last_foreign_manager({}, "countersign-operator") == ""
+    assert find_last_foreign_field_manager({}, "countersign-operator") == ""
 
 
 def test_repair_message_says_what_changed_and_who_changed_it():

@@ -83,7 +83,9 @@ def test_namespace_that_left_while_the_operator_was_down_is_reported(story, oper
     assert "while the operator was not running" in message
 
 
-def test_still_covered_terminating_or_recreated_namespace_is_not_reported(story, operator):
+def test_namespace_that_is_still_protected_terminating_or_recreated_causes_no_event(
+    story, operator
+):
     def mark_terminating(document):
         document["metadata"] |= {"labels": {}, "deletionTimestamp": "2026-11-22T12:00:00Z"}
 
@@ -97,7 +99,7 @@ def test_still_covered_terminating_or_recreated_namespace_is_not_reported(story,
     assert NAMESPACES_LEFT_METRIC not in read_metric_samples(operator.metrics)
 
 
-def test_narrowing_or_deleting_an_environment_counts_every_namespace_as_left(
+def test_narrowing_or_deleting_an_environment_counts_each_namespace_that_loses_protection(
     story, operator, caplog
 ):
     for number in range(24):
@@ -142,7 +144,9 @@ def test_label_newly_used_by_a_selector_is_not_reported_as_changed(story, operat
     )
 
 
-def test_deleting_an_audit_mode_environment_reports_no_namespace_as_left(story, operator):
+def test_deleting_an_audit_mode_environment_reports_no_namespace_as_losing_protection(
+    story, operator
+):
     story.add_namespace("tried", labels=PROD)
     story.update_spec("protectedenvironments", "prod", mode="Audit")
     reconcile_and_list_events(operator)
@@ -226,7 +230,9 @@ def test_failed_annotation_patch_is_retried_without_a_duplicate_event(story, ope
 # ── custom resources ──────────────────────────────────────────────────────────────────────────────
 
 
-def test_weakening_identity_deletion_and_key_registration_each_create_an_event(story, operator):
+def test_weakening_protection_deleting_an_agent_and_adding_a_key_each_create_an_event(
+    story, operator
+):
     story.update_spec("protectedenvironments", "prod", mode="Audit")
     assert reconcile_and_list_events(operator) == [
         (
@@ -270,7 +276,7 @@ def test_weakening_identity_deletion_and_key_registration_each_create_an_event(s
     ] == [1, 2, 1]
 
 
-def test_environment_recreated_weaker_between_reconciles_is_reported(story, operator):
+def test_environment_recreated_with_weaker_settings_between_reconciles_is_reported(story, operator):
     story.update_spec("protectedenvironments", "prod", approvals={"required": 2})
     reconcile_and_list_events(operator)
     story.world.delete("protectedenvironments", "prod")

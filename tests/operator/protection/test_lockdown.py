@@ -54,7 +54,7 @@ def operator(story):
 
 def report_repair(operator, repair=REPAIR):
     async def report_and_wait():
-        operator.tampering.report_repair(repair)
+        operator.tampering.report_tampering_repair(repair)
         await asyncio.gather(*operator.tampering._tasks)
 
     run_sync(report_and_wait())
@@ -70,7 +70,7 @@ def clear_default_status(story):
     story.world.update("protectedenvironments", "default", lambda document: document.pop("status"))
 
 
-def test_repair_is_reported_by_metric_decision_log_and_event(story):
+def test_repair_of_a_tampered_policy_is_reported_by_metric_decision_log_and_event(story):
     operator = OperatorHarness(story.world)
     report_repair(operator)
     assert (
@@ -104,7 +104,9 @@ def test_failed_decision_log_write_does_not_block_the_event_or_the_lockdown(
 # ── the lockdown ──────────────────────────────────────────────────────────────────────────────────
 
 
-def test_repair_locks_agents_down_immediately_until_the_incident_is_lifted(story, operator):
+def test_policy_tampering_locks_agents_down_immediately_until_the_lockdown_is_lifted(
+    story, operator
+):
     """Each repair is reported under the incident ID that people have to lift."""
     for _ in range(2):
         report_repair(operator)
@@ -159,7 +161,9 @@ def test_lockdown_survives_deleting_and_recreating_the_default_environment(story
     assert get_lockdown_incident(story) == "incident-0"
 
 
-def test_recreating_default_with_lockdown_lifted_does_not_lift_the_lockdown(story, operator):
+def test_lockdown_cannot_be_lifted_by_recreating_the_default_environment_as_already_lifted(
+    story, operator
+):
     """Creating an environment needs no approval.
 
     Its `lockdownLifted` therefore does not count, and the lockdown continues under a new incident

@@ -11,7 +11,7 @@ from countersign.operator.protection import observed_owners
 from countersign.operator.protection.observed_owners import (
     MAX_OBJECTS_PER_KIND,
     DataOwnerTracker,
-    group_owners_by_kind,
+    group_data_owners_by_kind,
 )
 from tests.cache._owner_chain import OwnershipGraph
 from tests.support.background import run_in_background
@@ -43,7 +43,7 @@ class OwnerTrackerHarness:
         return self.owners.observed
 
 
-async def test_custom_owners_are_tracked_by_kind_and_built_in_owners_by_object():
+async def test_pvc_owners_are_tracked_by_kind_if_custom_resources_and_by_name_if_built_in():
     operator = OwnerTrackerHarness(
         claim1="StatefulSet/db",
         StatefulSet_db="Database/db",
@@ -59,7 +59,7 @@ async def test_custom_owners_are_tracked_by_kind_and_built_in_owners_by_object()
     assert operator.woken == 1
 
 
-async def test_known_owners_are_not_read_or_compiled_again():
+async def test_known_pvc_owners_are_not_read_or_added_to_the_webhook_again():
     operator = OwnerTrackerHarness(
         claim1="Database/db", claim2="Database/db", claim3="Database/other"
     )
@@ -89,12 +89,12 @@ async def test_resync_finds_an_owner_that_was_added_later(monkeypatch):
 
 async def test_unreadable_owner_kind_is_reported_in_a_condition():
     operator = OwnerTrackerHarness(claim1="Database/db")
-    assert operator.owners.build_owners_known_condition(build_environment()).holds
+    assert operator.owners.build_data_owners_known_condition(build_environment()).holds
     operator.family.secret = {"databases"}
     assert (await operator.send_pvc_events("claim1")).kinds == {DATABASES}, (
         "itself it is held all the same"
     )
-    told = operator.owners.build_owners_known_condition(build_environment())
+    told = operator.owners.build_data_owners_known_condition(build_environment())
     assert (told.holds, told.reason) == (False, "NotReadable")
     assert "databases.example.com" in told.message
 
@@ -102,13 +102,13 @@ async def test_unreadable_owner_kind_is_reported_in_a_condition():
 @pytest.mark.parametrize(
     ("count", "whole"), [(MAX_OBJECTS_PER_KIND, False), (MAX_OBJECTS_PER_KIND + 1, True)]
 )
-def test_too_many_owner_objects_make_the_webhook_match_their_whole_kind(count, whole):
+def test_too_many_pvc_owners_of_one_kind_make_the_webhook_match_the_whole_kind(count, whole):
     crowd = [
         Target("apps", "v1", "statefulsets", "x", "shop", f"set-{number}")
         for number in range(count)
     ]
     single = Target("", "v1", "configmaps", "x", "shop", "map-1")
-    found = group_owners_by_kind([*crowd, single])
+    found = group_data_owners_by_kind([*crowd, single])
     assert (SETS in found.kinds, len(found.objects)) == (
         whole,
         1 if whole else MAX_OBJECTS_PER_KIND + 1,
@@ -116,12 +116,12 @@ def test_too_many_owner_objects_make_the_webhook_match_their_whole_kind(count, w
     assert (CONFIG_MAPS, "map-1") in found.objects
 
 
-def test_already_protected_kinds_are_not_compiled_as_observed_owners():
+def test_pvc_owners_of_already_protected_kinds_get_no_extra_webhook_rule():
     claim, cluster = (
         Target("", "v1", "persistentvolumeclaims", "x", "shop", "1"),
         Target("postgresql.cnpg.io", "v1", "clusters", "x", "shop", "2"),
     )
-    assert group_owners_by_kind([claim, cluster]) == ObservedOwners()
+    assert group_data_owners_by_kind([claim, cluster]) == ObservedOwners()
 
 
 def test_namespace_and_pvc_with_the_same_name_are_tracked_separately():

@@ -11,7 +11,10 @@ import pytest
 from countersign.api.names import LABEL_PROTECTED
 from countersign.api.types import Meta, ProtectFrom, Registration, ReviewerKey, Selector
 from countersign.kube.api import ApiError
-from countersign.operator.protection.reconciler import InstallationStatusReconciler, plan_protection
+from countersign.operator.protection.reconciler import (
+    InstallationStatusReconciler,
+    plan_label_and_status_updates,
+)
 from countersign.operator.reports import Condition
 from tests.support.metrics import read_metric_samples
 from tests.support.objects import (
@@ -44,7 +47,7 @@ def story():
 
 
 def build_plan(view, left_out=()):
-    return plan_protection(
+    return plan_label_and_status_updates(
         view,
         tuple(view.identities.values()),
         tuple(view.environments.values()),
@@ -64,7 +67,7 @@ def find_planned_condition(protection_plan, plural, name, kind):
 
 
 class TestNamespaceLabels:
-    def test_namespace_label_comes_from_the_strictest_covering_environment(self):
+    def test_protection_label_of_a_namespace_comes_from_its_strictest_environment(self):
         view = build_snapshot(
             build_environment(exclude=("kube-system",)),
             build_environment("people", ProtectFrom.PEOPLE, selector=GOLD),
@@ -108,7 +111,9 @@ class TestRegistration:
     @pytest.mark.parametrize(
         ("field", "due"), [(Registration.OPEN, True), (Registration.CLOSED, False)]
     )
-    def test_registration_is_closed_only_while_the_field_is_still_open(self, field, due):
+    def test_operator_closes_reviewer_registration_only_if_the_spec_still_says_open(
+        self, field, due
+    ):
         request = build_change_request()
         assert (
             build_plan(
@@ -119,7 +124,7 @@ class TestRegistration:
             is due
         )
 
-    def test_registration_is_not_closed_without_a_default_environment(self):
+    def test_reviewer_registration_is_not_closed_without_a_default_environment(self):
         request = build_change_request()
         assert not build_plan(
             build_snapshot(build_environment("other"), request, build_approval(request))
@@ -127,7 +132,7 @@ class TestRegistration:
 
 
 class TestConditions:
-    def test_environment_is_satisfiable_only_with_one_reviewer_to_spare(self):
+    def test_environment_reports_enough_reviewers_only_with_one_more_than_it_requires(self):
         view = build_snapshot(
             build_environment(required=2),
             build_environment("all", required=3),
@@ -182,7 +187,7 @@ class TestConditions:
             ).message
         )
 
-    def test_identity_beyond_the_size_limit_reports_too_many_agents(self):
+    def test_agent_identity_beyond_the_policy_size_limit_reports_too_many_agents(self):
         view = build_snapshot(build_identity("a"), build_identity("b"))
         made = build_plan(view, left_out=("b",))
         assert find_planned_condition(made, "agentidentities", "a", "InForce").holds is True
@@ -191,7 +196,7 @@ class TestConditions:
             == "TooManyAgents"
         )
 
-    def test_can_sign_condition_requires_an_unexpired_key(self):
+    def test_reviewer_status_says_can_sign_only_with_an_unexpired_key(self):
         old = ReviewerKey("old", build_person("bob").keys[0].public_key, NOW)
         view = build_snapshot(
             build_person("alice", keys=()),
@@ -220,7 +225,9 @@ class TestApplyingThePlan:
     def get_namespace_labels(self, story, name="payments"):
         return (story.world.get("namespaces", name) or {})["metadata"].get("labels", {})
 
-    def test_reconcile_writes_labels_policies_registration_and_status(self, story, operator):
+    def test_reconcile_writes_labels_policies_and_status_and_closes_reviewer_registration(
+        self, story, operator
+    ):
         story.sign(get_change_request_name(story.delete()))
         story.update_spec("protectedenvironments", "default", protectFrom="People")
         operator.reconcile_once(operator.protection)
@@ -237,7 +244,9 @@ class TestApplyingThePlan:
         for plural in ("agentidentities", "reviewers", "protectedenvironments"):
             assert all("conditions" in each["status"] for each in story.world.list_objects(plural))
 
-    def test_agent_only_namespaces_are_passed_to_the_policy_compiler(self, story, operator):
+    def test_namespaces_reserved_for_agent_accounts_are_passed_to_the_policy_compiler(
+        self, story, operator
+    ):
         story.add_namespace("bots", labels={"kube-countersign.dev/accounts": "agents"})
         story.add_namespace("other", labels={"kube-countersign.dev/accounts": "people"})
         operator.reconcile_once(operator.protection)
@@ -294,7 +303,7 @@ class TestApplyingThePlan:
         assert operator.reconcile_once(operator.protection) is None
         assert list_agents_in_force() == {"kiro", "late"}
 
-    def test_resource_changed_while_policies_are_written_is_not_reported_in_force(
+    def test_resource_changed_while_policies_are_written_is_not_reported_as_enforced(
         self, story, operator, monkeypatch
     ):
         """The cache keeps changing during the write, because the API server may take a second to
@@ -370,7 +379,9 @@ class TestApplyingThePlan:
         assert operator.kept.files
         assert "status" in (story.world.get("reviewers", "bob") or {})
 
-    def test_failure_to_write_policies_sets_in_force_to_false(self, story, operator, monkeypatch):
+    def test_failure_to_write_policies_is_reported_in_the_status_as_not_enforced(
+        self, story, operator, monkeypatch
+    ):
         async def maintain(*_):
             raise ApiError(403, "somebody's policy")
 
@@ -382,7 +393,7 @@ class TestApplyingThePlan:
         ][0]
         assert (in_force["status"], in_force["reason"]) == ("False", "NotWritten")
 
-    def test_failed_attempt_to_close_registration_is_retried(self, story, operator):
+    def test_failed_attempt_to_close_reviewer_registration_is_retried(self, story, operator):
         story.sign(get_change_request_name(story.delete()))
         closing = ("PATCH", build_api_path("protectedenvironments", "default"))
         operator.api.failing[closing] = ApiError(500, "the webhook is down")

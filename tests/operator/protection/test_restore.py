@@ -9,7 +9,7 @@ import pytest
 
 from countersign.kube.api import ApiError
 from countersign.kube.errors import CannotDecideError
-from countersign.operator.protection.apply import extract_compared_fields
+from countersign.operator.protection.apply import strip_server_managed_fields
 from tests.operator.protection._protected import (
     CONFIGURATION,
     POLICIES,
@@ -38,11 +38,11 @@ class TestRevertingTampering:
     @pytest.mark.parametrize("path", [CONFIGURATION, f"{POLICIES}/countersign-guards"])
     @pytest.mark.parametrize("how", TAMPERING)
     async def test_any_change_to_an_admission_object_is_reverted(self, world, path, how):
-        before = copy.deepcopy(extract_compared_fields(world.api.objects[path]))
+        before = copy.deepcopy(strip_server_managed_fields(world.api.objects[path]))
         world.tamper(path, TAMPERING[how])
-        assert extract_compared_fields(world.api.objects[path]) != before
+        assert strip_server_managed_fields(world.api.objects[path]) != before
         await world.send_current_state(path)
-        assert extract_compared_fields(world.api.objects[path]) == before
+        assert strip_server_managed_fields(world.api.objects[path]) == before
         assert world.told == [(path.rpartition("/")[2], "changed")]
         assert len(world.api.writes()) == 1
 
@@ -53,9 +53,9 @@ class TestRevertingTampering:
         assert len(world.told) == 1
 
     async def test_deleted_admission_object_is_recreated(self, world):
-        whole = copy.deepcopy(extract_compared_fields(world.api.objects.pop(CONFIGURATION)))
+        whole = copy.deepcopy(strip_server_managed_fields(world.api.objects.pop(CONFIGURATION)))
         await world.send_current_state(CONFIGURATION, "DELETED")
-        assert extract_compared_fields(world.api.objects[CONFIGURATION]) == whole
+        assert strip_server_managed_fields(world.api.objects[CONFIGURATION]) == whole
         assert world.told == [("countersign", "deleted")]
 
     async def test_admission_object_that_was_changed_and_then_deleted_is_recreated(self, world):

@@ -44,7 +44,7 @@ def assert_denied_only_if_hardened(request, *words, **built):
     assert collect_denials(hardened.STANDARD, request) == []
 
 
-def test_destructive_update_policy_needs_an_agent_and_an_enforcing_environment():
+def test_destructive_update_policy_exists_only_with_an_agent_and_an_enforcing_environment():
     assert not [
         guard.name
         for guard in compile_admission_objects(SITE, (), (DEFAULT,))
@@ -85,7 +85,7 @@ class TestDestructiveUpdates:
             build_request("DELETE", resource, old=build_object(spec={}), group=group, name="")
         )
 
-    def test_deletecollection_of_a_listed_kind_is_left_to_the_webhook(self):
+    def test_deletecollection_of_a_kind_that_an_environment_lists_is_left_to_the_webhook(self):
         built = compile_admission_objects(
             SITE,
             IDENTITIES,
@@ -233,7 +233,7 @@ class TestDestructiveUpdates:
             )
         )
 
-    def test_destructive_update_of_recent_own_work_is_allowed(self):
+    def test_agent_may_destructively_update_an_object_that_it_recently_created(self):
         zero = build_request(
             "UPDATE",
             "replicasets",
@@ -251,7 +251,7 @@ class TestDestructiveUpdates:
         never = compile_admission_objects(SITE, IDENTITIES, (replace(DEFAULT, own_work=None),))
         assert_denied_only_if_hardened(zero, "zero", built=never)
 
-    def test_own_work_in_one_environment_is_still_protected_by_another(self):
+    def test_agent_created_object_stays_protected_if_any_of_its_environments_is_stricter(self):
         strict = ProtectedEnvironment(Meta("strict"), ProtectFrom.AGENTS)
         zero = build_request(
             "UPDATE",
@@ -297,13 +297,13 @@ class TestDestructiveUpdates:
         )
         assert_denied_only_if_hardened(zero, "zero", built=never)
 
-    def test_own_work_cutoff_in_the_policy_advances_every_15_minutes(self):
+    def test_age_cutoff_for_agent_created_objects_advances_every_15_minutes(self):
         assert round_down_to_quarter_hour(
             NOW.replace(minute=29, second=59, microsecond=3)
         ) == NOW.replace(minute=15)
         assert round_down_to_quarter_hour(NOW) == NOW
 
-    def test_hardened_profile_protects_workloads_from_agents_even_under_protect_data(self):
+    def test_hardened_profile_protects_workloads_even_if_the_environment_protects_only_data(self):
         def match_workload_deletion(built, user):
             configuration = next(
                 guard for guard in built if guard.kind == "ValidatingWebhookConfiguration"

@@ -8,7 +8,10 @@ import pytest
 
 from countersign.api.names import GROUP
 from countersign.api.types import AgentIdentity, Meta, Mode, ProtectFrom, Subject, SubjectKind
-from countersign.policies.hardened.policy_jail import build_policy_jail, is_covered_by_policy_jail
+from countersign.policies.hardened.policy_jail import (
+    build_policy_write_throttle,
+    can_flow_schema_throttle_agent,
+)
 from countersign.policies.objects import ClusterConfig
 from countersign.policies.self_protection.webhook_shape import MUTATED_CONFIGURATION_MESSAGE
 from tests.support.admission import (
@@ -130,13 +133,13 @@ def _remove_owner(tree):
         _remove_owner,
     ],
 )
-def test_webhook_configuration_with_changed_entry_list_or_owner_is_denied(how):
+def test_webhook_configuration_with_a_changed_webhook_list_or_owner_is_denied(how):
     tree = build_webhook_configuration()
     how(tree)
     assert MUTATED_CONFIGURATION_MESSAGE in get_denials_for_operator_write(tree)
 
 
-def test_only_the_compiled_webhook_entries_may_fail_open():
+def test_only_webhooks_that_the_operator_generated_as_fail_open_may_fail_open():
     tried = compile_admission_objects(
         SITE,
         IDENTITIES,
@@ -162,7 +165,7 @@ def test_only_the_compiled_webhook_entries_may_fail_open():
     ]
 
 
-def test_with_many_agents_self_protection_checks_all_but_the_match_condition_text():
+def test_with_many_agents_every_webhook_field_is_validated_except_match_condition_text():
     """This keeps every CEL expression within the API server's length limit."""
     built = compile_admission_objects(
         SITE, tuple(_build_agent(index) for index in range(10_000)), (build_environment(),)
@@ -238,7 +241,7 @@ def test_agents_cannot_write_flow_control_and_people_cannot_change_ours(resource
     assert not is_denied("system:apiserver", "countersign-jail")
 
 
-def test_garbage_collector_may_delete_the_policy_jail_flow_schema():
+def test_garbage_collector_may_delete_the_flow_schema_that_throttles_policy_writes():
     deletion = SimulatedRequest(
         COLLECTOR, "DELETE", "flowschemas", old=build_flow_schema("countersign-jail"), group=FLOWS
     )
@@ -309,10 +312,12 @@ def build_subject(kind, name, namespace="", **more):
         (build_subject(SubjectKind.USER, "alice", extra={"agent": ("yes",)}), None),
     ],
 )
-def test_policy_jail_covers_only_subjects_that_a_flow_schema_can_express(held, as_subject):
+def test_policy_write_throttling_covers_only_subjects_that_a_flow_schema_can_express(
+    held, as_subject
+):
     identity = AgentIdentity(Meta("a"), (held,), ("alice",))
-    made = build_policy_jail(SITE, [identity])
-    assert is_covered_by_policy_jail(identity) is (as_subject is not None)
+    made = build_policy_write_throttle(SITE, [identity])
+    assert can_flow_schema_throttle_agent(identity) is (as_subject is not None)
     if as_subject is None:
         assert made == []
         return
@@ -322,11 +327,11 @@ def test_policy_jail_covers_only_subjects_that_a_flow_schema_can_express(held, a
     assert schema["spec"]["priorityLevelConfiguration"]["name"] == level["metadata"]["name"]
 
 
-def test_policy_jail_priority_level_has_zero_seats_and_queues_requests():
+def test_priority_level_that_throttles_policy_writes_has_zero_seats_and_queues_requests():
     """A priority level that rejects instead of queuing lets one request through whenever none of
     its requests is running (queueset.go, canAccommodateSeatsLocked).
     """
-    level, schema = (guard.body for guard in build_policy_jail(SITE, IDENTITIES))
+    level, schema = (guard.body for guard in build_policy_write_throttle(SITE, IDENTITIES))
     limited = level["spec"]["limited"]
     assert (
         limited["nominalConcurrencyShares"],
@@ -339,7 +344,7 @@ def test_policy_jail_priority_level_has_zero_seats_and_queues_requests():
     assert not {"get", "list", "watch"} & set(rule["verbs"])
 
 
-def test_policy_jail_objects_are_built_only_when_enabled():
+def test_flow_control_objects_that_throttle_policy_writes_are_built_only_when_enabled():
     kinds = {
         guard.kind
         for guard in compile_admission_objects(

@@ -74,8 +74,8 @@ class SubjectModel(Closed):
         return Subject(self.kind, self.name, self.namespace or "", self.groups, self.extra)
 
 
-# These rules are on the list items and not on the model, so that `subjects` and `except` share one
-# error message.
+# These CEL validation rules are on the list items and not on the subject model, so that the fields
+# `subjects` and `except` share one error message.
 SUBJECT_RULES = {
     "x-kubernetes-validations": [
         build_validation_rule(

@@ -21,7 +21,8 @@ from countersign.api.v1alpha1.base import (
 )
 from countersign.kube.document import JsonObject
 
-_LONGEST_LINE: Final = 64 + 2 + 253  # the digest, two spaces, and the change request's name
+# a checksum line: the SHA-256 digest, two spaces, and the change request's name
+_LONGEST_LINE: Final = 64 + 2 + 253
 
 
 class ApprovalSpec(Closed):

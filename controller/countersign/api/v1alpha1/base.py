@@ -68,7 +68,7 @@ SET: Final = {"x-kubernetes-list-type": "set"}
 ATOMIC: Final = {"x-kubernetes-list-type": "atomic"}
 
 
-def declare_list_map(*keys: str) -> dict[str, Any]:
+def declare_list_type_map(*keys: str) -> dict[str, Any]:
     """Return the schema extension for a list whose entries are identified by these keys, so that
     several field managers can each apply their own.
     """
@@ -194,7 +194,7 @@ class Status(Closed):
         Field(
             max_length=32,
             description="Conditions by type.",
-            json_schema_extra=declare_list_map("type"),
+            json_schema_extra=declare_list_type_map("type"),
         ),
     ] = ()
     observed_generation: Annotated[
@@ -266,9 +266,9 @@ def parse_meta_and_spec(kind: Kind, model: type[SpecT], obj: JsonObject) -> tupl
     return meta, _validate_model(
         model,
         obj.get("spec"),
-        where=f"{kind.crd_name}/{meta.name}",
-        field="spec",
-        explain=kind.plural,
+        object_description=f"{kind.crd_name}/{meta.name}",
+        field_name="spec",
+        kubectl_explain_resource=kind.plural,
     )
 
 
@@ -278,7 +278,11 @@ def parse_resource_meta(obj: JsonObject, resource: str) -> Meta:
     Raises MalformedObjectError.
     """
     metadata = _validate_model(
-        _Metadata, obj.get("metadata"), where=resource, field="metadata", explain=""
+        _Metadata,
+        obj.get("metadata"),
+        object_description=resource,
+        field_name="metadata",
+        kubectl_explain_resource="",
     )
     return Meta(
         name=metadata.name,
@@ -299,20 +303,29 @@ def _check_type_meta(obj: JsonObject, kind: str, api_version: str, resource: str
 
 
 def _validate_model(
-    model: type[ModelT], value: object, *, where: str, field: str, explain: str
+    model: type[ModelT],
+    value: object,
+    *,
+    object_description: str,
+    field_name: str,
+    kubectl_explain_resource: str,
 ) -> ModelT:
     if value is None:
-        raise MalformedObjectError(f"{where}: {field} is missing; add it")
+        raise MalformedObjectError(f"{object_description}: {field_name} is missing; add it")
     try:
         return model.model_validate(value)
     except ValidationError as error:
         first = error.errors(include_url=False)[0]
-        path = field + "".join(
+        path = field_name + "".join(
             f"[{step}]" if isinstance(step, int) else f".{step}" for step in first["loc"]
         )
-        remedy = f"correct it (kubectl explain {explain}.{field})" if explain else "correct it"
+        remedy = (
+            f"correct it (kubectl explain {kubectl_explain_resource}.{field_name})"
+            if kubectl_explain_resource
+            else "correct it"
+        )
         raise MalformedObjectError(
-            f"{where}: {path}: {_describe_validation_error(first)}; {remedy}"
+            f"{object_description}: {path}: {_describe_validation_error(first)}; {remedy}"
         ) from error
 
 

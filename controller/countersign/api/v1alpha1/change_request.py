@@ -31,7 +31,7 @@ from countersign.api.v1alpha1.base import (
     PrinterColumn,
     Status,
     Time,
-    declare_list_map,
+    declare_list_type_map,
     parse_meta_and_spec,
 )
 from countersign.api.v1alpha1.deletion_status import LossDetailsModel, RetentionModel
@@ -347,10 +347,11 @@ class ChangeRequestStatus(Status):
         Field(
             max_length=64,
             description="The approvals that currently count.",
-            json_schema_extra=declare_list_map("reviewer"),
+            json_schema_extra=declare_list_type_map("reviewer"),
         ),
     ] = ()
-    # This is a string, because a printer column would show only the first entry of a list.
+    # The field `signed` is a string, because a printer column would show only the first item of a
+    # list.
     signed: Annotated[
         str,
         Field(
@@ -388,7 +389,7 @@ class ChangeRequestStatus(Status):
     ] = ""
     loss_details: LossDetailsModel | None = None
     retention: RetentionModel | None = None
-    # The default applies until the operator has written a status.
+    # The outcome defaults to Pending until the operator has written a status.
     outcome: Annotated[Outcome, Field(description="The state.")] = Outcome.PENDING
 
 

@@ -41,7 +41,7 @@ from countersign.api.v1alpha1.base import (
     Time,
     Username,
     build_validation_rule,
-    declare_list_map,
+    declare_list_type_map,
     parse_meta_and_spec,
 )
 from countersign.api.v1alpha1.cloud import CloudAccountModel
@@ -253,7 +253,7 @@ class ProtectedEnvironmentSpec(Closed):
             description="Which deletions require approval. Data: namespaces, and objects that hold or own data. "
             "Everything (the default): also Deployments, StatefulSets, DaemonSets, CronJobs, Services, Ingresses, Gateways and their routes."
         ),
-    ] = None  # no default, because it would alter stored environments, and with them the acts that reviewers have already approved
+    ] = None  # no CRD default: it would alter stored ProtectedEnvironments, and so invalidate approvals of changes to them
     mode: Annotated[
         Mode,
         Field(
@@ -270,7 +270,7 @@ class ProtectedEnvironmentSpec(Closed):
             description="Whether people may confirm their own changes by touching a confirming key, instead of asking a reviewer. "
             "Agents still need approval."
         ),
-    ] = None  # no default, because it would alter stored environments and so invalidate approvals
+    ] = None  # no CRD default: it would alter stored ProtectedEnvironments, and so invalidate approvals of changes to them
     registration: Annotated[
         Registration | None,
         Field(
@@ -299,13 +299,13 @@ class ProtectedEnvironmentSpec(Closed):
             description="For how long `kubectl countersign undo` can restore the volumes and objects of an approved deletion. Default: "
             f"{render_duration(DEFAULT_KEEP_DELETED)}. 0s retains nothing."
         ),
-    ] = None  # no default, because it would alter stored environments and so invalidate approvals
+    ] = None  # no CRD default: it would alter stored ProtectedEnvironments, and so invalidate approvals of changes to them
     resources: Annotated[
         tuple[ResourceModel, ...],
         Field(
             max_length=64,
             description="Additional kinds whose deletion requires approval: in the environment's namespaces, or everywhere when cluster-scoped.",
-            json_schema_extra=declare_list_map("group", "resource"),
+            json_schema_extra=declare_list_type_map("group", "resource"),
         ),
     ] = ()
     cloud_accounts: Annotated[
@@ -314,7 +314,7 @@ class ProtectedEnvironmentSpec(Closed):
             max_length=256,
             description="ServiceAccounts with access to a cloud account. "
             "Getting their tokens, running or entering their pods, and changing their annotations require approval, for agents and for the people that protectFrom covers.",
-            json_schema_extra=declare_list_map("namespace", "name"),
+            json_schema_extra=declare_list_type_map("namespace", "name"),
         ),
     ] = ()
     when_agents_can_impersonate: Annotated[

@@ -18,7 +18,7 @@ from countersign.api.v1alpha1.base import (
     Time,
     Username,
     build_validation_rule,
-    declare_list_map,
+    declare_list_type_map,
     parse_meta_and_spec,
 )
 from countersign.kube.document import JsonObject
@@ -36,8 +36,8 @@ _NEW_KEYS_LIMIT_RULES: Final = {
             f"oldSelf.hasValue() || size(self) <= {MAX_KEYS_PER_CHANGE}", _TOO_MANY_KEYS_MESSAGE
         )
         | {"optionalOldSelf": True},
-        # This is a separate rule, since the API server cannot estimate the CEL cost of an optional
-        # `oldSelf`.
+        # This check is a separate validation rule, since the API server cannot estimate the CEL
+        # cost of an optional `oldSelf`.
         build_validation_rule(
             f"self.filter(key, !oldSelf.exists(old, old.name == key.name && old.publicKey == key.publicKey)).size() <= {MAX_KEYS_PER_CHANGE}",
             _TOO_MANY_KEYS_MESSAGE,
@@ -95,7 +95,7 @@ class ReviewerSpec(Closed):
         Field(
             max_length=_MAX_KEYS,
             description="The public keys with which this person approves. A sponsor who never approves needs none. Removing a key revokes it at once.",
-            json_schema_extra=declare_list_map("name") | _NEW_KEYS_LIMIT_RULES,
+            json_schema_extra=declare_list_type_map("name") | _NEW_KEYS_LIMIT_RULES,
         ),
     ] = ()
 
@@ -105,7 +105,7 @@ class ReviewerSpec(Closed):
             max_length=_MAX_KEYS,
             description="Hardware keys or passkeys with which this person confirms their own changes, if the environment sets peopleConfirm. "
             "They cannot approve other requests. Adding one always requires approval.",
-            json_schema_extra=declare_list_map("name") | _NEW_KEYS_LIMIT_RULES,
+            json_schema_extra=declare_list_type_map("name") | _NEW_KEYS_LIMIT_RULES,
         ),
     ] = ()
 

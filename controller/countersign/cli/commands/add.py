@@ -119,7 +119,7 @@ def reviewer_command(arguments: Sequence[str]) -> int:
         live,
         notes,
         expiry,
-        confirming=options.confirming,
+        as_confirmation_keys=options.confirming,
     )
     return apply_or_print_manifests(options, documents)
 
@@ -162,14 +162,14 @@ def find_existing_reviewer(cluster: KubectlClient, name: str) -> JsonObject:
 
 def build_reviewer_manifests(
     name: str,
-    source: str,
+    key_source: str,
     usernames: Sequence[str],
     teams: Sequence[str],
     existing_reviewer: JsonObject,
-    notes: Terminal,
+    terminal: Terminal,
     expiry: "KeyExpiry",
     *,
-    confirming: bool = False,
+    as_confirmation_keys: bool = False,
 ) -> list[JsonObject]:
     """The Reviewer, and a ClusterRoleBinding that lets the person read change requests and create
     approvals.
@@ -179,9 +179,9 @@ def build_reviewer_manifests(
     from countersign.cli.public_keys import build_new_key_entries  # noqa: PLC0415  # Imported lazily: cryptography and ssl are slow to load
 
     short = get_name(existing_reviewer) or derive_reviewer_name(name)
-    _check_same_person(name, existing_reviewer)
+    _check_reviewer_is_same_person(name, existing_reviewer)
     if not existing_reviewer and not casefold_username(name).startswith(short):
-        notes.print_line(
+        terminal.print_line(
             style_dim(
                 f"The Reviewer object will be named {short}. To choose another name, run: {get_program_name()} add reviewer NAME --username {name}"
             )
@@ -189,12 +189,14 @@ def build_reviewer_manifests(
     reviewer = read_reviewer(existing_reviewer)
     names = list(usernames) or ([] if name in reviewer.aliases else [name])
     field, keys = (
-        ("confirmingKeys", reviewer.confirming_keys) if confirming else ("keys", reviewer.keys)
+        ("confirmingKeys", reviewer.confirming_keys)
+        if as_confirmation_keys
+        else ("keys", reviewer.keys)
     )
     spec = {
         "usernames": names,
         "teams": list(teams),
-        field: build_new_key_entries(_load_public_keys(source, notes), keys, expiry),
+        field: build_new_key_entries(_load_public_keys(key_source, terminal), keys, expiry),
     }
     documents: list[JsonObject] = [
         _build_reviewer_manifest(short, **{name: value for name, value in spec.items() if value})
@@ -215,9 +217,13 @@ def build_reviewer_manifests(
 
 
 def replace_reviewer_keys(
-    name: str, source: str, existing_reviewer: JsonObject, notes: Terminal, expiry: "KeyExpiry"
+    name: str,
+    key_source: str,
+    existing_reviewer: JsonObject,
+    terminal: Terminal,
+    expiry: "KeyExpiry",
 ) -> Json:
-    """A manifest for the existing Reviewer with only the keys from `source`. Raises
+    """A manifest for the existing Reviewer with only the keys from `key_source`. Raises
     CountersignError.
     """
     from countersign.cli.public_keys import (  # noqa: PLC0415  # Imported lazily: cryptography and ssl are slow to load
@@ -230,16 +236,16 @@ def replace_reviewer_keys(
         raise CountersignError(
             f"There is no Reviewer {derive_reviewer_name(name)}. To register this person, run the command without --replace."
         )
-    _check_same_person(name, existing_reviewer)
+    _check_reviewer_is_same_person(name, existing_reviewer)
     short = get_name(existing_reviewer)
-    found = _load_public_keys(source, notes)
+    found = _load_public_keys(key_source, terminal)
     remaining, removed = partition_registered_keys(read_reviewer(existing_reviewer).keys, found)
     for key in removed:
-        notes.print_line(
+        terminal.print_line(
             style_yellow("Removes: "), f"{compute_key_fingerprint(key)} {get_string(key, 'name')}"
         )
     if removed:
-        notes.print_line(
+        terminal.print_line(
             "Approvals signed with the removed keys are no longer valid.\n"
             "If reviewer registration is closed, other reviewers must approve the new key. Until they do, the old keys remain valid.\n"
             f"If an old key has leaked, remove it now. That requires no approval: kubectl edit {REVIEWERS} {short}"
@@ -253,7 +259,7 @@ def replace_reviewer_keys(
     )
 
 
-def _check_same_person(name: str, existing_reviewer: JsonObject) -> None:
+def _check_reviewer_is_same_person(name: str, existing_reviewer: JsonObject) -> None:
     """Raises CountersignError if the Reviewer of that name is somebody else."""
     if (
         existing_reviewer
@@ -270,15 +276,15 @@ def _is_reviewer_username(name: str, reviewer: JsonObject) -> bool:
     return casefold_username(name) in map(casefold_username, read_reviewer(reviewer).usernames)
 
 
-def _load_public_keys(source: str, notes: Terminal) -> Sequence["FoundKey"]:
-    """Loads the keys from `source`, and prints their fingerprints. Raises CountersignError."""
+def _load_public_keys(key_source: str, terminal: Terminal) -> Sequence["FoundKey"]:
+    """Loads the keys from `key_source`, and prints their fingerprints. Raises CountersignError."""
     from countersign.cli.public_keys import load_public_keys  # noqa: PLC0415  # Imported lazily: cryptography and ssl are slow to load
 
-    found = load_public_keys(source)
+    found = load_public_keys(key_source)
     for sentence in found.errors:
-        notes.print_line(style_yellow("Skipped: "), sentence)
+        terminal.print_line(style_yellow("Skipped: "), sentence)
     for comment, key in found.keys:
-        notes.print_line(style_dim(f"{key.fingerprint} {comment or key.type}"))
+        terminal.print_line(style_dim(f"{key.fingerprint} {comment or key.type}"))
     return found.keys
 
 

@@ -15,7 +15,7 @@ from countersign.api.views import read_agent, read_reviewer
 from countersign.cli.agent_setup import (
     AGENT_ROLE,
     build_agent_manifests,
-    build_change_request_binding,
+    build_change_request_role_binding,
     build_group_agent_manifests,
     derive_personal_agent_name,
 )
@@ -118,7 +118,7 @@ def agent_command(arguments: Sequence[str]) -> int:
     if options.each:
         return apply_or_print_manifests(
             options,
-            build_personal_agent_manifests(
+            build_one_agent_per_user_manifests(
                 options.name, read_usernames(options.each), options.namespace
             ),
         )
@@ -149,18 +149,22 @@ def _build_single_agent_manifests(
         else options.sponsor
     )
     documents = build_agent_manifests(
-        options.name, sponsors, new_namespace=True, only_in=options.namespace, starters=starters
+        options.name,
+        sponsors,
+        create_namespace=True,
+        allowed_namespaces=options.namespace,
+        users_who_may_run=starters,
     )
     if (
         is_live
         and not options.namespace
         and get_existing_object(
-            build_kubectl(options), build_change_request_binding(options.name, {})
+            build_kubectl(options), build_change_request_role_binding(options.name, {})
         )
     ):
         return [
             each for each in documents if each.get("roleRef", {}).get("name") != AGENT_ROLE
-        ]  # Do not widen an agent that is already limited to some namespaces
+        ]  # Omit the cluster-wide binding for an agent that is already limited to some namespaces
     return list(documents)
 
 
@@ -192,7 +196,7 @@ def resolve_sponsor_usernames(cluster: KubectlClient, sponsors: Sequence[str]) -
     return [username for sponsor in sponsors for username in known.get(sponsor) or [sponsor]]
 
 
-def build_personal_agent_manifests(
+def build_one_agent_per_user_manifests(
     name: str, usernames: Sequence[str], namespaces: Sequence[str]
 ) -> list[JsonObject]:
     """The manifests for one agent per username.
@@ -210,7 +214,11 @@ def build_personal_agent_manifests(
     documents: list[JsonObject] = []
     for agent, person in owners.items():
         documents += build_agent_manifests(
-            agent, [person], new_namespace=not documents, only_in=namespaces, starters=[person]
+            agent,
+            [person],
+            create_namespace=not documents,
+            allowed_namespaces=namespaces,
+            users_who_may_run=[person],
         )
     return documents
 
@@ -218,7 +226,8 @@ def build_personal_agent_manifests(
 def read_usernames(file: str) -> list[str]:
     """The usernames in a file, one per line. Raises CountersignError."""
     try:
-        # Decode the file like a key file, because people save both with the same editors.
+        # Decode the file of people like a public key file, because users save both with the same
+        # editors.
         lines = extract_key_lines(Path(file).expanduser().read_bytes())
     except (OSError, RuntimeError) as error:
         raise CountersignError(

@@ -42,7 +42,7 @@ _REJECT_EXAMPLES: Final = """\
 
 
 def approve_command(arguments: Sequence[str]) -> int:
-    return _run_verdict_command(
+    return _run_approve_or_reject_command(
         ReviewerVerdict.APPROVE,
         "Review change requests, and approve them with your SSH key.",
         _APPROVE_EXAMPLES,
@@ -51,7 +51,7 @@ def approve_command(arguments: Sequence[str]) -> int:
 
 
 def reject_command(arguments: Sequence[str]) -> int:
-    return _run_verdict_command(
+    return _run_approve_or_reject_command(
         ReviewerVerdict.REJECT,
         "Reject change requests with your SSH key. One rejection ends a request.",
         _REJECT_EXAMPLES,
@@ -59,7 +59,7 @@ def reject_command(arguments: Sequence[str]) -> int:
     )
 
 
-def _run_verdict_command(
+def _run_approve_or_reject_command(
     verdict: ReviewerVerdict, description: str, examples: str, arguments: Sequence[str]
 ) -> int:
     parser = build_command_parser(verdict.lower(), description, examples)
@@ -135,11 +135,11 @@ def sign_change_requests(
 def _preload_parser_modules() -> None:
     """Imports the slow parser modules while kubectl is waiting for the API server."""
     from countersign.api import v1alpha1  # noqa: F401, PLC0415  # Imported only to preload it
-    from countersign.signatures import statement, statement_list  # noqa: F401, PLC0415  # Imported only to preload them
+    from countersign.signatures import statement, statement_list  # noqa: F401, PLC0415  # Imported only so that the module is already loaded when it is needed
 
 
 def _select_usable_keys(
-    keys: Sequence[LocalSshKey], registered: Sequence[JsonObject], now: datetime
+    local_keys: Sequence[LocalSshKey], registered_keys: Sequence[JsonObject], now: datetime
 ) -> list[LocalSshKey]:
     """The local keys that are registered and have not expired.
 
@@ -147,11 +147,11 @@ def _select_usable_keys(
     """
     valid = [
         key
-        for key in registered
+        for key in registered_keys
         if get_string(key, "notAfter") > render_time(now) or not get_string(key, "notAfter")
     ]
     data = {extract_key_data(get_string(key, "publicKey")) for key in valid}
     return sorted(
-        [key for key in keys if key.data in data],
+        [key for key in local_keys if key.data in data],
         key=lambda key: (not key.can_sign, not key.is_hardware),
     )

@@ -7,7 +7,7 @@ Suggestions contain names from the cluster, so no script evaluates them.
 from collections.abc import Sequence
 from typing import Final
 
-from countersign.cli.arguments import plain_parser
+from countersign.cli.arguments import build_parser_without_kubectl_flags
 from countersign.cli.terminal import write_utf8_output
 
 _BASH: Final = r"""# bash completion for countersign and kubectl-countersign
@@ -133,7 +133,7 @@ _EXAMPLES: Final = """\
 
 
 def completion_command(arguments: Sequence[str]) -> int:
-    parser = plain_parser("completion", _DESCRIPTION, _EXAMPLES)
+    parser = build_parser_without_kubectl_flags("completion", _DESCRIPTION, _EXAMPLES)
     parser.add_argument(
         "shell",
         choices=tuple(_SCRIPTS),

@@ -12,7 +12,7 @@ from countersign.api.outcomes import Outcome, ReviewerVerdict
 from countersign.api.views import read_reviewer
 from countersign.cli.arguments import build_command_parser, build_kubectl
 from countersign.cli.commands.approve import sign_change_requests
-from countersign.cli.commands.signing import check_can_confirm
+from countersign.cli.commands.signing import check_reviewer_can_confirm_own_request
 from countersign.cli.kubectl import (
     KubectlClient,
     KubectlError,
@@ -35,7 +35,7 @@ from countersign.kube.document import JsonObject, get_name, get_string
 from countersign.kube.errors import CountersignError
 from countersign.presentation.change_requests import find_reviewer
 from countersign.presentation.details import format_status_message
-from countersign.presentation.request_view import read_request
+from countersign.presentation.request_view import parse_change_request_view
 
 _CONFIRM_EXAMPLES: Final = "  {program} confirm delete-namespace-payments-3f9a1c2e"
 _DELETE_EXAMPLES: Final = """\
@@ -77,7 +77,7 @@ def delete_command(arguments: Sequence[str]) -> int:
         "what", nargs="*", metavar="ARGUMENT", help="the arguments for kubectl delete"
     )
     options, flags = parser.parse_known_args(arguments)
-    if not (options.what or flags):  # A flag alone is enough, such as --filename=FILE
+    if not (options.what or flags):  # A flag alone can name what to delete, such as --filename=FILE
         parser.error("specify what to delete, for example: namespace payments")
     return delete_with_confirmation(build_kubectl(options), arguments, Terminal(), SystemClock())
 
@@ -93,7 +93,7 @@ def delete_with_confirmation(
                 "delete", *arguments, *(["--ignore-not-found"] if confirmed else [])
             )
         except KubectlError as error:
-            names = sentences.parse_confirmable_requests(error.answer)
+            names = sentences.parse_confirmable_request_names(error.answer)
             if confirmed and sentences.AWAITS_RETENTION in error.answer and clock.monotonic() < end:
                 if not has_printed_notice:
                     terminal.print_line(
@@ -121,7 +121,7 @@ def confirm_requests(
     """Confirms with a key on this machine, or else with a passkey in the web UI. Raises
     CountersignError.
     """
-    reviewer, here = run_concurrently(lambda: _find_own_reviewer(cluster), find_local_keys)
+    reviewer, here = run_concurrently(lambda: _find_current_user_reviewer(cluster), find_local_keys)
     keys = read_reviewer(reviewer).confirming_keys
     if not keys:
         raise CountersignError(
@@ -145,7 +145,7 @@ def confirm_requests(
     )
 
 
-def _find_own_reviewer(cluster: KubectlClient) -> JsonObject:
+def _find_current_user_reviewer(cluster: KubectlClient) -> JsonObject:
     username, reviewers = run_concurrently(
         lambda: fetch_username(cluster), lambda: list_objects(cluster, REVIEWERS)
     )
@@ -175,13 +175,17 @@ def _wait_for_web_confirmation(
     """
     asked: list[str] = []
 
-    def add_own_request(request: JsonObject) -> int:
-        if read_request(request).is_pending:
-            check_can_confirm(reviewer_name, read_request(request))
+    def add_request_if_user_can_confirm(request: JsonObject) -> int:
+        if parse_change_request_view(request).is_pending:
+            check_reviewer_can_confirm_own_request(
+                reviewer_name, parse_change_request_view(request)
+            )
         asked.append(get_name(request))
         return 0
 
-    worst = process_each_request(find_change_requests(cluster, names), add_own_request)
+    worst = process_each_request(
+        find_change_requests(cluster, names), add_request_if_user_can_confirm
+    )
     if not asked:
         return worst
     terminal.print_line(
@@ -191,7 +195,10 @@ def _wait_for_web_confirmation(
         terminal.print_line(f"  https://{host}/requests/{name}")
     end = clock.monotonic() + _TIMEOUT_SECONDS
     while True:
-        requests = [read_request(cluster.run_json("get", CHANGE_REQUESTS, name)) for name in asked]
+        requests = [
+            parse_change_request_view(cluster.run_json("get", CHANGE_REQUESTS, name))
+            for name in asked
+        ]
         outcomes = {request.outcome for request in requests}
         if Outcome.PENDING not in outcomes or clock.monotonic() >= end:
             break

@@ -13,9 +13,9 @@ from typing import Final
 from countersign.api.names import DEFAULT_ENVIRONMENT, GROUP, MANUAL
 from countersign.api.retention import HISTORY_WRITABLE
 from countersign.api.views import AgentView, EnvironmentView, read_agent, read_environment
-from countersign.cli.accounts import collect_qualified_names, describe_missing_accounts
+from countersign.cli.accounts import collect_namespaced_names, describe_missing_accounts
 from countersign.cli.arguments import build_command_parser, build_kubectl
-from countersign.cli.commands.doctor_labels import check_labelling
+from countersign.cli.commands.doctor_labels import check_agent_objects_get_labelled
 from countersign.cli.commands.doctor_output import show_findings, show_summary
 from countersign.cli.commands.doctor_setup import (
     MAX_NAMES_LISTED,
@@ -25,14 +25,14 @@ from countersign.cli.commands.doctor_setup import (
     FindingState,
     WorkstationCheck,
     check_agent_service_accounts,
-    check_empty_environments,
     check_humans_require_approval,
     check_log_collector,
     check_namespace_owners,
     check_operator_running,
     check_pods_ready,
     check_unset_protect_field,
-    find_empty_environments,
+    find_environments_without_namespaces,
+    warn_of_environments_without_namespaces,
 )
 from countersign.cli.kubectl import (
     KubectlClient,
@@ -53,7 +53,7 @@ from countersign.kube.document import (
     get_string,
 )
 from countersign.kube.words import format_truncated_list
-from countersign.presentation.request_view import read_request
+from countersign.presentation.request_view import parse_change_request_view
 from countersign.rbac.bypasses import BYPASSES
 
 _EXAMPLES: Final = """\
@@ -157,9 +157,9 @@ def collect_findings(
         partial(list_if_allowed, cluster, "serviceaccounts", "--all-namespaces"),
     )
     namespaces, bindings, leases, deployments, collectors, approved, service_accounts = others
-    accounts = collect_qualified_names(service_accounts)
-    # Take our namespace from the ClusterRoleBinding, because an agent could create a Lease with our
-    # name in any namespace.
+    accounts = collect_namespaced_names(service_accounts)
+    # Find Countersign's namespace from its ClusterRoleBinding and not from its Lease, because an
+    # agent could create a Lease with the same name in any namespace.
     own_namespace = next(
         (
             get_string(subject, "namespace")
@@ -168,15 +168,23 @@ def collect_findings(
         ),
         "countersign",
     )
-    avoid = {own_namespace, *(read_request(request).target.name for request in approved)}
+    avoid = {
+        own_namespace,
+        *(parse_change_request_view(request).target.name for request in approved),
+    }
     absent = (
         {}
         if accounts is None
         else {get_name(each): describe_missing_accounts(each, accounts) for each in identities}
     )
-    # Try agents whose ServiceAccounts exist first, because a dry run as one of them proves more.
+    # Try agents whose ServiceAccounts exist first, because a dry-run deletion as such an agent is
+    # better proof that protection works.
     identities = sorted(identities, key=lambda each: bool(absent.get(get_name(each))))
-    empty = set() if namespaces is None else find_empty_environments(environments, namespaces)
+    empty = (
+        set()
+        if namespaces is None
+        else find_environments_without_namespaces(environments, namespaces)
+    )
     people = check_humans_require_approval(
         [each for each in environments if get_name(each) not in empty]
     )
@@ -190,7 +198,8 @@ def collect_findings(
     )
     return [
         proof,
-        # If the dry run failed, do not report that people's requests require approval.
+        # If the dry-run deletion showed that protection does not work, do not report that people's
+        # requests require approval.
         *(
             []
             if proof.state is FindingState.FAILED and people.state is FindingState.OK
@@ -199,18 +208,18 @@ def collect_findings(
         *(
             ()
             if proof.state is FindingState.FAILED
-            else check_labelling(cluster, identities, own_namespace)
+            else check_agent_objects_get_labelled(cluster, identities, own_namespace)
         ),
         *check_agent_service_accounts(absent, accounts),
         *check_operator_running(None if bindings is None else leases, own_namespace, now),
         *check_pods_ready(ours, own_namespace),
-        *_check_conditions(list(map(read_environment, environments)), "environment"),
-        *check_empty_environments(sorted(empty - {_SYSTEM_ENVIRONMENT})),
+        *_check_status_conditions(list(map(read_environment, environments)), "environment"),
+        *warn_of_environments_without_namespaces(sorted(empty - {_SYSTEM_ENVIRONMENT})),
         *check_unset_protect_field(environments),
         *check_namespace_owners(namespaces or (), ours),
-        *_check_conditions(agents, "agent"),
+        *_check_status_conditions(agents, "agent"),
         *check_suspensions(identities),
-        *_check_bypasses(agents),
+        *_check_agents_for_rbac_bypasses(agents),
         *_check_privileged_accounts(environments),
         *(finding for check in checks for finding in check(objects)),
         check_log_collector(collectors, own_namespace),
@@ -222,7 +231,7 @@ def _check_deletion_is_denied(
     environments: Sequence[JsonObject],
     identities: Sequence[JsonObject],
     namespaces: Sequence[JsonObject],
-    avoid: set[str],
+    namespaces_to_avoid: set[str],
     own_namespace: str,
 ) -> Finding:
     from countersign.api.v1alpha1 import (  # noqa: PLC0415  # Imported lazily for a fast `--help`
@@ -234,7 +243,7 @@ def _check_deletion_is_denied(
         CREATE_DEFAULT,
         NO_DEFAULT,
         AttemptOutcome,
-        choose_dry_run_deletion,
+        choose_agent_and_namespace_for_dry_run,
     )
 
     helm_test = f"run `helm test countersign -n {own_namespace}`, which verifies protection with a temporary agent"
@@ -246,11 +255,11 @@ def _check_deletion_is_denied(
         )
     if all(get_name(each) != DEFAULT_ENVIRONMENT for each in environments):
         return Finding(FindingState.FAILED, NO_DEFAULT, CREATE_DEFAULT)
-    deletion = choose_dry_run_deletion(
+    deletion = choose_agent_and_namespace_for_dry_run(
         list(map(parse_agent_identity, identities)),
         list(map(parse_environment, environments)),
         list(map(parse_namespace, namespaces)),
-        avoid,
+        namespaces_to_avoid,
     )
     if deletion is None:
         return Finding(
@@ -283,7 +292,10 @@ def _check_deletion_is_denied(
             return Finding(
                 FindingState.FAILED,
                 attempt.describe_failure(
-                    agent, deletion.environment, registered=registered, namespace=own_namespace
+                    agent,
+                    deletion.environment,
+                    has_webhook_configuration=registered,
+                    namespace=own_namespace,
                 ),
             )
 
@@ -296,7 +308,7 @@ def _has_webhook_configuration(cluster: KubectlClient) -> bool:
     return True
 
 
-def _check_conditions(
+def _check_status_conditions(
     objects: Sequence[AgentView | EnvironmentView], kind_label: str
 ) -> Iterator[Finding]:
     """Turns the status conditions of environments or agents into findings.
@@ -313,11 +325,13 @@ def _check_conditions(
             ).append(name)
         for kind, (status, reason, message, _) in each.conditions.by_type.items():
             if kind == HISTORY_WRITABLE:
-                continue  # `check_history_writable` reports this
+                continue  # `check_history_writable` reports this condition
             if status == ("False" if kind in _GOOD_IF_FALSE else "True") and reason != "Announced":
                 finding = Finding(FindingState.OK, message)
             elif kind in ("Held", "Suspended") and status == "False":
-                continue  # `_check_bypasses` and `check_suspensions` report these, with remedies
+                # `_check_agents_for_rbac_bypasses` and `check_suspensions` report these conditions,
+                # with remedies
+                continue
             else:
                 remedy = _REMEDIES.get(reason) or _REMEDIES.get(kind, "")
                 finding = Finding(
@@ -342,13 +356,13 @@ def _check_conditions(
             )
 
 
-def _check_bypasses(identities: Sequence[AgentView]) -> Iterator[Finding]:
+def _check_agents_for_rbac_bypasses(identities: Sequence[AgentView]) -> Iterator[Finding]:
     """Reports direct bypasses as warnings.
 
     Indirect ones are normal: even the chart's own role for agents has some.
     """
     direct: dict[tuple[str, str], list[str]] = {}
-    # A dict serves as an ordered set, so that the most severe stay first
+    # A dict serves as an ordered set, so that the most severe bypasses stay first
     indirect: dict[str, None] = {}
     for identity in identities:
         for bypass in identity.bypasses:

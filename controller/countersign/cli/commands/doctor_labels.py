@@ -15,7 +15,7 @@ _NAMESPACE: Final = "doctor-labelling-dry-run"
 _CONSEQUENCE: Final = "Without the label, an agent needs an approval to delete its own work."
 
 
-def check_labelling(
+def check_agent_objects_get_labelled(
     cluster: KubectlClient, identities: Sequence[JsonObject], own_namespace: str
 ) -> Iterator[Finding]:
     """Yields nothing if there is no agent to impersonate; the dry-run deletion check reports that

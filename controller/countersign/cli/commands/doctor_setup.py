@@ -68,7 +68,7 @@ def check_humans_require_approval(environments: Sequence[JsonObject]) -> Finding
     """Warns if people need no approval, because most coding agents use the credentials of the
     person who started them.
     """
-    if holding := _select_environments_restricting_humans(environments):
+    if holding := _select_environments_covering_humans(environments):
         where = format_truncated_list([each.name for each in holding], MAX_NAMES_LISTED)
         return Finding(
             FindingState.OK,
@@ -83,7 +83,7 @@ def check_humans_require_approval(environments: Sequence[JsonObject]) -> Finding
     )
 
 
-def _select_environments_restricting_humans(
+def _select_environments_covering_humans(
     environments: Iterable[JsonObject],
 ) -> list[EnvironmentView]:
     views = map(read_environment, environments)
@@ -97,7 +97,7 @@ def check_unset_protect_field(environments: Iterable[JsonObject]) -> Iterator[Fi
     New environments may lack the field too, so the finding is not a warning.
     """
     lines = []
-    for each in _select_environments_restricting_humans(environments):
+    for each in _select_environments_covering_humans(environments):
         if not each.protect:
             name = each.name
             patch = f"""kubectl patch protectedenvironments.{GROUP} {name} --type=merge -p '{{"spec":{{"protect":"Data"}}}}'"""
@@ -154,7 +154,7 @@ def check_namespace_owners(
         )
 
 
-def find_empty_environments(
+def find_environments_without_namespaces(
     environments: Iterable[JsonObject], namespaces: Iterable[JsonObject]
 ) -> set[str]:
     from countersign.api.v1alpha1 import parse_environment, parse_namespace  # noqa: PLC0415  # Imported lazily: `--help` does not need the schemas
@@ -168,26 +168,26 @@ def find_empty_environments(
     }
 
 
-def check_empty_environments(names: Sequence[str]) -> Iterator[Finding]:
-    if names:
+def warn_of_environments_without_namespaces(environment_names: Sequence[str]) -> Iterator[Finding]:
+    if environment_names:
         remedy = "compare its spec.namespaces with: kubectl get namespaces --show-labels"
         yield Finding(
             FindingState.CHECK,
-            f"environment {format_truncated_list(names, MAX_NAMES_LISTED)}: It selects no namespace, so it protects nothing.",
+            f"environment {format_truncated_list(environment_names, MAX_NAMES_LISTED)}: It selects no namespace, so it protects nothing.",
             remedy,
         )
 
 
 def check_agent_service_accounts(
-    absent: Mapping[str, Sequence[str]], accounts: Collection[str] | None
+    missing_account_messages: Mapping[str, Sequence[str]], existing_accounts: Collection[str] | None
 ) -> Iterator[Finding]:
-    """`absent` maps each agent to messages about its ServiceAccounts that do not exist."""
-    if accounts is None:
+    """`missing_account_messages` maps each agent to messages about its ServiceAccounts that do not exist."""
+    if existing_accounts is None:
         yield Finding(
             FindingState.CHECK,
             "You do not have permission to list ServiceAccounts, so the agents' ServiceAccounts were not verified. Ask a cluster administrator to run doctor.",
         )
-    for agent, sentences in absent.items():
+    for agent, sentences in missing_account_messages.items():
         for sentence in sentences:
             yield Finding(
                 FindingState.CHECK,
@@ -212,7 +212,8 @@ def check_operator_running(
             FindingState.CHECK,
             message,
             f"check its pods with `kubectl -n {own_namespace} get pods`, and see {MANUAL}operations.md#countersignnoleader",
-            bypass=True,  # Only the operator assesses the agents' permissions
+            # Without a running operator, nobody checks the agents' permissions for bypasses
+            bypass=True,
         )
 
 

@@ -11,25 +11,25 @@ from typing import Final
 from countersign.cli.arguments import build_command_parser, build_kubectl, collect_kubectl_flags
 from countersign.cli.kubectl import KubectlClient, KubectlError, fetch_username, run_concurrently
 from countersign.cli.layout import print_table, print_text, print_truncated
-from countersign.cli.request_names import CHANGE_REQUESTS, REVIEWERS, format_command
+from countersign.cli.request_names import CHANGE_REQUESTS, REVIEWERS, format_review_command
 from countersign.cli.terminal import Terminal, style_yellow, write_utf8_output
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import get_list, get_name
 from countersign.presentation.batches import group_into_batches
 from countersign.presentation.change_requests import drop_superseded_requests, find_reviewer
-from countersign.presentation.details import format_progress, format_time_left
+from countersign.presentation.details import format_approval_progress, format_time_left
 from countersign.presentation.facts import (
     DELETES,
     REASON,
     REQUESTER,
     USAGE,
     WARNING,
-    label_usage,
-    quote_reason,
+    format_in_use_label,
+    quote_requester_reason,
 )
-from countersign.presentation.request_view import RequestView, read_request
-from countersign.presentation.severity import is_routine, sort_by_severity
-from countersign.presentation.summary import abbreviate_effect, list_flags
+from countersign.presentation.request_view import RequestView, parse_change_request_view
+from countersign.presentation.severity import is_low_risk, sort_by_severity
+from countersign.presentation.summary import format_effect_for_table_cell, list_warning_headlines
 from countersign.presentation.text import Line, Muted, Strong, truncate
 
 _GET_PENDING: Final = ("get", CHANGE_REQUESTS, "--field-selector=status.outcome=Pending")
@@ -70,7 +70,7 @@ def list_command(arguments: Sequence[str]) -> int:
         write_utf8_output(cluster.run_text(*_GET_PENDING, "-o", options.output))
         return 0
     pending, me = run_concurrently(
-        lambda: _list_pending_requests(cluster), lambda: _find_own_reviewer_name(cluster)
+        lambda: _list_pending_requests(cluster), lambda: _find_current_user_reviewer_name(cluster)
     )
     while options.watch:
         terminal.clear_screen()
@@ -82,7 +82,7 @@ def list_command(arguments: Sequence[str]) -> int:
 
 def _list_pending_requests(cluster: KubectlClient) -> Sequence[RequestView]:
     return drop_superseded_requests(
-        map(read_request, get_list(cluster.run_json(*_GET_PENDING), "items"))
+        map(parse_change_request_view, get_list(cluster.run_json(*_GET_PENDING), "items"))
     )
 
 
@@ -105,7 +105,7 @@ def _poll_pending_requests(cluster: KubectlClient, terminal: Terminal) -> Sequen
                 terminal.print_line(style_yellow(f"\nRetrying: {last_error}"))
 
 
-def _find_own_reviewer_name(cluster: KubectlClient) -> str:
+def _find_current_user_reviewer_name(cluster: KubectlClient) -> str:
     """The name of the current user's Reviewer, or "". Agents may not read Reviewers, and are never
     Reviewers.
     """
@@ -121,7 +121,7 @@ def _find_own_reviewer_name(cluster: KubectlClient) -> str:
 
 
 def print_pending_requests(
-    pending: Sequence[RequestView],
+    pending_requests: Sequence[RequestView],
     reviewer_name: str,
     terminal: Terminal,
     now: datetime,
@@ -130,37 +130,43 @@ def print_pending_requests(
     """`derive_reviewer_name` is the current user's Reviewer, or "". `flags` are kubectl's flags,
     which the suggested commands need as well.
     """
-    ordered = sort_by_severity(pending, now)
-    own = [request for request in ordered if request.awaits_confirmation_by(reviewer_name)]
-    rest = [request for request in ordered if not request.awaits_confirmation_by(reviewer_name)]
+    ordered = sort_by_severity(pending_requests, now)
+    own = [request for request in ordered if request.awaits_self_confirmation_by(reviewer_name)]
+    rest = [
+        request for request in ordered if not request.awaits_self_confirmation_by(reviewer_name)
+    ]
     mine = [request for request in rest if request.awaits_approval_by(reviewer_name)]
     others = [request for request in rest if not request.awaits_approval_by(reviewer_name)]
     if own:
-        _print_section(f"Requested with your credentials, {reviewer_name}:", own, terminal, now)
+        _print_request_table(
+            f"Requested with your credentials, {reviewer_name}:", own, terminal, now
+        )
         hint = "If you requested this, confirm it with your hardware key:"
-        _print_hint(hint, format_command(own, "confirm", flags), terminal)
+        _print_hint(hint, format_review_command(own, "confirm", flags), terminal)
     if mine:
         if own:
             terminal.print_line()
-        _print_section(f"Waiting for you, {reviewer_name}:", mine, terminal, now)
+        _print_request_table(f"Waiting for you, {reviewer_name}:", mine, terminal, now)
         hint = "To review it:" if len(mine) == 1 else "To review the first:"
-        _print_hint(hint, format_command(mine[:1], flags=flags), terminal)
-        for batch in _suggest_batches(mine, now):
+        _print_hint(hint, format_review_command(mine[:1], flags=flags), terminal)
+        for batch in _suggest_batch_approval_commands(mine, now):
             hint = f"To review {len(batch)} requests with the same reason and no warning together:"
-            _print_hint(hint, format_command(batch, flags=flags), terminal)
+            _print_hint(hint, format_review_command(batch, flags=flags), terminal)
     if others:
         if own or mine:
             terminal.print_line()
-        _print_section("Waiting for other reviewers:", others, terminal, now)
-    if not pending:
+        _print_request_table("Waiting for other reviewers:", others, terminal, now)
+    if not pending_requests:
         terminal.print_line("No change requests are waiting for approval.")
 
 
-def _suggest_batches(requests: Sequence[RequestView], now: datetime) -> list[list[RequestView]]:
+def _suggest_batch_approval_commands(
+    requests: Sequence[RequestView], now: datetime
+) -> list[list[RequestView]]:
     """A command to copy invites approval, so it only names requests that are alike and harmless."""
     by_reason: dict[str, list[RequestView]] = {}
     for request in requests:
-        if is_routine(request, now):
+        if is_low_risk(request, now):
             by_reason.setdefault(request.reason, []).append(request)
     return [batch for alike in by_reason.values() for batch in group_into_batches(alike)]
 
@@ -172,18 +178,22 @@ def _print_hint(hint: str, command: str, terminal: Terminal) -> None:
     terminal.print_line(f"  {command}")
 
 
-def _print_section(
+def _print_request_table(
     title: str, requests: Sequence[RequestView], terminal: Terminal, now: datetime
 ) -> None:
     """A table without its empty columns; where that is too wide, three lines for each request."""
     print_text(terminal, Strong(title))
-    rows = [dict(zip(_COLUMNS, _list_cells(each, now), strict=True)) for each in requests]
+    rows = [
+        dict(zip(_COLUMNS, _build_request_table_cells(each, now), strict=True)) for each in requests
+    ]
     columns = [name for name in _COLUMNS if name == REASON or any(row[name] for row in rows)]
     table = [[row[name] or _NONE for name in columns] for row in rows]
     if print_table(terminal, [name.upper() for name in columns], table, columns.index(REASON)):
         return
     for request, row in zip(requests, rows, strict=True):
-        status = f"({format_progress(request)}, expires in {format_time_left(request, now)})"
+        status = (
+            f"({format_approval_progress(request)}, expires in {format_time_left(request, now)})"
+        )
         print_text(terminal, Strong(request.name), " ", Muted(status))
         cells = filter(None, (row[WARNING], row[USAGE], row[DELETES]))
         print_text(terminal, *[part for cell in cells for part in ("; ", *cell)][1:], indent=2)
@@ -191,14 +201,14 @@ def _print_section(
         print_truncated(terminal, f"{request.requester.short_name}: {reason}", indent=2)
 
 
-def _list_cells(request: RequestView, now: datetime) -> list[Line]:
+def _build_request_table_cells(request: RequestView, now: datetime) -> list[Line]:
     cells: list[Line] = [
         (request.name,),
-        tuple(part for flag in list_flags(request, now) for part in (", ", flag))[1:],
-        (label_usage(request),),
-        abbreviate_effect(request, now),
+        tuple(part for flag in list_warning_headlines(request, now) for part in (", ", flag))[1:],
+        (format_in_use_label(request),),
+        format_effect_for_table_cell(request, now),
         (request.requester.short_name,),
-        (truncate(quote_reason(request), _MAX_REASON_LENGTH),),
+        (truncate(quote_requester_reason(request), _MAX_REASON_LENGTH),),
         (f"{request.approved} of {request.required}",),
         (format_time_left(request, now),),
     ]

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import BinaryIO, Final, TypeVar
 
 from countersign.api.names import GROUP
-from countersign.cli.arguments import parse_since_argument, plain_parser
+from countersign.cli.arguments import build_parser_without_kubectl_flags, parse_since_argument
 from countersign.cli.kubectl import Kubectl
 from countersign.cli.program_name import get_program_name
 from countersign.cli.terminal import Terminal
@@ -20,7 +20,11 @@ from countersign.decision_log.collector_formats import NoRecordError
 from countersign.decision_log.files import open_log_as_text, read_log_entries
 from countersign.decision_log.reader import EARLIEST_TIME, format_record, read_records
 from countersign.decision_log.record import HashChain, LogVerification, verify_log
-from countersign.decision_log.witnesses import Witness, find_witness_mismatches, parse_witnesses
+from countersign.decision_log.witnesses import (
+    Witness,
+    find_checkpoints_contradicting_log,
+    parse_external_log_checkpoints,
+)
 from countersign.kube.errors import CountersignError
 
 _MAX_ERRORS_SHOWN: Final = 20
@@ -58,8 +62,10 @@ def show_command(arguments: Sequence[str]) -> int:
     options = parser.parse_args(arguments)
     terminal = Terminal()
 
-    def print_records(entries: Iterable[str]) -> None:
-        for record in read_records(entries, options.since, on_unreadable=warn_of_unreadable_lines):
+    def print_records(log_lines: Iterable[str]) -> None:
+        for record in read_records(
+            log_lines, options.since, on_unreadable=warn_of_unreadable_lines
+        ):
             terminal.print_line(format_record(record))
 
     try:
@@ -69,16 +75,16 @@ def show_command(arguments: Sequence[str]) -> int:
     return 0
 
 
-def warn_of_unreadable_lines(lines: int) -> None:
+def warn_of_unreadable_lines(line_count: int) -> None:
     print_and_return_status(
         0,
-        f"Skipped {_pluralize(lines, 'line')} that cannot be read. For details, run: {get_program_name()} log verify",
+        f"Skipped {_pluralize(line_count, 'line')} that cannot be read. For details, run: {get_program_name()} log verify",
     )
 
 
 def _build_log_parser(name: str, description: str) -> argparse.ArgumentParser:
-    parser = plain_parser(f"log {name}", description)
-    parser.allow_abbrev = True  # released versions accept a prefix of a flag
+    parser = build_parser_without_kubectl_flags(f"log {name}", description)
+    parser.allow_abbrev = True  # keep accepting abbreviated flags, as released versions do
     parser.add_argument(
         "file",
         nargs="?",
@@ -117,13 +123,15 @@ def verify_command(arguments: Sequence[str]) -> int:
     try:
         if options.against == "cluster":
             witnesses = list(
-                parse_witnesses(
+                parse_external_log_checkpoints(
                     Kubectl().run_text("get", f"changerequests.{GROUP}", "-o", "json").splitlines()
                 )
             )
         else:
             witnesses = (
-                read_log(options.against, lambda lines: list(parse_witnesses(lines)), iter)
+                read_log(
+                    options.against, lambda lines: list(parse_external_log_checkpoints(lines)), iter
+                )
                 if options.against
                 else []
             )
@@ -135,17 +143,17 @@ def verify_command(arguments: Sequence[str]) -> int:
             2,
             f"{options.against} refers to no record of a decision log. Pass change requests or the API server's audit log, as JSON, to --against.",
         )
-    return _print_verification(result, witnesses, whole=not options.rotated)
+    return _print_log_verification_result(result, witnesses, is_complete_log=not options.rotated)
 
 
 def read_log(
     file: str,
-    read: Callable[[Iterable[str]], T],
+    process_entries: Callable[[Iterable[str]], T],
     entries: Callable[[TextIOWrapper], Iterator[str]] = read_log_entries,
     *,
     quiet: bool = False,
 ) -> T:
-    """Calls `read` with the entries of a file, or of standard input (-), and returns its result.
+    """Calls `process_entries` with the entries of a file, or of standard input (-), and returns its result.
 
     `quiet` hides the progress.
 
@@ -156,7 +164,7 @@ def read_log(
             "No log was given. Specify a file, or pipe the log into this command: kubectl logs ... | countersign log ..."
         )
     try:
-        stream = os.fdopen(sys.stdin.fileno(), "rb") if file == "-" else Path(file).open("rb")  # noqa: SIM115  # The `with` statement below closes it
+        stream = os.fdopen(sys.stdin.fileno(), "rb") if file == "-" else Path(file).open("rb")  # noqa: SIM115  # The `with` statement below closes this file
     except OSError as error:
         raise CountersignError(
             f"{file} cannot be read: {error.strerror}. Check the path and its permissions."
@@ -164,7 +172,7 @@ def read_log(
     with stream, open_log_as_text(stream, file) as text:
         found = _wrap_read_errors(entries(text), file)
         try:
-            return read(
+            return process_entries(
                 found if quiet or not sys.stderr.isatty() else _show_progress(found, stream)
             )
         except NoRecordError as error:
@@ -173,21 +181,21 @@ def read_log(
             ) from None
 
 
-def _wrap_read_errors(entries: Iterator[str], file: str) -> Iterator[str]:
+def _wrap_read_errors(log_entries: Iterator[str], file: str) -> Iterator[str]:
     try:
-        yield from entries
+        yield from log_entries
     except Exception as error:  # Each compression module has its own exception types
         raise CountersignError(
             f"{file} cannot be read to its end: {error}. It may be truncated or corrupt: fetch it again."
         ) from error
 
 
-def _show_progress(entries: Iterator[str], stream: BinaryIO) -> Iterator[str]:
+def _show_progress(log_entries: Iterator[str], stream: BinaryIO) -> Iterator[str]:
     """Shows the progress on stderr if reading takes long."""
     size = os.fstat(stream.fileno()).st_size if stream.seekable() else 0
     due = time.monotonic() + _PROGRESS_DELAY_SECONDS
     is_shown = False
-    for number, entry in enumerate(entries):
+    for number, entry in enumerate(log_entries):
         if number % 1024 == 0 and time.monotonic() > due:
             sys.stderr.write(
                 f"\r{stream.tell() * 100 // size} % read" if size else f"\r{number} lines read"
@@ -199,8 +207,8 @@ def _show_progress(entries: Iterator[str], stream: BinaryIO) -> Iterator[str]:
         sys.stderr.write("\r\x1b[K")
 
 
-def _print_verification(
-    result: LogVerification, witnesses: Sequence[Witness], *, whole: bool
+def _print_log_verification_result(
+    result: LogVerification, external_checkpoints: Sequence[Witness], *, is_complete_log: bool
 ) -> int:
     if result.faults:
         _print_errors([fault for _, fault in sorted(result.faults.items())])
@@ -208,11 +216,15 @@ def _print_verification(
             1,
             f"Verification failed, because records were changed or are missing: {_pluralize(len(result.faults), 'error')} in {_pluralize(result.records, 'record')}. Compare the log with another copy, and report it to your security team if you cannot explain the difference.",
         )
-    if contradicted := list(find_witness_mismatches(witnesses, result.chains, is_complete=whole)):
+    if contradicted := list(
+        find_checkpoints_contradicting_log(
+            external_checkpoints, result.chains, is_complete_log=is_complete_log
+        )
+    ):
         _print_errors(contradicted)
         return print_and_return_status(
             1,
-            f"Verification failed: {len(contradicted)} of {len(witnesses)} witnesses (from --against) refer to a record that is not in the log. Check that you have the complete log of every replica. If only old records were rotated away, add --rotated.",
+            f"Verification failed: {len(contradicted)} of {len(external_checkpoints)} witnesses (from --against) refer to a record that is not in the log. Check that you have the complete log of every replica. If only old records were rotated away, add --rotated.",
         )
     terminal = Terminal()
     rotated = any(chain.first_seq for chain in result.chains.values())
@@ -235,14 +247,16 @@ def _print_verification(
         terminal.print_line(
             f"These fields were added by a log collector, so they cannot be verified: {', '.join(sorted(result.added))}."
         )
-    if witnesses:
+    if external_checkpoints:
         here = sum(
-            _has_witnessed_record(result.chains.get(witness.chain), witness)
-            for witness in witnesses
+            _chain_contains_checkpoint(result.chains.get(witness.chain), witness)
+            for witness in external_checkpoints
         )
-        older = "" if here == len(witnesses) else " (the others refer to rotated records)"
+        older = (
+            "" if here == len(external_checkpoints) else " (the others refer to rotated records)"
+        )
         terminal.print_line(
-            f"{here} of {len(witnesses)} witnesses (from --against) refer to a record of this log{older}, so none of those records was truncated."
+            f"{here} of {len(external_checkpoints)} witnesses (from --against) refer to a record of this log{older}, so none of those records was truncated."
         )
     else:
         terminal.print_line(
@@ -251,8 +265,8 @@ def _print_verification(
     return 0
 
 
-def _has_witnessed_record(chain: HashChain | None, witness: Witness) -> bool:
-    return chain is not None and chain.get_hash(witness.seq) == witness.hash
+def _chain_contains_checkpoint(chain: HashChain | None, external_checkpoint: Witness) -> bool:
+    return chain is not None and chain.get_hash(external_checkpoint.seq) == external_checkpoint.hash
 
 
 def _pluralize(number: int, word: str) -> str:

@@ -105,7 +105,7 @@ def protect_command(arguments: Sequence[str]) -> int:
                     options.team,
                     options.protect_from,
                     labels=labels,
-                    confirm=options.people_confirm,
+                    allow_self_confirmation=options.people_confirm,
                 )
             ],
         )
@@ -118,7 +118,7 @@ def protect_command(arguments: Sequence[str]) -> int:
         options.protect_from,
         old,
         labels,
-        confirm=options.people_confirm,
+        allow_self_confirmation=options.people_confirm,
     )
     check_enough_reviewers(cluster, document)
     if labels:
@@ -152,7 +152,7 @@ def build_environment_manifest(
     old: JsonObject | None = None,
     labels: Mapping[str, str] | None = None,
     *,
-    confirm: bool = False,
+    allow_self_confirmation: bool = False,
 ) -> Json:
     """Builds the ProtectedEnvironment to apply.
 
@@ -167,7 +167,7 @@ def build_environment_manifest(
             f"The name {namespace} is reserved for the ProtectedEnvironment that covers the whole cluster. Choose another name, such as production."
         )
     if (
-        confirm
+        allow_self_confirmation
         and not protect_from
         and read_environment(old).protect_from in ("", ProtectFrom.AGENTS)
     ):
@@ -188,11 +188,11 @@ def build_environment_manifest(
         "spec": {
             **(get_mapping(old, "spec") or new),
             **({"protectFrom": protect_from} if protect_from else {}),
-            **({"peopleConfirm": True} if confirm else {}),
+            **({"peopleConfirm": True} if allow_self_confirmation else {}),
             "approvals": {
                 **(
                     get_mapping(old, "spec", "approvals")
-                    or {"required": 1 if confirm else _DEFAULT_REQUIRED}
+                    or {"required": 1 if allow_self_confirmation else _DEFAULT_REQUIRED}
                 ),
                 **given,
             },
@@ -252,8 +252,8 @@ def check_enough_reviewers(cluster: KubectlClient, document: JsonObject) -> None
     able = [
         each.name for each in people if each.keys and (not teams or set(teams) & set(each.teams))
     ]
-    # Require one spare reviewer: whoever asks to register another Reviewer cannot approve that
-    # request.
+    # Require one more reviewer than the quorum, because a reviewer who asks to register another
+    # Reviewer cannot approve their own request.
     spare = 1 if len(able) == len(people) else 0
     if len(able) < required + spare:
         why = " One more is needed, because nobody may approve their own request." if spare else ""

@@ -30,8 +30,8 @@ from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject, get_list, get_mapping, get_name, get_string
 from countersign.kube.durations import render_duration
 from countersign.kube.errors import CountersignError
-from countersign.presentation.change_requests import format_losses
-from countersign.presentation.request_view import read_request
+from countersign.presentation.change_requests import format_data_loss_counts
+from countersign.presentation.request_view import parse_change_request_view
 
 _EXAMPLES: Final = """\
   {program} report --since 24h
@@ -174,10 +174,10 @@ def report_command(arguments: Sequence[str]) -> int:
         return 0
     if rows:
         terminal.print_table(_COLUMN_TITLES, [_format_table_cells(row) for row in rows])
-        terminal.print_facts(
+        terminal.print_titled_rows(
             [("In Audit mode", [_describe_audit_mode_changes(row) for row in rows if row.audit])]
         )
-        terminal.print_facts(
+        terminal.print_titled_rows(
             [
                 (
                     "Denied by an agent rule",
@@ -190,11 +190,11 @@ def report_command(arguments: Sequence[str]) -> int:
             ]
         )
         if options.keys:
-            terminal.print_facts(
+            terminal.print_titled_rows(
                 [
                     (
                         "No confirmation key",
-                        _find_users_without_confirming_key(rows, build_kubectl(options)),
+                        _find_users_without_confirmation_key(rows, build_kubectl(options)),
                     )
                 ]
             )
@@ -238,12 +238,14 @@ def _read_changes_from_cluster(
     notes = [
         f"{what} are only in the decision log. To include them, use --log FILE." for what in missing
     ]
-    return [parse_reported_change(request) for request in get_list(requests, "items")], notes
+    return [
+        convert_request_to_reported_change(request) for request in get_list(requests, "items")
+    ], notes
 
 
-def parse_reported_change(document: JsonObject) -> ReportedChange:
+def convert_request_to_reported_change(document: JsonObject) -> ReportedChange:
     """Converts a ChangeRequest into an entry of the report."""
-    request = read_request(document)
+    request = parse_change_request_view(document)
     return ReportedChange(
         requester=request.requester.short_name,
         environments=", ".join(request.environments),
@@ -282,9 +284,9 @@ def read_changes_from_log(
                 signed[request] = max(at, signed.get(request, at))
                 rejected |= {request} if verdict == "Reject" else set()
             continue
-        # In Audit mode there is no change request, and the API server may call the webhook several
-        # times for one change. So key it by a hash of user, operation and target, which takes a
-        # third of the memory of those fields.
+        # In Audit mode there is no change request to identify a change by, and the API server may
+        # call the webhook several times for one change. So identify the change by a hash of user,
+        # operation and target, which takes a third of the memory of those fields.
         key = request or hash_canonical_json(
             [record.get(part) for part in ("user", "operation", "target")]
         )
@@ -303,7 +305,7 @@ def read_changes_from_log(
                 approved,
             )
             case.rule = "" if request else intern(get_string(record, "rule"))
-            case.losses = {} if case.rule else _parse_losses(record)
+            case.losses = {} if case.rule else _parse_deletion_losses(record)
         case.approved |= reason == "Approved"
     for key, at in signed.items():
         if key in cases and at >= cases[key].requested_at:
@@ -311,9 +313,9 @@ def read_changes_from_log(
     return [case for key, case in cases.items() if key not in older]
 
 
-def _parse_losses(record: JsonObject) -> Mapping[str, int] | None:
+def _parse_deletion_losses(log_record: JsonObject) -> Mapping[str, int] | None:
     """Accepts floats too, because some log stores write 2 as 2.0."""
-    losses = get_mapping(record, "losses")
+    losses = get_mapping(log_record, "losses")
     return (
         {
             name: int(number)
@@ -325,8 +327,8 @@ def _parse_losses(record: JsonObject) -> Mapping[str, int] | None:
     )
 
 
-def _parse_record_time(record: JsonObject) -> datetime:
-    time = get_string(record, "time")
+def _parse_record_time(log_record: JsonObject) -> datetime:
+    time = get_string(log_record, "time")
     with contextlib.suppress(ValueError):
         if (at := datetime.fromisoformat(time)).tzinfo:
             return at
@@ -335,8 +337,8 @@ def _parse_record_time(record: JsonObject) -> datetime:
     )
 
 
-def _find_users_without_confirming_key(
-    rows: Iterable[ReportRow], cluster: KubectlClient
+def _find_users_without_confirmation_key(
+    report_rows: Iterable[ReportRow], cluster: KubectlClient
 ) -> list[str]:
     """The human requesters who have no key to confirm their own changes.
 
@@ -344,13 +346,13 @@ def _find_users_without_confirming_key(
     """
     reviewers = map(read_reviewer, list_objects(cluster, f"reviewers.{GROUP}"))
     able = {username for each in reviewers if each.confirming_keys for username in each.usernames}
-    people = {row.requester for row in rows if not is_machine_username(row.requester)}
+    people = {row.requester for row in report_rows if not is_machine_username(row.requester)}
     agents = {get_name(each) for each in list_objects(cluster, f"agentidentities.{GROUP}")}
     return sorted(people - able - agents)
 
 
-def _join_list_field(tree: JsonObject, key: str) -> str:
-    return ", ".join(map(str, get_list(tree, key)))
+def _join_list_field(json_object: JsonObject, key: str) -> str:
+    return ", ".join(map(str, get_list(json_object, key)))
 
 
 def _format_table_cells(row: ReportRow) -> Sequence[str]:
@@ -369,7 +371,7 @@ def _format_table_cells(row: ReportRow) -> Sequence[str]:
 def _describe_audit_mode_changes(row: ReportRow) -> str:
     parts = [f"{row.requester}: {row.audit} would have been denied by {row.environments}"]
     if row.losing:
-        parts.append(f"{row.losing} of them with {format_losses(row.losses)}")
+        parts.append(f"{row.losing} of them with {format_data_loss_counts(row.losses)}")
     if row.uncounted:
         parts.append(f"{row.uncounted} with unknown losses")
     return ", ".join(parts if len(parts) > 1 else [*parts, "none of them with a volume"])

@@ -97,7 +97,7 @@ def _get_suspension_id(identity: JsonObject | None) -> str:
 
 def _request_resume(cluster: KubectlClient, name: str, identity: JsonObject) -> KubectlError | None:
     if not is_suspended(identity):
-        return None  # An earlier run of the command has already requested it
+        return None  # An earlier `resume` command has already asked to resume this agent
     patch = {"metadata": {"annotations": {ANNOTATION_RESUMED: _get_suspension_id(identity)}}}
     try:
         cluster.run_text("patch", IDENTITIES, name, "--type=merge", f"--patch={dumps(patch)}")

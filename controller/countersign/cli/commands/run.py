@@ -35,7 +35,7 @@ from countersign.cli.arguments import (
     fail_for_missing_double_dash,
     split_at_double_dash,
 )
-from countersign.cli.impersonation import describe_agent_bypass
+from countersign.cli.impersonation import describe_how_agent_can_bypass
 from countersign.cli.kubectl import KubectlClient, KubectlError, fetch_username, list_objects
 from countersign.cli.program_name import get_program_name
 from countersign.cli.request_names import REVIEWERS
@@ -100,7 +100,7 @@ def run_command(arguments: Sequence[str], overrides_kubeconfig: Callable[[str], 
     options, rest = parser.parse_known_args(own)
     if rest and not rest[0].startswith("-"):
         fail_for_missing_double_dash(parser, own, rest[0])
-    parser.parse_args(own)  # Fails on any unknown arguments that remain
+    parser.parse_args(own)  # Parse again, to fail on any unknown arguments that remain
     if not command:
         Terminal(sys.stderr).print_line(
             f"Specify the command to start after --, for example: {get_program_name()} run {options.agent} -- claude"
@@ -114,7 +114,7 @@ def run_command(arguments: Sequence[str], overrides_kubeconfig: Callable[[str], 
         terminal=Terminal(sys.stderr),
         new=options.new,
         namespace=options.namespace,
-        keep=options.keep,
+        variables_to_keep=options.keep,
         overrides_kubeconfig=overrides_kubeconfig,
     )
 
@@ -157,19 +157,21 @@ def run_agent(
     terminal: Terminal,
     new: bool = False,
     namespace: str = "",
-    keep: Sequence[str] = (),
+    variables_to_keep: Sequence[str] = (),
     overrides_kubeconfig: Callable[[str], bool] = lambda _: False,
 ) -> int:
     """Raises CountersignError only before the child process starts, never after."""
     path = child_process.resolve_program_path(command[0])
     left_out = [
-        name for name in child_process.find_credential_variables(os.environ) if name not in keep
+        name
+        for name in child_process.find_credential_variables(os.environ)
+        if name not in variables_to_keep
     ]
     with create_private_temp_dir() as folder:
         own = AgentCredentialFiles(agent, Path(folder), left_out)
         messages: dict[
             Part, None
-        ] = {}  # An ordered set: several clusters may give the same message
+        ] = {}  # A dict as an ordered set, because several clusters may give the same message
         for cluster in clusters:
             if new:
                 try:
@@ -180,8 +182,10 @@ def run_agent(
                         if error.is_rbac_denial
                         else error
                     ) from None
-            messages |= dict.fromkeys(log_in_agent(own, cluster, agent, namespace))
-        if child_process.may_delegate_execution(command[0]):
+            messages |= dict.fromkeys(
+                add_agent_credentials_for_cluster(own, cluster, agent, namespace)
+            )
+        if child_process.may_hand_off_to_another_process(command[0]):
             warning = f"{command[0]} may hand its work to a process that is already running, or runs elsewhere. That process may act as you, not as {agent}."
             terminal.print_line(
                 style_yellow(warning),
@@ -196,7 +200,7 @@ def run_agent(
         else:
             for sentence in messages:
                 terminal.print_line(sentence)
-        _warn_of_reachable_credentials(terminal, agent, left_out)
+        _warn_of_credentials_agent_can_reach(terminal, agent, left_out)
 
         # The expiry times of tokens whose renewal failed, so that the user is warned only once for
         # each.
@@ -225,22 +229,22 @@ def run_agent(
         )
 
 
-def log_in_agent(
-    login: AgentCredentialFiles, cluster: KubectlClient, agent: str, namespace: str
+def add_agent_credentials_for_cluster(
+    credential_files: AgentCredentialFiles, cluster: KubectlClient, agent: str, namespace: str
 ) -> Iterator[Part]:
     """Adds the agent's credentials for one cluster to its kubeconfig.
 
     Yields messages for the user. Raises CountersignError.
     """
     identity = fetch_agent_identity(cluster, agent)
-    username = login.add_cluster(cluster, identity, namespace)
+    username = credential_files.add_cluster(cluster, identity, namespace)
     how = (
         "not as you"
         if find_agent_service_account(identity)
         else "identified as an agent, with the permissions of those credentials"
     )
     yield style_bold(f"{agent} runs as {username}, {how}.")
-    if warning := describe_agent_bypass(cluster, identity, namespace):
+    if warning := describe_how_agent_can_bypass(cluster, identity, namespace):
         yield style_yellow(warning)
     if not _is_user_sponsor(cluster, identity):
         yield style_yellow(
@@ -248,7 +252,7 @@ def log_in_agent(
         )
 
 
-def _warn_of_reachable_credentials(
+def _warn_of_credentials_agent_can_reach(
     terminal: Terminal, agent: str, removed_variables: Sequence[str]
 ) -> None:
     if handed := [name for name in removed_variables if name != "KUBECONFIG"]:
@@ -304,8 +308,8 @@ def create_agent(
     documents = build_agent_manifests(
         agent,
         [fetch_username(cluster)],
-        new_namespace=True,
-        only_in=[namespace] if namespace else [],
+        create_namespace=True,
+        allowed_namespaces=[namespace] if namespace else [],
     )
     identity = next(each for each in documents if each["kind"] == "AgentIdentity")
     if live := get_existing_object(cluster, identity):

@@ -9,7 +9,7 @@ from typing import Final
 
 from countersign.cli.arguments import build_command_parser, build_kubectl
 from countersign.cli.kubectl import KubectlClient, list_objects
-from countersign.cli.layout import print_facts, print_text
+from countersign.cli.layout import print_labelled_values, print_text
 from countersign.cli.output import add_output_flag, print_document
 from countersign.cli.request_names import (
     CHANGE_REQUESTS,
@@ -20,11 +20,11 @@ from countersign.cli.terminal import Terminal
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject
 from countersign.presentation.batches import BatchRow, describe_batch
-from countersign.presentation.contents import list_resource_rows
-from countersign.presentation.details import describe_status, list_details
-from countersign.presentation.facts import describe_environments, list_key_facts
-from countersign.presentation.request_view import RequestView, read_request
-from countersign.presentation.text import Fact, Strong, make_fact
+from countersign.presentation.contents import list_deleted_resources_for_table
+from countersign.presentation.details import describe_status, list_request_details
+from countersign.presentation.facts import describe_environments, list_key_facts_for_reviewer
+from countersign.presentation.request_view import RequestView, parse_change_request_view
+from countersign.presentation.text import Fact, Strong, make_titled_fact
 from countersign.presentation.titles import format_title_with_cluster
 
 _EXAMPLES: Final = """\
@@ -53,11 +53,11 @@ def print_documents(cluster: KubectlClient, names: Sequence[str], output_format:
     """As `kubectl get` does, print the object for one name, and a List for several."""
     documents: list[JsonObject] = []
 
-    def collect(document: JsonObject) -> int:
+    def collect_document(document: JsonObject) -> int:
         documents.append(document)
         return 0
 
-    status = process_each_request(find_change_requests(cluster, names), collect)
+    status = process_each_request(find_change_requests(cluster, names), collect_document)
     if len(names) > 1:
         print_document({"apiVersion": "v1", "kind": "List", "items": documents}, output_format)
     elif documents:
@@ -68,55 +68,60 @@ def print_documents(cluster: KubectlClient, names: Sequence[str], output_format:
 def show_change_requests(
     cluster: KubectlClient, terminal: Terminal, names: Sequence[str], now: datetime
 ) -> int:
-    def show_one(document: JsonObject) -> int:
-        request = read_request(document)
+    def show_one_request(document: JsonObject) -> int:
+        request = parse_change_request_view(document)
         # Usernames from AWS and LDAP contain characters that are special in selectors.
         username = re.sub(r"[\\,=]", r"\\\g<0>", request.requester.username)
         selector = f"--field-selector=spec.requester.username={username}"
-        others = map(read_request, list_objects(cluster, CHANGE_REQUESTS, selector))
+        others = map(parse_change_request_view, list_objects(cluster, CHANGE_REQUESTS, selector))
         print_request(
             request, terminal, now, [each.state for each in others if each.name != request.name]
         )
         terminal.print_line(f"\n{request.statement}")
         return 0
 
-    return process_each_request(find_change_requests(cluster, names), show_one)
+    return process_each_request(find_change_requests(cluster, names), show_one_request)
 
 
 def print_request(
-    request: RequestView, terminal: Terminal, now: datetime, other_states: Sequence[str] = ()
+    request: RequestView,
+    terminal: Terminal,
+    now: datetime,
+    other_request_states: Sequence[str] = (),
 ) -> None:
     print_text(terminal, Strong(format_title_with_cluster(request)))
-    print_facts(
+    print_labelled_values(
         terminal,
         [
             describe_status(request, now),
             describe_environments(request),
-            *list_key_facts(request, now),
-            _describe_resources(request),
-            *list_details(request, other_states, now),
+            *list_key_facts_for_reviewer(request, now),
+            _describe_affected_resources(request),
+            *list_request_details(request, other_request_states, now),
         ],
     )
 
 
-def print_batch(requests: Sequence[RequestView], terminal: Terminal, now: datetime) -> None:
+def print_request_batch(requests: Sequence[RequestView], terminal: Terminal, now: datetime) -> None:
     batch = describe_batch(requests, now)
     print_text(terminal, Strong(f"{batch.title} on {requests[0].cluster}"))
-    print_facts(terminal, [number_row(place, row) for place, row in enumerate(batch.rows, 1)])
-    print_facts(terminal, batch.shared)
+    print_labelled_values(
+        terminal, [add_number_to_table_row(place, row) for place, row in enumerate(batch.rows, 1)]
+    )
+    print_labelled_values(terminal, batch.shared)
 
 
-def number_row(place: int, row: BatchRow) -> Fact:
-    return Fact(f"{place}.", [(Strong(row.title),), *row.lines])
+def add_number_to_table_row(position: int, row: BatchRow) -> Fact:
+    return Fact(f"{position}.", [(Strong(row.title),), *row.lines])
 
 
-def _describe_resources(request: RequestView) -> Fact:
+def _describe_affected_resources(request: RequestView) -> Fact:
     """A single row would only repeat the key facts."""
-    rows = list_resource_rows(request)
+    rows = list_deleted_resources_for_table(request)
     lines = [
         f"{row.kind}: {row.names} ({row.amount})"
         if row.names and row.amount
         else f"{row.kind}: {row.names or row.amount}"
         for row in rows
     ]
-    return make_fact("Resources", *(lines if rows[1:] else ()))
+    return make_titled_fact("Resources", *(lines if rows[1:] else ()))

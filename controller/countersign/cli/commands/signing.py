@@ -11,17 +11,21 @@ from typing import Final, NamedTuple
 from countersign.api.names import GROUP, MAX_REQUESTS_PER_SIGNATURE
 from countersign.api.outcomes import Outcome, ReviewerVerdict
 from countersign.api.views import read_reviewer
-from countersign.cli.commands.show import number_row, print_batch, print_request
+from countersign.cli.commands.show import (
+    add_number_to_table_row,
+    print_request,
+    print_request_batch,
+)
 from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
-from countersign.cli.layout import print_facts, print_text
+from countersign.cli.layout import print_labelled_values, print_text
 from countersign.cli.program_name import get_program_name
 from countersign.cli.request_names import (
     CHANGE_REQUESTS,
     NoKeyError,
-    format_command,
+    format_review_command,
     process_each_request,
 )
-from countersign.cli.ssh import LocalSshKeys, sign_statement
+from countersign.cli.ssh import LocalSshKeys, sign_request_text
 from countersign.cli.terminal import NoTerminalError, Terminal, print_error, style_yellow
 from countersign.kube.document import JsonObject, get_list, get_name, get_string
 from countersign.kube.errors import CountersignError
@@ -29,17 +33,17 @@ from countersign.presentation.approvals import (
     add_name_suffix,
     build_approval,
     explain_approval_denial,
-    render_verified_statement,
+    render_verified_text_to_sign,
 )
-from countersign.presentation.batches import describe_batch, is_batchable
+from countersign.presentation.batches import can_be_approved_in_batch, describe_batch
 from countersign.presentation.change_requests import join_truncated
 from countersign.presentation.details import format_status_message
-from countersign.presentation.production import find_production_signs
-from countersign.presentation.request_view import RequestView, read_request
+from countersign.presentation.production import find_signs_of_production
+from countersign.presentation.request_view import RequestView, parse_change_request_view
 from countersign.presentation.severity import (
-    list_accepted_names,
+    list_names_accepted_as_confirmation,
+    must_reviewer_type_target_name,
     rank_severity,
-    requires_typed_name,
 )
 from countersign.presentation.text import Success
 
@@ -78,7 +82,7 @@ class ReviewSession(NamedTuple):  # A NamedTuple, because importing dataclasses 
     timeout_seconds: float
 
     @property
-    def _participle(self) -> str:
+    def _verdict_in_past_tense(self) -> str:
         return _PARTICIPLES[self.verdict]
 
     def review_and_sign(self, requests: Iterable[JsonObject | CountersignError]) -> int:
@@ -89,7 +93,7 @@ class ReviewSession(NamedTuple):  # A NamedTuple, because importing dataclasses 
         asked: list[_SignableRequest] = []
 
         def add_if_signable(request: JsonObject) -> int:
-            chosen = self._check_signable(request)
+            chosen = self._check_request_is_signable(request)
             if isinstance(chosen, int):
                 return chosen
             asked.append(chosen)
@@ -99,15 +103,14 @@ class ReviewSession(NamedTuple):  # A NamedTuple, because importing dataclasses 
         asked.sort(key=lambda each: rank_severity(each.request, self.now))
         return max(worst, process_each_request(_split_into_batches(asked), self._sign_batch))
 
-    def _check_signable(self, document: JsonObject) -> _SignableRequest | int:
+    def _check_request_is_signable(self, document: JsonObject) -> _SignableRequest | int:
         """Checks that the request is open, that this reviewer can sign it, and that its statement
         matches its fields.
 
         Returns an exit status instead if the request needs no signature from this reviewer.
         """
-        request, me = read_request(document), get_name(self.reviewer)
+        request, me = parse_change_request_view(document), get_name(self.reviewer)
         name, outcome, message = request.name, request.outcome, request.message
-        # This reviewer has already approved it
         if self.verdict is ReviewerVerdict.APPROVE and me in request.approvers:
             self._print_signing_result([name], [request])
             return 0
@@ -117,12 +120,11 @@ class ReviewSession(NamedTuple):  # A NamedTuple, because importing dataclasses 
         if outcome not in (Outcome.PENDING, Outcome.APPROVED):
             print_text(
                 self.terminal,
-                f"{name} can no longer be {self._participle}: its state is {request.state}. {message}",
+                f"{name} can no longer be {self._verdict_in_past_tense}: its state is {request.state}. {message}",
             )
             return 1
-        self._check_reviewer_can_sign(request)  # Raises if this reviewer cannot sign it
-        # Raises if the statement does not match the request's fields
-        return _SignableRequest(request, render_verified_statement(document))
+        self._check_reviewer_can_sign(request)
+        return _SignableRequest(request, render_verified_text_to_sign(document))
 
     def _sign_batch(self, batch: Sequence[_SignableRequest]) -> int:
         """Shows the requests, asks the reviewer to confirm, and signs once. Then creates an
@@ -132,7 +134,7 @@ class ReviewSession(NamedTuple):  # A NamedTuple, because importing dataclasses 
         if len(batch) == 1:
             print_request(requests[0], self.terminal, self.now)
         else:
-            print_batch(requests, self.terminal, self.now)
+            print_request_batch(requests, self.terminal, self.now)
         # Only an approval needs the reviewer's confirmation.
         names = [
             each.name
@@ -160,12 +162,11 @@ class ReviewSession(NamedTuple):  # A NamedTuple, because importing dataclasses 
         verdict = self.verdict.lower()
         lines: Sequence[str] = ()
         if len(asked) == 1:
-            # A single request: sign its statement
-            signature = sign_statement(asked[0].statement, f"{verdict}@{GROUP}", key)
+            signature = sign_request_text(asked[0].statement, f"{verdict}@{GROUP}", key)
         else:
             from countersign.signatures.statement_list import (  # noqa: PLC0415  # Imported lazily for a fast start; already loaded at this point
                 format_checksum_line,
-                render_statement_list,
+                render_checksum_list_to_sign,
             )
 
             lines = [
@@ -173,15 +174,17 @@ class ReviewSession(NamedTuple):  # A NamedTuple, because importing dataclasses 
                 for request, statement in asked
             ]
             # Several requests: one signature covers the list
-            signature = sign_statement(render_statement_list(lines), f"{verdict}-list@{GROUP}", key)
+            signature = sign_request_text(
+                render_checksum_list_to_sign(lines), f"{verdict}-list@{GROUP}", key
+            )
         # Create one Approval per request
         taken = self._create_approvals(names, comment, signature, lines)
         if len(taken) < len(batch):
             self.terminal.print_line(
-                f"You {self._participle} {len(taken)} of {len(batch)} requests."
+                f"You {self._verdict_in_past_tense} {len(taken)} of {len(batch)} requests."
             )
-        # Wait until the operator has counted them
-        self._print_signing_result(taken, self._wait_until_counted(taken))
+        # Wait until the operator has counted the new Approvals, then print the result.
+        self._print_signing_result(taken, self._wait_until_approvals_are_counted(taken))
         return int(len(taken) < len(batch))
 
     def _check_reviewer_can_sign(self, request: RequestView) -> None:
@@ -191,7 +194,7 @@ class ReviewSession(NamedTuple):  # A NamedTuple, because importing dataclasses 
         """
         me, eligible = get_name(self.reviewer), request.eligible_reviewers
         if self.verdict is ReviewerVerdict.CONFIRM:
-            check_can_confirm(me, request)
+            check_reviewer_can_confirm_own_request(me, request)
         elif eligible is not None and not request.is_eligible(me):
             raise CountersignError(
                 f"{me} cannot {self.verdict.lower()} {request.name}. Ask an eligible reviewer: {join_truncated(eligible) or 'none is registered yet'}.\n"
@@ -203,7 +206,7 @@ class ReviewSession(NamedTuple):  # A NamedTuple, because importing dataclasses 
                 "Choose a key with --key FILE, or set SSH_AUTH_SOCK to the ssh-agent that has it. A platform engineer can register another."
                 + "".join(f"\n{fault}" for fault in self.own_keys.unread)
                 + (
-                    f"\nOr ask another reviewer to run: {format_command([request])}"
+                    f"\nOr ask another reviewer to run: {format_review_command([request])}"
                     if self.verdict is ReviewerVerdict.CONFIRM
                     else ""
                 )
@@ -216,22 +219,23 @@ class ReviewSession(NamedTuple):  # A NamedTuple, because importing dataclasses 
         alone.
         """
         if len(requests) == 1:
-            if requires_typed_name(requests[0], self.now):
+            if must_reviewer_type_target_name(requests[0], self.now):
                 return requests if self._confirm_target_name(requests[0], "To approve") else ()
             return (
                 requests
                 if self.terminal.prompt("Approve it? [y/N] ").lower()
-                in ("y", "yes", *list_accepted_names(requests[0]))
+                in ("y", "yes", *list_names_accepted_as_confirmation(requests[0]))
                 else ()
             )
         named, rest = [], []
         for place, row in enumerate(describe_batch(requests, self.now).rows, 1):
-            if not requires_typed_name(row.request, self.now):
+            if not must_reviewer_type_target_name(row.request, self.now):
                 rest.append(row.request)
                 continue
             self.terminal.print_line()
-            # Print the entry again, because the list may have scrolled off the screen.
-            print_facts(self.terminal, [number_row(place, row)])
+            # Print this request's line again, because the list of requests may have scrolled off
+            # the screen.
+            print_labelled_values(self.terminal, [add_number_to_table_row(place, row)])
             if self._confirm_target_name(row.request, "Press Enter to skip it. To approve"):
                 named.append(row.request)
         if not rest:
@@ -251,16 +255,20 @@ class ReviewSession(NamedTuple):  # A NamedTuple, because importing dataclasses 
 
     def _confirm_target_name(self, request: RequestView, prompt_prefix: str) -> bool:
         typed = self.terminal.prompt(f"{prompt_prefix}, type the name of the target: ")
-        if typed and typed not in list_accepted_names(request):
+        if typed and typed not in list_names_accepted_as_confirmation(request):
             self.terminal.print_line(
                 style_yellow(
                     "That is not the target's name. Check that this is the target you mean."
                 )
             )
-        return typed in list_accepted_names(request)
+        return typed in list_names_accepted_as_confirmation(request)
 
     def _create_approvals(
-        self, names: Sequence[str], comment: str, signature: str, lines: Sequence[str]
+        self,
+        request_names: Sequence[str],
+        comment: str,
+        signature: str,
+        signed_list_lines: Sequence[str],
     ) -> Sequence[str]:
         """Returns the names of the requests whose Approval was accepted. Raises CountersignError if
         none was.
@@ -269,32 +277,37 @@ class ReviewSession(NamedTuple):  # A NamedTuple, because importing dataclasses 
 
         def try_create_approval(name: str) -> None:
             try:
-                self._create_approval(name, comment, signature, lines)
+                self._create_approval(name, comment, signature, signed_list_lines)
             except KubectlError as error:
                 failed[name] = _explain_approval_error(error)
 
-        for start in range(0, len(names), _MAX_PARALLEL_SENDS):
+        for start in range(0, len(request_names), _MAX_PARALLEL_SENDS):
             run_concurrently(
                 *(
                     partial(try_create_approval, name)
-                    for name in names[start : start + _MAX_PARALLEL_SENDS]
+                    for name in request_names[start : start + _MAX_PARALLEL_SENDS]
                 )
             )
-        if len(failed) == len(names):
-            raise failed[names[0]]
+        if len(failed) == len(request_names):
+            raise failed[request_names[0]]
         for name, error in failed.items():
             print_error(CountersignError(f"{name}: {error}"))
-        return [name for name in names if name not in failed]
+        return [name for name in request_names if name not in failed]
 
     def _create_approval(
-        self, request: str, comment: str, signature: str, lines: Sequence[str]
+        self, request_name: str, comment: str, signature: str, signed_list_lines: Sequence[str]
     ) -> None:
         """Creates the Approval under its default name.
 
         If another Approval has this name, it uses a longer one.
         """
         approval = build_approval(
-            request, get_name(self.reviewer), self.verdict, comment, signature, lines
+            request_name,
+            get_name(self.reviewer),
+            self.verdict,
+            comment,
+            signature,
+            signed_list_lines,
         )
         try:
             self.cluster.send_manifest("create", approval)
@@ -303,32 +316,42 @@ class ReviewSession(NamedTuple):  # A NamedTuple, because importing dataclasses 
                 raise
             self.cluster.send_manifest("create", add_name_suffix(approval))
 
-    def _wait_until_counted(self, names: Sequence[str]) -> Sequence[RequestView]:
+    def _wait_until_approvals_are_counted(
+        self, request_names: Sequence[str]
+    ) -> Sequence[RequestView]:
         """The change requests for which the operator has counted the signature.
 
         Waits for all of them, but at most `timeout_seconds`.
         """
         end = time.monotonic() + self.timeout_seconds
         while True:
-            found: JsonObject = self.cluster.run_json("get", CHANGE_REQUESTS, *names)
+            found: JsonObject = self.cluster.run_json("get", CHANGE_REQUESTS, *request_names)
             counted = [
                 request
                 for request in map(
-                    read_request, get_list(found, "items") if len(names) > 1 else [found]
+                    parse_change_request_view,
+                    get_list(found, "items") if len(request_names) > 1 else [found],
                 )
                 if request.outcome in _FINAL_OUTCOMES[self.verdict]
                 or get_name(self.reviewer) in request.approvers
             ]
-            if len(counted) == len(names) or time.monotonic() >= end:
+            if len(counted) == len(request_names) or time.monotonic() >= end:
                 return counted
             time.sleep(_POLL_SECONDS)
 
-    def _print_signing_result(self, names: Sequence[str], counted: Sequence[RequestView]) -> None:
-        """Prints what the signature has changed. `names` are all requests that were signed."""
-        recorded = Success(f"You {self._participle} {'it' if len(names) == 1 else 'them'}.")
-        waiting = [request for request in counted if request.outcome == Outcome.PENDING]
-        decided = {request.outcome: request for request in counted if request not in waiting}
-        # One message per outcome, because the others differ only by seconds
+    def _print_signing_result(
+        self, request_names: Sequence[str], counted_requests: Sequence[RequestView]
+    ) -> None:
+        """Prints what the signature has changed. `request_names` are all requests that were signed."""
+        recorded = Success(
+            f"You {self._verdict_in_past_tense} {'it' if len(request_names) == 1 else 'them'}."
+        )
+        waiting = [request for request in counted_requests if request.outcome == Outcome.PENDING]
+        decided = {
+            request.outcome: request for request in counted_requests if request not in waiting
+        }
+        # Print one message per outcome, because the messages of requests with the same outcome
+        # differ only by seconds in their times.
         for request in decided.values():
             print_text(self.terminal, Success(request.message))
         if waiting:
@@ -338,9 +361,13 @@ class ReviewSession(NamedTuple):  # A NamedTuple, because importing dataclasses 
             )
             print_text(self.terminal, recorded, f" {format_status_message(waiting[0])}")
             print_text(self.terminal, f"Ask {others} to run:")
-            self.terminal.print_line(f"  {format_command(waiting)}")
-        if len(counted) < len(names):
-            rest = "it" if len(names) == 1 else f"{len(names) - len(counted)} of {len(names)}"
+            self.terminal.print_line(f"  {format_review_command(waiting)}")
+        if len(counted_requests) < len(request_names):
+            rest = (
+                "it"
+                if len(request_names) == 1
+                else f"{len(request_names) - len(counted_requests)} of {len(request_names)}"
+            )
             print_text(
                 self.terminal,
                 recorded,
@@ -374,9 +401,11 @@ def _explain_approval_error(error: KubectlError) -> CountersignError:
     return CountersignError(explain_approval_denial(error.answer)) if is_raw else error
 
 
-def check_can_confirm(reviewer_name: str, request: RequestView) -> None:
+def check_reviewer_can_confirm_own_request(reviewer_name: str, request: RequestView) -> None:
     """Raises CountersignError if the request's status shows that this reviewer cannot confirm it."""
-    if request.eligible_reviewers is not None and not request.awaits_confirmation_by(reviewer_name):
+    if request.eligible_reviewers is not None and not request.awaits_self_confirmation_by(
+        reviewer_name
+    ):
         able = join_truncated(request.eligible_reviewers)
         raise CountersignError(
             f"You cannot confirm {request.name} yourself. Ask a reviewer to approve it: {able or 'none is registered yet'}."
@@ -384,15 +413,15 @@ def check_can_confirm(reviewer_name: str, request: RequestView) -> None:
 
 
 def _split_into_batches(
-    signable: Sequence[_SignableRequest],
+    signable_requests: Sequence[_SignableRequest],
 ) -> Iterator[Sequence[_SignableRequest]]:
     """The groups of requests that the person reads and signs at once. Production comes first."""
-    yield from ([each] for each in signable if find_production_signs(each.request))
-    rest = [each for each in signable if not find_production_signs(each.request)]
-    together = [each for each in rest if is_batchable(each.request)]
+    yield from ([each] for each in signable_requests if find_signs_of_production(each.request))
+    rest = [each for each in signable_requests if not find_signs_of_production(each.request)]
+    together = [each for each in rest if can_be_approved_in_batch(each.request)]
     for start in range(0, len(together), MAX_REQUESTS_PER_SIGNATURE):
         yield together[start : start + MAX_REQUESTS_PER_SIGNATURE]
-    yield from ([each] for each in rest if not is_batchable(each.request))
+    yield from ([each] for each in rest if not can_be_approved_in_batch(each.request))
 
 
 def get_keys_for_verdict(verdict: ReviewerVerdict, reviewer: JsonObject) -> Sequence[JsonObject]:

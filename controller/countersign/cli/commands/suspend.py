@@ -76,7 +76,8 @@ def suspend_command(arguments: Sequence[str]) -> int:
     )
     options = parser.parse_args(arguments)
     names = parse_agent_names(parser, options)
-    # A reason that is too long or not UTF-8 must not delay the suspension.
+    # Sanitize the user's `--reason` text, so that one that is too long or not UTF-8 cannot delay
+    # suspending the agent.
     reason = options.reason.encode(errors="replace").decode()
     reason = reason if len(reason) <= MAX_REASON else f"{reason[: MAX_REASON - 1]}…"
     return suspend_agents(build_kubectl(options), Terminal(), SystemClock(), names, reason)
@@ -122,7 +123,7 @@ def suspend_agents(
             )
         access = reading.result()
     access.print_bindings_to_remove(terminal, unproven)
-    is_closed = access.print_suspension_bypasses(terminal, outcome.proven)
+    is_closed = access.print_ways_to_bypass_suspension(terminal, outcome.proven)
     if outcome.proven:
         _print_next_steps(terminal, outcome.proven)
     return 0 if is_closed and not unproven and not unknown else 1
@@ -204,18 +205,20 @@ def _wait_until_suspended(
     cluster: KubectlClient,
     terminal: Terminal,
     clock: Clock,
-    stored: Mapping[str, Suspension],
+    stored_suspensions: Mapping[str, Suspension],
     sleep: Callable[[float], None],
 ) -> _SuspensionResult:
     """Repeats a dry run until it proves that each suspension is in force. Raises CountersignError."""
-    began, waiting, fault = clock.monotonic(), list(stored), ""
+    began, waiting, fault = clock.monotonic(), list(stored_suspensions), ""
     operator = _OperatorLivenessCheck(cluster, terminal, clock)
     while waiting and not fault:
         errors = _patch_identity_statuses(cluster, waiting, {}, "--dry-run=server")
         if any(error.is_rbac_denial for error in errors):
             raise CountersignError(_NO_PERMISSION)
-        proofs = sentences.parse_suspension_proofs("\n".join(error.answer for error in errors))
-        waiting = [name for name in waiting if proofs.get(name) != stored[name].id]
+        proofs = sentences.parse_suspension_ids_from_denials(
+            "\n".join(error.answer for error in errors)
+        )
+        waiting = [name for name in waiting if proofs.get(name) != stored_suspensions[name].id]
         if not waiting:
             break
         waited = clock.monotonic() - began
@@ -224,7 +227,7 @@ def _wait_until_suspended(
                 (
                     f"{each}\n"
                     for each in errors
-                    if not sentences.parse_suspension_proofs(each.answer)
+                    if not sentences.parse_suspension_ids_from_denials(each.answer)
                 ),
                 "",
             )
@@ -235,7 +238,7 @@ def _wait_until_suspended(
         elif waited >= _EXPECTED_SECONDS and operator.is_down():
             fault = f"{_NO_OPERATOR} To see why, run: kubectl -n {operator.namespace} get pods"
         sleep(_POLL_SECONDS)
-    return _SuspensionResult([name for name in stored if name not in waiting], fault)
+    return _SuspensionResult([name for name in stored_suspensions if name not in waiting], fault)
 
 
 class _OperatorLivenessCheck:
@@ -268,14 +271,14 @@ class _OperatorLivenessCheck:
 
 
 def _print_suspended_agents(
-    terminal: Terminal, proven: Mapping[str, Suspension], new_suspension: Suspension
+    terminal: Terminal, enforced_suspensions: Mapping[str, Suspension], new_suspension: Suspension
 ) -> None:
-    if not proven:
+    if not enforced_suspensions:
         return
-    if now := [name for name, each in proven.items() if each.id == new_suspension.id]:
+    if now := [name for name, each in enforced_suspensions.items() if each.id == new_suspension.id]:
         terminal.print_line(f"Suspended: {format_truncated_list(now, _MAX_NAMES_LISTED)}.")
     earlier: dict[Suspension, list[str]] = {}
-    for name, each in proven.items():
+    for name, each in enforced_suspensions.items():
         if each.id != new_suspension.id:
             earlier.setdefault(each, []).append(name)
     for each, names in earlier.items():

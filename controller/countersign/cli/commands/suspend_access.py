@@ -17,8 +17,17 @@ from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrentl
 from countersign.cli.terminal import Terminal, style_red, style_yellow
 from countersign.kube.document import JsonObject, get_list, get_name, get_string
 from countersign.kube.owner import OWNER_CLUSTER_ROLE
-from countersign.rbac.access_review import PATH, build_access_review, is_review_allowed
-from countersign.rbac.assess import OpenBypass, PostureContext, assess_posture, list_agent_users
+from countersign.rbac.access_review import (
+    PATH,
+    build_subject_access_review,
+    is_access_review_allowed,
+)
+from countersign.rbac.assess import (
+    OpenBypass,
+    PostureContext,
+    find_bypasses_open_to_agent,
+    list_users_agent_can_act_as,
+)
 from countersign.rbac.evaluate import Binding, Rbac
 from countersign.rbac.objects import (
     COLLECTIONS,
@@ -29,12 +38,12 @@ from countersign.rbac.objects import (
 from countersign.rbac.suspension_gaps import (
     IMPERSONATES,
     WRITES_POLICIES,
-    find_suspension_gaps,
-    find_write_bindings,
+    find_bindings_granting_writes,
+    find_ways_to_bypass_suspension,
 )
 
 _POLICY_JAIL_PATH: Final = "/apis/flowcontrol.apiserver.k8s.io/v1/flowschemas/countersign-jail"
-# The maximum number of one agent's usernames to send access reviews for
+# How many of an agent's usernames to check with SubjectAccessReviews, at most
 _MAX_USERS_CHECKED: Final = 4
 
 
@@ -85,7 +94,7 @@ class AgentPermissions:
     @classmethod
     def from_cluster(cls, cluster: KubectlClient, documents: Sequence[JsonObject]) -> Self:
         from countersign.api.v1alpha1 import parse_agent_identity  # noqa: PLC0415  # Slow to import, so imported only after the suspension is stored
-        from countersign.policies.hardened.policy_jail import is_covered_by_policy_jail  # noqa: PLC0415  # Slow to import, so imported only after the suspension is stored
+        from countersign.policies.hardened.policy_jail import can_flow_schema_throttle_agent  # noqa: PLC0415  # Slow to import, so imported only after the suspension is stored
 
         namespace, jail, *lists = run_concurrently(
             partial(find_operator_namespace, cluster),
@@ -94,7 +103,9 @@ class AgentPermissions:
         )
         identities = {get_name(each): parse_agent_identity(each) for each in documents}
         jailed = frozenset(
-            name for name, each in identities.items() if jail and is_covered_by_policy_jail(each)
+            name
+            for name, each in identities.items()
+            if jail and can_flow_schema_throttle_agent(each)
         )
         found = [get_list(each, "items") for each in lists]
         rbac = Rbac(
@@ -109,18 +120,20 @@ class AgentPermissions:
             PostureContext(namespace, jailed=jailed),
         )
 
-    def print_suspension_bypasses(self, terminal: Terminal, names: Sequence[str]) -> bool:
+    def print_ways_to_bypass_suspension(
+        self, terminal: Terminal, agent_names: Sequence[str]
+    ) -> bool:
         """Returns False if one of the agents can bypass its suspension, or if that could not be
         checked.
         """
         is_closed = True
-        for name in names:
-            for sentence in self._find_suspension_bypasses(name):
+        for name in agent_names:
+            for sentence in self._find_ways_to_bypass_suspension(name):
                 is_closed = False
                 terminal.print_line(style_red(f"{name} CAN BYPASS THE SUSPENSION. "), sentence)
             if (
                 self.rbac
-                and assess_posture(
+                and find_bypasses_open_to_agent(
                     self.identities[name], self.rbac, self.terms
                 ).has_human_permissions
             ):
@@ -128,7 +141,7 @@ class AgentPermissions:
                     style_yellow(f"{name} uses the permissions of the person who runs it. "),
                     f"If that person may impersonate or write admission policies, it can bypass the suspension. To be sure, revoke its credentials: {MANUAL}suspend.md#limits",
                 )
-        if names and self.rbac is None:
+        if agent_names and self.rbac is None:
             terminal.print_line(
                 style_red("NOT CHECKED: "),
                 "roles and bindings cannot be listed, so an agent may be able to impersonate or to write admission policies. Ask a cluster administrator to run the same command.",
@@ -136,35 +149,41 @@ class AgentPermissions:
             return False
         return is_closed
 
-    def _find_suspension_bypasses(self, name: str) -> list[str]:
-        identity = self.identities[name]
-        by_rbac = find_suspension_gaps(identity, self.rbac, self.terms) if self.rbac else ()
+    def _find_ways_to_bypass_suspension(self, agent_name: str) -> list[str]:
+        identity = self.identities[agent_name]
+        by_rbac = (
+            find_ways_to_bypass_suspension(identity, self.rbac, self.terms) if self.rbac else ()
+        )
         found = {
             each.bypass.name: each.description
             for each in by_rbac
-            if self._is_bypass_authorized(identity, each)
+            if self._is_bypass_allowed_by_api_server(identity, each)
         }
-        # Add the bypasses from the status, because only the operator has queried the cloud
-        # provider's authorizer.
-        for bypass in self.reported_bypasses[name]:
+        # Add the bypasses listed in the AgentIdentity's status, because only the operator has
+        # queried the cloud provider's authorizer.
+        for bypass in self.reported_bypasses[agent_name]:
             if bypass.name in (IMPERSONATES, WRITES_POLICIES) and (
                 self.rbac is None or not bypass.is_granted_by_rbac
             ):
-                found.setdefault(bypass.name, sentences.render_bypass(bypass))
+                found.setdefault(bypass.name, sentences.render_agent_bypass_message(bypass))
         return list(found.values())
 
-    def _is_bypass_authorized(self, identity: AgentIdentity, open_bypass: OpenBypass) -> bool:
+    def _is_bypass_allowed_by_api_server(
+        self, identity: AgentIdentity, rbac_bypass: OpenBypass
+    ) -> bool:
         """False only if the API server denies what RBAC grants, as with Countersign's authorizer."""
         assert self.rbac is not None
-        # Reversed, so that the anonymous user comes last
-        users = list_agent_users(identity, self.rbac)[::-1]
+        # Reverse the list of the agent's users, so that the anonymous user is checked last.
+        users = list_users_agent_can_act_as(identity, self.rbac)[::-1]
         try:
             return len(users) > _MAX_USERS_CHECKED or any(
-                is_review_allowed(
-                    self.cluster.send_raw_request("create", PATH, build_access_review(user, ask))
+                is_access_review_allowed(
+                    self.cluster.send_raw_request(
+                        "create", PATH, build_subject_access_review(user, ask)
+                    )
                 )
                 for user in users
-                for ask in open_bypass.access_requests
+                for ask in rbac_bypass.access_requests
             )
         except KubectlError:
             return True
@@ -177,7 +196,7 @@ class AgentPermissions:
                     f"To stop {name} now, ask a cluster administrator to delete its role bindings. You do not have permission to list them."
                 )
                 continue
-            bindings = find_write_bindings(self.identities[name], self.rbac)
+            bindings = find_bindings_granting_writes(self.identities[name], self.rbac)
             if bindings.own:
                 terminal.print_line(
                     f"To stop {name} now, save a copy of its role bindings, then delete them:"

@@ -58,7 +58,8 @@ def _read_server_versions(cluster: KubectlClient) -> Json:
         ),
         partial(list_if_allowed, cluster, "deployments.apps", "--all-namespaces", _OURS),
     )
-    # An agent could give our labels to a Deployment in another namespace.
+    # Show only Deployments in Countersign's own namespace, because an agent could put Countersign's
+    # labels on a Deployment elsewhere.
     own = {
         get_string(each, "namespace")
         for found in bindings or ()

@@ -24,7 +24,7 @@ from countersign.cli.arguments import (
     split_at_double_dash,
 )
 from countersign.cli.kubectl import KubectlClient, KubectlError
-from countersign.cli.process_lock import run_job_once
+from countersign.cli.process_lock import run_job_once_across_processes
 from countersign.cli.request_names import CHANGE_REQUESTS
 from countersign.cli.terminal import Terminal
 from countersign.kube.api import Clock
@@ -32,7 +32,7 @@ from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject, get_list
 from countersign.kube.errors import CountersignError
 from countersign.presentation.change_requests import join_truncated
-from countersign.presentation.request_view import RequestView, read_request
+from countersign.presentation.request_view import RequestView, parse_change_request_view
 
 EXIT_EXPIRED: Final = 75
 EXIT_REJECTED: Final = 77
@@ -73,46 +73,47 @@ def wait_command(arguments: Sequence[str]) -> int:
                 f"{others[0]!a} is not the full name of a change request. Copy the whole name from the denial message."
             )
         fail_for_missing_double_dash(parser, own, others[0])
-    parser.parse_args(own)  # Fails on unknown flags
+    parser.parse_args(own)  # Parse again, to fail on unknown flags
     names = list(dict.fromkeys(name.rpartition("/")[2] for name in options.names))
-    return wait_and_run(
+    return wait_for_approval_and_run(
         build_kubectl(options),
         names,
         command,
         Terminal(sys.stderr),
         SystemClock(),
-        progress=sys.stderr.isatty(),
+        show_progress=sys.stderr.isatty(),
     )
 
 
-def wait_and_run(
+def wait_for_approval_and_run(
     cluster: KubectlClient,
-    names: Sequence[str],
+    request_names: Sequence[str],
     command: Sequence[str],
     terminal: Terminal,
     clock: Clock,
     *,
-    progress: bool,
+    show_progress: bool,
 ) -> int:
-    """Returns the exit status. `progress` prints progress messages, for a user at a terminal.
+    """Returns the exit status. `show_progress` prints progress messages, for a user at a terminal.
 
     If this raises CountersignError, the command was not run.
     """
     started = time.time()
     found = [child_process.resolve_program_path(command[0]), *command[1:]] if command else []
-    requests = _get_change_requests(cluster, names)
+    requests = _get_change_requests(cluster, request_names)
 
     def run_when_decided() -> int:
         return _run_if_approved(
-            _wait_for_decision(cluster, requests, terminal, clock, progress=progress),
+            _wait_for_decision(cluster, requests, terminal, clock, show_progress=show_progress),
             found,
             terminal,
         )
 
-    # Identify the job by UIDs, because a name can be reused once its request is deleted.
+    # Identify this wait by the change requests' UIDs, because a name can be reused once its request
+    # is deleted.
     job = [*sorted(request.uid for request in requests), "--", *command]
     return (
-        run_job_once(job, run_when_decided, terminal.print_line, started)
+        run_job_once_across_processes(job, run_when_decided, terminal.print_line, started)
         if command
         else run_when_decided()
     )
@@ -157,7 +158,7 @@ def _wait_for_decision(
     terminal: Terminal,
     clock: Clock,
     *,
-    progress: bool,
+    show_progress: bool,
 ) -> Sequence[RequestView]:
     """Polls until all these change requests are decided, or one is rejected or has expired.
 
@@ -174,7 +175,7 @@ def _wait_for_decision(
         except KubectlError as error:
             if (
                 error.is_not_found
-                or _is_expiry_overdue(requests, clock)
+                or _should_have_expired_by_now(requests, clock)
                 or not any(map(_is_pending, requests))
             ):
                 raise
@@ -188,11 +189,11 @@ def _wait_for_decision(
                 return failed
             if not message:
                 return requests
-            if _is_expiry_overdue(requests, clock):
+            if _should_have_expired_by_now(requests, clock):
                 raise KubectlError(
                     "The change request has passed its expiry time, but Countersign's operator has not updated its status. Ask the platform team to check the operator."
                 )
-        if progress and message != last_printed:
+        if show_progress and message != last_printed:
             terminal.print_line(message)
             last_printed = message
         time.sleep(_POLL_SECONDS)
@@ -200,7 +201,9 @@ def _wait_for_decision(
 
 def _get_change_requests(cluster: KubectlClient, names: Sequence[str]) -> Sequence[RequestView]:
     found: JsonObject = cluster.run_json("get", CHANGE_REQUESTS, *names)
-    return list(map(read_request, get_list(found, "items") if len(names) > 1 else [found]))
+    return list(
+        map(parse_change_request_view, get_list(found, "items") if len(names) > 1 else [found])
+    )
 
 
 def _is_pending(request: RequestView) -> bool:
@@ -224,7 +227,7 @@ def _format_progress(request: RequestView) -> str:
     return f"{request.name}: {request.message or 'Waiting for approval.'}{f' Who can approve: {who}.' if who else ''}"
 
 
-def _is_expiry_overdue(requests: Sequence[RequestView], clock: Clock) -> bool:
+def _should_have_expired_by_now(requests: Sequence[RequestView], clock: Clock) -> bool:
     """Whether a pending request should have been marked as expired by now."""
     ends = [request.expires_at for request in requests if _is_pending(request)]
     return bool(ends) and (clock.now() - min(ends)).total_seconds() > _EXPIRY_GRACE_SECONDS

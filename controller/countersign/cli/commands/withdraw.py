@@ -14,7 +14,7 @@ from countersign.cli.kubectl import KubectlClient, KubectlError, fetch_username
 from countersign.cli.request_names import CHANGE_REQUESTS, find_change_requests
 from countersign.cli.terminal import Terminal
 from countersign.kube.errors import CountersignError
-from countersign.presentation.request_view import RequestView, read_request
+from countersign.presentation.request_view import RequestView, parse_change_request_view
 
 _EXAMPLES: Final = """\
   {program} withdraw delete-namespace-shop-3f9a1c2e
@@ -54,14 +54,16 @@ def _find_request(cluster: KubectlClient, name: str) -> RequestView:
     Raises CountersignError.
     """
     try:
-        return read_request(cluster.run_json("get", CHANGE_REQUESTS, name.rpartition("/")[2]))
+        return parse_change_request_view(
+            cluster.run_json("get", CHANGE_REQUESTS, name.rpartition("/")[2])
+        )
     except KubectlError as error:
         if not error.is_not_found:
             raise
     [found] = find_change_requests(cluster, [name])
     if isinstance(found, CountersignError):
         raise found
-    return read_request(found)
+    return parse_change_request_view(found)
 
 
 def _withdraw_request(cluster: KubectlClient, request: RequestView, username: str) -> str:
@@ -73,32 +75,37 @@ def _withdraw_request(cluster: KubectlClient, request: RequestView, username: st
             f"{name} is already approved, so it cannot be withdrawn. Leave the approval unused until it expires, or ask a reviewer to reject the request."
         )
     if withdrawn_by == agent != username:
-        return _take_over_withdrawal(cluster, name, username)
+        return _record_withdrawal_by_sponsor(cluster, name, username)
     if withdrawn_by:
         return f"{name} was already withdrawn by {withdrawn_by}. Nothing was changed."
     if outcome != Outcome.PENDING:
         return f"{name} has already ended ({outcome}), so there is nothing to withdraw."
-    _annotate(cluster, name, username)
+    _annotate_request_as_withdrawn(cluster, name, username)
     return f"{name} is withdrawn." + (f" {_FOLLOW_UP}" if username == agent else "")
 
 
-def _take_over_withdrawal(cluster: KubectlClient, name: str, username: str) -> str:
+def _record_withdrawal_by_sponsor(cluster: KubectlClient, request_name: str, username: str) -> str:
     """Follow-up denials continue after the agent's own withdrawal, but not after a sponsor's.
 
     The request is withdrawn either way, so a failure is reported but is not an error.
     """
     try:
-        _annotate(cluster, name, username, "--overwrite")
+        _annotate_request_as_withdrawn(cluster, request_name, username, "--overwrite")
     except CountersignError as error:
-        return f"The agent has already withdrawn {name}. Its follow-up denials (of other deletions in that namespace) end one hour after that, and could not be lifted earlier: {error}"
-    return f"{name} is withdrawn. It no longer causes follow-up denials for the agent. (Those are denials of its other deletions in the same namespace.)"
+        return f"The agent has already withdrawn {request_name}. Its follow-up denials (of other deletions in that namespace) end one hour after that, and could not be lifted earlier: {error}"
+    return f"{request_name} is withdrawn. It no longer causes follow-up denials for the agent. (Those are denials of its other deletions in the same namespace.)"
 
 
-def _annotate(cluster: KubectlClient, name: str, username: str, *flags: str) -> None:
+def _annotate_request_as_withdrawn(
+    cluster: KubectlClient, request_name: str, username: str, *flags: str
+) -> None:
     """Raises CountersignError."""
     try:
         cluster.run_text(
-            "annotate", f"{CHANGE_REQUESTS}/{name}", f"{ANNOTATION_WITHDRAWN}={username}", *flags
+            "annotate",
+            f"{CHANGE_REQUESTS}/{request_name}",
+            f"{ANNOTATION_WITHDRAWN}={username}",
+            *flags,
         )
     except KubectlError as error:
         if error.is_rbac_denial:

@@ -38,7 +38,7 @@ class _AccessReview(msgspec.Struct, frozen=True, gc=False, rename="camel"):
 _REVIEW: Final = msgspec.json.Decoder(_AccessReview)
 
 
-def decode_access_review(body: bytes) -> tuple[UserInfo, ResourceAttributes]:
+def decode_subject_access_review(body: bytes) -> tuple[UserInfo, ResourceAttributes]:
     """Returns the requester and the requested access. Raises InvalidReviewError with a message that
     names the invalid field.
     """
@@ -74,7 +74,8 @@ def decode_access_review(body: bytes) -> tuple[UserInfo, ResourceAttributes]:
 class _AccessReviewStatus(
     msgspec.Struct, frozen=True, gc=False, rename="camel", omit_defaults=True
 ):
-    allowed: bool | None = None  # Always set, because the API requires this field
+    # Always set, because the SubjectAccessReview API requires `allowed`
+    allowed: bool | None = None
     denied: bool = False
     reason: str = ""
 
@@ -89,11 +90,11 @@ _ENCODER: Final = msgspec.json.Encoder()
 _NO_OPINION: Final = _ENCODER.encode(_AccessReviewResponse(_AccessReviewStatus(allowed=False)))
 
 
-def encode_access_review(opinion: Opinion) -> bytes:
+def encode_subject_access_review_response(authorizer_decision: Opinion) -> bytes:
     """The SubjectAccessReview response for an opinion. It can deny or give no opinion, but never
     allow.
     """
-    match opinion:
+    match authorizer_decision:
         case DenyOpinion(sentence=sentence):
             return _ENCODER.encode(
                 _AccessReviewResponse(

@@ -36,7 +36,7 @@ class AuthorizationService:
         self._metrics = metrics
         self._our_namespace = our_namespace
 
-    def authorize(self, user: UserInfo, access: ResourceAttributes) -> Opinion:
+    def authorize(self, user: UserInfo, resource_attributes: ResourceAttributes) -> Opinion:
         """The operator also sends reviews, to assess an agent's posture.
 
         It gets the same answer, but the log records only the agents' own attempts.
@@ -45,30 +45,45 @@ class AuthorizationService:
         Raises CannotDecideError if the cache is not synced yet, or if a denial cannot be recorded.
         """
         who = self._state.snapshot().directory.identify_user(user)  # Step 1: identify the requester
-        opinion = authorize(access, who, self._our_namespace)  # Step 2: evaluate the rule
+        opinion = authorize(
+            resource_attributes, who, self._our_namespace
+        )  # Step 2: evaluate the rule
         if EXTRA_QUESTION in user.extra:
-            self._metrics.count_operator_review()
+            self._metrics.count_access_review_from_operator()
             return opinion
         if isinstance(opinion, DenyOpinion) and isinstance(who, Agent):
-            self._record_denial(user, who, access, opinion)  # Step 3: record the denial
-        self._metrics.count_opinion(
-            denied=isinstance(opinion, DenyOpinion), ground=opinion.ground.value
+            self._record_denial(
+                user, who, resource_attributes, opinion
+            )  # Step 3: record the denial
+        self._metrics.count_authorizer_decision(
+            denied=isinstance(opinion, DenyOpinion), decision_reason=opinion.ground.value
         )
         return opinion
 
     def _record_denial(
-        self, user: UserInfo, agent: Agent, access: ResourceAttributes, opinion: DenyOpinion
+        self,
+        user: UserInfo,
+        agent: Agent,
+        resource_attributes: ResourceAttributes,
+        deny_decision: DenyOpinion,
     ) -> None:
         try:
             self._log.append(
-                _build_denial_record(user, agent, access, opinion, now=self._clock.now())
+                _build_denial_record(
+                    user, agent, resource_attributes, deny_decision, now=self._clock.now()
+                )
             )
         except OSError as error:
             raise CannotDecideError(f"the denial could not be recorded: {error}.") from error
 
 
 def _build_denial_record(
-    user: UserInfo, agent: Agent, access: ResourceAttributes, opinion: DenyOpinion, *, now: datetime
+    user: UserInfo,
+    agent: Agent,
+    resource_attributes: ResourceAttributes,
+    deny_decision: DenyOpinion,
+    *,
+    now: datetime,
 ) -> dict[str, object]:
     """The decision log's record of a denial.
 
@@ -81,16 +96,18 @@ def _build_denial_record(
         "agents": list(agent.identities),
         "sponsors": list(agent.sponsors),
         "decision": "Deny",
-        "reason": opinion.ground.value,
+        "reason": deny_decision.ground.value,
         "access": {
-            "verb": truncate_text(access.verb),
-            "group": truncate_text(access.group),
-            "version": truncate_text(access.version),
+            "verb": truncate_text(resource_attributes.verb),
+            "group": truncate_text(resource_attributes.group),
+            "version": truncate_text(resource_attributes.version),
             "resource": truncate_text(
-                f"{access.resource}/{access.subresource}" if access.subresource else access.resource
+                f"{resource_attributes.resource}/{resource_attributes.subresource}"
+                if resource_attributes.subresource
+                else resource_attributes.resource
             ),
-            "namespace": truncate_text(access.namespace),
-            "name": truncate_text(access.name),
+            "namespace": truncate_text(resource_attributes.namespace),
+            "name": truncate_text(resource_attributes.name),
         },
         **extract_credential_fields(user),
     }

@@ -18,7 +18,7 @@ from countersign.api.types import AgentIdentity
 from countersign.features.authorizer.rule import build_match_condition
 from countersign.kube.cel import quote_string
 from countersign.policies.matching import ACCESS_REVIEW_REQUESTER
-from countersign.policies.shards import AgentShard, assign_to_shards
+from countersign.policies.shards import AgentShard, split_identities_into_cel_shards
 
 CONFIGURATION_FILE: Final = "authorization.yaml"
 KUBECONFIG_FILE: Final = "kubeconfig"
@@ -76,7 +76,7 @@ def render_authorizer_files(
     return {
         CONFIGURATION_FILE: _render_authorization_configuration(
             installation,
-            assign_to_shards(tuple(identities), ACCESS_REVIEW_REQUESTER).shards,
+            split_identities_into_cel_shards(tuple(identities), ACCESS_REVIEW_REQUESTER).shards,
             kubeconfig,
         ),
         KUBECONFIG_FILE: kubeconfig,
@@ -116,17 +116,17 @@ def _render_kubeconfig(installation: AuthorizerInstallation) -> str:
 
 
 def _render_authorization_configuration(
-    installation: AuthorizerInstallation, shards: Sequence[AgentShard], kubeconfig: str
+    installation: AuthorizerInstallation, agent_shards: Sequence[AgentShard], kubeconfig: str
 ) -> str:
     """The Node authorizer comes first, as with kubeadm, since it answers the kubelets' many
     requests. Our webhook comes before RBAC, with one entry for each shard.
     """
     digest = hashlib.sha256(kubeconfig.encode()).hexdigest()
     webhooks = "".join(
-        _render_webhook_entry(
+        _render_webhook_authorizer_entry(
             installation, _NAME if index == 0 else f"{_NAME}-{index}", shard, digest
         )
-        for index, shard in enumerate(shards)
+        for index, shard in enumerate(agent_shards)
     )
     return (
         "# kube-apiserver --authorization-config. Written by Countersign's operator from the AgentIdentities.\n"
@@ -139,8 +139,8 @@ def _render_authorization_configuration(
     )
 
 
-def _render_webhook_entry(
-    installation: AuthorizerInstallation, name: str, shard: AgentShard, digest: str
+def _render_webhook_authorizer_entry(
+    installation: AuthorizerInstallation, name: str, agent_shard: AgentShard, digest: str
 ) -> str:
     """Render one entry of `authorizers`. Its last match condition is always true.
 
@@ -149,7 +149,7 @@ def _render_webhook_entry(
     """
     conditions = (
         build_match_condition(installation.namespace),
-        shard.match_cel,
+        agent_shard.match_cel,
         f'{quote_string(digest)} != ""',
     )
     return (

@@ -13,10 +13,13 @@ from typing import Final, Protocol
 from fastapi import APIRouter, Request, Response
 
 from countersign.decision.request import UserInfo
-from countersign.features.authorizer.access_review import decode_access_review, encode_access_review
+from countersign.features.authorizer.access_review import (
+    decode_subject_access_review,
+    encode_subject_access_review_response,
+)
 from countersign.features.authorizer.metrics import AuthorizerMetrics
 from countersign.features.authorizer.rule import Opinion, ResourceAttributes
-from countersign.http.review_route import HttpReply, create_review_router
+from countersign.http.review_route import HttpReply, create_admission_review_router
 from countersign.kube.errors import CannotDecideError
 
 PATH: Final = "/authorize"
@@ -25,22 +28,25 @@ _log: Final = logging.getLogger(__name__)
 
 
 class AuthorizerService(Protocol):
-    def authorize(self, user: UserInfo, access: ResourceAttributes) -> Opinion:
+    def authorize(self, user: UserInfo, resource_attributes: ResourceAttributes) -> Opinion:
         """Decide on the access and log the decision, without blocking. Raises CannotDecideError."""
 
 
 def build_authorizer_router(service: AuthorizerService, metrics: AuthorizerMetrics) -> APIRouter:
-    router = create_review_router(metrics)
+    router = create_admission_review_router(metrics)
 
     @router.post(PATH)
     async def authorize(request: Request) -> Response:
-        user, access = decode_access_review(await request.body())
+        user, access = decode_subject_access_review(await request.body())
         try:
-            return HttpReply(HTTPStatus.OK, encode_access_review(service.authorize(user, access)))
+            return HttpReply(
+                HTTPStatus.OK,
+                encode_subject_access_review_response(service.authorize(user, access)),
+            )
         except CannotDecideError as error:
             metrics.count_internal_error("unable")
             why = str(error)
-        except Exception:  # noqa: BLE001  # an error must not become "no opinion"
+        except Exception:  # noqa: BLE001  # an internal error must not become "no opinion", which would let RBAC allow the request
             metrics.count_internal_error("error")
             _log.exception("deciding on an access by %s failed", ascii(user.username))
             why = "an internal error; see the webhook's log."

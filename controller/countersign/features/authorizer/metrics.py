@@ -32,12 +32,13 @@ class AuthorizerMetrics:
             registry=registry,
         )
         for cause in ("unable", "error"):
-            self._failed.labels(cause)  # starts at 0, so that the first increase is visible
+            # initialize the counter to 0, so that Prometheus sees its first increase
+            self._failed.labels(cause)
 
-    def count_opinion(self, *, denied: bool, ground: str) -> None:
-        self._opinions.labels("true" if denied else "false", ground).inc()
+    def count_authorizer_decision(self, *, denied: bool, decision_reason: str) -> None:
+        self._opinions.labels("true" if denied else "false", decision_reason).inc()
 
-    def count_operator_review(self) -> None:
+    def count_access_review_from_operator(self) -> None:
         self._questions.inc()
 
     def count_request(self) -> None:

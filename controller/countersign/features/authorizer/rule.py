@@ -65,13 +65,13 @@ class NoOpinion:
 Opinion: TypeAlias = DenyOpinion | NoOpinion
 
 
-def authorize(access: ResourceAttributes, actor: Actor, our_namespace: str) -> Opinion:
+def authorize(resource_attributes: ResourceAttributes, actor: Actor, our_namespace: str) -> Opinion:
     """Deny one API request of one requester, or return no opinion."""
     if not isinstance(actor, Agent):
         return NoOpinion(AuthorizerReason.NO_AGENT)
     for bypass in BYPASSES:
         for denied in bypass.deny_rules:
-            if _matches_deny_rule(denied, access, our_namespace):
+            if _matches_deny_rule(denied, resource_attributes, our_namespace):
                 return DenyOpinion(
                     denied.ground,
                     _format_denial_message(
@@ -82,20 +82,20 @@ def authorize(access: ResourceAttributes, actor: Actor, our_namespace: str) -> O
 
 
 def _matches_deny_rule(
-    rule: AuthorizerDenyRule, access: ResourceAttributes, our_namespace: str
+    rule: AuthorizerDenyRule, resource_attributes: ResourceAttributes, our_namespace: str
 ) -> bool:
     return (
-        (not rule.groups or access.group in rule.groups)
-        and (not rule.verbs or access.verb.startswith(rule.verbs))
-        and access.verb not in rule.exempt_verbs
+        (not rule.groups or resource_attributes.group in rule.groups)
+        and (not rule.verbs or resource_attributes.verb.startswith(rule.verbs))
+        and resource_attributes.verb not in rule.exempt_verbs
         and (
             not rule.resources
-            or access.resource in rule.resources
-            or f"{access.resource}/{access.subresource}" in rule.resources
+            or resource_attributes.resource in rule.resources
+            or f"{resource_attributes.resource}/{resource_attributes.subresource}" in rule.resources
         )
         and (
             not rule.namespaces
-            or access.namespace in _resolve_denied_namespaces(rule, our_namespace)
+            or resource_attributes.namespace in _resolve_denied_namespaces(rule, our_namespace)
         )
     )
 

@@ -17,7 +17,7 @@ from countersign.cli.agent_kubeconfig import (
     AgentContext,
     AgentCredentialFiles,
     create_private_temp_dir,
-    verify_agent_subject,
+    verify_credentials_match_agent,
     verify_service_account_identity,
 )
 from countersign.cli.agent_setup import derive_personal_agent_name
@@ -33,7 +33,7 @@ from countersign.cli.arguments import (
     collect_kubectl_flags,
 )
 from countersign.cli.child_process import use_exit_handlers
-from countersign.cli.commands.run import create_agent, log_in_agent
+from countersign.cli.commands.run import add_agent_credentials_for_cluster, create_agent
 from countersign.cli.current_context import load_current_context
 from countersign.cli.kubectl import KubectlClient, KubectlError, list_objects
 from countersign.cli.program_name import get_program_name
@@ -49,11 +49,11 @@ from countersign.cli.terminal import (
     write_utf8_output,
 )
 from countersign.features.autorun import login_wrapper, token_cache, tool_config
-from countersign.features.autorun.dependencies import check_files_are_permanent
+from countersign.features.autorun.dependencies import check_files_are_not_temporary
 from countersign.features.autorun.kubeconfig import (
     build_exec_plugin_entry,
     render_agent_kubeconfig,
-    render_managed_files,
+    render_company_wide_config_files,
 )
 from countersign.features.autorun.paths import (
     AUTORUN_DOCS,
@@ -67,9 +67,13 @@ from countersign.features.autorun.paths import (
     get_plugin_path,
     is_agent_kubeconfig,
 )
-from countersign.features.autorun.plan import AutorunRecord, FileChangePlan, load_autorun_record
+from countersign.features.autorun.plan import (
+    AutorunRecord,
+    FileChangePlan,
+    load_saved_autorun_state,
+)
 from countersign.features.autorun.tool_detection import ANY_TOOL, detect_coding_tool
-from countersign.features.autorun.tool_identities import check_tool_coverage
+from countersign.features.autorun.tool_identities import check_coding_tools_use_agent_identity
 from countersign.features.autorun.tools import TOOLS, render_exports_script
 from countersign.kube.document import get_list, get_name, get_string
 from countersign.kube.errors import CountersignError
@@ -88,13 +92,13 @@ def autorun_command(arguments: Sequence[str]) -> int:
     options = _parse_options(arguments)
     if options.managed:
         contexts = [
-            _build_managed_context(cluster, options.agent, options.namespace)
+            _build_company_wide_kube_context(cluster, options.agent, options.namespace)
             for cluster in build_kubectl_per_context(options)
         ]
         write_utf8_output(
             "\n".join(
                 f"==> {place} <==\n{file}"
-                for place, file in render_managed_files(options.agent, contexts)
+                for place, file in render_company_wide_config_files(options.agent, contexts)
             )
         )
         return 0
@@ -109,9 +113,9 @@ def autorun_command(arguments: Sequence[str]) -> int:
         )
     # Start from the files as they would be without autorun, so that each call replaces the previous
     # configuration.
-    plan, last = FileChangePlan(), load_autorun_record()
+    plan, last = FileChangePlan(), load_saved_autorun_state()
     with use_exit_handlers():
-        tool_config.remove_kubeconfig_from_tools(plan, last, everywhere=options.off)
+        tool_config.remove_kubeconfig_from_tools(plan, last, include_former_directories=options.off)
         login_wrapper.unwrap_exec_plugins(plan, last, files)
         for name in (KUBECONFIG, EXPORTS, SCRIPT, RECORD):
             plan.stage_write(get_autorun_dir() / name, None, ["- the whole file"])
@@ -193,7 +197,10 @@ def _parse_options(arguments: Sequence[str]) -> argparse.Namespace:
 
 
 def _enable_autorun(
-    plan: FileChangePlan, record: AutorunRecord, options: argparse.Namespace, terminal: Terminal
+    file_changes: FileChangePlan,
+    autorun_state: AutorunRecord,
+    options: argparse.Namespace,
+    terminal: Terminal,
 ) -> None:
     tools = [tool for tool in TOOLS if tool.is_installed()]
     if not tools and not options.wrap_login:
@@ -201,12 +208,12 @@ def _enable_autorun(
             f"No supported coding tool was found ({', '.join(tool.name for tool in TOOLS)}). Install one first. "
             f"For other tools, add --wrap-login: {AUTORUN_DOCS}#other-tools"
         )
-    for warning in check_files_are_permanent(get_plugin_path(), record.kubeconfigs):
+    for warning in check_files_are_not_temporary(get_plugin_path(), autorun_state.kubeconfigs):
         terminal.print_line(style_yellow(warning))
     for tool in tools:
-        tool_config.add_kubeconfig_to_tool(plan, record, tool)
+        tool_config.add_kubeconfig_to_tool(file_changes, autorun_state, tool)
     clusters = [
-        _build_agent_contexts(cluster, record, options, terminal)
+        _build_agent_contexts(cluster, autorun_state, options, terminal)
         for cluster in build_kubectl_per_context(options)
     ]
     chosen = {each[0].name: each[0] for each in clusters}
@@ -215,43 +222,45 @@ def _enable_autorun(
         **{context.name: context for each in clusters for context in each},
         **chosen,
     }
-    record.servers = [
+    autorun_state.servers = [
         get_string(each.cluster_entry, "cluster", "server") for each in chosen.values()
     ]
-    summary = f"+ authenticates as {record.agent}, with the context {', '.join(contexts)}"
-    plan.stage_write(
+    summary = f"+ authenticates as {autorun_state.agent}, with the context {', '.join(contexts)}"
+    file_changes.stage_write(
         get_autorun_dir() / KUBECONFIG,
-        render_agent_kubeconfig(record.agent, list(contexts.values())),
+        render_agent_kubeconfig(autorun_state.agent, list(contexts.values())),
         [summary],
     )
-    plan.stage_write(
+    file_changes.stage_write(
         get_autorun_dir() / EXPORTS,
         render_exports_script(get_autorun_dir()),
         ["+ exports that kubeconfig to the tools' shells"],
     )
     if options.wrap_login:
         login_wrapper.wrap_exec_plugins(
-            plan, record, {context.name: each[0] for each in reversed(clusters) for context in each}
+            file_changes,
+            autorun_state,
+            {context.name: each[0] for each in reversed(clusters) for context in each},
         )
     flags = [
         *(flag for flag in collect_kubectl_flags(options) if flag.startswith("--kubeconfig")),
         *(f"--context={name}" for name in chosen),
     ]
     flags += [f"--namespace={options.namespace}"] if options.namespace else []
-    record.line = shlex.join(
-        [record.agent, *flags, *(["--wrap-login"] if options.wrap_login else [])]
+    autorun_state.line = shlex.join(
+        [autorun_state.agent, *flags, *(["--wrap-login"] if options.wrap_login else [])]
     )
-    plan.stage_write(
+    file_changes.stage_write(
         get_autorun_dir() / RECORD,
-        record.to_json(),
+        autorun_state.to_json(),
         ["+ a backup of your original files, used by --off"],
     )
-    if _confirm_and_apply(plan, terminal, yes=options.yes):
+    if _confirm_and_apply(file_changes, terminal, yes=options.yes):
         terminal.print_line(
             style_bold("Restart any coding tool that is running."),
             f" The tools start in context {next(iter(chosen))}, regardless of your current context.",
         )
-    for found in check_tool_coverage():
+    for found in check_coding_tools_use_agent_identity():
         terminal.print_line(
             *(
                 (style_yellow(found.message), f" Remedy: {found.remedy}")
@@ -267,49 +276,58 @@ def _enable_autorun(
 
 
 def _build_agent_contexts(
-    cluster: KubectlClient, record: AutorunRecord, options: argparse.Namespace, terminal: Terminal
+    cluster: KubectlClient,
+    autorun_state: AutorunRecord,
+    options: argparse.Namespace,
+    terminal: Terminal,
 ) -> list[AgentContext]:
     """The kubeconfig contexts that `run` would give the agent in this cluster, the selected one
     first. Verifies that their credentials work. Raises CountersignError.
     """
     if options.new:
         try:
-            create_agent(cluster, record.agent, options.namespace, terminal, yes=options.yes)
+            create_agent(cluster, autorun_state.agent, options.namespace, terminal, yes=options.yes)
         except KubectlError as error:
             raise (
-                build_not_sponsor_error(cluster, record.agent, error)
+                build_not_sponsor_error(cluster, autorun_state.agent, error)
                 if error.is_rbac_denial
                 else error
             ) from None
     identity = fetch_agent_identity(
-        cluster, record.agent, create_command=f"autorun --new {record.agent}"
+        cluster, autorun_state.agent, create_command=f"autorun --new {autorun_state.agent}"
     )
     with create_private_temp_dir() as folder:
-        login = AgentCredentialFiles(record.agent, Path(folder))
-        sentences = list(log_in_agent(login, cluster, record.agent, options.namespace))
+        login = AgentCredentialFiles(autorun_state.agent, Path(folder))
+        sentences = list(
+            add_agent_credentials_for_cluster(
+                login, cluster, autorun_state.agent, options.namespace
+            )
+        )
         chosen = login.contexts[0]
         user = build_exec_plugin_entry(
             get_plugin_path(),
-            record.agent,
+            autorun_state.agent,
             chosen.name,
             chosen.cluster_entry,
-            [f"--from={file}" for file in record.kubeconfigs],
+            [f"--from={file}" for file in autorun_state.kubeconfigs],
         )
         contexts = [replace(each, user=user) for each in login.contexts]
         login.kubeconfig.write_text(
-            render_agent_kubeconfig(record.agent, contexts), encoding="utf-8"
+            render_agent_kubeconfig(autorun_state.agent, contexts), encoding="utf-8"
         )
         agents = cluster.with_kubeconfig(str(login.kubeconfig))
         if account := find_agent_service_account(identity):
             verify_service_account_identity(agents, account)
         else:
-            verify_agent_subject(agents, identity)
+            verify_credentials_match_agent(agents, identity)
     for sentence in sentences:
         terminal.print_line(sentence)
     return contexts
 
 
-def _build_managed_context(cluster: KubectlClient, agent: str, namespace: str) -> AgentContext:
+def _build_company_wide_kube_context(
+    cluster: KubectlClient, agent: str, namespace: str
+) -> AgentContext:
     """A kubeconfig context for company-wide rollout, with nothing specific to this machine. Raises
     CountersignError.
     """
@@ -335,21 +353,21 @@ def _build_managed_context(cluster: KubectlClient, agent: str, namespace: str) -
     )
 
 
-def _disable_autorun(plan: FileChangePlan, terminal: Terminal, *, yes: bool) -> None:
-    if _confirm_and_apply(plan, terminal, yes=yes):
+def _disable_autorun(file_changes: FileChangePlan, terminal: Terminal, *, yes: bool) -> None:
+    if _confirm_and_apply(file_changes, terminal, yes=yes):
         terminal.print_line("autorun is off. Restart any coding tool that is running.")
-    with suppress(OSError):  # The user has put their own files into the directory
+    with suppress(OSError):  # rmdir fails if the user has put their own files into the directory
         get_autorun_dir().rmdir()
 
 
-def _confirm_and_apply(plan: FileChangePlan, terminal: Terminal, *, yes: bool) -> bool:
+def _confirm_and_apply(file_changes: FileChangePlan, terminal: Terminal, *, yes: bool) -> bool:
     """Shows the file changes, asks for confirmation, and writes them. Returns False if there are
     none. Raises CountersignError.
     """
-    if not plan.list_changes():
+    if not file_changes.list_changes():
         terminal.print_line("Nothing to change.")
         return False
-    for file, lines in plan.list_changes().items():
+    for file, lines in file_changes.list_changes().items():
         terminal.print_line(style_bold(abbreviate_home_path(file)))
         for line in lines:
             terminal.print_line(
@@ -362,5 +380,5 @@ def _confirm_and_apply(plan: FileChangePlan, terminal: Terminal, *, yes: bool) -
         raise NoTerminalError(
             f"{error}\nTo apply the changes without a prompt, add --yes."
         ) from None
-    plan.apply_changes()
+    file_changes.apply_changes()
     return True

@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from countersign.cli.agent_kubeconfig import verify_agent_subject
+from countersign.cli.agent_kubeconfig import verify_credentials_match_agent
 from countersign.cli.agent_setup import derive_personal_agent_name
 from countersign.cli.agent_token import (
     fetch_agent_identity,
@@ -94,8 +94,8 @@ class _SilentKubectl(Kubectl):
             finally:
                 if process.returncode is None:
                     with suppress(ProcessLookupError):
-                        # An exec plugin that keeps waiting would block its port for the user's next
-                        # login.
+                        # Kill the whole process group: an exec credential plugin that keeps waiting
+                        # would block its port for the user's next login.
                         os.killpg(process.pid, signal.SIGKILL)
         if process.returncode:
             raise KubectlError("", stderr)
@@ -105,7 +105,7 @@ class _SilentKubectl(Kubectl):
 def fetch_agent_credential(request: CredentialRequest) -> tuple[str, Json]:
     """Return the agent's name and the status of an ExecCredential. Raises NoCredentialError."""
     try:
-        return _fetch_with_user_credentials(request)
+        return _fetch_agent_token_as_user(request)
     except NoCredentialError:
         raise
     except KubectlError as error:
@@ -132,8 +132,8 @@ def fetch_agent_credential(request: CredentialRequest) -> tuple[str, Json]:
         raise NoCredentialError(_LOG_IN_HINT) from None
 
 
-def _fetch_with_user_credentials(request: CredentialRequest) -> tuple[str, Json]:
-    person = _SilentKubectl(request.kubeconfigs, f"--context={_choose_user_context(request)}")
+def _fetch_agent_token_as_user(request: CredentialRequest) -> tuple[str, Json]:
+    person = _SilentKubectl(request.kubeconfigs, f"--context={_choose_users_kube_context(request)}")
     agent = request.agent
     if request.per_user:
         agent = derive_personal_agent_name(
@@ -144,11 +144,11 @@ def _fetch_with_user_credentials(request: CredentialRequest) -> tuple[str, Json]
         token, ends = request_agent_token(person, agent, account)
         return agent, {"token": token, "expirationTimestamp": ends}
     # check every time, since the context may have been overwritten with the user's own credentials
-    verify_agent_subject(person, identity)
-    return agent, _extract_context_credential(person)
+    verify_credentials_match_agent(person, identity)
+    return agent, _extract_kube_context_credential(person)
 
 
-def _choose_user_context(request: CredentialRequest) -> str:
+def _choose_users_kube_context(request: CredentialRequest) -> str:
     """Choose a context for the server that the token is for: the requested one, or else the current
     one, or else the first.
     """
@@ -158,7 +158,8 @@ def _choose_user_context(request: CredentialRequest) -> str:
         for each in get_list(config, "clusters")
         if get_string(each, "cluster", "server").rstrip("/") == request.server.rstrip("/")
     }
-    # Skip user entries that call `agent-login`, since they would recurse.
+    # Skip kubeconfig users whose exec plugin is our own `agent-login` command, since they would
+    # call it recursively.
     ours = {
         get_string(each, "name")
         for each in get_list(config, "users")
@@ -191,12 +192,12 @@ def uses_impersonation(user: JsonObject) -> bool:
     return any(key == "as" or key.startswith("as-") for key in user)
 
 
-def _extract_context_credential(person: _SilentKubectl) -> Json:
+def _extract_kube_context_credential(user_kubectl: _SilentKubectl) -> Json:
     """Return the credential that the context itself would send.
 
     As in client-go, a token or certificate takes precedence over an exec plugin.
     """
-    own = load_current_context(person)
+    own = load_current_context(user_kubectl)
     user = get_mapping((get_list(own, "users") or [{}])[0], "user")
     status = {
         "token": Path(user["tokenFile"]).read_text().strip()
@@ -206,7 +207,8 @@ def _extract_context_credential(person: _SilentKubectl) -> Json:
         "clientKeyData": b64decode(get_string(user, "client-key-data")).decode(),
     }
     program = get_mapping(user, "exec")
-    # An ExecCredential cannot carry `as`, and without it the credential would be the user's own.
+    # An ExecCredential cannot express impersonation (`as`), and without the impersonation the agent
+    # would get the user's own identity.
     if uses_impersonation(user) or not (program or any(status.values())):
         raise NoCredentialError(
             f"Credentials that use `as` or `auth-provider` cannot be passed to an agent. {_SETUP_HINT} They must change the user of their kubeconfig context to a token, a client certificate or an exec plugin, without `as`."
@@ -228,7 +230,9 @@ def _extract_context_credential(person: _SilentKubectl) -> Json:
     return dict(
         get_mapping(
             json.loads(
-                person.capture_output([program["command"], *get_list(program, "args")], variables)
+                user_kubectl.capture_output(
+                    [program["command"], *get_list(program, "args")], variables
+                )
             ),
             "status",
         )

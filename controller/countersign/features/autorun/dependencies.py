@@ -19,13 +19,13 @@ _PER_SHELL_KUBECONFIGS: Final = re.compile(r"/kubie-config[^/]*$|/\.switch_tmp/|
 """Matches the temporary kubeconfigs of kubie, kubeswitch and shell process substitution."""
 
 
-def check_files_are_permanent(plugin: str, kubeconfigs: Sequence[str]) -> list[str]:
+def check_files_are_not_temporary(plugin_path: str, kubeconfigs: Sequence[str]) -> list[str]:
     """Return warnings about files that may be deleted. Raises CountersignError for a file that
     certainly will be.
     """
-    if _TOOL_CACHE_PATHS.search(plugin):
+    if _TOOL_CACHE_PATHS.search(plugin_path):
         raise CountersignError(
-            f"The coding tools would run {plugin} to authenticate, but it is in a cache folder and may be deleted. "
+            f"The coding tools would run {plugin_path} to authenticate, but it is in a cache folder and may be deleted. "
             f"Install the plugin permanently, then run autorun again: {MANUAL}install.md#the-plugin"
         )
     if passing := next(filter(_PER_SHELL_KUBECONFIGS.search, kubeconfigs), None):
@@ -35,7 +35,7 @@ def check_files_are_permanent(plugin: str, kubeconfigs: Sequence[str]) -> list[s
         )
     return [
         f"{file} is in a temporary folder, and the agent cannot authenticate without it. Move it to a permanent folder, then run autorun again."
-        for file in map(Path, (plugin, *kubeconfigs))
+        for file in map(Path, (plugin_path, *kubeconfigs))
         if not file.is_relative_to(Path.home())
         and any(map(file.is_relative_to, (tempfile.gettempdir(), "/run/user")))
     ]

@@ -3,11 +3,11 @@
 from collections.abc import Iterator
 
 from countersign.cli.commands.doctor_setup import Finding, FindingState
-from countersign.features.autorun.tool_identities import check_tool_coverage
+from countersign.features.autorun.tool_identities import check_coding_tools_use_agent_identity
 
 
 def check_coding_tools() -> Iterator[Finding]:
-    for tool in check_tool_coverage():
+    for tool in check_coding_tools_use_agent_identity():
         yield Finding(
             FindingState.CHECK if tool.remedy else FindingState.OK, *tool, bypass=bool(tool.remedy)
         )

@@ -38,7 +38,9 @@ def render_agent_kubeconfig(agent: str, contexts: Sequence[AgentContext]) -> str
     return json.dumps(build_agent_kubeconfig(agent, contexts), indent=2, ensure_ascii=False) + "\n"
 
 
-def render_managed_files(agent: str, contexts: Sequence[AgentContext]) -> Iterator[tuple[str, str]]:
+def render_company_wide_config_files(
+    agent: str, contexts: Sequence[AgentContext]
+) -> Iterator[tuple[str, str]]:
     """Yield the path and content of each file for a company-wide rollout."""
     yield str(MANAGED_DIR / KUBECONFIG), render_agent_kubeconfig(agent, contexts)
     yield str(MANAGED_DIR / EXPORTS), render_exports_script(MANAGED_DIR)
@@ -46,5 +48,7 @@ def render_managed_files(agent: str, contexts: Sequence[AgentContext]) -> Iterat
         if tool.managed:
             linux, mac = tool.managed["linux"], tool.managed["darwin"]
             settings = ToolSettings(linux, "")
-            settings = settings.with_values(tool.build_required_values(settings, MANAGED_DIR))
+            settings = settings.with_values(
+                tool.build_required_settings_values(settings, MANAGED_DIR)
+            )
             yield (str(linux) if linux == mac else f"{linux} (macOS: {mac})"), settings.text

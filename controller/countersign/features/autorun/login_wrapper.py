@@ -35,7 +35,10 @@ from countersign.features.autorun.plan import (
     hash_content,
     read_file_if_exists,
 )
-from countersign.features.autorun.tool_detection import PERSON_VARIABLE, render_is_agent_function
+from countersign.features.autorun.tool_detection import (
+    PERSON_VARIABLE,
+    render_is_agent_shell_function,
+)
 from countersign.kube.document import Json, JsonObject, get_list, get_mapping, get_string
 from countersign.kube.errors import CountersignError
 
@@ -44,7 +47,8 @@ _WRAPPER_COMMAND: Final = f'for countersign_login in "$0" "$HOME/{AUTORUN_HOME_D
 """This command is stored in users' kubeconfigs, so its arguments must never change: the script, the
 original entry's name, the context, the server, and then the original command.
 """
-_OLD_NAME, _OLD_COMMAND = 3, 6  # positions in the arguments of `sh`
+# indexes of the original user name and command in the wrapper's `sh` arguments
+_OLD_NAME, _OLD_COMMAND = 3, 6
 
 
 def render_wrapper_script(agent: str, kubeconfigs: Sequence[str]) -> str:
@@ -53,7 +57,7 @@ def render_wrapper_script(agent: str, kubeconfigs: Sequence[str]) -> str:
     )
     return f"""\
 # Written by kubectl countersign autorun --wrap-login: {AUTORUN_DOCS}
-{render_is_agent_function()}
+{render_is_agent_shell_function()}
 if is_agent; then
   [ -x {shlex.quote(get_plugin_path())} ] && exec {login} "--context=$2" "--server=$3"
   echo "No login for {agent}. Countersign's plugin is missing here. Tell the person you work for. {AUTORUN_DOCS}" >&2
@@ -67,48 +71,50 @@ exit "$status"
 """
 
 
-def build_wrapper_user(name: str, user: JsonObject, source: AgentContext, file: Path) -> Json:
+def build_wrapper_kubeconfig_user(
+    name: str, user_entry: JsonObject, agent_context: AgentContext, file: Path
+) -> Json:
     """Return the kubeconfig user entry that wraps the user's entry `name`.
 
-    `source` is the context from which the agent gets its credentials.
+    `agent_context` is the context from which the agent gets its credentials.
     """
-    old = get_mapping(user, "exec")
+    old = get_mapping(user_entry, "exec")
     own = [
         "-c",
         _WRAPPER_COMMAND,
         str(file),
         name,
-        source.name,
-        get_string(source.cluster_entry, "cluster", "server"),
+        agent_context.name,
+        get_string(agent_context.cluster_entry, "cluster", "server"),
     ]
     return {
         "exec": {**old, "command": "sh", "args": [*own, old["command"], *get_list(old, "args")]}
     }
 
 
-def _extract_wrapped_user(user: JsonObject) -> tuple[str, Json] | None:
+def _extract_original_kubeconfig_user(wrapper_entry: JsonObject) -> tuple[str, Json] | None:
     """Return the name and content of the original user entry inside a wrapper entry, or None if
     this is not a wrapper.
     """
-    arguments = get_list(user, "exec", "args")
+    arguments = get_list(wrapper_entry, "exec", "args")
     if _WRAPPER_COMMAND not in arguments[:2]:
         return None
     command, *rest = arguments[_OLD_COMMAND:]
     return arguments[_OLD_NAME], {
-        "exec": {**user["exec"], "command": command, "args": rest or None}
+        "exec": {**wrapper_entry["exec"], "command": command, "args": rest or None}
     }
 
 
-def explain_why_unwrappable(user: JsonObject) -> str:
+def explain_why_user_cannot_be_wrapped(kubeconfig_user: JsonObject) -> str:
     """Return why this kubeconfig user entry cannot be wrapped safely, or ""."""
-    command = get_string(user, "exec", "command")
-    if uses_impersonation(user):
+    command = get_string(kubeconfig_user, "exec", "command")
+    if uses_impersonation(kubeconfig_user):
         return "it impersonates another user"
-    if user.keys() - {"extensions"} != {"exec"}:
+    if kubeconfig_user.keys() - {"extensions"} != {"exec"}:
         return "it uses a certificate or token, not a credential plugin"
     if os.sep in command and not Path(command).is_absolute():
         return "its credential plugin has a relative path"
-    if get_string(user, "exec", "interactiveMode") == "Always":
+    if get_string(kubeconfig_user, "exec", "interactiveMode") == "Always":
         return "its credential plugin always needs a terminal"
     return ""
 
@@ -124,7 +130,7 @@ class PlannedKubeconfigs:
         self.files: dict[Path, Json] = {
             file: json.loads(_convert_kubeconfig(found, "json"))
             for file in paths
-            if (found := plan.read_planned(file))
+            if (found := plan.read_planned_content(file))
         }
 
     def index_entries_by_name(self, kind: str) -> dict[str, tuple[Path, Json]]:
@@ -158,58 +164,64 @@ def _convert_kubeconfig(config: str, output_format: str) -> str:
 
 
 def wrap_exec_plugins(
-    plan: FileChangePlan, record: AutorunRecord, sources: Mapping[str, AgentContext]
+    file_changes: FileChangePlan,
+    autorun_state: AutorunRecord,
+    agent_contexts: Mapping[str, AgentContext],
 ) -> None:
-    """Plan the wrapping of the user's contexts. `sources` maps each one to the context that
+    """Plan the wrapping of the user's contexts. `agent_contexts` maps each one to the context that
     authenticates the agent, with the agent's user entry.
 
     Raises CountersignError.
     """
     _check_kuberc_allows_plugins()
-    own = PlannedKubeconfigs(plan, record.kubeconfigs)
+    own = PlannedKubeconfigs(file_changes, autorun_state.kubeconfigs)
     users, contexts = own.index_entries_by_name("user"), own.index_entries_by_name("context")
     summaries: dict[Path, list[str]] = {}
-    for name, source in sources.items():
+    for name, source in agent_contexts.items():
         file, context = contexts[name]
         old = get_string(context, "user")
         home, user = users.get(old, (file, {}))
-        if why := explain_why_unwrappable(user):
-            record.unwrapped.append(f"{name} ({why})")
+        if why := explain_why_user_cannot_be_wrapped(user):
+            autorun_state.unwrapped.append(f"{name} ({why})")
             continue
-        # Create one wrapper per cluster, since a user entry may serve several clusters but a token
-        # is valid for only one.
+        # Create one wrapped kubeconfig user per cluster, since a kubeconfig user may serve several
+        # clusters but an agent's token is valid for only one.
         new = context["user"] = f"{_WRAPPER_USER_PREFIX}{old}@{context['cluster']}"
         summaries.setdefault(file, []).extend(
             [f"- context {name}: user {old}", f"+ context {name}: user {new}"]
         )
         if new not in own.index_entries_by_name("user"):
-            _test_wrapper_identities(record, old, user, source)
-            # Put the wrapper in the same file as the original entry, since it may contain a secret
-            # and the context's file may be shared.
+            _verify_wrapper_authenticates_correctly(autorun_state, old, user, source)
+            # Put the wrapped kubeconfig user in the same file as the original user, since it may
+            # contain a secret and the file that defines the context may be shared.
             own.files[home]["users"].append(
                 {
                     "name": new,
-                    "user": build_wrapper_user(old, user, source, get_autorun_dir() / SCRIPT),
+                    "user": build_wrapper_kubeconfig_user(
+                        old, user, source, get_autorun_dir() / SCRIPT
+                    ),
                 }
             )
             summaries.setdefault(home, []).append(
                 f"+ user {new}: {SCRIPT}, then {get_string(user, 'exec', 'command')}"
             )
-        record.wrapped.append(name)
+        autorun_state.wrapped.append(name)
     if not summaries:
         raise CountersignError(
-            f"No context can be wrapped safely: {', '.join(record.unwrapped)}. Nothing was changed.\n"
+            f"No context can be wrapped safely: {', '.join(autorun_state.unwrapped)}. Nothing was changed.\n"
             f"Remove --wrap-login, and start the other tools with `run`: {AUTORUN_DOCS}#other-tools"
         )
-    plan.stage_write(
+    file_changes.stage_write(
         get_autorun_dir() / SCRIPT,
-        render_wrapper_script(record.agent, record.kubeconfigs),
+        render_wrapper_script(autorun_state.agent, autorun_state.kubeconfigs),
         ["+ detects whether a coding tool started the command"],
     )
     for file, lines in summaries.items():
-        before = plan.read_planned(file)
+        before = file_changes.read_planned_content(file)
         own.stage_file(file, lines)
-        record.edits[str(file)] = RecordedEdit(before, hash_content(plan.read_planned(file)))
+        autorun_state.edits[str(file)] = RecordedEdit(
+            before, hash_content(file_changes.read_planned_content(file))
+        )
 
 
 def _check_kuberc_allows_plugins() -> None:
@@ -228,21 +240,26 @@ def _check_kuberc_allows_plugins() -> None:
         )
 
 
-def _test_wrapper_identities(
-    record: AutorunRecord, name: str, user: JsonObject, source: AgentContext
+def _verify_wrapper_authenticates_correctly(
+    autorun_state: AutorunRecord, name: str, user_entry: JsonObject, agent_context: AgentContext
 ) -> None:
     """Check that, with the wrapper, the API server still sees the user as before, and sees a coding
     tool as the agent.
     """
     with create_private_temp_dir() as folder:
         file, config = Path(folder, SCRIPT), Path(folder, "config")
-        file.write_text(render_wrapper_script(record.agent, record.kubeconfigs))
+        file.write_text(render_wrapper_script(autorun_state.agent, autorun_state.kubeconfigs))
 
-        def fetch_user_info(entry: JsonObject) -> tuple[str, set[str]]:
+        def fetch_user_info(kubeconfig_user: JsonObject) -> tuple[str, set[str]]:
             write_private_json(
                 config,
                 build_agent_kubeconfig(
-                    record.agent, [AgentContext(source.name, source.cluster_entry, "", entry)]
+                    autorun_state.agent,
+                    [
+                        AgentContext(
+                            agent_context.name, agent_context.cluster_entry, "", kubeconfig_user
+                        )
+                    ],
                 ),
             )
             try:
@@ -257,34 +274,37 @@ def _test_wrapper_identities(
                 ) from None
             return get_string(who, "username"), set(get_list(who, "groups"))
 
-        new = build_wrapper_user(name, user, source, file)
+        new = build_wrapper_kubeconfig_user(name, user_entry, agent_context, file)
         signs = [{"name": "AI_AGENT", "value": "trial"}, {"name": PERSON_VARIABLE, "value": "0"}]
         by_tool = {"exec": {**new["exec"], "env": [*get_list(new, "exec", "env"), *signs]}}
-        if fetch_user_info(user) != fetch_user_info(new) or fetch_user_info(
-            source.user
+        if fetch_user_info(user_entry) != fetch_user_info(new) or fetch_user_info(
+            agent_context.user
         ) != fetch_user_info(by_tool):
             raise CountersignError(
                 f"After wrapping, user {name} would authenticate as somebody else. Nothing was changed. Run autorun without --wrap-login."
             )
 
 
-def unwrap_exec_plugins(plan: FileChangePlan, record: AutorunRecord, files: Sequence[str]) -> None:
+def unwrap_exec_plugins(
+    file_changes: FileChangePlan, autorun_state: AutorunRecord, files: Sequence[str]
+) -> None:
     """Plan to restore each wrapped context's original user entry. Raises CountersignError."""
-    files = [*record.kubeconfigs, *files]
+    files = [*autorun_state.kubeconfigs, *files]
     edits = {
-        Path(name): record.edits.pop(name)
-        for name, edit in list(record.edits.items())
+        Path(name): autorun_state.edits.pop(name)
+        for name, edit in list(autorun_state.edits.items())
         if not edit.values
     }
     if not any(
-        _WRAPPER_USER_PREFIX in (plan.read_planned(Path(file).resolve()) or "") for file in files
+        _WRAPPER_USER_PREFIX in (file_changes.read_planned_content(Path(file).resolve()) or "")
+        for file in files
     ):
         return
-    own = PlannedKubeconfigs(plan, files)
+    own = PlannedKubeconfigs(file_changes, files)
     wrappers = {
         name: found
         for name, (_, user) in own.index_entries_by_name("user").items()
-        if (found := _extract_wrapped_user(user))
+        if (found := _extract_original_kubeconfig_user(user))
     }
     used = {
         get_string(each, "context", "user")
@@ -304,34 +324,38 @@ def unwrap_exec_plugins(plan: FileChangePlan, record: AutorunRecord, files: Sequ
             name, user = wrappers[each["name"]]
             config["users"].remove(each)
             summary.append(f"- user {each['name']}")
-            # Recreate the original entry if somebody deleted it because it looked unused.
+            # Recreate the original kubeconfig user if somebody deleted it because it looked unused.
             if each["name"] in used and name not in own.index_entries_by_name("user"):
                 config["users"].append({"name": name, "user": user})
-        if file in edits and edits[file].digest == hash_content(plan.read_planned(file)):
-            plan.stage_write(file, edits[file].before, summary)
+        if file in edits and edits[file].digest == hash_content(
+            file_changes.read_planned_content(file)
+        ):
+            file_changes.stage_write(file, edits[file].before, summary)
         elif summary:
             own.stage_file(file, summary)
 
 
-def find_wrapper_problems(record: AutorunRecord) -> Iterator[str]:
+def find_exec_plugin_wrapper_problems(autorun_state: AutorunRecord) -> Iterator[str]:
     """Yield the problems that the wrapped contexts have developed since `autorun` ran. Raises
     CountersignError.
     """
-    if not record.wrapped:
+    if not autorun_state.wrapped:
         return
-    if render_is_agent_function() not in (read_file_if_exists(get_autorun_dir() / SCRIPT) or ""):
+    if render_is_agent_shell_function() not in (
+        read_file_if_exists(get_autorun_dir() / SCRIPT) or ""
+    ):
         yield f"The script {SCRIPT} is missing, or from another version of the plugin."
     if all(
         edit.digest == hash_content(read_file_if_exists(Path(name)))
-        for name, edit in record.edits.items()
+        for name, edit in autorun_state.edits.items()
         if not edit.values
     ):
         return
-    own = PlannedKubeconfigs(FileChangePlan(), record.kubeconfigs)
+    own = PlannedKubeconfigs(FileChangePlan(), autorun_state.kubeconfigs)
     users = {name: user for name, (_, user) in own.index_entries_by_name("user").items()}
     for name, (_, context) in own.index_entries_by_name("context").items():
-        found = _extract_wrapped_user(users.get(get_string(context, "user"), {}))
-        if not found and name in record.wrapped:
+        found = _extract_original_kubeconfig_user(users.get(get_string(context, "user"), {}))
+        if not found and name in autorun_state.wrapped:
             yield f"Context {name} no longer uses the wrapped credential plugin, so coding tools act as you there."
         elif found and users.get(found[0], found[1]).get("exec") != found[1]["exec"]:
             yield f"Your kubeconfig user {found[0]} has changed, but context {name} still uses its previous credential plugin. Run autorun --off first."

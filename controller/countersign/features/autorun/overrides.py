@@ -28,19 +28,19 @@ _KUBERNETES: Final = re.compile("kube|k8s|helm|flux|argo|openshift", re.IGNORECA
 _MANAGED_MCP: Final = ("/etc/claude-code", "/Library/Application Support/ClaudeCode")
 
 
-def find_credential_overrides(tool: CodingTool) -> list[str]:
+def find_settings_overriding_agent_credentials(tool: CodingTool) -> list[str]:
     """Return a short description of each setting that overrides the agent's credentials. Raises
     CountersignError if a file cannot be read.
     """
     places = {
-        CLAUDE.name: _find_claude_overrides,
-        CODEX.name: _find_codex_overrides,
-        GEMINI.name: _find_gemini_overrides,
+        CLAUDE.name: _find_claude_credential_overrides,
+        CODEX.name: _find_codex_credential_overrides,
+        GEMINI.name: _find_gemini_credential_overrides,
     }
     return list(dict.fromkeys(places[tool.name]()))
 
 
-def _find_claude_overrides() -> Iterator[str]:
+def _find_claude_credential_overrides() -> Iterator[str]:
     own = CLAUDE.file().parent
     state_file = (own if os.environ.get("CLAUDE_CONFIG_DIR") else Path.home()) / ".claude.json"
     state = _read_settings_file(state_file)
@@ -50,8 +50,8 @@ def _find_claude_overrides() -> Iterator[str]:
     for file in (
         *(each / ".mcp.json" for each in projects),
         *(Path(each, "managed-mcp.json") for each in _MANAGED_MCP),
-        # Only search `cache`, which has the installed plugins. The directories next to it hold
-        # whole marketplaces, which do not run.
+        # Search only `plugins/cache`, which has Claude Code's installed plugins. The directories
+        # next to it hold whole plugin marketplaces, which do not run.
         *sorted(own.glob("plugins/cache/*/*/*/.mcp.json")),
         *sorted(own.glob("plugins/cache/*/*/*/.claude-plugin/plugin.json")),
     ):
@@ -67,7 +67,7 @@ def _find_claude_overrides() -> Iterator[str]:
                 )
 
 
-def _find_codex_overrides() -> Iterator[str]:
+def _find_codex_credential_overrides() -> Iterator[str]:
     own = _read_settings_file(CODEX.file())
     projects = _list_project_dirs(get_mapping(own, "projects"))
     for file in (CODEX.file(), *(each / ".codex/config.toml" for each in projects)):
@@ -76,7 +76,8 @@ def _find_codex_overrides() -> Iterator[str]:
             servers = get_mapping(section, "mcp_servers")
             yield from _describe_overriding_variables(get_mapping(section, *CODEX.section), file)
             yield from _describe_overriding_mcp_servers(servers, file)
-            # Codex passes neither its own environment nor that of its commands to MCP servers.
+            # Codex passes neither its own environment variables nor those set for its shell
+            # commands to MCP servers.
             yield from (
                 f"its MCP server {name} uses your credentials ({abbreviate_home_path(file)})"
                 for name, server in servers.items()
@@ -86,7 +87,7 @@ def _find_codex_overrides() -> Iterator[str]:
             )
 
 
-def _find_gemini_overrides() -> Iterator[str]:
+def _find_gemini_credential_overrides() -> Iterator[str]:
     own = GEMINI.file().parent
     for file in (
         own / "settings.json",

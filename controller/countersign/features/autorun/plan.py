@@ -46,7 +46,7 @@ class AutorunRecord:
         return json.dumps(asdict(self), indent=2)
 
 
-def load_autorun_record() -> AutorunRecord:
+def load_saved_autorun_state() -> AutorunRecord:
     """Return the record of the last `autorun`, or an empty record if there is none. Raises
     CountersignError.
     """
@@ -93,7 +93,7 @@ class FileChangePlan:
         self._planned: dict[Path, str | None] = {}
         self._summaries: dict[Path, list[str]] = {}
 
-    def read_planned(self, file: Path) -> str | None:
+    def read_planned_content(self, file: Path) -> str | None:
         if file not in self._original:
             self._original[file] = read_file_if_exists(file)
         return self._planned.get(file, self._original[file])
@@ -102,7 +102,7 @@ class FileChangePlan:
         """Plan to write the file. `summary` describes the change to the user, since a diff would
         reveal nearby keys and tokens.
         """
-        self.read_planned(file)
+        self.read_planned_content(file)
         self._planned[file], self._summaries[file] = text, list(summary)
 
     def list_changes(self) -> dict[Path, list[str]]:

@@ -61,8 +61,8 @@ class ToolSettings:
         changed = ToolSettings(
             self.file, (_BOM if self.text.startswith(_BOM) else "") + text.replace("\n", end)
         )
-        is_rest_unchanged = reduce(_mask_key_path, values, changed.get(())) == reduce(
-            _mask_key_path, values, self.get(())
+        is_rest_unchanged = reduce(_set_key_path_to_none, values, changed.get(())) == reduce(
+            _set_key_path_to_none, values, self.get(())
         )
         for keys, value in values.items():
             if changed.get(keys) != value or not is_rest_unchanged:
@@ -89,11 +89,11 @@ class ToolSettings:
         )
 
 
-def _mask_key_path(values: dict[str, Any], keys: Sequence[str]) -> dict[str, Any]:
+def _set_key_path_to_none(values: dict[str, Any], keys: Sequence[str]) -> dict[str, Any]:
     """Return the values with this key path set to None, so that the rest can be compared."""
     return {
         **values,
-        keys[0]: _mask_key_path(values.get(keys[0], {}), keys[1:]) if keys[1:] else None,
+        keys[0]: _set_key_path_to_none(values.get(keys[0], {}), keys[1:]) if keys[1:] else None,
     }
 
 

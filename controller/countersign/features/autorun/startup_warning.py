@@ -12,10 +12,10 @@ def warn_of_replaced_credentials() -> None:
     Checking this first saves all other users the time for the imports.
     """
     written = {}
-    with suppress(OSError), os.scandir(os.path.expanduser("~/.kube/countersign")) as files:  # noqa: PTH111  # Importing pathlib takes 10 ms
+    with suppress(OSError), os.scandir(os.path.expanduser("~/.kube/countersign")) as files:  # noqa: PTH111  # Avoids pathlib, which takes 10 ms to import
         written = {file.name: file.stat().st_mtime for file in files}
     if "login.sh" in written or written.get("kubeconfig", 0) > written.get("autorun.json", 0):
-        from countersign.features.autorun.tool_identities import list_autorun_warnings  # noqa: PLC0415  # only needed in this rare case
+        from countersign.features.autorun.tool_identities import list_autorun_warnings  # noqa: PLC0415  # imported lazily, because it is rarely needed
 
         for warning in list_autorun_warnings():
             sys.stderr.write(f"Warning: {warning}\n")

@@ -17,7 +17,8 @@ from countersign.features.autorun.plan import hash_content
 from countersign.kube.document import Json
 from countersign.kube.times import parse_time
 
-_RETRY_WINDOW: Final = 10.0  # in seconds, like the next two
+# how many seconds a failure to get a token is cached; the next two are also in seconds
+_RETRY_WINDOW: Final = 10.0
 _EXPIRY_MARGIN: Final = 120.0
 _MAX_CACHE_AGE: Final = 1800.0
 
@@ -39,7 +40,7 @@ class CachedCredential:
 def get_cached_credential(
     request: CredentialRequest,
     caller_id: str,
-    fetch: Callable[[CredentialRequest], tuple[str, Json]],
+    fetch_credential: Callable[[CredentialRequest], tuple[str, Json]],
     now: Callable[[], float],
 ) -> tuple[CachedCredential, bool]:
     """Return the cached or newly fetched credential, and whether this caller has just received the
@@ -59,7 +60,7 @@ def get_cached_credential(
         if not known.since <= now() < known.until or (
             caller_id in askers and now() - known.since > _RETRY_WINDOW
         ):
-            known = _fetch_cache_entry(request, fetch, now)
+            known = _fetch_cache_entry(request, fetch_credential, now)
         known.askers = {**askers, caller_id: now()}
         if file:
             # if the disk is full, the next command fetches its own credential
@@ -76,11 +77,11 @@ def clear_credential_cache() -> None:
 
 def _fetch_cache_entry(
     request: CredentialRequest,
-    fetch: Callable[[CredentialRequest], tuple[str, Json]],
+    fetch_credential: Callable[[CredentialRequest], tuple[str, Json]],
     now: Callable[[], float],
 ) -> CachedCredential:
     try:
-        agent, status = fetch(request)
+        agent, status = fetch_credential(request)
     except NoCredentialError as error:
         return CachedCredential(request.agent, {}, str(error), now(), now() + _RETRY_WINDOW)
     ends = (

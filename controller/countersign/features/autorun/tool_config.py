@@ -14,19 +14,23 @@ from countersign.features.autorun.settings import ToolSettings
 from countersign.features.autorun.tools import TOOLS, CodingTool
 
 
-def add_kubeconfig_to_tool(plan: FileChangePlan, record: AutorunRecord, tool: CodingTool) -> None:
+def add_kubeconfig_to_tool(
+    file_changes: FileChangePlan, autorun_state: AutorunRecord, tool: CodingTool
+) -> None:
     """Plan the edits that make the tool use the agent's kubeconfig. Raises CountersignError."""
     file = tool.file()
-    before = plan.read_planned(file)
+    before = file_changes.read_planned_content(file)
     if before is None and tool.hides(file):
-        return  # `check_tool_coverage` tells the user what to do
+        # a new settings file would shadow the user's own; `check_coding_tools_use_agent_identity`
+        # tells them what to do
+        return
     settings = ToolSettings(file, before or "")
     values = [
         (keys, value, settings.get(keys))
-        for keys, value in tool.build_required_values(settings, get_autorun_dir()).items()
+        for keys, value in tool.build_required_settings_values(settings, get_autorun_dir()).items()
     ]
     settings = settings.with_values({keys: value for keys, value, _ in values})
-    plan.stage_write(
+    file_changes.stage_write(
         file,
         settings.text,
         (
@@ -35,31 +39,40 @@ def add_kubeconfig_to_tool(plan: FileChangePlan, record: AutorunRecord, tool: Co
             for line in _format_setting_diff(keys, earlier, value)
         ),
     )
-    record.edits[str(file)] = RecordedEdit(before, hash_content(settings.text), values)
+    autorun_state.edits[str(file)] = RecordedEdit(before, hash_content(settings.text), values)
 
 
 def remove_kubeconfig_from_tools(
-    plan: FileChangePlan, record: AutorunRecord, *, everywhere: bool
+    file_changes: FileChangePlan, autorun_state: AutorunRecord, *, include_former_directories: bool
 ) -> None:
     """Plan the edits that restore the tools' earlier settings. A value that the user has changed
     since is left alone. Raises CountersignError.
 
-    With `everywhere`, also restore files in directories that the tools' environment variables
+    With `include_former_directories`, also restore files in directories that the tools' environment variables
     pointed to earlier.
     """
     tools = {tool.file(): tool for tool in TOOLS}
     for file in dict.fromkeys(
-        [*tools, *(Path(name) for name, edit in record.edits.items() if edit.values and everywhere)]
+        [
+            *tools,
+            *(
+                Path(name)
+                for name, edit in autorun_state.edits.items()
+                if edit.values and include_former_directories
+            ),
+        ]
     ):
-        edit = record.edits.pop(str(file), RecordedEdit(None, ""))
-        text = plan.read_planned(file) or ""
+        edit = autorun_state.edits.pop(str(file), RecordedEdit(None, ""))
+        text = file_changes.read_planned_content(file) or ""
         if get_autorun_dir().name not in text:
             continue
         settings = ToolSettings(file, text)
-        # Also remove unrecorded values: the record may be lost, or the user may have copied an MCP
-        # server entry that contains them.
+        # Also remove settings that autorun's record of its changes does not list: that record may
+        # be lost, or the user may have copied an MCP server entry that contains the settings.
         unrecorded = (
-            tools[file].build_required_values(settings, get_autorun_dir()) if file in tools else {}
+            tools[file].build_required_settings_values(settings, get_autorun_dir())
+            if file in tools
+            else {}
         )
         values = {keys: (value, None) for keys, value in unrecorded.items()} | {
             tuple(keys): (new, old) for keys, new, old in edit.values
@@ -74,7 +87,7 @@ def remove_kubeconfig_from_tools(
             for keys, earlier in back.items()
             for line in _format_setting_diff(keys, settings.get(keys), earlier)
         ]
-        plan.stage_write(
+        file_changes.stage_write(
             file,
             edit.before if edit.digest == hash_content(text) else settings.with_values(back).text,
             diff_lines,

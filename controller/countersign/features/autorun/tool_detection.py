@@ -62,7 +62,7 @@ def detect_coding_tool(environment: Mapping[str, str]) -> str:
     return ""
 
 
-def render_is_agent_function() -> str:
+def render_is_agent_shell_function() -> str:
     """Return the shell function `is_agent`, which decides like `detect_coding_tool` without
     starting any process.
     """

@@ -12,8 +12,11 @@ from typing import NamedTuple
 from countersign.cli.kubectl import Kubectl, KubectlError, fetch_username
 from countersign.cli.program_name import get_program_name
 from countersign.features.autorun.credential import uses_agent_login_plugin
-from countersign.features.autorun.login_wrapper import PlannedKubeconfigs, find_wrapper_problems
-from countersign.features.autorun.overrides import find_credential_overrides
+from countersign.features.autorun.login_wrapper import (
+    PlannedKubeconfigs,
+    find_exec_plugin_wrapper_problems,
+)
+from countersign.features.autorun.overrides import find_settings_overriding_agent_credentials
 from countersign.features.autorun.paths import (
     AUTORUN_DOCS,
     KUBECONFIG,
@@ -25,7 +28,7 @@ from countersign.features.autorun.paths import (
 from countersign.features.autorun.plan import (
     AutorunRecord,
     FileChangePlan,
-    load_autorun_record,
+    load_saved_autorun_state,
     read_file_if_exists,
 )
 from countersign.features.autorun.settings import ToolSettings
@@ -47,11 +50,14 @@ class ToolCoverage(NamedTuple):
     remedy: str = ""
 
 
-def check_tool_coverage() -> Iterator[ToolCoverage]:
+def check_coding_tools_use_agent_identity() -> Iterator[ToolCoverage]:
     """Yield findings for the coding tools that have a settings directory for this user."""
     try:
-        record = load_autorun_record()
-        broken, spoiled = list(find_wrapper_problems(record)), list(_check_agent_kubeconfig(record))
+        record = load_saved_autorun_state()
+        broken, spoiled = (
+            list(find_exec_plugin_wrapper_problems(record)),
+            list(_check_agent_kubeconfig(record)),
+        )
     except CountersignError as error:
         yield ToolCoverage(str(error), AUTORUN_DOCS)
         return
@@ -60,12 +66,13 @@ def check_tool_coverage() -> Iterator[ToolCoverage]:
     others, trial = list_other_installed_tools(), cache(probe_kubeconfig_username)
     for tool in TOOLS:
         if tool is GEMINI and is_wrapped and tool.file().parent.is_dir():
-            # Gemini's own environment variable still identifies it where its setting has no effect
+            # With the credential plugin wrapped, Gemini is recognised as an agent by the
+            # environment variable that it sets, even where autorun's setting has no effect.
             others.append(tool.name)
             yield from _check_gemini_mcp_servers(record)
         elif tool.file().parent.is_dir() and not spoiled:
             try:
-                yield _check_one_tool(tool, record, trial)
+                yield _check_tool_authenticates_as_agent(tool, record, trial)
             except CountersignError as error:
                 yield ToolCoverage(
                     f"{tool.name}: not covered. {error}", _format_rerun_command(record)
@@ -97,16 +104,19 @@ def list_autorun_warnings() -> list[str]:
     overwrite contexts silently.
     """
     try:
-        record = load_autorun_record()
+        record = load_saved_autorun_state()
         return [
             f"{fault} To repair it, run: {_format_rerun_command(record)}"
-            for fault in (*find_wrapper_problems(record), *_check_agent_kubeconfig(record))
+            for fault in (
+                *find_exec_plugin_wrapper_problems(record),
+                *_check_agent_kubeconfig(record),
+            )
         ]
     except CountersignError:
         return []  # `doctor` reports this error
 
 
-def overrides_run_kubeconfig(command: str) -> bool:
+def tool_overrides_agent_kubeconfig(command: str) -> bool:
     """Whether this program's settings replace the KUBECONFIG that `run` gives it."""
     tools = [tool for tool in TOOLS if tool.program == Path(command).name and tool is not GEMINI]
     try:
@@ -115,19 +125,19 @@ def overrides_run_kubeconfig(command: str) -> bool:
         return False
 
 
-def _check_agent_kubeconfig(record: AutorunRecord) -> Iterator[str]:
+def _check_agent_kubeconfig(autorun_state: AutorunRecord) -> Iterator[str]:
     """Yield problems in the agent's kubeconfig. An agent that runs a cloud CLI's login command
     writes the user's credentials into it.
 
     Raises CountersignError.
     """
-    if not record.servers:
+    if not autorun_state.servers:
         return
     own = PlannedKubeconfigs(FileChangePlan(), [str(get_autorun_dir() / KUBECONFIG)])
     places = {
         name
         for name, (_, place) in own.index_entries_by_name("cluster").items()
-        if get_string(place, "server") in record.servers
+        if get_string(place, "server") in autorun_state.servers
     }
     programs = {
         name: get_string(user, "exec", "command")
@@ -144,8 +154,8 @@ def _check_agent_kubeconfig(record: AutorunRecord) -> Iterator[str]:
     )
 
 
-def _format_rerun_command(record: AutorunRecord) -> str:
-    return f"{get_program_name()} autorun {record.line or 'AGENT'}"
+def _format_rerun_command(autorun_state: AutorunRecord) -> str:
+    return f"{get_program_name()} autorun {autorun_state.line or 'AGENT'}"
 
 
 def _find_effective_kubeconfig(tool: CodingTool) -> tuple[ToolSettings, str]:
@@ -169,53 +179,59 @@ def probe_kubeconfig_username(kubeconfig: str) -> str:
         raise
 
 
-def _check_gemini_mcp_servers(record: AutorunRecord) -> Iterator[ToolCoverage]:
+def _check_gemini_mcp_servers(autorun_state: AutorunRecord) -> Iterator[ToolCoverage]:
     try:
-        if found := find_credential_overrides(GEMINI):
-            yield _report_overridden_tool(GEMINI, found, record)
+        if found := find_settings_overriding_agent_credentials(GEMINI):
+            yield _report_tool_overriding_credentials(GEMINI, found, autorun_state)
     except CountersignError as error:
-        yield ToolCoverage(f"{GEMINI.name}: not covered. {error}", _format_rerun_command(record))
+        yield ToolCoverage(
+            f"{GEMINI.name}: not covered. {error}", _format_rerun_command(autorun_state)
+        )
 
 
-def _report_overridden_tool(
-    tool: CodingTool, gaps: list[str], record: AutorunRecord
+def _report_tool_overriding_credentials(
+    tool: CodingTool, override_descriptions: list[str], autorun_state: AutorunRecord
 ) -> ToolCoverage:
     return ToolCoverage(
-        f"{tool.name}: not always covered: {'; '.join(gaps)}.",
+        f"{tool.name}: not always covered: {'; '.join(override_descriptions)}.",
         f"remove these settings, or point them to {abbreviate_home_path(get_autorun_dir() / KUBECONFIG)}. "
-        f"Then run `{_format_rerun_command(record)}`: {AUTORUN_DOCS}#what-is-covered",
+        f"Then run `{_format_rerun_command(autorun_state)}`: {AUTORUN_DOCS}#what-is-covered",
     )
 
 
-def _check_one_tool(
-    tool: CodingTool, record: AutorunRecord, probe_username: Callable[[str], str]
+def _check_tool_authenticates_as_agent(
+    tool: CodingTool, autorun_state: AutorunRecord, probe_username: Callable[[str], str]
 ) -> ToolCoverage:
     """Check whether this tool authenticates as the agent. Raises CountersignError."""
     settings, named = _find_effective_kubeconfig(tool)
-    edit = record.edits.get(str(tool.file()))
+    edit = autorun_state.edits.get(str(tool.file()))
     is_created = not tool.file().exists() or (edit is not None and edit.before is None)
     if is_created and (hidden := tool.hides(tool.file())):
         does = "hides" if tool.file().exists() else "would hide"
         return ToolCoverage(
             f"{tool.name}: not covered, because {abbreviate_home_path(tool.file())} {does} {abbreviate_home_path(hidden)} from it.",
-            f"run `{get_program_name()} autorun --off`, copy what it needs into {abbreviate_home_path(tool.file())}, then run: {_format_rerun_command(record)}",
+            f"run `{get_program_name()} autorun --off`, copy what it needs into {abbreviate_home_path(tool.file())}, then run: {_format_rerun_command(autorun_state)}",
         )
     if not is_agent_kubeconfig(named):
         return ToolCoverage(
             f"{tool.name}: not covered. Its commands {f'use {named}' if named else 'act as you'}.",
-            _format_rerun_command(record),
+            _format_rerun_command(autorun_state),
         )
     config = read_file_if_exists(Path(named))
     if not config:
         return ToolCoverage(
             f"{tool.name}: cannot authenticate, because {abbreviate_home_path(Path(named))} is missing.",
-            _format_rerun_command(record),
+            _format_rerun_command(autorun_state),
         )
-    if tool is CODEX:  # company-managed settings do not list the user's MCP servers
+    # for Codex, read the user's own settings: company-managed ones do not list the user's MCP
+    # servers
+    if tool is CODEX:
         settings = ToolSettings(tool.file(), read_file_if_exists(tool.file()) or "")
     gap = tool.gap(settings)
-    if found := find_credential_overrides(tool):
-        return _report_overridden_tool(tool, [*found, *filter(None, [gap])], record)
+    if found := find_settings_overriding_agent_credentials(tool):
+        return _report_tool_overriding_credentials(
+            tool, [*found, *filter(None, [gap])], autorun_state
+        )
     if gap:
         return ToolCoverage(
             f"{tool.name}: not always covered: {gap}.", f"{AUTORUN_DOCS}#what-is-covered"
@@ -226,7 +242,7 @@ def _check_one_tool(
         why = next(iter(re.findall("No login for .*", error.answer)), str(error))
         return ToolCoverage(
             f"{tool.name}: cannot authenticate, because {abbreviate_home_path(Path(named))} does not work: {why}",
-            _format_rerun_command(record),
+            _format_rerun_command(autorun_state),
         )
     return ToolCoverage(
         f"{tool.name}: covered. Its settings use only {abbreviate_home_path(Path(named))}, which authenticates as {username}."

@@ -53,9 +53,11 @@ class CodingTool:
     def is_installed(self) -> bool:
         return self.file().parent.is_dir() or bool(shutil.which(self.program))
 
-    def build_required_values(self, settings: ToolSettings, folder: Path) -> Values:
+    def build_required_settings_values(self, settings: ToolSettings, folder: Path) -> Values:
         """Return the settings that make the tool use the agent's files in `folder`."""
-        return _build_kubeconfig_values(self.section, folder) | self.extra_values(settings, folder)
+        return _build_kubeconfig_settings(self.section, folder) | self.extra_values(
+            settings, folder
+        )
 
     def list_settings_files(self) -> list[Path]:
         """Return the tool's settings files, highest precedence first."""
@@ -77,8 +79,8 @@ def render_exports_script(folder: Path) -> str:
     )
 
 
-def _build_kubeconfig_values(section: tuple[str, ...], folder: Path) -> Values:
-    return {(*section, name): str(folder / KUBECONFIG) for name in _KUBECONFIG_VARIABLES}
+def _build_kubeconfig_settings(settings_section: tuple[str, ...], folder: Path) -> Values:
+    return {(*settings_section, name): str(folder / KUBECONFIG) for name in _KUBECONFIG_VARIABLES}
 
 
 def _resolve_config_dir(variable: str, default_dir: str) -> Path:
@@ -93,7 +95,7 @@ def _is_autorun_env_file(env_file: Path) -> bool:
     return is_agent_kubeconfig(str(env_file.parent / KUBECONFIG))
 
 
-def _build_claude_extra_values(settings: ToolSettings, folder: Path) -> Values:
+def _build_extra_claude_settings(settings: ToolSettings, folder: Path) -> Values:
     """Set CLAUDE_ENV_FILE, because an `export KUBECONFIG` in the shell profile overrides `env`, and
     that file overrides the profile. A user's own CLAUDE_ENV_FILE is left alone.
     """
@@ -105,7 +107,7 @@ def _build_claude_extra_values(settings: ToolSettings, folder: Path) -> Values:
     )
 
 
-def _find_claude_coverage_gap(settings: ToolSettings) -> str:
+def _explain_when_claude_skips_agent_kubeconfig(settings: ToolSettings) -> str:
     if not is_strict_json(settings.text):
         return f"it ignores {abbreviate_home_path(settings.file)} while that file contains a comment or a trailing comma"
     named = _get_claude_env_file(settings)
@@ -127,15 +129,15 @@ def _list_codex_mcp_servers(settings: ToolSettings) -> list[str]:
     ]
 
 
-def _build_codex_extra_values(settings: ToolSettings, folder: Path) -> Values:
+def _build_extra_codex_settings(settings: ToolSettings, folder: Path) -> Values:
     return {
         keys: value
         for name in _list_codex_mcp_servers(settings)
-        for keys, value in _build_kubeconfig_values(("mcp_servers", name, "env"), folder).items()
+        for keys, value in _build_kubeconfig_settings(("mcp_servers", name, "env"), folder).items()
     }
 
 
-def _find_codex_coverage_gap(settings: ToolSettings) -> str:
+def _explain_when_codex_skips_agent_kubeconfig(settings: ToolSettings) -> str:
     only = settings.get((_POLICY, "include_only"))
     if only and not all(
         any(fnmatchcase(name, str(pattern).upper()) for pattern in only)
@@ -158,8 +160,8 @@ CLAUDE: Final[CodingTool] = CodingTool(
     "claude",
     lambda: _resolve_config_dir("CLAUDE_CONFIG_DIR", ".claude") / "settings.json",
     ("env",),
-    _find_claude_coverage_gap,
-    _build_claude_extra_values,
+    _explain_when_claude_skips_agent_kubeconfig,
+    _build_extra_claude_settings,
     {
         "linux": Path("/etc/claude-code/managed-settings.d/countersign.json"),
         "darwin": Path(
@@ -172,8 +174,8 @@ CODEX: Final = CodingTool(
     "codex",
     lambda: _resolve_config_dir("CODEX_HOME", ".codex") / "config.toml",
     (_POLICY, "set"),
-    _find_codex_coverage_gap,
-    _build_codex_extra_values,
+    _explain_when_codex_skips_agent_kubeconfig,
+    _build_extra_codex_settings,
     dict.fromkeys(("linux", "darwin"), Path("/etc/codex/managed_config.toml")),
 )
 GEMINI: Final = CodingTool(

@@ -139,7 +139,8 @@ def cloud_account_command(arguments: Sequence[str]) -> int:
     askers = [_build_rbac_reference("User", each) for each in options.user] + [
         each for agent in options.agent for each in _build_agent_rbac_subjects(cluster, agent)
     ]
-    # Apply the RBAC objects last, when the environment already protects the account.
+    # Apply the RBAC objects last, so that nobody can use the cloud ServiceAccount before the
+    # environment protects it.
     return apply_or_print_manifests(
         options,
         [
@@ -158,11 +159,11 @@ def _validate_duration(value: str) -> str:
     return value
 
 
-def _build_cloud_account_entry(old: JsonObject, options: argparse.Namespace) -> Json:
+def _build_cloud_account_entry(existing_entry: JsonObject, options: argparse.Namespace) -> Json:
     given = {key: getattr(options, key) for key in ("role", "audience", "session", "unsigned")} | {
         "useWithin": options.use_within
     }
-    entry = {**old, **{key: value for key, value in given.items() if value is not None}}
+    entry = {**existing_entry, **{key: value for key, value in given.items() if value is not None}}
     cloud = detect_cloud_provider(entry["role"])
     if cloud is None:
         raise CountersignError(

@@ -97,7 +97,7 @@ def _assume_role_with_web_identity(environment: Mapping[str, str], seconds: int)
             else None
         )
         try:
-            answer = urlopen(url, urlencode(asked).encode(), timeout=30, context=trust)  # noqa: S310  # the user's command sends the token to the same URL anyway
+            answer = urlopen(url, urlencode(asked).encode(), timeout=30, context=trust)  # noqa: S310  # safe: the user's cloud command sends the token to the same STS URL anyway
         except HTTPError as refusal:
             answer = refusal
         with answer:

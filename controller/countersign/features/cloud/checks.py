@@ -30,14 +30,14 @@ def get_annotated_cloud_role(account: JsonObject) -> str:
 
 
 def check_cloud_accounts(objects: ClusterObjects) -> Iterator[Finding]:
-    for each in find_cloud_account_gaps(
+    for each in find_cloud_account_protection_gaps(
         objects.service_accounts, objects.environments, objects.namespaces
     ):
         yield Finding(FindingState.CHECK, *each, bypass=True)
 
 
-def find_cloud_account_gaps(
-    accounts: Sequence[JsonObject],
+def find_cloud_account_protection_gaps(
+    service_accounts: Sequence[JsonObject],
     environments: Sequence[JsonObject],
     namespaces: Sequence[JsonObject],
 ) -> Iterator[tuple[str, str]]:
@@ -46,13 +46,13 @@ def find_cloud_account_gaps(
 
     parsed = list(map(parse_environment, environments))
     known = [(str(account), account.role) for each in parsed for account in each.cloud_accounts]
-    roles = {get_namespaced_name(each): get_annotated_cloud_role(each) for each in accounts}
+    roles = {get_namespaced_name(each): get_annotated_cloud_role(each) for each in service_accounts}
     if unknown := sorted({name for name, role in roles.items() if role} - dict(known).keys()):
         yield (
             f"A cloud trusts these ServiceAccounts, but they are not registered as cloud accounts: {format_truncated_list(unknown, _MAX_NAMES_SHOWN)}. Any pod that uses one gets its cloud role without approval.",
             f"kubectl countersign add cloud-account {unknown[0]} (add --unsigned if its role cannot delete anything). See {MANUAL}cloud.md",
         )
-    # Compare only the suffix, since the tenant annotation is optional on AKS.
+    # Compare only the end of the cloud role's name, since the tenant annotation is optional on AKS.
     if wrong := sorted({name for name, role in known if not role.endswith(roles.get(name, ""))}):
         yield (
             f"The annotations of these cloud accounts name a different role from the one shown to reviewers: {format_truncated_list(wrong, _MAX_NAMES_SHOWN)}.",

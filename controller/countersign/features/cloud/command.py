@@ -35,7 +35,7 @@ from countersign.cli.kubectl import (
     fetch_username,
     list_objects,
 )
-from countersign.cli.process_lock import run_job_once
+from countersign.cli.process_lock import run_job_once_across_processes
 from countersign.cli.program_name import get_program_name
 from countersign.cli.request_names import CHANGE_REQUESTS
 from countersign.cli.terminal import Terminal
@@ -48,7 +48,7 @@ from countersign.features.cloud.environment import (
 from countersign.kube.document import JsonObject, get_name, get_string, get_uid
 from countersign.kube.errors import CountersignError
 from countersign.kube.words import format_truncated_list
-from countersign.presentation.request_view import read_request
+from countersign.presentation.request_view import parse_change_request_view
 
 _RENEW_SECONDS, _RETRY_SECONDS, _REPLICA_LAG_SECONDS = 120.0, 30.0, 2.0  # All in seconds
 _CHANGE_REQUEST_NAME: Final = re.compile(r"create-serviceaccounts-login-[-a-z0-9]*-[0-9a-f]{8,}\b")
@@ -128,39 +128,43 @@ def run_with_cloud_credentials(
     command: Sequence[str],
     folder: Path,
     terminal: Terminal,
-    wait: Callable[[str], int],
+    wait_for_approval: Callable[[str], int],
 ) -> int:
     """Returns the command's exit status. `folder` must be readable only by this user.
 
     If this raises CountersignError, the command was not started.
     """
-    from countersign.agent_rules.cloud import build_cloud_login_change  # noqa: PLC0415  # Imported lazily: `--help` needs neither the rules nor ssl
-    from countersign.features.cloud import aws  # noqa: PLC0415  # Imported lazily: `--help` needs neither the rules nor ssl
+    from countersign.agent_rules.cloud import build_change_to_sign_for_cloud_login  # noqa: PLC0415  # Imported lazily: `--help` needs neither the agent rules nor ssl
+    from countersign.features.cloud import aws  # noqa: PLC0415  # Imported lazily: `--help` needs neither the agent rules nor ssl
 
     started = time.time()
     registered, environment = (
         _list_cloud_accounts(cluster, account_name),
         remove_cloud_credentials(os.environ, folder),
     )
-    entries = _find_account_entries(registered, account_name)
+    entries = _find_cloud_accounts_by_name(registered, account_name)
     account = max(entries, key=lambda each: each.session)
     read_intent = partial(
-        _read_command_intent,
+        _read_what_command_will_do,
         command,
         environment,
-        _find_planner_accounts(cluster, registered, account, folder, terminal),
+        _find_approval_free_cloud_accounts(cluster, registered, account, folder, terminal),
     )
     intent = None if account.unsigned else read_intent()
     tokens = CloudTokenRefresher(cluster, account, folder, terminal)
     tokens.write_token_request({ANNOTATION_INTENT: intent.annotation} if intent else {})
-    # Older webhook versions compute the digest without `scope`, so accept both forms.
+    # Older webhook versions hash a cloud access request without its `scope` field, so accept the
+    # hash both with and without it.
     forms = [intent, replace(intent, scope={})] if intent else []
     request = tokens.request_first_token(
-        [build_cloud_login_change(entries, account.audience, each).new for each in forms]
+        [
+            build_change_to_sign_for_cloud_login(entries, account.audience, each).new
+            for each in forms
+        ]
     )
 
     def start_when_approved() -> int:
-        if request and (status := wait(get_name(request))):
+        if request and (status := wait_for_approval(get_name(request))):
             terminal.print_line(
                 "The command was not started, because the request was not approved. Tell the person you work for, and do not try another way."
             )
@@ -191,7 +195,7 @@ def run_with_cloud_credentials(
 
     if request is None:
         return start_when_approved()
-    return run_job_once(
+    return run_job_once_across_processes(
         [get_uid(request), str(Path.cwd()), *command],
         start_when_approved,
         terminal.print_line,
@@ -199,52 +203,52 @@ def run_with_cloud_credentials(
     )
 
 
-def _find_planner_accounts(
+def _find_approval_free_cloud_accounts(
     cluster: KubectlClient,
-    registered: Sequence[CloudAccount],
+    registered_accounts: Sequence[CloudAccount],
     account: CloudAccount,
     folder: Path,
     terminal: Terminal,
 ) -> list["CloudTokenRefresher"]:
     """The cloud accounts of the same namespace and cloud provider that require no approval."""
-    signed = {str(each) for each in registered if not each.unsigned}
+    signed = {str(each) for each in registered_accounts if not each.unsigned}
     return [
         CloudTokenRefresher(cluster, each, folder / f"planner-{each.name}", terminal)
-        for each in registered
+        for each in registered_accounts
         if str(each) not in signed
         and (each.namespace, detect_cloud_provider(each.role))
         == (account.namespace, detect_cloud_provider(account.role))
     ]
 
 
-def _read_command_intent(
+def _read_what_command_will_do(
     command: Sequence[str],
     environment: Mapping[str, str],
-    planners: Sequence["CloudTokenRefresher"],
+    plan_reading_credentials: Sequence["CloudTokenRefresher"],
 ) -> Intent:
     """OpenTofu calls its key provider, such as AWS KMS, before it reads a plan. So if a plan cannot
     be read without credentials, this retries with those of each planner account.
 
     Raises CountersignError.
     """
-    from countersign.features.cloud.intent import UnreadablePlanError, derive_command_intent  # noqa: PLC0415  # Imported lazily for a fast `--help`
+    from countersign.features.cloud.intent import UnreadablePlanError, derive_what_command_will_do  # noqa: PLC0415  # Imported lazily for a fast `--help`
 
     try:
-        return derive_command_intent(command, environment)
+        return derive_what_command_will_do(command, environment)
     except UnreadablePlanError as error:
         failure = error
-    for planner in planners:
+    for planner in plan_reading_credentials:
         planner.folder.mkdir(exist_ok=True)
         planner.write_token_request({})
         try:
             planner.request_first_token([])
-        except CountersignError:  # The caller may not use this account
+        except CountersignError:  # The user may not use this cloud account, so try the next one
             continue
         variables = build_cloud_token_variables(
             planner.account, planner.folder, fetch_username(planner.cluster)
         )
         try:
-            return derive_command_intent(command, {**environment, **variables})
+            return derive_what_command_will_do(command, {**environment, **variables})
         except UnreadablePlanError as error:
             failure = error
     raise failure
@@ -261,7 +265,7 @@ def _list_cloud_accounts(cluster: KubectlClient, name: str) -> list[CloudAccount
     return [account for each in environments for account in parse_environment(each).cloud_accounts]
 
 
-def _find_account_entries(accounts: Sequence[CloudAccount], name: str) -> list[CloudAccount]:
+def _find_cloud_accounts_by_name(accounts: Sequence[CloudAccount], name: str) -> list[CloudAccount]:
     """The entries for one cloud account, from all environments that list it.
 
     As in the webhook, entries that require approval take precedence. Raises CountersignError.
@@ -310,10 +314,10 @@ class CloudTokenRefresher:
         }
         (self.folder / "request.json").write_text(json.dumps(asked), encoding="ascii")
 
-    def request_first_token(self, digests: Sequence[str]) -> JsonObject | None:
+    def request_first_token(self, change_digests: Sequence[str]) -> JsonObject | None:
         """Requests a token. Returns the change request to wait for, or None if a token was issued.
 
-        `digests` identify our change request, because a denial may also name others. Raises
+        `change_digests` identify our change request, because a denial may also name others. Raises
         CountersignError.
         """
         try:
@@ -326,7 +330,11 @@ class CloudTokenRefresher:
                 for name in dict.fromkeys(_CHANGE_REQUEST_NAME.findall(error.answer))
             )
             request: JsonObject | None = next(
-                (each for each in named if get_string(each, "spec", "change", "new") in digests),
+                (
+                    each
+                    for each in named
+                    if get_string(each, "spec", "change", "new") in change_digests
+                ),
                 None,
             )
             if request is None:
@@ -337,7 +345,7 @@ class CloudTokenRefresher:
         self.terminal.print_line(
             f"These cloud credentials require approval: {name}. Give this name to the person you work for, and leave this command running. Reviewers will see:"
         )
-        for line in read_request(request).change_lines:
+        for line in parse_change_request_view(request).change_lines:
             self.terminal.print_line(f"  {line}")
         return request
 

@@ -105,7 +105,8 @@ def build_cloud_token_variables(
             "ARM_OIDC_TOKEN_FILE_PATH": token,
             "ARM_USE_OIDC": "true",
         }
-    external = {  # https://google.aip.dev/auth/4117
+    # Google's external account credential file; its format is at https://google.aip.dev/auth/4117
+    external = {
         "type": "external_account",
         "audience": account.audience.removeprefix("https:"),
         "subject_token_type": "urn:ietf:params:oauth:token-type:jwt",

@@ -59,7 +59,7 @@ class UnreadablePlanError(CountersignError):
     """
 
 
-def derive_command_intent(command: Sequence[str], environment: Mapping[str, str]) -> Intent:
+def derive_what_command_will_do(command: Sequence[str], environment: Mapping[str, str]) -> Intent:
     """Raises CountersignError if the command applies a plan that cannot be read."""
     folder = _resolve_working_dir(command)
     settings = " ".join(
@@ -70,7 +70,7 @@ def derive_command_intent(command: Sequence[str], environment: Mapping[str, str]
         **read_state_location_from_dir(folder, environment),
         **({"settings": settings} if settings else {}),
     }
-    showing = _build_show_command(command)
+    showing = _build_terraform_show_command(command)
     if not showing:
         if not _TERRAFORM.fullmatch(Path(command[0]).name):
             for key in scope.keys() & {"workspace", "backend"}:
@@ -78,7 +78,9 @@ def derive_command_intent(command: Sequence[str], environment: Mapping[str, str]
         if files := _list_saved_plan_files(command, folder):
             scope["plan files"] = ", ".join(files)
         line = shlex.join([Path(command[0]).name, *_redact_secret_arguments(command[1:])])
-        return Intent(command=_to_statement_line(line), scope=_sanitize_scope_values(scope))
+        return Intent(
+            command=_to_single_line_for_signing(line), scope=_sanitize_values_for_signing(scope)
+        )
     file = folder / showing[-1]
     document = _read_plan_json(showing, _extract_var_options(command), environment, file)
     if (
@@ -95,11 +97,11 @@ def derive_command_intent(command: Sequence[str], environment: Mapping[str, str]
         selected = scope.get("workspace", "default")
         scope["workspace"] = f"{selected} (selected in the folder; the plan's own cannot be read)"
     plan = summarize_plan(document)
-    # Include the scope in the plan's digest, since an older webhook ignores `scope`, but the
-    # approval still covers that digest.
+    # Hash the command's scope (such as the Terraform workspace) into the plan's digest. An older
+    # webhook ignores the `scope` field, but the approval still covers the digest.
     return Intent(
         replace(plan, digest=hash_canonical_json([plan.digest, scope])),
-        scope=_sanitize_scope_values(scope),
+        scope=_sanitize_values_for_signing(scope),
     )
 
 
@@ -119,7 +121,7 @@ def _read_plan_json(
     why = ""
     for attempt in attempts:
         try:
-            done = subprocess.run(  # noqa: S603  # the program that the user asked to run
+            done = subprocess.run(  # noqa: S603  # the subprocess is the program that the user asked to run
                 attempt, env=environment, stdin=subprocess.DEVNULL, capture_output=True, check=True
             )
             return get_mapping(json.loads(done.stdout))
@@ -139,7 +141,7 @@ def _read_plan_json(
     )
 
 
-def _build_show_command(command: Sequence[str]) -> list[str]:
+def _build_terraform_show_command(command: Sequence[str]) -> list[str]:
     """Return the command that prints the saved plan as JSON, or [] if this command applies no saved
     plan.
     """
@@ -188,8 +190,8 @@ def _list_saved_plan_files(command: Sequence[str], folder: Path) -> list[str]:
     ]
 
 
-def _sanitize_scope_values(scope: Mapping[str, str]) -> dict[str, str]:
-    return {key: _to_statement_line(value) for key, value in scope.items()}
+def _sanitize_values_for_signing(command_scope: Mapping[str, str]) -> dict[str, str]:
+    return {key: _to_single_line_for_signing(value) for key, value in command_scope.items()}
 
 
 def summarize_plan(document: JsonObject) -> TerraformPlanSummary:
@@ -213,7 +215,8 @@ def summarize_plan(document: JsonObject) -> TerraformPlanSummary:
     ranked = sorted([*changes, *invocations])
     whole = [(ACTIONS[rank], address) for rank, _, address in ranked if ACTIONS[rank] != "create"]
     listed = tuple(
-        (action, _to_statement_line(address)) for action, address in whole[:MAX_LISTED_ACTIONS]
+        (action, _to_single_line_for_signing(address))
+        for action, address in whole[:MAX_LISTED_ACTIONS]
     )
     return TerraformPlanSummary(
         counts=dict(Counter(ACTIONS[rank] for rank, _, _ in ranked)),
@@ -222,17 +225,17 @@ def summarize_plan(document: JsonObject) -> TerraformPlanSummary:
     )
 
 
-def _classify_plan_action(steps: set[str]) -> str | None:
+def _classify_plan_action(terraform_actions: set[str]) -> str | None:
     """Map Terraform's actions for one resource to a single action. One that a later Terraform
     version adds counts as a change.
     """
-    if "delete" in steps:
-        return "replace" if "create" in steps else "destroy"
-    if "forget" in steps:
+    if "delete" in terraform_actions:
+        return "replace" if "create" in terraform_actions else "destroy"
+    if "forget" in terraform_actions:
         return "forget"
-    if steps in ({"no-op"}, {"read"}):
+    if terraform_actions in ({"no-op"}, {"read"}):
         return None
-    return "create" if steps == {"create"} else "change"
+    return "create" if terraform_actions == {"create"} else "change"
 
 
 def _redact_secret_arguments(arguments: Sequence[str]) -> Iterator[str]:
@@ -253,7 +256,7 @@ def _redact_secret_arguments(arguments: Sequence[str]) -> Iterator[str]:
             )
 
 
-def _to_statement_line(value: str) -> str:
+def _to_single_line_for_signing(value: str) -> str:
     """Return one printable line that fits into a signed statement.
 
     Truncation is marked as in signatures/statement.py.

@@ -13,7 +13,8 @@ from countersign.operator.reports import Notification
 if TYPE_CHECKING:
     from apprise import NotifyBase
 
-# Per notification; apprise gives up earlier if a server is silent for 4 s
+# The timeout for sending one notification. The apprise library gives up earlier if a server is
+# silent for 4 s.
 _SEND_TIMEOUT_SECONDS: Final = 10.0
 _UNKNOWN_SERVICE_ERROR: Final = (
     "is not a URL that apprise supports (https://appriseit.com/services)"

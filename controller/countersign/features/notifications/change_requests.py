@@ -12,14 +12,14 @@ from typing import Final
 
 from countersign.api.names import ANNOTATION_REASON, GROUP
 from countersign.api.outcomes import Outcome
-from countersign.api.status import read_condition, read_progress
+from countersign.api.status import read_change_request_progress, read_condition
 from countersign.api.types import ChangeRequest, Reviewer
 from countersign.decision.open_requests import find_current_environments
 from countersign.decision.quorum import count_approvals
 from countersign.decision.snapshot import Snapshot
 from countersign.features.notifications.messages import (
     build_request_notification,
-    build_unconfirmed_notification,
+    build_unconfirmed_change_notification,
 )
 from countersign.features.notifications.outbox import Delivery, Outbox
 from countersign.features.notifications.recipients import Address, Recipients
@@ -88,40 +88,40 @@ class RequestNotificationReconciler:
         ):
             self._reasons[name] = reason
 
-    async def reconcile(self, snapshot: Snapshot) -> None:
+    async def reconcile(self, cluster_state: Snapshot) -> None:
         """Queue and send the notifications that are due, and record who was notified. Raises
         ApiError.
         """
         now, recipients = self._clock.now(), self._get_recipients()
         changed = (
-            snapshot.requests.keys()
+            cluster_state.requests.keys()
             if recipients != self._last_recipients
-            else self._changed & snapshot.requests.keys()
+            else self._changed & cluster_state.requests.keys()
         )
         self._last_recipients, self._changed = recipients, set()
         if recipients.entries:
             for request in sorted(
-                (snapshot.requests[name] for name in changed),
+                (cluster_state.requests[name] for name in changed),
                 key=lambda request: request.meta.created or now,
             ):
-                self._queue_notification(request, snapshot, recipients, now)
+                self._queue_notification(request, cluster_state, recipients, now)
         self._outbox.flush(now)
         for name, pending in tuple(self._pending.items()):
-            if name in snapshot.requests and (
+            if name in cluster_state.requests and (
                 not pending.delivery.pending or now - pending.delivery.queued_at >= _OVERDUE
             ):
                 await self._statuses.write_status(
                     StatusReport(
                         "changerequests",
-                        snapshot.requests[name].meta,
+                        cluster_state.requests[name].meta,
                         (_build_notification_condition(pending),),
                     )
                 )
-            if name not in snapshot.requests or not pending.delivery.pending:
+            if name not in cluster_state.requests or not pending.delivery.pending:
                 del self._pending[name]
 
     def _queue_notification(
-        self, request: ChangeRequest, snapshot: Snapshot, recipients: Recipients, now: datetime
+        self, request: ChangeRequest, cluster_state: Snapshot, recipients: Recipients, now: datetime
     ) -> None:
         """Queue one notification for each stage of a request: to the eligible reviewers, and after
         the decision also to the requester and the sponsors.
@@ -129,34 +129,36 @@ class RequestNotificationReconciler:
         name = request.meta.name
         status = self._statuses.get_cached_status("changerequests", name, request.meta.uid)
         stage, before, pending = (
-            _get_notification_stage(request, status),
-            _get_notified_stage(status),
+            _get_outcome_to_notify(request, status),
+            _get_last_notified_outcome(status),
             self._pending.get(name),
         )
         if not stage or stage == before:
             return
-        if not before and pending is None and not _is_worth_notifying(status, now):
-            # return early, since a new leader goes through every change request in the cluster
+        if not before and pending is None and not _is_pending_or_just_decided(status, now):
+            # Skip the work below early, since a newly elected leader goes through every change
+            # request in the cluster.
             return
-        page = snapshot.page.host if snapshot.page else ""
-        able, confirmer = _select_reviewers_to_notify(request, snapshot, now)
+        page = cluster_state.page.host if cluster_state.page else ""
+        able, confirmer = _select_reviewers_to_notify(request, cluster_state, now)
         waits = stage == Outcome.PENDING
         if confirmer and waits and now - (request.meta.created or now) < _CONFIRMATION_GRACE:
-            self._changed.add(name)  # check again in the next pass
+            self._changed.add(name)  # check this change request again in the next reconcile
             return
         notification = (
-            build_unconfirmed_notification(request, page)
+            build_unconfirmed_change_notification(request, page)
             if confirmer and waits
             else build_request_notification(request, status, self._reasons.get(name, ""), now, page)
         )
         if pending is not None and pending.stage == stage:
-            # Send the newest text, since the agent may have added its reason.
+            # Update the queued notification, since the agent may have added its reason to the
+            # change request.
             pending.delivery.notification = notification
             return
         was_notified = bool(before) or (
             pending is not None and not self._outbox.cancel_delivery(pending.delivery)
         )
-        if not (was_notified or _is_worth_notifying(status, now)):
+        if not (was_notified or _is_pending_or_just_decided(status, now)):
             self._pending.pop(name, None)
             return
         addresses = {
@@ -165,7 +167,7 @@ class RequestNotificationReconciler:
         if not waits:
             addresses |= recipients.find_user_addresses(
                 [request.requester.username, *request.requester.sponsors],
-                snapshot.reviewers.values(),
+                cluster_state.reviewers.values(),
             )
         without = tuple(
             reviewer.meta.name
@@ -178,41 +180,44 @@ class RequestNotificationReconciler:
 
 
 def _select_reviewers_to_notify(
-    request: ChangeRequest, snapshot: Snapshot, now: datetime
+    request: ChangeRequest, cluster_state: Snapshot, now: datetime
 ) -> tuple[Sequence[Reviewer], bool]:
     """The reviewers to notify, and whether the requester can confirm the change alone.
 
     In that case the others are only notified if the change is requested repeatedly.
     """
     result = count_approvals(
-        request, snapshot, now=now, environments=find_current_environments(request, snapshot)
+        request,
+        cluster_state,
+        now=now,
+        environments=find_current_environments(request, cluster_state),
     )
     names = (
         result.eligible
         if not result.confirmer
         else (result.confirmer, *(result.eligible if request.round > 1 else ()))
     )
-    return [snapshot.reviewers[name] for name in names], bool(result.confirmer)
+    return [cluster_state.reviewers[name] for name in names], bool(result.confirmer)
 
 
-def _is_worth_notifying(status: JsonObject, now: datetime) -> bool:
+def _is_pending_or_just_decided(status: JsonObject, now: datetime) -> bool:
     """Whether people who were never notified of the request should be: it is pending, or was
     decided just now. An expired request needs no notification.
     """
-    outcome = read_progress(status).outcome
+    outcome = read_change_request_progress(status).outcome
     since = read_condition(status, "Settled").last_transition_time
     return outcome == Outcome.PENDING or (
         outcome != Outcome.EXPIRED and now - parse_time(since) <= _MAX_OUTCOME_AGE
     )
 
 
-def _get_notification_stage(request: ChangeRequest, status: JsonObject) -> str:
+def _get_outcome_to_notify(request: ChangeRequest, status: JsonObject) -> str:
     """The outcome to notify people of, or "" if the operator has not processed the request yet.
 
     Only an executed deletion gets a notification of its own, which says how to undo it. One without
     `status.review` gets none, since it may have ended days ago, before an upgrade.
     """
-    progress = read_progress(status)
+    progress = read_change_request_progress(status)
     outcome = progress.outcome or ""
     has_own_message = (
         request.operation == "DELETE" and request.target.group != GROUP and progress.has_review
@@ -220,7 +225,7 @@ def _get_notification_stage(request: ChangeRequest, status: JsonObject) -> str:
     return Outcome.APPROVED if outcome == Outcome.EXECUTED and not has_own_message else outcome
 
 
-def _get_notified_stage(status: JsonObject) -> str:
+def _get_last_notified_outcome(status: JsonObject) -> str:
     return read_condition(status, CONDITION).reason
 
 

@@ -17,31 +17,32 @@ from countersign.operator.reports import Notification
 from countersign.presentation.facts import (
     describe_deletion,
     describe_environments,
-    describe_undo,
-    describe_usage,
+    describe_how_to_undo,
     describe_warnings,
+    describe_whether_target_is_in_use,
 )
 from countersign.presentation.markup import escape_markup
-from countersign.presentation.request_view import read_request
+from countersign.presentation.request_view import parse_change_request_view
 from countersign.presentation.text import Fact
 from countersign.presentation.titles import format_title_with_cluster
 
-_MAX_BATCH_SHOWN: Final = 10  # The maximum number of notifications shown in one message
+# The maximum number of notifications that are combined into one message
+_MAX_BATCH_SHOWN: Final = 10
 _MAX_CHANGES_LISTED: Final = 5  # The maximum number of changes listed for one request
 
 
 def build_request_notification(
-    request: ChangeRequest, status: JsonObject, reason: str, now: datetime, page: str = ""
+    request: ChangeRequest, status: JsonObject, agent_reason: str, now: datetime, page: str = ""
 ) -> Notification:
-    """`reason` is the reason that the agent gave, or "". `ui_host` is the host of the web UI where
+    """`agent_reason` is the reason that the agent gave, or "". `ui_host` is the host of the web UI where
     reviewers approve with passkeys, or "".
     """
     what, link = escape_markup(_describe_request(request)), _format_ui_link(request, page)
-    view = read_request({**render_change_request(request), "status": status})
+    view = parse_change_request_view({**render_change_request(request), "status": status})
     outcome = view.outcome
-    recoverability = _format_facts([describe_deletion(view, now)])
+    recoverability = _format_request_details([describe_deletion(view, now)])
     if outcome == Outcome.EXECUTED and view.is_deletion:
-        undo = describe_undo(view, now)
+        undo = describe_how_to_undo(view, now)
         return Notification(
             f"{_describe_executed_deletion(request)}: {what.partition(' ')[2]}",
             "\n".join([escape_markup(view.message), *recoverability, *undo, *link]),
@@ -53,11 +54,11 @@ def build_request_notification(
     sponsors = f", run by {' and '.join(requester.sponsors)}," if requester.sponsors else ""
     lines = [
         *(
-            _format_facts(
+            _format_request_details(
                 [
                     describe_environments(view),
                     describe_warnings(view, now),
-                    describe_usage(view, now),
+                    describe_whether_target_is_in_use(view, now),
                 ]
             )
             if view.is_deletion or view.is_scale_to_zero
@@ -69,14 +70,15 @@ def build_request_notification(
         *link,
         f"kubectl countersign approve {request.meta.name}",
     ]
-    if reason:  # The reason comes last, because some services truncate long messages
+    # The requester's reason comes last, because some services truncate long messages
+    if agent_reason:
         lines.append(
-            f'Reason given by the requester (not verified): "{escape_markup(reason).replace(chr(34), chr(39))}"'
+            f'Reason given by the requester (not verified): "{escape_markup(agent_reason).replace(chr(34), chr(39))}"'
         )
     return Notification(f"Approval needed: {what}", "\n".join(lines), needs_action=True)
 
 
-def build_unconfirmed_notification(request: ChangeRequest, ui_host: str) -> Notification:
+def build_unconfirmed_change_notification(request: ChangeRequest, ui_host: str) -> Notification:
     """Goes to the person whose identity made the request, and to the other recipients if the
     request is made repeatedly.
     """
@@ -92,7 +94,7 @@ def build_unconfirmed_notification(request: ChangeRequest, ui_host: str) -> Noti
     )
 
 
-def build_signature_receipt(
+def build_key_was_used_notification(
     approval: Approval, request: ChangeRequest, ui_host: str
 ) -> Notification:
     """Notifies a reviewer that their key has signed a decision.
@@ -156,12 +158,12 @@ def combine_notifications(notifications: Sequence[Notification]) -> Notification
 
 
 def _describe_request(request: ChangeRequest) -> str:
-    title = format_title_with_cluster(read_request(render_change_request(request)))
+    title = format_title_with_cluster(parse_change_request_view(render_change_request(request)))
     return title[0].lower() + title[1:]
 
 
-def _format_facts(facts: Iterable[Fact]) -> list[str]:
-    return [escape_markup(fact.sentence) for fact in facts if fact.lines]
+def _format_request_details(details: Iterable[Fact]) -> list[str]:
+    return [escape_markup(fact.sentence) for fact in details if fact.lines]
 
 
 def _describe_executed_deletion(request: ChangeRequest) -> str:
@@ -180,7 +182,7 @@ def _describe_executed_deletion(request: ChangeRequest) -> str:
 
 def _describe_change(request: ChangeRequest) -> str:
     """The loss of protection comes first, since an agent could hide it behind other changes."""
-    if request.target.is_access:
+    if request.target.is_service_account_access:
         return " ".join([*request.change.lines[:1], _join_truncated(request.change.lines[1:])])
     left = (
         f"The namespace leaves {_join_truncated(request.environments)}, which no longer protects it. "

@@ -18,34 +18,41 @@ from countersign.operator.protection.compile import AdmissionCompiler
 _MESSAGES_AT_ONCE: Final = 4
 
 
-def extend_operator(context: OperatorContext, _: AdmissionCompiler) -> OperatorExtension:
+def extend_operator(operator_context: OperatorContext, _: AdmissionCompiler) -> OperatorExtension:
     senders = ThreadPoolExecutor(_MESSAGES_AT_ONCE, "notifications")
     post = AppriseSender()
-    outbox = Outbox(post, senders, context.metrics)
-    known = KnownAddressStore(context.api, context.owner, namespace=context.settings.namespace)
+    outbox = Outbox(post, senders, operator_context.metrics)
+    known = KnownAddressStore(
+        operator_context.api, operator_context.owner, namespace=operator_context.settings.namespace
+    )
     addresses = AddressChangeReconciler(
-        context.clock,
+        operator_context.clock,
         post,
         outbox,
         known,
-        context.event_recorder,
-        context.metrics,
-        folder=context.settings.notifications,
+        operator_context.event_recorder,
+        operator_context.metrics,
+        folder=operator_context.settings.notifications,
     )
     signatures = ApprovalNotificationReconciler(
-        context.clock, context.statuses, outbox, lambda: addresses.recipients
+        operator_context.clock, operator_context.statuses, outbox, lambda: addresses.recipients
     )
-    context.watches.add_listener(get_collection_path("approvals"), signatures.handle_approval_event)
+    operator_context.watches.add_listener(
+        get_collection_path("approvals"), signatures.handle_approval_event
+    )
     request_notifier = RequestNotificationReconciler(
-        context.clock, context.statuses, outbox, lambda: addresses.recipients
+        operator_context.clock, operator_context.statuses, outbox, lambda: addresses.recipients
     )
-    context.watches.add_listener(
+    operator_context.watches.add_listener(
         get_collection_path("changerequests"), request_notifier.handle_request_event
     )
     return OperatorExtension(
         after_requests=(addresses, signatures, request_notifier),
         notify=lambda topic, notification: outbox.enqueue(
-            topic, notification, addresses.recipients.list_all_addresses(), context.clock.now()
+            topic,
+            notification,
+            addresses.recipients.list_all_addresses(),
+            operator_context.clock.now(),
         ),
         close=partial(senders.shutdown, wait=False, cancel_futures=True),
     )

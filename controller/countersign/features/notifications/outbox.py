@@ -45,10 +45,10 @@ class Delivery:
     reached: set[Address] = field(default_factory=set)
     failed: set[Address] = field(default_factory=set)
 
-    def move_pending_addresses(self, url: str, into: set[Address]) -> None:
+    def move_pending_addresses(self, url: str, destination_set: set[Address]) -> None:
         settled = {address for address in self.pending if address.url == url}
         self.pending -= settled
-        into |= settled
+        destination_set |= settled
 
 
 @dataclass(slots=True)
@@ -137,25 +137,25 @@ class Outbox:
                 )
 
     def _process_send_result(
-        self, url: str, state: _UrlSendState, sending: "Future[str]", now: datetime
+        self, url: str, send_state: _UrlSendState, send_future: "Future[str]", now: datetime
     ) -> None:
-        error = sending.exception()
+        error = send_future.exception()
         # Use only the exception's type, because its message might contain a password.
-        fault = type(error).__name__ if error is not None else sending.result()
+        fault = type(error).__name__ if error is not None else send_future.result()
         self._metrics.count_notification(sent=not fault)
-        state.sending = None
+        send_state.sending = None
         if not fault:
-            state.failures, state.next_send_at = 0, now + MIN_SEND_INTERVAL
-            for delivery in state.batch:
+            send_state.failures, send_state.next_send_at = 0, now + MIN_SEND_INTERVAL
+            for delivery in send_state.batch:
                 delivery.move_pending_addresses(url, delivery.reached)
             return
-        state.failures += 1
-        pause = min(MAX_BACKOFF, timedelta(seconds=5 * 2 ** min(state.failures, 10)))
-        state.next_send_at = now + pause
+        send_state.failures += 1
+        pause = min(MAX_BACKOFF, timedelta(seconds=5 * 2 ** min(send_state.failures, 10)))
+        send_state.next_send_at = now + pause
         names = sorted(
             {
                 address.name
-                for delivery in state.batch
+                for delivery in send_state.batch
                 for address in delivery.pending
                 if address.url == url
             }

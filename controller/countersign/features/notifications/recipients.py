@@ -13,7 +13,8 @@ from countersign.api.types import Reviewer
 from countersign.api.usernames import casefold_username
 
 EVERYONE: Final = "everyone"
-_TEAM_PREFIX: Final = "team_"  # Cannot clash with a Reviewer's name, which never has an underscore
+# This prefix cannot clash with a Reviewer's name, which never has an underscore
+_TEAM_PREFIX: Final = "team_"
 # Characters that are not allowed in a Secret's key
 _INVALID_KEY_CHARS: Final = re.compile(r"[^-._a-zA-Z0-9]")
 _MAIL_URL: Final = re.compile(
@@ -101,11 +102,13 @@ def split_mail_url_by_recipient(url: str) -> tuple[str, ...]:
     )
 
 
-def parse_recipients(texts: Mapping[str, str], check_url: Callable[[str], str]) -> Recipients:
+def parse_recipients(
+    url_lists_by_name: Mapping[str, str], check_url: Callable[[str], str]
+) -> Recipients:
     """Parses one URL per line. `check_url` returns why a URL is invalid, or "" if it is valid."""
     entries: defaultdict[str, set[Address]] = defaultdict(set)
     faults: list[str] = []
-    for name, text in texts.items():
+    for name, text in url_lists_by_name.items():
         for number, line in enumerate(text.splitlines(), 1):
             if not (url := line.strip()):
                 continue

@@ -13,7 +13,7 @@ from typing import Final
 
 from countersign.api.v1alpha1.approval import parse_approval
 from countersign.decision.snapshot import Snapshot
-from countersign.features.notifications.messages import build_signature_receipt
+from countersign.features.notifications.messages import build_key_was_used_notification
 from countersign.features.notifications.outbox import Outbox
 from countersign.features.notifications.recipients import Recipients
 from countersign.kube.api import ApiError, Clock
@@ -50,11 +50,11 @@ class ApprovalNotificationReconciler:
     def handle_approval_event(self, event: str, document: JsonObject) -> None:
         """Remember a new Approval from a watch event."""
         if event == "ADDED":
-            with suppress(MalformedObjectError):  # an unreadable Approval counts for nothing
+            with suppress(MalformedObjectError):  # ignore an Approval that cannot be parsed
                 approval = parse_approval(document)
                 self._new[approval.meta.name] = approval.change_request
 
-    async def reconcile(self, snapshot: Snapshot) -> None:
+    async def reconcile(self, cluster_state: Snapshot) -> None:
         """Notify the reviewer of each new Approval, and update their `status.lastSigned`. It tries
         all, and then raises the last ApiError.
         """
@@ -63,23 +63,29 @@ class ApprovalNotificationReconciler:
         failed: ApiError | None = None
         for name, request in new.items():
             approval = next(
-                (each for each in snapshot.approvals.get(request, ()) if each.meta.name == name),
+                (
+                    each
+                    for each in cluster_state.approvals.get(request, ())
+                    if each.meta.name == name
+                ),
                 None,
             )
             if (
                 approval is None
-                or request not in snapshot.requests
+                or request not in cluster_state.requests
                 or now - (approval.meta.created or now) > _MAX_APPROVAL_AGE
             ):
                 continue
-            reviewer = snapshot.reviewers.get(approval.reviewer)
+            reviewer = cluster_state.reviewers.get(approval.reviewer)
             if addresses := self._get_recipients().find_user_addresses(
                 [approval.reviewer, *(reviewer.usernames if reviewer else ())], ()
             ):
-                page = snapshot.page.host if snapshot.page else ""
+                page = cluster_state.page.host if cluster_state.page else ""
                 self._outbox.enqueue(
                     f"approval {name}",
-                    build_signature_receipt(approval, snapshot.requests[request], page),
+                    build_key_was_used_notification(
+                        approval, cluster_state.requests[request], page
+                    ),
                     addresses,
                     now,
                 )

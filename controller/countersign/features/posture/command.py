@@ -23,13 +23,13 @@ from countersign.kube.errors import CountersignError
 from countersign.kube.words import format_truncated_list
 from countersign.policies.hardened.destructive_updates import NAME as HARDENED
 from countersign.policies.hardened.policy_jail import NAME as JAIL
-from countersign.policies.hardened.policy_jail import is_covered_by_policy_jail
+from countersign.policies.hardened.policy_jail import can_flow_schema_throttle_agent
 from countersign.presentation.printable import sanitize_for_display
 from countersign.rbac.assess import (
     HUMAN_PERMISSIONS_MESSAGE,
     Posture,
     PostureContext,
-    assess_posture,
+    find_bypasses_open_to_agent,
 )
 from countersign.rbac.evaluate import Rbac
 from countersign.rbac.objects import parse_binding, parse_role
@@ -79,22 +79,22 @@ def posture_command(arguments: Sequence[str]) -> int:
     options = parser.parse_args(arguments)
     try:
         if options.file:
-            postures = assess_agent_postures(
+            postures = assess_agents_for_rbac_bypasses(
                 _read_json_file(options.file), required_kinds=(_AGENT_KIND, *_RBAC_KINDS)
             )
         else:
-            postures = assess_agent_postures(
+            postures = assess_agents_for_rbac_bypasses(
                 build_kubectl(options).run_json("get", _KINDS, "--all-namespaces")
             )
     except OSError as error:
-        return _fail_with_unknown_posture(
+        return _fail_with_inconclusive_assessment(
             f"{options.file} cannot be read: {error.strerror}. Check the path and its permissions."
         )
     except (CountersignError, ValueError) as error:
-        return _fail_with_unknown_posture(str(error))
+        return _fail_with_inconclusive_assessment(str(error))
     if options.agent:
         if options.agent not in postures:
-            return _fail_with_unknown_posture(
+            return _fail_with_inconclusive_assessment(
                 f"There is no AgentIdentity {options.agent!a}. `kubectl get agentidentities` lists them."
             )
         postures = {options.agent: postures[options.agent]}
@@ -105,14 +105,14 @@ def posture_command(arguments: Sequence[str]) -> int:
             {"held": has_no_bypass, "authorizersAsked": False, "agents": agents}, options.output
         )
     elif options.output is None and sys.stdout.isatty():
-        _show_formatted(postures, Terminal())
+        _print_bypass_assessments(postures, Terminal())
     else:
         Terminal().print_line(_format_as_markdown(postures).removesuffix("\n"))
     return 0 if has_no_bypass else _EXIT_BYPASS_FOUND
 
 
-def assess_agent_postures(
-    exported: JsonObject, *, required_kinds: Sequence[str] = _RBAC_KINDS
+def assess_agents_for_rbac_bypasses(
+    exported_objects: JsonObject, *, required_kinds: Sequence[str] = _RBAC_KINDS
 ) -> Mapping[str, Posture]:
     """The posture of each agent in a List printed by kubectl.
 
@@ -120,7 +120,7 @@ def assess_agent_postures(
     malformed.
     """
     found: dict[str, list[Any]] = {}
-    for each in get_list(exported, "items"):
+    for each in get_list(exported_objects, "items"):
         found.setdefault(get_string(each, "kind"), []).append(each)
     if missing := [kind for kind in required_kinds if kind not in found]:
         raise ValueError(
@@ -156,14 +156,18 @@ def assess_agent_postures(
         jailed=frozenset(
             identity.meta.name
             for identity in identities
-            if JAIL in collect_names_of_kind("FlowSchema") and is_covered_by_policy_jail(identity)
+            if JAIL in collect_names_of_kind("FlowSchema")
+            and can_flow_schema_throttle_agent(identity)
         ),
     )
     rbac = Rbac(
         dict(parse_role(each) for kind in ("ClusterRole", "Role") for each in found.get(kind, ())),
         bindings,
     )
-    return {identity.meta.name: assess_posture(identity, rbac, terms) for identity in identities}
+    return {
+        identity.meta.name: find_bypasses_open_to_agent(identity, rbac, terms)
+        for identity in identities
+    }
 
 
 def _read_json_file(file: str) -> JsonObject:
@@ -179,7 +183,7 @@ def _read_json_file(file: str) -> JsonObject:
     return document
 
 
-def _format_as_json(name: str, posture: Posture) -> Mapping[str, object]:
+def _format_as_json(agent_name: str, bypass_assessment: Posture) -> Mapping[str, object]:
     opened = [
         {
             "way": each.bypass.name,
@@ -189,44 +193,46 @@ def _format_as_json(name: str, posture: Posture) -> Mapping[str, object]:
             "by": each.bindings,
             "remedy": each.bypass.remedy,
         }
-        for each in posture.open
+        for each in bypass_assessment.open
     ]
     return {
-        "name": name,
-        "held": posture.has_no_direct_bypass,
-        "known": posture.is_conclusive,
-        "reason": posture.worst_direct_bypass.bypass.name if posture.worst_direct_bypass else "",
+        "name": agent_name,
+        "held": bypass_assessment.has_no_direct_bypass,
+        "known": bypass_assessment.is_conclusive,
+        "reason": bypass_assessment.worst_direct_bypass.bypass.name
+        if bypass_assessment.worst_direct_bypass
+        else "",
         "waysRound": opened,
     }
 
 
-def _summarize(postures: Mapping[str, Posture]) -> tuple[str, str]:
+def _summarize_bypass_assessments(assessments: Mapping[str, Posture]) -> tuple[str, str]:
     """The warning, which is empty if there is none, and the text that follows it."""
     scope = "Only roles and bindings were read; `doctor` also shows what other authorizers allow."
-    if not postures:
+    if not assessments:
         return (
             "No agent is registered, so no agent needs approval. Until you register your AI agents, Countersign does not recognize them as agents.",
             f"Register one with `{get_program_name()} add agent NAME`.",
         )
     if bypassing := [
-        name for name, posture in postures.items() if not posture.has_no_direct_bypass
+        name for name, posture in assessments.items() if not posture.has_no_direct_bypass
     ]:
         warning = f"These agents can bypass Countersign: {', '.join(bypassing)}."
         return warning, f"Apply the remedies for their direct bypasses. {scope}"
-    if unknown := [name for name, posture in postures.items() if not posture.is_conclusive]:
+    if unknown := [name for name, posture in assessments.items() if not posture.is_conclusive]:
         return f"The permissions of these agents are unknown: {', '.join(unknown)}.", scope
     return "", f"No agent has a direct bypass. {scope}"
 
 
-def _show_formatted(postures: Mapping[str, Posture], terminal: Terminal) -> None:
-    for name, posture in postures.items():
+def _print_bypass_assessments(assessments: Mapping[str, Posture], terminal: Terminal) -> None:
+    for name, posture in assessments.items():
         terminal.print_line(style_bold(f"Agent {name}"))
         for each in posture.open:
             style, kind = (
                 (style_red, "direct") if each.bypass.direct else (style_yellow, "indirect")
             )
             terminal.print_line("  ", style(f"{each.bypass.name} ({kind} bypass)"))
-            terminal.print_facts(
+            terminal.print_titled_rows(
                 [
                     ("    It may", [each.bypass.lets]),
                     ("    Where", [each.where]),
@@ -239,14 +245,14 @@ def _show_formatted(postures: Mapping[str, Posture], terminal: Terminal) -> None
         elif not posture.open:
             terminal.print_line("  ", style_green(_NO_BYPASS))
         terminal.print_line()
-    warning, rest = _summarize(postures)
+    warning, rest = _summarize_bypass_assessments(assessments)
     terminal.print_line(style_red(f"{warning} ") if warning else "", rest)
 
 
-def _format_as_markdown(postures: Mapping[str, Posture]) -> str:
-    warning, rest = _summarize(postures)
+def _format_as_markdown(bypass_assessments: Mapping[str, Posture]) -> str:
+    warning, rest = _summarize_bypass_assessments(bypass_assessments)
     lines = ["# What agents could do", "", f"**{warning}** {rest}" if warning else rest]
-    for name, posture in postures.items():
+    for name, posture in bypass_assessments.items():
         lines += ["", f"## {name}", "", *(f"- {each.description}" for each in posture.open)]
         if not posture.is_conclusive:
             lines.append(f"- {HUMAN_PERMISSIONS_MESSAGE}")
@@ -255,7 +261,7 @@ def _format_as_markdown(postures: Mapping[str, Posture]) -> str:
     return "\n".join(lines) + "\n"
 
 
-def _fail_with_unknown_posture(message: str) -> int:
+def _fail_with_inconclusive_assessment(message: str) -> int:
     sys.stderr.write(
         sanitize_for_display(f"The agents' permissions could not be checked: {message}\n")
     )

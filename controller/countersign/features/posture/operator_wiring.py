@@ -7,33 +7,40 @@ from countersign.features.posture.reconciler import PostureOutputs, PostureRecon
 from countersign.operator.context import OperatorContext
 from countersign.operator.extension import OperatorExtension
 from countersign.operator.protection.compile import AdmissionCompiler
-from countersign.policies.hardened.policy_jail import is_covered_by_policy_jail
+from countersign.policies.hardened.policy_jail import can_flow_schema_throttle_agent
 from countersign.rbac.access_review import AccessReviewClient
 from countersign.rbac.assess import PostureContext
 
 
-def extend_operator(context: OperatorContext, _: AdmissionCompiler) -> OperatorExtension:
-    settings = context.settings
+def extend_operator(operator_context: OperatorContext, _: AdmissionCompiler) -> OperatorExtension:
+    settings = operator_context.settings
 
-    def terms(snapshot: Snapshot) -> PostureContext:
+    def build_posture_context(cluster_state: Snapshot) -> PostureContext:
         return PostureContext(
             settings.namespace,
             settings.profile,
-            any(environment.mode is Mode.ENFORCE for environment in snapshot.environments.values()),
+            any(
+                environment.mode is Mode.ENFORCE
+                for environment in cluster_state.environments.values()
+            ),
             frozenset(
                 name
-                for name, identity in snapshot.identities.items()
-                if settings.policy_jail and is_covered_by_policy_jail(identity)
+                for name, identity in cluster_state.identities.items()
+                if settings.policy_jail and can_flow_schema_throttle_agent(identity)
             ),
         )
 
     postures = PostureReconciler(
-        context.state,
-        context.rbac,
-        AccessReviewClient(context.api),
-        PostureOutputs(context.statuses, context.event_recorder, context.metrics),
-        context.clock,
-        terms,
+        operator_context.state,
+        operator_context.rbac,
+        AccessReviewClient(operator_context.api),
+        PostureOutputs(
+            operator_context.statuses, operator_context.event_recorder, operator_context.metrics
+        ),
+        operator_context.clock,
+        build_posture_context,
     )
-    context.watches.add_listener(get_collection_path("agentidentities"), lambda *_: postures.wake())
+    operator_context.watches.add_listener(
+        get_collection_path("agentidentities"), lambda *_: postures.wake()
+    )
     return OperatorExtension(task=postures.run)

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from countersign.api.names import GROUP, VERSION
-from countersign.api.status import read_condition, write_bypasses
+from countersign.api.status import build_bypass_status_fields, read_condition
 from countersign.api.types import AgentIdentity, Target
 from countersign.cache.views import CachedState
 from countersign.decision.request import UserInfo
@@ -30,9 +30,9 @@ from countersign.rbac.assess import (
     HUMAN_PERMISSIONS_MESSAGE,
     Posture,
     PostureContext,
-    assess_posture,
-    list_access_checks,
-    list_agent_users,
+    find_bypasses_open_to_agent,
+    list_subject_access_reviews_to_send,
+    list_users_agent_can_act_as,
 )
 from countersign.rbac.cache import RbacCache
 from countersign.rbac.evaluate import Rbac, RbacRequest
@@ -41,7 +41,8 @@ from countersign.rbac.index import RbacIndexCache
 _log = logging.getLogger(__name__)
 
 PERIOD: Final = 60.0
-DEBOUNCE: Final = 2.0  # seconds between a change and the reconcile pass that assesses it
+# seconds to wait after a change before the agents' permissions are assessed again
+DEBOUNCE: Final = 2.0
 _MAX_CONCURRENT_REVIEWS: Final = 8
 _MAX_USERS_PER_AGENT: Final = 12
 _MAX_RECHECKS_PER_PASS: Final = 100
@@ -99,8 +100,9 @@ class PostureReconciler:
         self._review_results: dict[str, _AccessReviewResults] = {}
         self._assessed: dict[tuple[str, bool], tuple[object, Posture]] = {}
         self._reported: dict[str, Posture] = {}
-        self._recheck_budget = 0  # how many more agents may be rechecked in this pass
-        # cached for one pass
+        # how many more agents' permissions may be rechecked in this reconcile
+        self._recheck_budget = 0
+        # SubjectAccessReview results, cached for one reconcile
         self._answers: dict[tuple[str, frozenset[str], str, RbacRequest], bool] = {}
 
     def wake(self) -> None:
@@ -129,24 +131,24 @@ class PostureReconciler:
         identities = tuple(snapshot.identities.values())
         rbac = await self._get_agent_rbac(identities)
         if rbac is None:
-            await self._report_posture_unknown(identities)
+            await self._report_rbac_is_unreadable(identities)
             return
         terms = self._build_context(snapshot)
         found: dict[str, Posture] = {}
         self._answers.clear()
         self._recheck_budget = _MAX_RECHECKS_PER_PASS
         for identity in sorted(identities, key=self._get_last_check_time):
-            posture = await self._compute_posture(identity, rbac, terms)
+            posture = await self._assess_agent_for_bypasses(identity, rbac, terms)
             found[identity.meta.name] = posture
-            if posture is not self._reported.get(identity.meta.name) and await self._report_posture(
-                identity, posture
-            ):
+            if posture is not self._reported.get(
+                identity.meta.name
+            ) and await self._write_assessment_to_agent_status(identity, posture):
                 self._reported[identity.meta.name] = posture
         for known in (self._review_results, self._reported):
             for name in known.keys() - found.keys():
                 del known[name]
         self._assessed = {key: value for key, value in self._assessed.items() if key[0] in found}
-        self._outputs.metrics.set_agent_postures(
+        self._outputs.metrics.set_agents_without_bypass(
             {name: posture.has_no_direct_bypass for name, posture in found.items()}
         )
 
@@ -159,14 +161,14 @@ class PostureReconciler:
             {each.meta.name: each.subjects for each in identities},
             lambda roles, bindings: AgentRbacIndex(roles, bindings, identities),
         )
-        return index.get_rbac() if index else None
+        return index.get_agent_roles_and_bindings() if index else None
 
-    async def _compute_posture(
-        self, identity: AgentIdentity, rbac: Rbac, context: PostureContext
+    async def _assess_agent_for_bypasses(
+        self, identity: AgentIdentity, rbac: Rbac, posture_context: PostureContext
     ) -> Posture:
         """The posture of one agent. If the authorizers do not answer, only RBAC counts."""
         name, now = identity.meta.name, self._clock.monotonic()
-        by_rbac = await self._assess_cached(identity, rbac, context)
+        by_rbac = await self._assess_agent_if_inputs_changed(identity, rbac, posture_context)
         asked = self._review_results.get(name)
         known = asked is not None and asked.rbac_posture == by_rbac
         is_due = (
@@ -176,12 +178,13 @@ class PostureReconciler:
         )
         if asked is None or not known or is_due:
             self._recheck_budget -= 1
-            # report the status again if it differs, since a write conflict may have lost it
+            # Forget the status that was last reported, so that it is written again if a write
+            # conflict lost it.
             self._reported.pop(name, None)
             try:
                 answers = await self._run_access_reviews(
-                    list_agent_users(identity, rbac)[:_MAX_USERS_PER_AGENT],
-                    list_access_checks(by_rbac),
+                    list_users_agent_can_act_as(identity, rbac)[:_MAX_USERS_PER_AGENT],
+                    list_subject_access_reviews_to_send(by_rbac),
                 )
             except ApiError as error:
                 _log.warning("The authorizers could not be asked about %s: %s", name, error)
@@ -191,23 +194,30 @@ class PostureReconciler:
             )
             if not known:
                 self.wake()
-        return await self._assess_cached(identity, rbac, context, asked.answers)
+        return await self._assess_agent_if_inputs_changed(
+            identity, rbac, posture_context, asked.answers
+        )
 
-    async def _assess_cached(
+    async def _assess_agent_if_inputs_changed(
         self,
         identity: AgentIdentity,
         rbac: Rbac,
-        context: PostureContext,
+        posture_context: PostureContext,
         answers: Mapping[RbacRequest, bool] | None = None,
     ) -> Posture:
         """Assess the agent only if an input changed, since it takes some milliseconds for each
         agent.
         """
-        place, known = (identity.meta.name, answers is None), (identity, rbac, context, answers)
+        place, known = (
+            (identity.meta.name, answers is None),
+            (identity, rbac, posture_context, answers),
+        )
         if place not in self._assessed or self._assessed[place][0] != known:
             self._assessed[place] = (
                 known,
-                await asyncio.to_thread(assess_posture, identity, rbac, context, answers or {}),
+                await asyncio.to_thread(
+                    find_bypasses_open_to_agent, identity, rbac, posture_context, answers or {}
+                ),
             )
         return self._assessed[place][1]
 
@@ -237,14 +247,16 @@ class PostureReconciler:
             self._answers[key] = await self._access.is_allowed(user, request)
         return self._answers[key]
 
-    async def _report_posture(self, identity: AgentIdentity, posture: Posture) -> bool:
+    async def _write_assessment_to_agent_status(
+        self, identity: AgentIdentity, bypass_assessment: Posture
+    ) -> bool:
         """Write the posture to the AgentIdentity's status. Return False if the write failed."""
-        condition = build_held_condition(posture)
+        condition = build_no_bypass_status_condition(bypass_assessment)
         status = self._outputs.statuses.get_cached_status(
             _PLURAL, identity.meta.name, identity.meta.uid
         )
         before = read_condition(status, "Held").status
-        fields = write_bypasses([opening.report for opening in posture.open])
+        fields = build_bypass_status_fields([opening.report for opening in bypass_assessment.open])
         try:
             await self._outputs.statuses.write_status(
                 StatusReport(_PLURAL, identity.meta, (condition,), fields)
@@ -260,7 +272,7 @@ class PostureReconciler:
             )
         return True
 
-    async def _report_posture_unknown(self, identities: Iterable[AgentIdentity]) -> None:
+    async def _report_rbac_is_unreadable(self, identities: Iterable[AgentIdentity]) -> None:
         """Report that roles and bindings cannot be read.
 
         While they are still being listed, the previous findings stay.
@@ -277,20 +289,20 @@ class PostureReconciler:
             )
 
 
-def build_held_condition(posture: Posture) -> Condition:
-    if posture.worst_direct_bypass is not None:
+def build_no_bypass_status_condition(bypass_assessment: Posture) -> Condition:
+    if bypass_assessment.worst_direct_bypass is not None:
         return Condition(
             "Held",
             holds=False,
-            reason=posture.worst_direct_bypass.bypass.name,
-            message=posture.worst_direct_bypass.description[:_MAX_MESSAGE_LENGTH],
+            reason=bypass_assessment.worst_direct_bypass.bypass.name,
+            message=bypass_assessment.worst_direct_bypass.description[:_MAX_MESSAGE_LENGTH],
         )
-    if not posture.is_conclusive:
+    if not bypass_assessment.is_conclusive:
         return Condition(
             "Held", holds=None, reason="RightsOfPeople", message=HUMAN_PERMISSIONS_MESSAGE
         )
-    if posture.open:
-        names = ", ".join(opening.bypass.name for opening in posture.open)
+    if bypass_assessment.open:
+        names = ", ".join(opening.bypass.name for opening in bypass_assessment.open)
         message = f"The agent cannot bypass Countersign directly. For its indirect bypasses ({names}) and their remedies, see status.bypasses."
         return Condition("Held", holds=True, reason="OnlyIndirect", message=message)
     return Condition(

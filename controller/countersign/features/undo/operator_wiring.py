@@ -12,58 +12,70 @@ from countersign.operator.extension import OperatorExtension
 from countersign.operator.protection.compile import AdmissionCompiler
 
 
-def extend_operator(context: OperatorContext, policies: AdmissionCompiler) -> OperatorExtension:
-    settings = context.settings
+def add_undo_to_operator(
+    operator_context: OperatorContext, admission_compiler: AdmissionCompiler
+) -> OperatorExtension:
+    settings = operator_context.settings
     objects = RetentionStore(
-        context.api, context.watches, namespace=settings.namespace, wake=context.woken.set
+        operator_context.api,
+        operator_context.watches,
+        namespace=settings.namespace,
+        wake=operator_context.woken.set,
     )
     pruner = HistoryPruneReconciler(
-        context.api,
-        context.clock,
-        context.watches,
+        operator_context.api,
+        operator_context.clock,
+        operator_context.watches,
         objects,
         namespace=settings.namespace,
         size=settings.history_mib * 2**20,
     )
-    context.watches.add_listener(pruner.path, pruner.handle_config_map_event, metadata=True)
+    operator_context.watches.add_listener(
+        pruner.path, pruner.handle_config_map_event, metadata=True
+    )
     webhook_reconciler = HistoryWebhookReconciler(
-        context.api,
-        context.clock,
-        context.watches,
+        operator_context.api,
+        operator_context.clock,
+        operator_context.watches,
         objects,
-        get_cluster_config=lambda: policies.cluster_config,
-        wake=context.woken.set,
+        get_cluster_config=lambda: admission_compiler.cluster_config,
+        wake=operator_context.woken.set,
         deleted_at=pruner.get_deletion_time,
         enabled=settings.history,
     )
     health = HistoryHealthReconciler(
-        context.api,
-        context.clock,
-        context.statuses,
-        context.metrics.set_history_unwritable,
+        operator_context.api,
+        operator_context.clock,
+        operator_context.statuses,
+        operator_context.metrics.set_history_unwritable,
         namespace=settings.namespace,
         enabled=settings.history,
     )
     losses = LossReportReconciler(
-        context.clock,
-        context.statuses,
+        operator_context.clock,
+        operator_context.statuses,
         objects,
-        entries=pruner.fetch_namespace_entries,
+        entries=pruner.fetch_namespace_history_entries,
         failed_at=lambda: health.failed_at,
     )
     history = HistoryHooks(
         settings.history,
         settings.history_secrets,
-        webhook_reconciler.is_deletion_covered,
-        pruner.erase_target_history,
+        webhook_reconciler.will_webhook_record_deletion,
+        pruner.erase_history_of_deleted_object,
         health.get_write_error,
     )
     retention = RetentionReconciler(
-        context.api, context.clock, context.live, context.statuses, objects, history
+        operator_context.api,
+        operator_context.clock,
+        operator_context.live,
+        operator_context.statuses,
+        objects,
+        history,
     )
     return OperatorExtension(
         before_requests=(health,),
         after_requests=(webhook_reconciler, retention, losses, pruner),
         retainer=retention,
-        label_history=RecordedLabelWrites(context.api, namespace=settings.namespace),
+        label_history=RecordedLabelWrites(operator_context.api, namespace=settings.namespace),
     )

@@ -7,37 +7,41 @@ from countersign.features.undo.history.follow_up import FollowUpDenier
 from countersign.features.undo.history.recorder import HistoryRecorder
 from countersign.features.undo.history.webhook_configuration import PATH
 from countersign.http.admission_review import decode_admission_review
-from countersign.http.review_route import create_review_router
+from countersign.http.review_route import create_admission_review_router
 from countersign.webhook.extension import WebhookContext, WebhookExtension
 
 
-def extend_webhook(context: WebhookContext) -> WebhookExtension:
-    settings, dependencies, evaluator = context.settings, context.dependencies, context.evaluator
-    # Built even if the history is off, so that its metrics always exist.
+def add_undo_to_webhook(webhook_context: WebhookContext) -> WebhookExtension:
+    settings, dependencies, evaluator = (
+        webhook_context.settings,
+        webhook_context.dependencies,
+        webhook_context.evaluator,
+    )
+    # Build the recorder even if the history is disabled, so that its metrics always exist.
     recorder = HistoryRecorder(
-        context.api,
+        webhook_context.api,
         dependencies.state,
         dependencies.clock,
-        context.metrics.registry,
+        webhook_context.metrics.registry,
         namespace=settings.namespace,
         is_decided=DecisionPredictor(
-            dependencies, evaluator, context.review, secrets=settings.history_secrets
-        ).is_denied_or_approved,
+            dependencies, evaluator, webhook_context.review, secrets=settings.history_secrets
+        ).will_be_denied_or_use_approval,
         follow_up_denial=FollowUpDenier(
-            context.api, dependencies, evaluator, namespace=settings.namespace
-        ).find_follow_up_denial,
+            webhook_context.api, dependencies, evaluator, namespace=settings.namespace
+        ).find_denial_of_workaround_attempt,
         records_secret_contents=settings.history_secrets,
     )
     if not settings.history:
         return WebhookExtension()
 
-    router = create_review_router()
+    router = create_admission_review_router()
 
     @router.post(PATH)
     async def record_change(request: Request) -> Response:
         body = await request.body()
-        context.log_attempt(decode_admission_review(body))
-        return await recorder.handle_review(body)
+        webhook_context.log_attempt(decode_admission_review(body))
+        return await recorder.handle_admission_review(body)
 
     return WebhookExtension(
         routers=[router],

@@ -28,9 +28,9 @@ from countersign.features.web_ui.views import EndedRequestsQuery, PageRenderer
 from countersign.kube.api import ApiError, Clock
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import render_time
-from countersign.presentation.batches import is_batchable
+from countersign.presentation.batches import can_be_approved_in_batch
 from countersign.presentation.printable import sanitize_for_display
-from countersign.presentation.request_view import read_request
+from countersign.presentation.request_view import parse_change_request_view
 from countersign.signatures.passkey import PasskeyAssertion
 
 _log = logging.getLogger(__name__)
@@ -124,7 +124,7 @@ def create_web_ui_app(
         return (
             show_sign_in(request)
             if me is None
-            else views.render_review(me, await submitter.fetch_requests([name]))
+            else views.render_change_request_page(me, await submitter.fetch_requests([name]))
         )
 
     @app.get("/together/{name}")
@@ -132,10 +132,15 @@ def create_web_ui_app(
         me = identify_viewer(request)
         if me is None:
             return show_sign_in(request)
-        documents = await submitter.fetch_requests(views.find_batch(me, name, search))
-        # The cache may not know yet that a target looks like production.
-        batchable = [each for each in documents if is_batchable(read_request(each))]
-        return views.render_review(me, batchable or documents[:1])
+        documents = await submitter.fetch_requests(
+            views.find_requests_in_same_batch(me, name, search)
+        )
+        # Filter the freshly read requests again: the cache may not know yet that one concerns
+        # production, which excludes it from batch approval.
+        batchable = [
+            each for each in documents if can_be_approved_in_batch(parse_change_request_view(each))
+        ]
+        return views.render_change_request_page(me, batchable or documents[:1])
 
     @app.get("/states")
     async def get_request_states(

@@ -13,7 +13,11 @@ from countersign.kube.document import JsonObject, get_list, get_name, get_string
 from countersign.kube.times import parse_time, render_time
 from countersign.presentation.change_requests import TRUNCATION_PATTERN, drop_superseded_requests
 from countersign.presentation.details import format_status_message
-from countersign.presentation.request_view import ApprovalView, RequestView, read_request
+from countersign.presentation.request_view import (
+    ApprovalView,
+    RequestView,
+    parse_change_request_view,
+)
 from countersign.presentation.titles import format_title
 from countersign.signatures.ssh_key import InvalidKeyError, PublicKey, parse_public_key
 
@@ -73,22 +77,24 @@ class RequestFilter(NamedTuple):
     day: str = ""
     """Such as 2026-11-22, in UTC."""
 
-    def matches(self, entry: RequestSummary, aliases: Collection[str] = ()) -> bool:
-        """Whether the request passes this filter. `aliases` are the person's other names, in lower
+    def matches(
+        self, request_summary: RequestSummary, username_aliases: Collection[str] = ()
+    ) -> bool:
+        """Whether the request passes this filter. `username_aliases` are the person's other names, in lower
         case.
         """
-        people = (entry.username, *entry.sponsors, *entry.approvers)
+        people = (request_summary.username, *request_summary.sponsors, *request_summary.approvers)
         return (
-            self.agent.lower() in entry.asked_by.lower()
+            self.agent.lower() in request_summary.asked_by.lower()
             and (
                 not self.person
                 or any(
-                    self.person.lower() in each.lower() or each.lower() in aliases
+                    self.person.lower() in each.lower() or each.lower() in username_aliases
                     for each in people
                 )
             )
-            and (not self.namespace or self.namespace == entry.namespace)
-            and entry.created.startswith(self.day)
+            and (not self.namespace or self.namespace == request_summary.namespace)
+            and request_summary.created.startswith(self.day)
         )
 
 
@@ -111,14 +117,15 @@ class WebUiCache:
         name = get_name(document)
         self._latest = None
         self._waiting.pop(name, None)
-        self._entries.pop(name, None)  # so that the latest change comes last
+        # remove and re-insert the request, so that the dict stays ordered by last change
+        self._entries.pop(name, None)
         if event == "DELETED":
             return
-        request = read_request(document)
+        request = parse_change_request_view(document)
         self.cluster = self.cluster or request.cluster
-        self._entries[name] = _create_entry(request)
+        self._entries[name] = _build_request_summary(request)
         if request.is_pending:
-            self._waiting[name] = _trim_for_inbox(request)
+            self._waiting[name] = _drop_fields_not_shown_in_inbox(request)
 
     def handle_reviewer_event(self, event: str, document: JsonObject) -> None:
         name = get_name(document)
@@ -158,7 +165,7 @@ class WebUiCache:
             (key for keys in self._passkeys.values() for key in keys), key=lambda key: key.not_after
         )
 
-    def get_summary(self, name: str) -> RequestSummary | None:
+    def get_change_request_summary(self, name: str) -> RequestSummary | None:
         return self._entries.get(name)
 
     def list_pending_requests(self) -> Sequence[RequestView]:
@@ -195,7 +202,7 @@ class WebUiCache:
         )
 
 
-def _create_entry(request: RequestView) -> RequestSummary:
+def _build_request_summary(request: RequestView) -> RequestSummary:
     target, requester = request.target, request.requester
     return RequestSummary(
         name=request.name,
@@ -214,7 +221,7 @@ def _create_entry(request: RequestView) -> RequestSummary:
     )
 
 
-def _trim_for_inbox(request: RequestView) -> RequestView:
+def _drop_fields_not_shown_in_inbox(request: RequestView) -> RequestView:
     """The statement and the reviewers' names take most of a request's memory.
 
     For a Countersign resource, every line decides whether it can be part of a batch.

@@ -60,7 +60,7 @@ def page_command(arguments: Sequence[str]) -> int:
         f"deployment/{_DEPLOYMENT_NAME}",
         f"{options.port or ''}:{_PORT}",
     )
-    with subprocess.Popen(  # noqa: S603  # The command is kubectl
+    with subprocess.Popen(  # noqa: S603  # the subprocess is always kubectl
         kubectl.build_command_line(*forward), stdout=subprocess.PIPE, text=True
     ) as forwarding:
         assert forwarding.stdout is not None

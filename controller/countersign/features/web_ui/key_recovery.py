@@ -29,8 +29,9 @@ def recover_public_keys(assertion: PasskeyAssertion) -> Sequence[bytes]:
     try:
         r, s = decode_dss_signature(assertion.signature)
         inverse = pow(r, -1, _ORDER)
-        # The signer chose a point R whose x is r. The public key is (s/r)·R - (digest/r)·G. Either
-        # y fits R, so there are two candidates.
+        # ECDSA public key recovery: the signer chose a curve point R whose x coordinate is r, and
+        # the public key is (s/r)·R - (digest/r)·G. R has two possible y coordinates, so there are
+        # two candidate keys.
         chosen = ec.derive_private_key(s * inverse % _ORDER, _CURVE).exchange(
             ec.ECDH(), _decompress_point(r.to_bytes(32, "big"))
         )

@@ -83,7 +83,7 @@ class SecurityMiddleware:
                 ]
             await send(message)
 
-        if fault := self._check_request(scope, headers):
+        if fault := self._check_http_request_is_allowed(scope, headers):
             status, sentence = fault
             await send_with_security_headers(
                 {
@@ -98,7 +98,9 @@ class SecurityMiddleware:
             return
         await self._app(scope, _limit_body_size(receive, connection), send_with_security_headers)
 
-    def _check_request(self, scope: Scope, headers: dict[str, str]) -> tuple[int, str] | None:
+    def _check_http_request_is_allowed(
+        self, scope: Scope, headers: dict[str, str]
+    ) -> tuple[int, str] | None:
         if scope["path"] in _PROBE_PATHS:
             return None
         host = headers.get("host", "").lower()

@@ -14,18 +14,18 @@ from markupsafe import Markup
 
 from countersign.kube.times import render_time
 from countersign.kube.words import format_truncated_list
-from countersign.presentation.details import format_progress
-from countersign.presentation.diff import split_change_line
+from countersign.presentation.details import format_approval_progress
+from countersign.presentation.diff import split_diff_line
 from countersign.presentation.printable import sanitize_for_display
 from countersign.presentation.production import looks_like_production
-from countersign.presentation.severity import list_accepted_names
+from countersign.presentation.severity import list_names_accepted_as_confirmation
 from countersign.presentation.text import Alert, Code, Muted, Strong
-from countersign.presentation.titles import split_title
+from countersign.presentation.titles import split_title_around_target_name
 
 _PACKAGE: Final = "countersign.features.web_ui"
 
 
-def create_environment(host: str) -> Environment:
+def create_jinja_environment(host: str) -> Environment:
     environment = Environment(
         loader=PackageLoader(_PACKAGE),
         autoescape=True,
@@ -43,17 +43,17 @@ def create_environment(host: str) -> Environment:
         host=host,
         me="",
         section="",
-        format_progress=format_progress,
-        list_accepted_names=list_accepted_names,
+        format_progress=format_approval_progress,
+        list_accepted_names=list_names_accepted_as_confirmation,
         listed=format_truncated_list,
-        split_title=split_title,
+        split_title=split_title_around_target_name,
     )
     environment.filters.update(
         moment=lambda time: time.replace("T", " ").replace("Z", " UTC"),
         rfc3339=render_time,
         short_time=_format_short_time,
         byte_length=lambda text: len(text.encode("utf-8", "replace")),
-        split_change_line=split_change_line,
+        split_change_line=split_diff_line,
     )
     environment.tests.update(
         alert=lambda part: isinstance(part, Alert),

@@ -35,34 +35,34 @@ _CHALLENGE_LIFETIME: Final = timedelta(minutes=5)
 _COOKIE_FIELDS: Final = 5
 
 
-def build_sign_in_text(host: str, at: str) -> bytes:
-    return f"Sign in to {host}\nat {at}\n".encode("ascii")
+def build_sign_in_text(host: str, timestamp: str) -> bytes:
+    return f"Sign in to {host}\nat {timestamp}\n".encode("ascii")
 
 
-def build_sign_in_challenge(host: str, at: str) -> bytes:
-    return build_sshsig_payload(build_sign_in_text(host, at), SIGN_IN_NAMESPACE)
+def build_sign_in_challenge(host: str, timestamp: str) -> bytes:
+    return build_sshsig_payload(build_sign_in_text(host, timestamp), SIGN_IN_NAMESPACE)
 
 
 def create_session_cookie(
-    cache: WebUiCache, host: str, at: str, assertion: PasskeyAssertion, now: datetime
+    cache: WebUiCache, host: str, timestamp: str, assertion: PasskeyAssertion, now: datetime
 ) -> str:
     """Return the session cookie for the reviewer who signed the challenge. Return "" if no
     registered passkey signed it, or if it is too old.
     """
     try:
-        if not abs(now - parse_time(at)) <= _CHALLENGE_LIFETIME:
+        if not abs(now - parse_time(timestamp)) <= _CHALLENGE_LIFETIME:
             return ""
     except ValueError:
         return ""
     points = recover_public_keys(assertion)
     for passkey in cache.list_valid_passkeys(now):
         if any(point in passkey.key.blob for point in points) and _is_valid_sign_in(
-            passkey.key, host, at, assertion
+            passkey.key, host, timestamp, assertion
         ):
             return ".".join(
                 [
                     passkey.reviewer.replace(".", "~"),
-                    at,
+                    timestamp,
                     *(urlsafe_b64encode(part).decode("ascii") for part in assertion),
                 ]
             )
@@ -91,32 +91,45 @@ def authenticate_cookie(cache: WebUiCache, host: str, cookie: str, now: datetime
     )
 
 
-def build_verified_signature(
-    passkeys: list[RegisteredPasskey], message: bytes, namespace: str, assertion: PasskeyAssertion
+def build_signature_if_passkey_matches(
+    passkeys: list[RegisteredPasskey],
+    message: bytes,
+    signature_namespace: str,
+    assertion: PasskeyAssertion,
 ) -> str:
     """The armored SSHSIG from whichever of these passkeys signed the message, or "" if none did."""
     return next(
         (
             armored
             for passkey in passkeys
-            if (armored := _armor_if_valid(passkey.key, message, namespace, assertion))
+            if (
+                armored := _build_sshsig_if_assertion_valid(
+                    passkey.key, message, signature_namespace, assertion
+                )
+            )
         ),
         "",
     )
 
 
 @lru_cache(maxsize=1024)
-def _is_valid_sign_in(key: PublicKey, host: str, at: str, assertion: PasskeyAssertion) -> bool:
+def _is_valid_sign_in(
+    key: PublicKey, host: str, timestamp: str, assertion: PasskeyAssertion
+) -> bool:
     """Verify a sign-in signature. Cached, since a browser sends the same cookie with each request."""
-    return bool(_armor_if_valid(key, build_sign_in_text(host, at), SIGN_IN_NAMESPACE, assertion))
+    return bool(
+        _build_sshsig_if_assertion_valid(
+            key, build_sign_in_text(host, timestamp), SIGN_IN_NAMESPACE, assertion
+        )
+    )
 
 
-def _armor_if_valid(
-    key: PublicKey, message: bytes, namespace: str, assertion: PasskeyAssertion
+def _build_sshsig_if_assertion_valid(
+    key: PublicKey, message: bytes, signature_namespace: str, assertion: PasskeyAssertion
 ) -> str:
     try:
-        armored = armor_passkey_signature(key, namespace, assertion)
-        verify_signature(parse_signature(armored), message, namespace)
+        armored = armor_passkey_signature(key, signature_namespace, assertion)
+        verify_signature(parse_signature(armored), message, signature_namespace)
     except (InvalidSshSignatureError, WireFault):
         return ""
     return armored

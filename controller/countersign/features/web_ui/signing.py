@@ -12,9 +12,9 @@ from typing import Final, TypeVar
 
 from countersign.api.names import API_ROOT
 from countersign.api.outcomes import Outcome, ReviewerVerdict
-from countersign.decision.votes import get_signature_namespace
+from countersign.decision.votes import get_ssh_signature_namespace
 from countersign.features.web_ui.cache import WebUiCache
-from countersign.features.web_ui.session import build_verified_signature
+from countersign.features.web_ui.session import build_signature_if_passkey_matches
 from countersign.kube.api import Api, ApiError, Clock, ConflictError, NotFoundError
 from countersign.kube.document import JsonObject, get_name
 from countersign.kube.errors import CountersignError
@@ -22,13 +22,13 @@ from countersign.presentation.approvals import (
     add_name_suffix,
     build_approval,
     explain_approval_denial,
-    render_verified_statement,
+    render_verified_text_to_sign,
 )
-from countersign.presentation.production import find_production_signs
-from countersign.presentation.request_view import read_request
+from countersign.presentation.production import find_signs_of_production
+from countersign.presentation.request_view import parse_change_request_view
 from countersign.signatures.passkey import PasskeyAssertion
 from countersign.signatures.ssh_signature import build_sshsig_payload
-from countersign.signatures.statement_list import format_checksum_line, render_statement_list
+from countersign.signatures.statement_list import format_checksum_line, render_checksum_list_to_sign
 
 T = TypeVar("T")
 
@@ -50,37 +50,39 @@ def build_text_to_sign(requests: Sequence[JsonObject]) -> str:
 
     Raises CountersignError if a statement is forged.
     """
-    return _build_text_and_list_lines(requests)[0]
+    return _build_text_to_sign_and_checksum_lines(requests)[0]
 
 
-def _build_text_and_list_lines(
+def _build_text_to_sign_and_checksum_lines(
     requests: Sequence[JsonObject], *, as_list: bool = False
 ) -> tuple[str, Sequence[str]]:
     """The text to sign and, if there are several requests, the list's lines, which each Approval
     must carry.
     """
-    statements = [render_verified_statement(request) for request in requests]
+    statements = [render_verified_text_to_sign(request) for request in requests]
     if len(requests) == 1 and not as_list:
         return statements[0], ()
     lines = [
         format_checksum_line(get_name(request), statement.encode("ascii"))
         for request, statement in zip(requests, statements, strict=True)
     ]
-    return render_statement_list(lines), lines
+    return render_checksum_list_to_sign(lines), lines
 
 
-def build_verdict_challenge(requests: Sequence[JsonObject], verdict: ReviewerVerdict) -> bytes:
+def build_webauthn_challenge_for_verdict(
+    requests: Sequence[JsonObject], verdict: ReviewerVerdict
+) -> bytes:
     """The WebAuthn challenge that a passkey signs to give this verdict on these requests."""
     return build_sshsig_payload(
         build_text_to_sign(requests).encode("ascii"),
-        get_signature_namespace(verdict, is_list=len(requests) > 1),
+        get_ssh_signature_namespace(verdict, covers_several_requests=len(requests) > 1),
     )
 
 
-def _check_batch(documents: Sequence[JsonObject]) -> None:
+def _check_requests_can_be_batched(change_requests: Sequence[JsonObject]) -> None:
     """Raises SigningError. The operator may have read a target's labels after the page was opened."""
-    for request in map(read_request, documents):
-        if find_production_signs(request):
+    for request in map(parse_change_request_view, change_requests):
+        if find_signs_of_production(request):
             raise SigningError(
                 f"Nothing was approved: {request.target.full_name} looks like production, so it cannot be part of a batch. "
                 "Deselect it, and review it separately."
@@ -95,7 +97,8 @@ class ApprovalSubmitter:
         """Read the change requests from the API server. Raises SigningError if one no longer
         exists, or ApiError.
         """
-        if not all(map(_VALID_NAME.fullmatch, names)):  # each name becomes part of an API path
+        # validate the change request names, since each becomes part of an API path
+        if not all(map(_VALID_NAME.fullmatch, names)):
             raise SigningError("This is not a valid name of a change request. Check the address.")
         try:
             return await _gather_with_limit(
@@ -125,18 +128,18 @@ class ApprovalSubmitter:
         """
         documents = await self.fetch_requests(names)
         if (as_list or names[1:]) and verdict is not ReviewerVerdict.REJECT:
-            _check_batch(documents)
-        text, lines = _build_text_and_list_lines(documents, as_list=as_list)
+            _check_requests_can_be_batched(documents)
+        text, lines = _build_text_to_sign_and_checksum_lines(documents, as_list=as_list)
         confirms = verdict is ReviewerVerdict.CONFIRM
         passkeys = [
             passkey
             for passkey in self._cache.list_valid_passkeys(self._clock.now(), reviewer)
             if passkey.confirms == confirms
         ]
-        signature = build_verified_signature(
+        signature = build_signature_if_passkey_matches(
             passkeys,
             text.encode("ascii"),
-            get_signature_namespace(verdict, is_list=bool(lines)),
+            get_ssh_signature_namespace(verdict, covers_several_requests=bool(lines)),
             assertion,
         )
         if not signature:
@@ -164,22 +167,26 @@ class ApprovalSubmitter:
 
     async def _create_approval(
         self,
-        name: str,
+        request_name: str,
         reviewer: str,
         verdict: ReviewerVerdict,
         comment: str,
         signature: str,
-        lines: Sequence[str],
+        checksum_lines: Sequence[str],
     ) -> str:
         """Create one Approval. Return why it was denied, or "" if it was created."""
-        approval = build_approval(name, reviewer, verdict, comment, signature, lines)
+        approval = build_approval(
+            request_name, reviewer, verdict, comment, signature, checksum_lines
+        )
         try:
             try:
                 await self._api.create(f"{API_ROOT}/approvals", approval)
             except ConflictError:
                 await self._api.create(f"{API_ROOT}/approvals", add_name_suffix(approval))
         except ApiError as error:
-            _log.warning("the Approval of %s for %s was not taken: %s", reviewer, name, error)
+            _log.warning(
+                "the Approval of %s for %s was not taken: %s", reviewer, request_name, error
+            )
             return (
                 explain_approval_denial(str(error))
                 if error.status
@@ -191,32 +198,34 @@ class ApprovalSubmitter:
         self, reviewer: str, names: Sequence[str], verdict: ReviewerVerdict
     ) -> str:
         end = self._clock.monotonic() + _COUNT_TIMEOUT
-        while (  # noqa: ASYNC110  # the wait is usually very short
-            not all(self._is_verdict_counted(name, reviewer, verdict) for name in names)
+        while (  # noqa: ASYNC110  # polling is fine, since the operator usually counts the approval very quickly
+            not all(self._has_operator_counted_verdict(name, reviewer, verdict) for name in names)
             and self._clock.monotonic() < end
         ):
             await asyncio.sleep(_POLL)
         counted = [
             entry
             for name in names
-            if (entry := self._cache.get_summary(name))
-            and self._is_verdict_counted(name, reviewer, verdict)
+            if (entry := self._cache.get_change_request_summary(name))
+            and self._has_operator_counted_verdict(name, reviewer, verdict)
         ]
-        # Show one message for each outcome, since those with the same outcome differ only by
-        # seconds.
+        # Show one status message per outcome, since the messages of change requests with the same
+        # outcome differ only by a few seconds in their times.
         messages = {entry.outcome: entry.message for entry in counted}
         return (
             " ".join(messages.values())
             or "Your review is recorded, but the operator has not counted it yet. Check again in a moment."
         )
 
-    def _is_verdict_counted(self, name: str, reviewer: str, verdict: ReviewerVerdict) -> bool:
+    def _has_operator_counted_verdict(
+        self, request_name: str, reviewer: str, verdict: ReviewerVerdict
+    ) -> bool:
         """Whether the operator has counted the reviewer's verdict.
 
         An approved request can still be rejected. Once a request has ended, there is nothing to
         wait for.
         """
-        entry = self._cache.get_summary(name)
+        entry = self._cache.get_change_request_summary(request_name)
         if entry is None or entry.outcome not in (Outcome.PENDING, Outcome.APPROVED):
             return True
         if verdict is ReviewerVerdict.APPROVE:

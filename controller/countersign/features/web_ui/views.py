@@ -13,25 +13,39 @@ from pydantic import BaseModel, Field
 
 from countersign.api.outcomes import Outcome, ReviewerVerdict
 from countersign.features.web_ui.cache import RequestFilter, WebUiCache
-from countersign.features.web_ui.rendering import create_environment
-from countersign.features.web_ui.signing import build_text_to_sign, build_verdict_challenge
+from countersign.features.web_ui.rendering import create_jinja_environment
+from countersign.features.web_ui.signing import (
+    build_text_to_sign,
+    build_webauthn_challenge_for_verdict,
+)
 from countersign.kube.api import Clock
 from countersign.kube.document import JsonObject
 from countersign.presentation.batches import describe_batch, format_batch_title, group_into_batches
 from countersign.presentation.change_requests import join_truncated
-from countersign.presentation.contents import list_resource_rows, may_hold_only_secrets
-from countersign.presentation.details import format_status_message, format_time_left, list_details
+from countersign.presentation.contents import (
+    list_deleted_resources_for_table,
+    may_namespace_contain_only_secrets,
+)
+from countersign.presentation.details import (
+    format_status_message,
+    format_time_left,
+    list_request_details,
+)
 from countersign.presentation.facts import (
+    format_in_use_label,
     format_requester,
-    label_usage,
-    list_key_facts,
-    quote_reason,
+    list_key_facts_for_reviewer,
+    quote_requester_reason,
 )
 from countersign.presentation.printable import sanitize_for_display
-from countersign.presentation.recoverability import format_deadline
-from countersign.presentation.request_view import RequestView, read_request
-from countersign.presentation.severity import is_routine, requires_typed_name, sort_by_severity
-from countersign.presentation.summary import list_flags, summarize_effect
+from countersign.presentation.recoverability import format_undo_deadline
+from countersign.presentation.request_view import RequestView, parse_change_request_view
+from countersign.presentation.severity import (
+    is_low_risk,
+    must_reviewer_type_target_name,
+    sort_by_severity,
+)
+from countersign.presentation.summary import list_warning_headlines, summarize_effect_of_change
 from countersign.presentation.text import Line
 from countersign.presentation.timeline import build_timeline
 from countersign.presentation.titles import format_title
@@ -75,7 +89,7 @@ class PageRenderer:
         self._pending: Sequence[RequestView] = ()
         self._by_severity: Sequence[RequestView] = ()
         self._inboxes: dict[str, _Inbox] = {}
-        self._templates = create_environment(host)
+        self._templates = create_jinja_environment(host)
 
     def render_template(self, template: str, status: int = 200, **parts: Any) -> Response:
         """Without `me`, the visitor is a stranger, who does not learn the cluster's name."""
@@ -84,50 +98,56 @@ class PageRenderer:
         page = self._templates.get_template(template)
         return HTMLResponse(page.render(may_read=may_read, cluster=cluster, **parts), status)
 
-    def find_batch(self, me: str, name: str, search: str) -> list[str]:
+    def find_requests_in_same_batch(self, viewer: str, request_name: str, search: str) -> list[str]:
         """The names in the batch that contains this request; only its own if there is none."""
-        batches = ([each.name for each in batch] for batch in self._get_inbox(me, search).batches)
-        return next((names for names in batches if name in names), [name])
+        batches = (
+            [each.name for each in batch] for batch in self._get_inbox(viewer, search).batches
+        )
+        return next((names for names in batches if request_name in names), [request_name])
 
-    def _get_inbox(self, me: str, search: str) -> _Inbox:
+    def _get_inbox(self, viewer: str, search: str) -> _Inbox:
         pending = self._cache.list_pending_requests()
         if pending is not self._pending:
             self._pending = pending
             oldest_first = sorted(pending, key=lambda each: each.expires_at)
             self._by_severity = sort_by_severity(oldest_first, self._clock.now())
             self._inboxes.clear()
-        if me not in self._inboxes:
-            self._inboxes[me] = _build_inbox(me, self._by_severity)
-        mine, batches, others = self._inboxes[me]
-        matching = (_search(batch, search) for batch in batches)
+        if viewer not in self._inboxes:
+            self._inboxes[viewer] = _build_inbox(viewer, self._by_severity)
+        mine, batches, others = self._inboxes[viewer]
+        matching = (_filter_requests_by_search(batch, search) for batch in batches)
         return _Inbox(
-            _search(mine, search), [each for each in matching if each[1:]], _search(others, search)
+            _filter_requests_by_search(mine, search),
+            [each for each in matching if each[1:]],
+            _filter_requests_by_search(others, search),
         )
 
-    def render_inbox(self, me: str, search: str = "") -> Response:
-        now, inbox = self._clock.now(), self._get_inbox(me, search)
+    def render_inbox(self, viewer: str, search: str = "") -> Response:
+        now, inbox = self._clock.now(), self._get_inbox(viewer, search)
         query = f"?{urlencode({'search': search})}" if search else ""
         return self.render_template(
             "inbox.html",
-            me=me,
+            me=viewer,
             search=search,
-            mine=_list_rows(inbox.mine, now),
-            others=_list_rows(inbox.others, now),
+            mine=_build_inbox_table_rows(inbox.mine, now),
+            others=_build_inbox_table_rows(inbox.others, now),
             batches=[
                 {"title": format_batch_title(batch), "address": f"/together/{batch[0].name}{query}"}
                 for batch in inbox.batches[:_MAX_ROWS]
             ],
         )
 
-    def render_review(self, me: str, documents: Sequence[JsonObject]) -> Response:
+    def render_change_request_page(
+        self, viewer: str, change_requests: Sequence[JsonObject]
+    ) -> Response:
         """One request, or a batch. Raises CountersignError if a statement is forged."""
-        now, requests = self._clock.now(), list(map(read_request, documents))
+        now, requests = self._clock.now(), list(map(parse_change_request_view, change_requests))
         first, outcomes = requests[0], {each.outcome for each in requests}
-        has_approved = all(me in each.approvers for each in requests)
-        is_eligible = bool(me) and all(each.is_eligible(me) for each in requests)
-        is_own = all(each.awaits_confirmation_by(me) for each in requests)
+        has_approved = all(viewer in each.approvers for each in requests)
+        is_eligible = bool(viewer) and all(each.is_eligible(viewer) for each in requests)
+        is_own = all(each.awaits_self_confirmation_by(viewer) for each in requests)
         can_sign = is_eligible and any(
-            not key.confirms for key in self._cache.list_valid_passkeys(now, me)
+            not key.confirms for key in self._cache.list_valid_passkeys(now, viewer)
         )
         verdicts = {
             ReviewerVerdict.REJECT: can_sign and outcomes & {Outcome.PENDING, Outcome.APPROVED},
@@ -138,23 +158,25 @@ class PageRenderer:
         parts: dict[str, Any]
         if requests[1:]:
             batch = describe_batch(requests, now)
-            routine = {each.name for each in requests if is_routine(each, now)}
+            routine = {each.name for each in requests if is_low_risk(each, now)}
             template = "batch.html"
             parts = {"title": batch.title, "batch": batch, "routine": routine}
         else:
-            template, parts = "request.html", self._describe_request(first, now)
+            template, parts = "request.html", self._build_request_template_values(first, now)
         return self.render_template(
             template,
             **parts,
-            me=me,
+            me=viewer,
             names=[each.name for each in requests],
-            names_to_type={each.name for each in requests if _asks_for_name(each, now)},
+            names_to_type={
+                each.name for each in requests if _must_reviewer_type_target_name(each, now)
+            },
             version=first.resource_version,
-            text=build_text_to_sign(documents),
+            text=build_text_to_sign(change_requests),
             challenges={
-                verdict.value: b64encode(build_verdict_challenge(documents, verdict)).decode(
-                    "ascii"
-                )
+                verdict.value: b64encode(
+                    build_webauthn_challenge_for_verdict(change_requests, verdict)
+                ).decode("ascii")
                 for verdict, is_offered in verdicts.items()
                 if is_offered
             },
@@ -164,19 +186,19 @@ class PageRenderer:
             is_pending=is_pending,
         )
 
-    def _describe_request(self, request: RequestView, now: datetime) -> dict[str, Any]:
+    def _build_request_template_values(self, request: RequestView, now: datetime) -> dict[str, Any]:
         others = self._cache.list_requests_by_user(request.requester.username, request.name)
         return {
             "title": format_title(request),
             "request": request,
-            "usage": label_usage(request),
-            "facts": list_key_facts(request, now),
-            "resources": list_resource_rows(request),
-            "details": list_details(request, (entry.state for entry in others), now),
+            "usage": format_in_use_label(request),
+            "facts": list_key_facts_for_reviewer(request, now),
+            "resources": list_deleted_resources_for_table(request),
+            "details": list_request_details(request, (entry.state for entry in others), now),
             "timeline": build_timeline(request, now),
         }
 
-    def build_request_states(self, me: str, names: Sequence[str]) -> JsonObject:
+    def build_request_states(self, viewer: str, names: Sequence[str]) -> JsonObject:
         """For each request that still exists: its resourceVersion, its message, and whether this
         reviewer can still approve it or reject it.
         """
@@ -184,59 +206,61 @@ class PageRenderer:
             entry.name: {
                 "version": entry.version,
                 "message": sanitize_for_display(entry.message),
-                "waits": entry.outcome == Outcome.PENDING and me not in entry.approvers,
+                "waits": entry.outcome == Outcome.PENDING and viewer not in entry.approvers,
                 "open": entry.outcome in (Outcome.PENDING, Outcome.APPROVED),
             }
-            for entry in filter(None, map(self._cache.get_summary, names))
+            for entry in filter(None, map(self._cache.get_change_request_summary, names))
         }
 
-    def render_history(self, me: str, wanted: EndedRequestsQuery) -> Response:
+    def render_history(self, viewer: str, query: EndedRequestsQuery) -> Response:
         found = self._cache.list_ended_requests(
-            RequestFilter(wanted.agent, wanted.person, wanted.namespace, wanted.day)
+            RequestFilter(query.agent, query.person, query.namespace, query.day)
         )
-        entries = list(islice(found, wanted.skip, wanted.skip + _MAX_ROWS + 1))
+        entries = list(islice(found, query.skip, query.skip + _MAX_ROWS + 1))
         return self.render_template(
             "history.html",
-            me=me,
+            me=viewer,
             entries=entries[:_MAX_ROWS],
-            wanted=wanted,
+            wanted=query,
             more=len(entries) > _MAX_ROWS,
             step=_MAX_ROWS,
-            deadline=partial(format_deadline, now=self._clock.now()),
+            deadline=partial(format_undo_deadline, now=self._clock.now()),
         )
 
 
-def _asks_for_name(request: RequestView, now: datetime) -> bool:
+def _must_reviewer_type_target_name(request: RequestView, now: datetime) -> bool:
     """One tap is easier than a typed command, so the web UI also asks for a namespace that only
     looks empty.
     """
-    return requires_typed_name(request, now) or may_hold_only_secrets(request)
+    return must_reviewer_type_target_name(request, now) or may_namespace_contain_only_secrets(
+        request
+    )
 
 
-def _build_inbox(me: str, by_severity: Sequence[RequestView]) -> _Inbox:
+def _build_inbox(viewer: str, requests_by_severity: Sequence[RequestView]) -> _Inbox:
     own: list[RequestView] = []
     mine: list[RequestView] = []
     others: list[RequestView] = []
-    for request in by_severity:
-        if request.awaits_confirmation_by(me):
+    for request in requests_by_severity:
+        if request.awaits_self_confirmation_by(viewer):
             own.append(request)
         else:
-            (mine if me and request.awaits_approval_by(me) else others).append(request)
+            (mine if viewer and request.awaits_approval_by(viewer) else others).append(request)
     batches = [*group_into_batches(own), *group_into_batches(mine)]
-    places = {request.name: place for place, request in enumerate(by_severity)}
+    places = {request.name: place for place, request in enumerate(requests_by_severity)}
     ordered = [sorted(batch, key=lambda each: places[each.name]) for batch in batches]
     return _Inbox([*own, *mine], ordered, others)
 
 
-def _list_rows(requests: Sequence[RequestView], now: datetime) -> dict[str, Any]:
+def _build_inbox_table_rows(requests: Sequence[RequestView], now: datetime) -> dict[str, Any]:
     rows = [
         _InboxRow(
             request,
             format_title(request),
-            label_usage(request),
-            list_flags(request, now),
-            summarize_effect(request, now),
-            quote_reason(request),
+            format_in_use_label(request),
+            list_warning_headlines(request, now),
+            summarize_effect_of_change(request, now),
+            quote_requester_reason(request),
             format_time_left(request, now),
         )
         for request in requests[:_MAX_ROWS]
@@ -244,13 +268,15 @@ def _list_rows(requests: Sequence[RequestView], now: datetime) -> dict[str, Any]
     return {"rows": rows, "total": len(requests)}
 
 
-def _search(requests: Sequence[RequestView], search: str) -> Sequence[RequestView]:
+def _filter_requests_by_search(
+    requests: Sequence[RequestView], search: str
+) -> Sequence[RequestView]:
     """Those that have each word of the search in their name, title, requester or reason."""
     words = search.casefold().split()
 
-    def matches(request: RequestView) -> bool:
+    def matches_search_words(request: RequestView) -> bool:
         fields = (request.name, format_title(request), format_requester(request), request.reason)
         text = " ".join((*fields, request.requester.username)).casefold()
         return all(word in text for word in words)
 
-    return list(filter(matches, requests)) if words else requests
+    return list(filter(matches_search_words, requests)) if words else requests

@@ -5,12 +5,14 @@ restored. If they were, the deletion begins only after a dry-run write to the hi
 from collections.abc import Iterable
 
 from countersign.api.retention import HISTORY_WRITABLE, NEVER_PROMISED
-from countersign.api.status import read_condition, read_progress
+from countersign.api.status import read_change_request_progress, read_condition
 from countersign.kube.document import JsonObject
 from countersign.operator.reports import Condition
 
 
-def build_history_conditions(status: JsonObject, write_error: str) -> tuple[Condition, ...]:
+def build_history_writable_conditions(
+    status: JsonObject, write_error: str
+) -> tuple[Condition, ...]:
     """Build the condition that says whether the history is writable for a change request. `status`
     is its status as last written.
 
@@ -21,7 +23,7 @@ def build_history_conditions(status: JsonObject, write_error: str) -> tuple[Cond
         message = "The history can be written again. Deleted objects are saved for undo."
         passed = Condition(HISTORY_WRITABLE, holds=True, reason="TrialPassed", message=message)
         return (passed,) if before.status else ()
-    if before.reason == NEVER_PROMISED or not read_progress(status).has_retention:
+    if before.reason == NEVER_PROMISED or not read_change_request_progress(status).has_retention:
         message = (
             f"The history cannot be written, so the deleted objects will be lost: {write_error}"
         )
@@ -30,5 +32,5 @@ def build_history_conditions(status: JsonObject, write_error: str) -> tuple[Cond
     return (Condition(HISTORY_WRITABLE, holds=False, reason="TrialFailed", message=message),)
 
 
-def was_restore_promised(conditions: Iterable[Condition]) -> bool:
+def were_reviewers_told_undo_is_possible(conditions: Iterable[Condition]) -> bool:
     return all(each.reason != NEVER_PROMISED for each in conditions)

@@ -21,7 +21,7 @@ from countersign.api.protected_kinds import (
     NAMESPACES,
     RUNNING_KINDS,
     SERVICES,
-    get_static_losses,
+    get_losses_known_without_counting,
 )
 from countersign.api.quantity import parse_quantity_bytes
 from countersign.api.status_types import Loss, LossKind, LossList
@@ -46,7 +46,7 @@ from countersign.kube.times import render_time
 from countersign.operator.change_request.labels import (
     LabelHistory,
     describe_label_changes,
-    select_labels,
+    select_labels_to_show_reviewers,
 )
 from countersign.operator.change_request.usage import (
     NamespaceUsage,
@@ -85,7 +85,8 @@ _WORKLOAD_KINDS: Final = {
 _VALID_NAME: Final = re.compile(r"[a-z0-9][-.a-z0-9]{0,252}")
 _MAX_LISTED_SECRETS: Final = 8
 _MAX_OBJECT_NAMES: Final = 5
-_MAX_LISTED_LOSSES: Final = 10  # at most this many PVCs, and as many load balancers
+# the status lists at most this many PVCs, and as many load balancers
+_MAX_LISTED_LOSSES: Final = 10
 _TIMEOUT_SECONDS: Final = 10.0
 
 _Loss = tuple[float, Loss, str]
@@ -119,12 +120,12 @@ class ImpactAnalyzer:
         )
         return {kind: count for kind, count in zip(_COUNTED_KINDS, counts, strict=True) if count}
 
-    async def describe_losses(self, target: Target) -> LossList:
+    async def describe_permanent_data_losses(self, target: Target) -> LossList:
         """Describe the data that would be permanently lost, by name and size.
 
         The largest comes first, so that an agent cannot hide a volume behind many new PVCs.
         """
-        fixed = get_static_losses(target)
+        fixed = get_losses_known_without_counting(target)
         if fixed is not None:
             live = (
                 await self._live.read_target(target, timeout=_TIMEOUT_SECONDS)
@@ -135,22 +136,26 @@ class ImpactAnalyzer:
                 return LossList()
             return LossList(
                 (
-                    await self._describe_with_reclaim_policy(
-                        (_build_pvc_loss if target.namespace else _build_volume_loss)(live)
+                    await self._describe_loss_with_reclaim_policy(
+                        (
+                            _describe_pvc_as_data_loss
+                            if target.namespace
+                            else _describe_volume_as_data_loss
+                        )(live)
                     ),
                 )
             )
         if target.kind == NAMESPACES:
             path = f"/api/v1/namespaces/{target.name}"
-            claims, more_claims = await self._describe_largest_losses(
-                f"{path}/persistentvolumeclaims", _build_pvc_loss
+            claims, more_claims = await self._describe_largest_data_losses(
+                f"{path}/persistentvolumeclaims", _describe_pvc_as_data_loss
             )
-            balancers, more_balancers = await self._describe_largest_losses(
-                f"{path}/services", _build_load_balancer_loss
+            balancers, more_balancers = await self._describe_largest_data_losses(
+                f"{path}/services", _describe_load_balancer_as_loss
             )
             return LossList((*claims, *balancers), more_claims, more_balancers)
         if target.kind == SERVICES:
-            balancer = _build_load_balancer_loss(
+            balancer = _describe_load_balancer_as_loss(
                 await self._live.read_target(target, timeout=_TIMEOUT_SECONDS) or {}
             )
             return LossList((balancer[1],) if balancer else ())
@@ -163,14 +168,16 @@ class ImpactAnalyzer:
             if not target.namespace
             else (f"{target.namespace}/{claim}" for claim in deleted_claims)
         )
-        claims, more_claims = await self._describe_largest_losses(
+        claims, more_claims = await self._describe_largest_data_losses(
             f"{path}/persistentvolumeclaims",
-            lambda claim: _build_pvc_loss(claim) if get_namespaced_name(claim) in named else None,
+            lambda claim: (
+                _describe_pvc_as_data_loss(claim) if get_namespaced_name(claim) in named else None
+            ),
         )
         return LossList(claims, more_claims)
 
     async def build_review_status(
-        self, request: ChangeRequest, snapshot: Snapshot, now: datetime
+        self, request: ChangeRequest, cluster_state: Snapshot, now: datetime
     ) -> JsonObject:
         """Build `status.review` of a change request.
 
@@ -178,9 +185,9 @@ class ImpactAnalyzer:
         """
         target = request.target
         environments = [
-            snapshot.environments[name]
+            cluster_state.environments[name]
             for name in request.environments
-            if name in snapshot.environments
+            if name in cluster_state.environments
         ]
         found: Json = {"at": render_time(now)}
         if target.kind in CONFIG_KINDS:
@@ -188,33 +195,35 @@ class ImpactAnalyzer:
         found["protectedFromPeople"] = any(
             each.protect_from is not ProtectFrom.AGENTS for each in environments
         )
-        live = await self._read_object(target)
+        live = await self._read_target_object(target)
         if live is not None and target.uid and get_uid(live) != target.uid:
             live = None
-        found |= await self._read_labels(target, live)
+        found |= await self._read_target_and_namespace_labels(target, live)
         if live is None or not (request.operation == "DELETE" or request.is_scale_to_zero):
             return found
         found |= _read_creation_details(target, live)
         try:
             namespace_usage = await self._read_workloads_and_routes(
-                _get_usage_namespace(target, live)
+                _get_namespace_of_pods_using_target(target, live)
             )
-            usage = await self._determine_usage(target, live, namespace_usage)
+            usage = await self._determine_if_target_is_in_use(target, live, namespace_usage)
             if target.kind == NAMESPACES:
                 used = {name for each in namespace_usage.workloads for name in each.secrets}
                 found["secrets"] = sorted(filter(_VALID_NAME.fullmatch, used))[:_MAX_LISTED_SECRETS]
-                found["objectNames"] = await self._read_object_names(target.name, namespace_usage)
+                found["objectNames"] = await self._list_object_names_in_namespace(
+                    target.name, namespace_usage
+                )
         except CountersignError as error:
             _log.warning("reading whether %s is in use failed: %s", target.name, error)
             return found
         return {**found, "use": usage.use.value, "inUse": usage.description}
 
-    async def _read_object(self, target: Target) -> JsonObject | None:
+    async def _read_target_object(self, target: Target) -> JsonObject | None:
         """For access to an object, such as `pods/exec`, the object. None if it cannot be read."""
         whole = replace(target, resource=target.resource.partition("/")[0])
         if (
-            target.is_access and whole.resource not in _WORKLOAD_KINDS
-        ):  # the operator has no permission
+            target.is_service_account_access and whole.resource not in _WORKLOAD_KINDS
+        ):  # the operator lacks permission to read this kind
             return None
         try:
             return await self._live.read_target(whole, timeout=_TIMEOUT_SECONDS)
@@ -222,26 +231,32 @@ class ImpactAnalyzer:
             _log.warning("reading %s failed: %s", target.name, error)
             return None
 
-    async def _read_labels(self, target: Target, live: JsonObject | None) -> Json:
+    async def _read_target_and_namespace_labels(
+        self, target: Target, live_object: JsonObject | None
+    ) -> Json:
         """The labels of the target and its namespace, and what agents have changed in them."""
-        name = _get_usage_namespace(target, live or {})
+        name = _get_namespace_of_pods_using_target(target, live_object or {})
         namespace = (
-            await self._read_object(Target("", "v1", "namespaces", name))
+            await self._read_target_object(Target("", "v1", "namespaces", name))
             if target.kind != NAMESPACES and _VALID_NAME.fullmatch(name)
             else None
         )
         found: Json = {}
-        if live is not None:
-            found["labels"] = select_labels(live)
-            if agent := get_string(live, "metadata", "labels", LABEL_AGENT):
+        if live_object is not None:
+            found["labels"] = select_labels_to_show_reviewers(live_object)
+            if agent := get_string(live_object, "metadata", "labels", LABEL_AGENT):
                 found["modifiedBy"] = agent
         if namespace is not None:
-            found["namespaceLabels"] = select_labels(namespace)
+            found["namespaceLabels"] = select_labels_to_show_reviewers(namespace)
         if self._label_history is None:
             return found
-        # The history files a PersistentVolume under no namespace.
+        # Group the UIDs by namespace for the history lookup. The history stores a PersistentVolume
+        # under the empty namespace.
         homes: dict[str, list[str]] = {}
-        for home, each in ((_get_usage_namespace(target, {}), live), (name, namespace)):
+        for home, each in (
+            (_get_namespace_of_pods_using_target(target, {}), live_object),
+            (name, namespace),
+        ):
             if each is not None:
                 homes.setdefault(home, []).append(get_uid(each))
         try:
@@ -253,15 +268,17 @@ class ImpactAnalyzer:
         except CountersignError as error:
             _log.warning("reading the label history of %s failed: %s", target.name, error)
             return found
-        return {**found, "labelChanges": describe_label_changes(writes, live, namespace)}
+        return {**found, "labelChanges": describe_label_changes(writes, live_object, namespace)}
 
-    async def _read_object_names(self, namespace: str, around: NamespaceUsage) -> Json:
+    async def _list_object_names_in_namespace(
+        self, namespace: str, namespace_usage: NamespaceUsage
+    ) -> Json:
         names = {
-            resource: [each.name for each in around.workloads if each.kind == kind]
+            resource: [each.name for each in namespace_usage.workloads if each.kind == kind]
             for resource, kind in _WORKLOAD_KINDS.items()
         }
-        names["services"] = [each.name for each in around.services]
-        names["ingresses"] = [each.name for each in around.ingresses]
+        names["services"] = [each.name for each in namespace_usage.services]
+        names["ingresses"] = [each.name for each in namespace_usage.ingresses]
         for resource in ("configmaps", "jobs"):
             page = await self._api.get(
                 f"{_COUNTED_KINDS[resource]}/namespaces/{namespace}/{resource}",
@@ -271,8 +288,8 @@ class ImpactAnalyzer:
             names[resource] = [get_name(each) for each in get_list(page, "items")]
         return {resource: found[:_MAX_OBJECT_NAMES] for resource, found in names.items() if found}
 
-    async def _determine_usage(
-        self, target: Target, live: JsonObject, namespace_usage: NamespaceUsage
+    async def _determine_if_target_is_in_use(
+        self, target: Target, live_object: JsonObject, namespace_usage: NamespaceUsage
     ) -> TargetUsage:
         match target.group, target.resource:
             case "", "namespaces":
@@ -280,14 +297,16 @@ class ImpactAnalyzer:
             case "", "persistentvolumeclaims":
                 usage = namespace_usage.get_pvc_usage([target.name])
             case "", "persistentvolumes":
-                is_bound = get_string(live, "status", "phase") == "Bound"
+                is_bound = get_string(live_object, "status", "phase") == "Bound"
                 usage = (
-                    namespace_usage.get_pvc_usage([get_string(live, "spec", "claimRef", "name")])
+                    namespace_usage.get_pvc_usage(
+                        [get_string(live_object, "spec", "claimRef", "name")]
+                    )
                     if is_bound
                     else TargetUsage(UsageState.UNUSED, "not bound to a PersistentVolumeClaim")
                 )
             case "", "services":
-                usage = namespace_usage.get_service_usage(summarize_service_or_ingress(live))
+                usage = namespace_usage.get_service_usage(summarize_service_or_ingress(live_object))
             case "", "secrets":
                 usage = namespace_usage.get_secret_usage(target.name)
             case "apps", "deployments" | "statefulsets" | "daemonsets":
@@ -295,9 +314,9 @@ class ImpactAnalyzer:
                     _WORKLOAD_KINDS[target.resource], target.name
                 )
             case "batch", "cronjobs":
-                usage = get_cron_job_usage(live)
+                usage = get_cron_job_usage(live_object)
             case _ if target.kind in RUNNING_KINDS:
-                usage = get_route_usage(live)
+                usage = get_route_usage(live_object)
             case _:  # for third-party kinds, we can only check whether their PVCs are mounted
                 deleted_claims = (
                     (await self._live.count_losses(target, timeout=_TIMEOUT_SECONDS)).claims
@@ -343,8 +362,8 @@ class ImpactAnalyzer:
         remaining = get_mapping(page, "metadata").get("remainingItemCount")
         return len(get_list(page, "items")) + (remaining if isinstance(remaining, int) else 0)
 
-    async def _describe_largest_losses(
-        self, path: str, to_loss: Callable[[JsonObject], _Loss | None]
+    async def _describe_largest_data_losses(
+        self, collection_path: str, build_loss: Callable[[JsonObject], _Loss | None]
     ) -> tuple[tuple[Loss, ...], int]:
         """The largest losses of one kind, and how many more there are.
 
@@ -352,19 +371,19 @@ class ImpactAnalyzer:
         """
         largest: list[_Loss] = []
         count = 0
-        async for part in self._api.list_pages(path):
-            found = [each for each in map(to_loss, part.objects) if each is not None]
+        async for part in self._api.list_pages(collection_path):
+            found = [each for each in map(build_loss, part.objects) if each is not None]
             count += len(found)
             largest = sorted([*largest, *found], key=lambda each: (-each[0], each[1]))[
                 :_MAX_LISTED_LOSSES
             ]
         return tuple(
-            await asyncio.gather(*map(self._describe_with_reclaim_policy, largest))
+            await asyncio.gather(*map(self._describe_loss_with_reclaim_policy, largest))
         ), count - len(largest)
 
-    async def _describe_with_reclaim_policy(self, entry: _Loss) -> Loss:
+    async def _describe_loss_with_reclaim_policy(self, sized_loss: _Loss) -> Loss:
         """The loss says that the disk stays only if the volume can be read."""
-        _, loss, volume = entry
+        _, loss, volume = sized_loss
         if not volume:
             return loss
         try:
@@ -373,27 +392,27 @@ class ImpactAnalyzer:
             )
         except CannotDecideError:
             return loss
-        return loss._replace(is_disk_retained=_is_retained(found or {}))
+        return loss._replace(is_disk_retained=_has_retain_reclaim_policy(found or {}))
 
 
-def _get_usage_namespace(target: Target, live: JsonObject) -> str:
+def _get_namespace_of_pods_using_target(target: Target, live_object: JsonObject) -> str:
     """The namespace whose pods could use the target; "" if there is none."""
     return (
         target.name
         if target.kind == NAMESPACES
-        else target.namespace or get_string(live, "spec", "claimRef", "namespace")
+        else target.namespace or get_string(live_object, "spec", "claimRef", "namespace")
     )
 
 
-def _read_creation_details(target: Target, live: JsonObject) -> Json:
+def _read_creation_details(target: Target, live_object: JsonObject) -> Json:
     """Read when and by whom the target was created.
 
     The creator annotation is only trusted for kinds on which the API server enforces it
     (policies/metadata.py).
     """
     labels, annotations = (
-        get_string_map(live, "metadata", "labels"),
-        get_string_map(live, "metadata", "annotations"),
+        get_string_map(live_object, "metadata", "labels"),
+        get_string_map(live_object, "metadata", "annotations"),
     )
     creator = (
         annotations.get(ANNOTATION_CREATED_BY, "")
@@ -403,23 +422,23 @@ def _read_creation_details(target: Target, live: JsonObject) -> Json:
         else ""
     )
     made = {
-        "madeAt": get_string(live, "metadata", "creationTimestamp"),
+        "madeAt": get_string(live_object, "metadata", "creationTimestamp"),
         "madeBy": creator.removeprefix(PERSON_PREFIX),
     }
     return {field: value for field, value in made.items() if value}
 
 
-def _build_pvc_loss(claim: JsonObject) -> _Loss:
+def _describe_pvc_as_data_loss(pvc: JsonObject) -> _Loss:
     """Describe a PVC as a loss. An unbound PVC has no size and no data."""
-    size = get_string(claim, "status", "capacity", "storage")
+    size = get_string(pvc, "status", "capacity", "storage")
     return (
         parse_quantity_bytes(size),
-        Loss(LossKind.CLAIM, get_namespaced_name(claim), size),
-        get_string(claim, "spec", "volumeName") if size else "",
+        Loss(LossKind.CLAIM, get_namespaced_name(pvc), size),
+        get_string(pvc, "spec", "volumeName") if size else "",
     )
 
 
-def _build_volume_loss(volume: JsonObject) -> _Loss:
+def _describe_volume_as_data_loss(volume: JsonObject) -> _Loss:
     size, claim = (
         get_string(volume, "spec", "capacity", "storage"),
         get_mapping(volume, "spec", "claimRef"),
@@ -429,16 +448,22 @@ def _build_volume_loss(volume: JsonObject) -> _Loss:
     known = re.fullmatch(r"[-a-z0-9]{1,63}/[-.a-z0-9]{1,253}", user)
     return (
         parse_quantity_bytes(size),
-        Loss(LossKind.VOLUME, get_name(volume), size, user if known else "", _is_retained(volume)),
+        Loss(
+            LossKind.VOLUME,
+            get_name(volume),
+            size,
+            user if known else "",
+            _has_retain_reclaim_policy(volume),
+        ),
         "",
     )
 
 
-def _is_retained(volume: JsonObject) -> bool:
+def _has_retain_reclaim_policy(volume: JsonObject) -> bool:
     return get_string(volume, "spec", "persistentVolumeReclaimPolicy") == "Retain"
 
 
-def _build_load_balancer_loss(service: JsonObject) -> _Loss | None:
+def _describe_load_balancer_as_loss(service: JsonObject) -> _Loss | None:
     if get_string(service, "spec", "type") != "LoadBalancer":
         return None
     addresses = [

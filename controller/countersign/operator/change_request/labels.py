@@ -31,7 +31,7 @@ class LabelHistory(Protocol):
         """
 
 
-def select_labels(document: JsonObject) -> dict[str, str]:
+def select_labels_to_show_reviewers(document: JsonObject) -> dict[str, str]:
     """Production labels come first, so that an agent cannot hide one behind many others."""
     labels = select_user_labels(get_string_map(document, "metadata", "labels"))
     ordered = sorted(labels.items(), key=lambda label: (not is_production_label(*label), label))
@@ -39,7 +39,7 @@ def select_labels(document: JsonObject) -> dict[str, str]:
 
 
 def describe_label_changes(
-    writes: Iterable[LabelWrite], target: JsonObject | None, namespace: JsonObject | None
+    label_writes: Iterable[LabelWrite], target: JsonObject | None, namespace: JsonObject | None
 ) -> list[Json]:
     """The field `labelChanges`: labels that differ from what they were before an agent's update.
 
@@ -49,7 +49,7 @@ def describe_label_changes(
     live: Mapping[str, JsonObject] = {get_uid(each): each for each in (target, namespace) if each}
     changes: dict[tuple[str, str], tuple[int, Json]] = {}
     seen: set[tuple[str, str]] = set()
-    for write in writes:
+    for write in label_writes:
         new = get_string_map(live[write.uid], "metadata", "labels").get(write.key)
         was_production = write.old is not None and is_production_label(write.key, write.old)
         is_first = (write.uid, write.key) not in seen

@@ -19,18 +19,18 @@ from countersign.api.outcomes import Outcome, ReviewerVerdict
 from countersign.api.protected_kinds import NAMESPACES
 from countersign.api.retention import Retention
 from countersign.api.status import (
-    copy_impact,
+    build_loss_status_fields,
+    build_retention_status_fields,
+    copy_deletion_impact_fields,
+    read_change_request_progress,
     read_conditions,
-    read_progress,
-    read_retention,
-    write_losses,
-    write_retention,
+    read_retention_from_status,
 )
 from countersign.api.status_types import Cause
 from countersign.api.types import Approval, ChangeRequest, Registration
 from countersign.cache.views import LiveReader
 from countersign.decision.open_requests import (
-    explain_approval_not_needed,
+    explain_why_approval_is_no_longer_needed,
     find_current_environments,
 )
 from countersign.decision.quorum import RequestState, evaluate_change_request
@@ -40,8 +40,8 @@ from countersign.kube.api import Api, Clock, NotFoundError
 from countersign.kube.document import JsonObject, get_name, get_uid
 from countersign.kube.errors import CannotDecideError, CountersignError
 from countersign.operator.change_request.history_condition import (
-    build_history_conditions,
-    was_restore_promised,
+    build_history_writable_conditions,
+    were_reviewers_told_undo_is_possible,
 )
 from countersign.operator.change_request.impact import ImpactAnalyzer
 from countersign.operator.change_request.retainer import DataRetainer
@@ -49,13 +49,13 @@ from countersign.operator.change_request.status import (
     NOT_NEEDED,
     RequestOutcome,
     TargetObservation,
-    build_approval_reports,
+    build_approval_status_updates,
+    build_change_request_status_update,
     build_outcome_event,
-    build_request_report,
-    determine_outcome,
+    check_if_target_changed_or_deleted,
+    determine_change_request_outcome,
     join_names_with_and,
     list_approvers,
-    observe_target,
 )
 from countersign.operator.events import ApiEventRecorder
 from countersign.operator.status import StatusWriter
@@ -71,13 +71,14 @@ _POLL_INTERVAL: Final = timedelta(seconds=15)
 
 _POLL_INTERVAL_APPROVED: Final = timedelta(seconds=1)
 
-# The request is approved, but the history does not cover it yet. The status never shows this state:
-# it lasts two seconds, and the reviewer waits for the outcome.
+# The outcome of an approved change request whose deletion the history webhook is not yet configured
+# to record. It is never written to the status: it lasts two seconds, and the reviewer is waiting
+# for the final outcome.
 _PREPARING: Final = RequestOutcome(Outcome.PENDING, "")
 
 _LIVE_TIMEOUT: Final = 5.0
 
-# the most seconds for one call, so that the other reconcilers get their turn
+# the time limit in seconds for one reconcile, so that the other reconcilers can run
 _TIME_BUDGET: Final = 1.0
 
 # Even an unchanged request is reconciled this often, since a reviewer's key may expire.
@@ -129,21 +130,22 @@ class ChangeRequestReconciler:
         self._retention = retainer
         self._event_recorder = event_recorder
         self._cleanup = cleanup
-        # By change request: when its target was last read, and whether the read succeeded.
+        # For each change request: when its target was last read, and whether the read succeeded.
         self._last_live_read: dict[str, tuple[datetime, bool]] = {}
-        # By change request: after a failure, the earliest time to compute the impact again.
+        # For each change request: the earliest time to retry computing what it would delete, after
+        # that has failed.
         self._impact_retry_at: dict[str, datetime] = {}
         # Digests of our custom resources and namespaces, and when each was last seen, to recognise
         # executed changes.
         self._observed_digests: dict[str, datetime] = {}
-        # By the UID of each of our custom resources: the digests `old` that an update and a
-        # deletion of it would have now.
+        # For each of our custom resources, by UID: its two current digests, as a change request to
+        # update it and one to delete it would record them.
         self._current_digests: dict[str, tuple[str, str]] = {}
         self._requeues: dict[str, _Requeue] = {}
-        # The open deletion requests that the history should record, and whether their status says
+        # For each open deletion request that the history should record: whether its status says
         # that the history is writable.
         self._reported_writable: dict[str, bool] = {}
-        # each change of one of our custom resources creates a new snapshot
+        # the cluster state last seen; it is replaced whenever one of our custom resources changes
         self._last_snapshot: Snapshot | None = None
         # Namespaces with an open request for an update, each with the digest that it will have
         # after that update.
@@ -181,7 +183,7 @@ class ChangeRequestReconciler:
         else:
             self._recent_namespace_events.append((written, now))
 
-    async def reconcile(self, snapshot: Snapshot) -> datetime | None:
+    async def reconcile(self, cluster_state: Snapshot) -> datetime | None:
         """Reconcile the change requests whose state may have changed, for at most one second.
 
         Return when to run again. A failing request does not stop the others; the last error is
@@ -192,7 +194,7 @@ class ChangeRequestReconciler:
         oldest = min(
             (
                 request.meta.created
-                for request in snapshot.requests.values()
+                for request in cluster_state.requests.values()
                 if request.meta.created
             ),
             default=now,
@@ -202,41 +204,41 @@ class ChangeRequestReconciler:
         }
         self._requested_namespace_updates = {
             (request.target.name, request.change.new)
-            for request in snapshot.requests.values()
+            for request in cluster_state.requests.values()
             if request.operation == "UPDATE" and request.target.kind == NAMESPACES
         }
         for (name, digest), seen in self._recent_namespace_events:
             if (name, digest) in self._requested_namespace_updates:
                 self._observed_digests[digest] = max(seen, self._observed_digests.get(digest, seen))
-        if self._last_snapshot is not snapshot:
-            self._last_snapshot, self._requeues = snapshot, {}
-        await self._requeue_if_history_health_changed(snapshot)
+        if self._last_snapshot is not cluster_state:
+            self._last_snapshot, self._requeues = cluster_state, {}
+        await self._requeue_if_history_health_changed(cluster_state)
         began = self._clock.monotonic()
-        for request, inputs in await self._list_due_requests(snapshot, now):
+        for request, inputs in await self._list_requests_due_for_reconcile(cluster_state, now):
             name = request.meta.name
             if self._clock.monotonic() - began > _TIME_BUDGET:
                 return now
             try:
                 self._requeues[name] = _Requeue(
-                    inputs, await self._reconcile_request(request, snapshot, now)
+                    inputs, await self._reconcile_request(request, cluster_state, now)
                 )
             except CountersignError as error:
                 _log.warning("the change request %s: %s", name, error)
                 self._requeues[name] = _Requeue(inputs, now + _POLL_INTERVAL_APPROVED)
                 failed = error
         self._requeues = {
-            name: rest for name, rest in self._requeues.items() if name in snapshot.requests
+            name: rest for name, rest in self._requeues.items() if name in cluster_state.requests
         }
         if failed is not None:
             raise failed
         return min((rest.until for rest in self._requeues.values()), default=None)
 
-    async def _requeue_if_history_health_changed(self, snapshot: Snapshot) -> None:
+    async def _requeue_if_history_health_changed(self, cluster_state: Snapshot) -> None:
         """Requeue each request whose status is out of date about whether the history is writable."""
         self._reported_writable = {
             name: was_writable
             for name, was_writable in self._reported_writable.items()
-            if name in snapshot.requests
+            if name in cluster_state.requests
         }
         if self._reported_writable:
             is_writable = not await self._retention.get_history_write_error()
@@ -244,8 +246,8 @@ class ChangeRequestReconciler:
                 if reported != is_writable:
                     self._requeues.pop(name, None)
 
-    async def _list_due_requests(
-        self, snapshot: Snapshot, now: datetime
+    async def _list_requests_due_for_reconcile(
+        self, cluster_state: Snapshot, now: datetime
     ) -> Sequence[tuple[ChangeRequest, tuple[object, ...]]]:
         """The requests to reconcile, each with the inputs that its state depends on.
 
@@ -253,12 +255,12 @@ class ChangeRequestReconciler:
         restart. Then come the requests that have waited longest.
         """
         changed_requests, waiting = [], []
-        for place, request in enumerate(reversed(tuple(snapshot.requests.values()))):
+        for place, request in enumerate(reversed(tuple(cluster_state.requests.values()))):
             if place % _YIELD_EVERY == 0:
                 await asyncio.sleep(0)
             rest, inputs = (
                 self._requeues.get(request.meta.name),
-                _collect_request_inputs(request, snapshot),
+                _collect_inputs_of_request_state(request, cluster_state),
             )
             if rest is None or rest.inputs != inputs:
                 changed_requests.append((request, inputs))
@@ -270,76 +272,80 @@ class ChangeRequestReconciler:
         ]
 
     async def _reconcile_request(
-        self, request: ChangeRequest, snapshot: Snapshot, now: datetime
+        self, request: ChangeRequest, cluster_state: Snapshot, now: datetime
     ) -> datetime:
         """Reconcile one change request. Return when to reconcile it again if nothing changes."""
         before = self._statuses.get_cached_status(
             "changerequests", request.meta.name, request.meta.uid
         )
-        progress = read_progress(before)
+        progress = read_change_request_progress(before)
         outcome = progress.outcome
         may_wait_again = now < request.expires_at and any(
             each.reason == NOT_NEEDED for each in read_conditions(before).values()
         )
         if outcome in _FINAL_OUTCOMES and not may_wait_again:
             return (
-                await self._delete_request_if_due(request, snapshot, now) or now + _RESYNC_INTERVAL
+                await self._delete_request_if_due(request, cluster_state, now)
+                or now + _RESYNC_INTERVAL
             )
-        why_not = self._explain_if_approval_not_needed(request, snapshot, now)
+        why_not = self._explain_if_approval_not_needed(request, cluster_state, now)
         if may_wait_again and why_not:
             return min(request.expires_at, now + _RESYNC_INTERVAL)
         state = evaluate_change_request(
-            request, snapshot, now, environments=find_current_environments(request, snapshot)
+            request,
+            cluster_state,
+            now,
+            environments=find_current_environments(request, cluster_state),
         )
-        seen = await self._check_if_executed(request, state, snapshot, now)
-        end = determine_outcome(
-            state, seen, request, list_approvers(request, state, snapshot), why_not
+        seen = await self._check_if_change_was_executed(request, state, cluster_state, now)
+        end = determine_change_request_outcome(
+            state, seen, request, list_approvers(request, state, cluster_state), why_not
         )
-        for report in build_approval_reports(request, state, snapshot):
+        for report in build_approval_status_updates(request, state, cluster_state):
             await self._statuses.write_status(report)
         impact = (
-            copy_impact(before)
+            copy_deletion_impact_fields(before)
             if progress.has_losses
-            else await self._compute_impact_fields(request, snapshot, now)
+            else await self._compute_impact_status_fields(request, cluster_state, now)
         )
-        counted = read_progress(impact)
+        counted = read_change_request_progress(impact)
         needs_store = (
             counted.has_retention
             and end.outcome not in _FINAL_OUTCOMES
-            and self._retention.needs_history(request, snapshot)
+            and self._retention.should_history_record_deletion(request, cluster_state)
         )
         fault = await self._retention.get_history_write_error() if needs_store else ""
-        conditions = build_history_conditions(before, fault) if needs_store else ()
+        conditions = build_history_writable_conditions(before, fault) if needs_store else ()
         if needs_store:
             self._reported_writable[request.meta.name] = not fault
         else:
             self._reported_writable.pop(request.meta.name, None)
         if request.operation == "DELETE" and end.outcome is not Outcome.PENDING:
-            end, impact = await self._retain_before_approval(
+            end, impact = await self._retain_data_before_marking_approved(
                 request,
                 state,
                 end,
                 impact,
-                snapshot,
+                cluster_state,
                 was_approved=outcome == Outcome.APPROVED,
-                is_promised=was_restore_promised(conditions),
+                is_promised=were_reviewers_told_undo_is_possible(conditions),
             )
         if needs_store:
-            retention = self._retention.adjust_for_history_health(
+            retention = self._retention.adjust_retention_for_history_health(
                 request,
-                snapshot,
-                read_retention(impact),
-                writable=not fault,
+                cluster_state,
+                read_retention_from_status(impact),
+                is_history_writable=not fault,
             )
-            impact = {**impact, **write_retention(retention)}
+            impact = {**impact, **build_retention_status_fields(retention)}
         if end is _PREPARING:
             return now + _POLL_INTERVAL_APPROVED / 4
         if not progress.has_review and counted.has_losses and end.outcome not in _FINAL_OUTCOMES:
             impact = {
                 **impact,
-                "review": await self._impact.build_review_status(request, snapshot, now),
+                "review": await self._impact.build_review_status(request, cluster_state, now),
             }
-        report = build_request_report(request, state, end, impact)
+        report = build_change_request_status_update(request, state, end, impact)
         report = replace(report, conditions=(*report.conditions, *conditions))
         if await self._statuses.write_status(report) and outcome != end.outcome:
             await self._event_recorder.record_event(build_outcome_event(request, end))
@@ -358,7 +364,7 @@ class ChangeRequestReconciler:
         return min(state.tally.usable_until or request.expires_at, now + recheck_interval)
 
     def _explain_if_approval_not_needed(
-        self, request: ChangeRequest, snapshot: Snapshot, now: datetime
+        self, request: ChangeRequest, cluster_state: Snapshot, now: datetime
     ) -> str:
         """Why the request no longer needs approval, or "". Always "" for a new request, since our
         cache may be older than the request.
@@ -369,15 +375,15 @@ class ChangeRequestReconciler:
             request.target.uid, (request.change.old,)
         ):
             return f"{request.target.name} has changed since the request, so running the command again creates a new change request"
-        return explain_approval_not_needed(request, snapshot)
+        return explain_why_approval_is_no_longer_needed(request, cluster_state)
 
-    async def _retain_before_approval(
+    async def _retain_data_before_marking_approved(
         self,
         request: ChangeRequest,
-        state: RequestState,
-        end: RequestOutcome,
+        request_state: RequestState,
+        request_outcome: RequestOutcome,
         impact: JsonObject,
-        snapshot: Snapshot,
+        cluster_state: Snapshot,
         *,
         was_approved: bool,
         is_promised: bool,
@@ -386,43 +392,49 @@ class ChangeRequestReconciler:
 
         Until then, the webhook denies the deletion.
         """
-        retention, usable_until = read_retention(impact), state.tally.usable_until
-        if end.outcome is Outcome.APPROVED and usable_until is not None:
-            signed = list_approvers(request, state, snapshot)
+        retention, usable_until = (
+            read_retention_from_status(impact),
+            request_state.tally.usable_until,
+        )
+        if request_outcome.outcome is Outcome.APPROVED and usable_until is not None:
+            signed = list_approvers(request, request_state, cluster_state)
             try:
-                retention = await self._retention.retain_data(
-                    request, signed, usable_until, snapshot, retention, is_promised=is_promised
+                retention = await self._retention.retain_data_of_approved_deletion(
+                    request, signed, usable_until, cluster_state, retention, is_promised=is_promised
                 )
                 if not was_approved and not self._retention.is_ready_for_deletion(
-                    request, snapshot
+                    request, cluster_state
                 ):
-                    end = _PREPARING
+                    request_outcome = _PREPARING
             except CountersignError as error:
                 _log.warning("keeping the data of %s failed: %s", request.target.name, error)
                 if not was_approved:
-                    end = RequestOutcome(
+                    request_outcome = RequestOutcome(
                         Outcome.PENDING,
                         sentences.render_retention_failure(join_names_with_and(signed), str(error)),
                         cause=Cause.RETENTION_FAILED,
                     )
         elif self._retention.is_data_retained(request):
-            # leave `status.kept` as it is: if the deletion never happened, it is cleared when the
-            # data is released
+            # Leave `status.kept` (what can be restored) as it is. If the deletion never happened,
+            # it is cleared when the retention ends.
             pass
-        elif end.outcome in (Outcome.REJECTED, Outcome.EXPIRED):
+        elif request_outcome.outcome in (Outcome.REJECTED, Outcome.EXPIRED):
             retention = Retention()  # the deletion never happened
         elif not was_approved:  # the deletion happened before the operator could retain any volume
             retention = Retention(
                 lost=retention.lost,
                 covers_all_objects=retention.covers_all_objects and not retention.objects,
             )
-        is_written = retention != Retention() or read_progress(impact).has_retention
-        return end, {**impact, **(write_retention(retention) if is_written else {})}
+        is_written = retention != Retention() or read_change_request_progress(impact).has_retention
+        return request_outcome, {
+            **impact,
+            **(build_retention_status_fields(retention) if is_written else {}),
+        }
 
-    async def _compute_impact_fields(
-        self, request: ChangeRequest, snapshot: Snapshot, now: datetime
+    async def _compute_impact_status_fields(
+        self, request: ChangeRequest, cluster_state: Snapshot, now: datetime
     ) -> JsonObject:
-        """The fields of the status that `copy_impact` names, which are computed once.
+        """The fields of the status that `copy_deletion_impact_fields` names, which are computed once.
 
         Empty if the cluster cannot be read now: then try again later.
         """
@@ -432,8 +444,8 @@ class ChangeRequestReconciler:
             return {}
         try:
             impact = await self._impact.count_contained_objects(request.target)
-            losses = await self._impact.describe_losses(request.target)
-            retention = await self._retention.plan_retention(request, snapshot, losses)
+            losses = await self._impact.describe_permanent_data_losses(request.target)
+            retention = await self._retention.plan_data_retention(request, cluster_state, losses)
         except CountersignError as error:
             self._impact_retry_at[request.meta.name] = now + _POLL_INTERVAL
             _log.warning(
@@ -442,10 +454,18 @@ class ChangeRequestReconciler:
                 error,
             )
             return {}
-        return {"impact": dict(impact), **write_losses(losses), **write_retention(retention)}
+        return {
+            "impact": dict(impact),
+            **build_loss_status_fields(losses),
+            **build_retention_status_fields(retention),
+        }
 
-    async def _check_if_executed(
-        self, request: ChangeRequest, state: RequestState, snapshot: Snapshot, now: datetime
+    async def _check_if_change_was_executed(
+        self,
+        request: ChangeRequest,
+        request_state: RequestState,
+        cluster_state: Snapshot,
+        now: datetime,
     ) -> TargetObservation:
         """Find out whether the change was executed.
 
@@ -458,7 +478,7 @@ class ChangeRequestReconciler:
             and written >= request.meta.created
         ):
             return TargetObservation(done=True)
-        if not self._needs_live_read(request, state, snapshot, now):
+        if not self._needs_uncached_read_of_target(request, request_state, cluster_state, now):
             return TargetObservation()
         self._last_live_read[request.meta.name] = (now, True)
         try:
@@ -467,13 +487,17 @@ class ChangeRequestReconciler:
             self._last_live_read[request.meta.name] = (now, False)
             _log.warning("the target of %s: %s", request.meta.name, error)
             return TargetObservation()
-        return observe_target(live, request)
+        return check_if_target_changed_or_deleted(live, request)
 
-    def _needs_live_read(
-        self, request: ChangeRequest, state: RequestState, snapshot: Snapshot, now: datetime
+    def _needs_uncached_read_of_target(
+        self,
+        request: ChangeRequest,
+        request_state: RequestState,
+        cluster_state: Snapshot,
+        now: datetime,
     ) -> bool:
         if request.operation == "DELETE" and request.target.kind == NAMESPACES:
-            namespace = snapshot.namespaces.get(request.target.name)
+            namespace = cluster_state.namespaces.get(request.target.name)
             return (
                 namespace is None
                 or namespace.meta.deleting
@@ -485,23 +509,23 @@ class ChangeRequestReconciler:
         )
         return now - last >= (
             _POLL_INTERVAL_APPROVED
-            if state.tally.quorum_at is not None and readable
+            if request_state.tally.quorum_at is not None and readable
             else _POLL_INTERVAL
         )
 
     async def _delete_request_if_due(
-        self, request: ChangeRequest, snapshot: Snapshot, now: datetime
+        self, request: ChangeRequest, cluster_state: Snapshot, now: datetime
     ) -> datetime | None:
         """Delete an ended request and its Approvals once they are old enough.
 
         The request goes last, so that an interrupted cleanup resumes. Approving Approvals go before
         rejections: without its rejection, a request with a quorum would count again.
         """
-        approvals = snapshot.approvals.get(request.meta.name, ())
+        approvals = cluster_state.approvals.get(request.meta.name, ())
         until = compute_cleanup_time(request, approvals, self._cleanup)
         if now < until:
             return until
-        if is_proof_of_closed_registration(request, snapshot):
+        if proves_initial_reviewer_setup_ended(request, cluster_state):
             return None
         self._last_live_read.pop(request.meta.name, None)
         self._impact_retry_at.pop(request.meta.name, None)
@@ -522,38 +546,48 @@ class ChangeRequestReconciler:
             return
 
 
-def _collect_request_inputs(request: ChangeRequest, snapshot: Snapshot) -> tuple[object, ...]:
+def _collect_inputs_of_request_state(
+    request: ChangeRequest, cluster_state: Snapshot
+) -> tuple[object, ...]:
     """Everything that a request's state depends on, apart from identities, reviewers, environments
     and the time.
     """
     namespace = request.target.namespace or request.target.name
-    return request, snapshot.approvals.get(request.meta.name), snapshot.namespaces.get(namespace)
+    return (
+        request,
+        cluster_state.approvals.get(request.meta.name),
+        cluster_state.namespaces.get(namespace),
+    )
 
 
-def is_proof_of_closed_registration(request: ChangeRequest, snapshot: Snapshot) -> bool:
+def proves_initial_reviewer_setup_ended(request: ChangeRequest, cluster_state: Snapshot) -> bool:
     """Whether this request must be kept as proof that reviewer registration is closed, because the
     environment `default` does not say so yet. Registration never reopens.
     """
-    default = snapshot.default_environment
+    default = cluster_state.default_environment
     if default is not None and default.registration is Registration.CLOSED:
         return False
     first = min(
-        (name for name, each in snapshot.requests.items() if was_approved(each, snapshot)),
+        (
+            name
+            for name, each in cluster_state.requests.items()
+            if was_approved(each, cluster_state)
+        ),
         default="",
     )
     return request.meta.name == first
 
 
 def compute_cleanup_time(
-    request: ChangeRequest, approvals: Iterable[Approval], cleanup: CleanupSettings
+    request: ChangeRequest, approvals: Iterable[Approval], cleanup_settings: CleanupSettings
 ) -> datetime:
     """When the request may be deleted: `keep_ended` after its expiry, and after the cool-off that
     follows a rejection.
     """
     ends = [request.expires_at]
     ends += [
-        a.meta.created + cleanup.cool_off
+        a.meta.created + cleanup_settings.cool_off
         for a in approvals
         if a.verdict is ReviewerVerdict.REJECT and a.meta.created is not None
     ]
-    return max(ends) + cleanup.keep_ended
+    return max(ends) + cleanup_settings.keep_ended

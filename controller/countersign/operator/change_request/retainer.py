@@ -11,36 +11,43 @@ from countersign.decision.snapshot import Snapshot
 
 
 class DataRetainer(Protocol):
-    async def plan_retention(
-        self, request: ChangeRequest, snapshot: Snapshot, losses: LossList
+    async def plan_data_retention(
+        self, change_request: ChangeRequest, cluster_state: Snapshot, losses: LossList
     ) -> Retention:
         """What would be retained if the request were approved. Raises CountersignError."""
 
-    def needs_history(self, request: ChangeRequest, snapshot: Snapshot) -> bool:
+    def should_history_record_deletion(
+        self, change_request: ChangeRequest, cluster_state: Snapshot
+    ) -> bool:
         """Whether the history is meant to record the objects of this deletion."""
 
     async def get_history_write_error(self) -> str:
         """Why the history cannot be written; "" if it can."""
 
-    def adjust_for_history_health(
-        self, request: ChangeRequest, snapshot: Snapshot, retention: Retention, *, writable: bool
+    def adjust_retention_for_history_health(
+        self,
+        change_request: ChangeRequest,
+        cluster_state: Snapshot,
+        retention: Retention,
+        *,
+        is_history_writable: bool,
     ) -> Retention:
         """The same retention, which promises objects only while the history can be written."""
 
-    async def retain_data(
+    async def retain_data_of_approved_deletion(
         self,
-        request: ChangeRequest,
-        signers: Sequence[str],
-        usable_until: datetime,
-        snapshot: Snapshot,
+        change_request: ChangeRequest,
+        approvers: Sequence[str],
+        approval_expiry: datetime,
+        cluster_state: Snapshot,
         planned_retention: Retention,
         *,
         is_promised: bool,
     ) -> Retention:
         """Retain the data of an approved deletion. Raises CountersignError."""
 
-    def is_ready_for_deletion(self, request: ChangeRequest, snapshot: Snapshot) -> bool:
-        """Whether the deletion may begin, once `retain_data` has returned."""
+    def is_ready_for_deletion(self, change_request: ChangeRequest, cluster_state: Snapshot) -> bool:
+        """Whether the deletion may begin, once `retain_data_of_approved_deletion` has returned."""
 
-    def is_data_retained(self, request: ChangeRequest) -> bool:
+    def is_data_retained(self, change_request: ChangeRequest) -> bool:
         """Whether the data of this deletion is retained now."""

@@ -51,28 +51,35 @@ class TargetObservation:
     """The target has changed, so that no approval of this request would match it."""
 
 
-def observe_target(live: JsonObject | None, request: ChangeRequest) -> TargetObservation:
+def check_if_target_changed_or_deleted(
+    live_object: JsonObject | None, request: ChangeRequest
+) -> TargetObservation:
     """Find out from the live object whether the change was executed, or the target has changed or
     is gone.
     """
-    same = live is not None and get_uid(live) == request.target.uid
+    same = live_object is not None and get_uid(live_object) == request.target.uid
     match request.operation:
         case "DELETE":
-            going = not same or bool(get_string(live, "metadata", "deletionTimestamp"))
+            going = not same or bool(get_string(live_object, "metadata", "deletionTimestamp"))
             return TargetObservation(
-                done=going or (live is not None and _was_shut_down_by_update(live, request)),
+                done=going
+                or (
+                    live_object is not None
+                    and _was_scaled_to_zero_or_lost_address(live_object, request)
+                ),
                 gone=going,
-                changed=is_request_outdated(request, live),
+                changed=is_request_outdated(request, live_object),
             )
         case "UPDATE":
-            if live is None or not same:
+            if live_object is None or not same:
                 return TargetObservation(gone=True)
             if request.is_scale_to_zero:
                 return TargetObservation(
-                    done=get_replica_count(live) == 0,
-                    changed=get_replica_count(live) == 0 or is_request_outdated(request, live),
+                    done=get_replica_count(live_object) == 0,
+                    changed=get_replica_count(live_object) == 0
+                    or is_request_outdated(request, live_object),
                 )
-            digest = compute_write_digest(live)
+            digest = compute_write_digest(live_object)
             return TargetObservation(
                 done=digest == request.change.new,
                 changed=request.target.kind == NAMESPACES
@@ -80,115 +87,127 @@ def observe_target(live: JsonObject | None, request: ChangeRequest) -> TargetObs
             )
         case _:
             return TargetObservation(
-                done=live is not None and compute_write_digest(live) == request.change.new
+                done=live_object is not None
+                and compute_write_digest(live_object) == request.change.new
             )
 
 
-def _was_shut_down_by_update(live: JsonObject, request: ChangeRequest) -> bool:
+def _was_scaled_to_zero_or_lost_address(live_object: JsonObject, request: ChangeRequest) -> bool:
     """Whether an update has happened that counts as the deletion: the workload was scaled to zero,
     or the Service lost its load balancer (docs/rules.md).
     """
     if request.target.kind in SCALABLE_KINDS:
         # Older versions filed a scale to zero as a deletion request without `replicas`.
-        stopped = get_mapping(live, "spec").get("replicas") == 0 and request.change.replicas is None
+        stopped = (
+            get_mapping(live_object, "spec").get("replicas") == 0
+            and request.change.replicas is None
+        )
     else:
         had_address = request.target.kind == SERVICES and bool(request.losses.load_balancers)
-        stopped = had_address and get_string(live, "spec", "type") != "LoadBalancer"
-    return stopped and compute_deletion_digest(live) != request.change.old
+        stopped = had_address and get_string(live_object, "spec", "type") != "LoadBalancer"
+    return stopped and compute_deletion_digest(live_object) != request.change.old
 
 
 def list_approvers(
-    request: ChangeRequest, state: RequestState, snapshot: Snapshot
+    request: ChangeRequest, request_state: RequestState, cluster_state: Snapshot
 ) -> tuple[str, ...]:
     """The reviewers who approved the request, if they reached the quorum.
 
     After the change is executed, this does not depend on their current keys.
     """
-    if state.tally.quorum_at is not None:
-        return tuple(dict.fromkeys(vote.reviewer for vote in state.tally.all_votes))
-    if not was_approved(request, snapshot):
+    if request_state.tally.quorum_at is not None:
+        return tuple(
+            dict.fromkeys(
+                vote.reviewer for vote in request_state.tally.approvals_and_self_confirmation
+            )
+        )
+    if not was_approved(request, cluster_state):
         return ()
     return tuple(
         sorted(
             {
                 each.reviewer
-                for each in snapshot.approvals[request.meta.name]
+                for each in cluster_state.approvals[request.meta.name]
                 if each.verdict is ReviewerVerdict.APPROVE
             }
         )
     )
 
 
-def determine_outcome(
-    state: RequestState,
-    observed: TargetObservation,
+def determine_change_request_outcome(
+    request_state: RequestState,
+    target_observation: TargetObservation,
     request: ChangeRequest,
     approvers: tuple[str, ...],
-    why_not_needed_now: str = "",
+    why_approval_unneeded: str = "",
 ) -> RequestOutcome:
     """Determine a request's outcome. The first of these decides: it was executed after reaching its
     quorum; its target is gone; the state of its approvals.
 
-    `why_not_needed_now` says why it no longer needs approval, or is "".
+    `why_approval_unneeded` says why it no longer needs approval, or is "".
     """
-    if observed.done and approvers and state.phase is not RequestPhase.REJECTED:
+    if target_observation.done and approvers and request_state.phase is not RequestPhase.REJECTED:
         return RequestOutcome(
             Outcome.EXECUTED, f"Approved by {join_names_with_and(approvers)}, and executed."
         )
-    if observed.gone and state.phase is not RequestPhase.REJECTED:
+    if target_observation.gone and request_state.phase is not RequestPhase.REJECTED:
         return RequestOutcome(Outcome.EXPIRED, sentences.TARGET_DELETED, cause=Cause.TARGET_DELETED)
-    match state.phase:
-        case RequestPhase.PENDING if why_not_needed_now:
+    match request_state.phase:
+        case RequestPhase.PENDING if why_approval_unneeded:
             return RequestOutcome(
-                Outcome.EXPIRED, f"Approval is no longer needed: {why_not_needed_now}.", NOT_NEEDED
+                Outcome.EXPIRED,
+                f"Approval is no longer needed: {why_approval_unneeded}.",
+                NOT_NEEDED,
             )
-        case RequestPhase.PENDING if observed.changed:
+        case RequestPhase.PENDING if target_observation.changed:
             return RequestOutcome(
                 Outcome.EXPIRED,
                 "The target object has changed, so this request can no longer be approved. If the change is still needed, run the command again to create a new request.",
                 REASON_TARGET_CHANGED,
             )
         case RequestPhase.PENDING:
-            tally = state.tally
+            tally = request_state.tally
             if tally.confirmer:
                 return RequestOutcome(
                     Outcome.PENDING,
                     f"Waiting for the requester, {tally.confirmer}, to confirm it with a confirming key, until {format_timestamp(request.expires_at)}. That is the security key or passkey which this person registered for their own changes. They run: kubectl countersign confirm {request.meta.name}",
                 )
-            missing = f"approval ({tally.displayed_count} of {tally.required} so far), until {format_timestamp(request.expires_at)}"
+            missing = f"approval ({tally.displayed_approval_count} of {tally.required} so far), until {format_timestamp(request.expires_at)}"
             passed_over = next(
                 (f" One Approval does not count: {why}" for why in tally.invalid.values()), ""
             )
             return RequestOutcome(
                 Outcome.PENDING,
-                f"Waiting for {missing}{_format_pending_environments(state)}.{passed_over}",
+                f"Waiting for {missing}{_format_environments_lacking_approvals(request_state)}.{passed_over}",
             )
         case RequestPhase.USABLE:
-            until = state.tally.usable_until
+            until = request_state.tally.usable_until
             assert until is not None
-            verb = "confirmed it" if state.tally.confirmation else "approved"
+            verb = "confirmed it" if request_state.tally.confirmation else "approved"
             return RequestOutcome(
                 Outcome.APPROVED,
                 f"{join_names_with_and(approvers)} {verb}. The requester can now run the same command again, until {format_timestamp(until)}.",
             )
         case RequestPhase.REJECTED:
-            rejection = state.tally.rejection
+            rejection = request_state.tally.rejection
             assert rejection is not None
             return RequestOutcome(
                 Outcome.REJECTED,
                 f"{rejection.reviewer} rejected it: {_quote_comment(rejection.comment) or 'no comment'}",
             )
         case RequestPhase.ENDED:
-            return RequestOutcome(Outcome.EXPIRED, f"{state.why[:1].upper()}{state.why[1:]}.")
+            return RequestOutcome(
+                Outcome.EXPIRED, f"{request_state.why[:1].upper()}{request_state.why[1:]}."
+            )
 
 
-def _format_pending_environments(state: RequestState) -> str:
+def _format_environments_lacking_approvals(request_state: RequestState) -> str:
     """List the environments that still lack approvals, if the request has several environments."""
-    tallies = state.tally.environments
+    tallies = request_state.tally.environments
     waiting = [
         f"{each.environment} {len(each.votes)} of {each.required}"
         for each in tallies
-        if not each.satisfied
+        if not each.has_enough_approvals
     ]
     return f" ({', '.join(waiting)})" if len(tallies) > 1 else ""
 
@@ -203,17 +222,20 @@ def _quote_comment(comment: str) -> str:
     return f'"{words}"' if words else ""
 
 
-def build_request_report(
-    request: ChangeRequest, state: RequestState, result: RequestOutcome, impact: JsonObject
+def build_change_request_status_update(
+    request: ChangeRequest,
+    request_state: RequestState,
+    request_outcome: RequestOutcome,
+    impact: JsonObject,
 ) -> StatusReport:
-    tally = state.tally
+    tally = request_state.tally
     fields: dict[str, Any] = {
-        "outcome": result.outcome.value,
-        "message": result.message,
-        "cause": result.cause.value if result.cause else "",
+        "outcome": request_outcome.outcome.value,
+        "message": request_outcome.message,
+        "cause": request_outcome.cause.value if request_outcome.cause else "",
         **impact,
         "signed": _format_approval_count(tally),
-        "quorum": {"approved": tally.displayed_count, "required": tally.required},
+        "quorum": {"approved": tally.displayed_approval_count, "required": tally.required},
         "approvals": [
             {"reviewer": vote.reviewer, "key": vote.key, "at": format_timestamp(vote.at)}
             for vote in tally.votes
@@ -221,46 +243,50 @@ def build_request_report(
         "eligibleReviewers": list(tally.eligible),
         "confirmer": tally.confirmer,
     }
-    approved = result.outcome in (Outcome.APPROVED, Outcome.EXECUTED)
-    settled = result.outcome is not Outcome.PENDING
+    approved = request_outcome.outcome in (Outcome.APPROVED, Outcome.EXECUTED)
+    settled = request_outcome.outcome is not Outcome.PENDING
     conditions = (
         Condition(
             "Approved",
             holds=approved,
-            reason=result.reason or result.outcome.value,
-            message=result.message,
+            reason=request_outcome.reason or request_outcome.outcome.value,
+            message=request_outcome.message,
         ),
         Condition(
             "Settled",
             holds=settled,
-            reason=result.reason or result.outcome.value,
-            message=result.message,
+            reason=request_outcome.reason or request_outcome.outcome.value,
+            message=request_outcome.message,
         ),
     )
     return StatusReport("changerequests", request.meta, conditions, fields)
 
 
-def _format_approval_count(tally: ApprovalTally) -> str:
+def _format_approval_count(counted_approvals: ApprovalTally) -> str:
     """The text for `kubectl get`, such as "1 of 2: bob"."""
-    if tally.confirmation:
-        return f"confirmed by {tally.confirmation.reviewer}"
-    names = ", ".join(vote.reviewer for vote in tally.votes)
-    return f"{tally.displayed_count} of {tally.required}{': ' if names else ''}{names}"
+    if counted_approvals.confirmation:
+        return f"confirmed by {counted_approvals.confirmation.reviewer}"
+    names = ", ".join(vote.reviewer for vote in counted_approvals.votes)
+    return f"{counted_approvals.displayed_approval_count} of {counted_approvals.required}{': ' if names else ''}{names}"
 
 
-def build_approval_reports(
-    request: ChangeRequest, state: RequestState, snapshot: Snapshot
+def build_approval_status_updates(
+    request: ChangeRequest, request_state: RequestState, cluster_state: Snapshot
 ) -> Iterable[StatusReport]:
-    counted = {vote.approval: vote for vote in state.tally.all_votes}
-    for approval in snapshot.approvals.get(request.meta.name, ()):
+    counted = {vote.approval: vote for vote in request_state.tally.approvals_and_self_confirmation}
+    for approval in cluster_state.approvals.get(request.meta.name, ()):
         yield StatusReport(
             "approvals",
             approval.meta,
-            (_build_counted_condition(approval, counted.keys(), state.tally.invalid),),
+            (
+                _build_approval_counted_condition(
+                    approval, counted.keys(), request_state.tally.invalid
+                ),
+            ),
         )
 
 
-def _build_counted_condition(
+def _build_approval_counted_condition(
     approval: Approval, counted: Iterable[str], reasons_not_counted: Mapping[str, str]
 ) -> Condition:
     if approval.verdict is ReviewerVerdict.REJECT:
@@ -288,7 +314,7 @@ def _build_counted_condition(
     )
 
 
-def build_outcome_event(request: ChangeRequest, result: RequestOutcome) -> KubernetesEvent:
+def build_outcome_event(request: ChangeRequest, request_outcome: RequestOutcome) -> KubernetesEvent:
     about = Target(
         group=GROUP,
         version=VERSION,
@@ -296,7 +322,11 @@ def build_outcome_event(request: ChangeRequest, result: RequestOutcome) -> Kuber
         name=request.meta.name,
         uid=request.meta.uid,
     )
-    warning = result.outcome in (Outcome.REJECTED, Outcome.EXPIRED)
+    warning = request_outcome.outcome in (Outcome.REJECTED, Outcome.EXPIRED)
     return KubernetesEvent(
-        "ChangeRequest", about, result.outcome.value, result.message, warning=warning
+        "ChangeRequest",
+        about,
+        request_outcome.outcome.value,
+        request_outcome.message,
+        warning=warning,
     )

@@ -182,7 +182,9 @@ class NamespaceUsage:
             return TargetUsage(UsageState.UNUSED, "nothing runs behind it")
         return TargetUsage(
             UsageState.SERVING,
-            "; ".join([_describe_readiness(behind), *self._describe_ingress_hosts([service.name])]),
+            "; ".join(
+                [_describe_pod_readiness(behind), *self._describe_ingress_hosts([service.name])]
+            ),
         )
 
     def get_pvc_usage(self, names: Collection[str]) -> TargetUsage:
@@ -230,7 +232,7 @@ class NamespaceUsage:
         ]
         mounting = [each for each in active if each.claims]
         words = [
-            _describe_readiness(active),
+            _describe_pod_readiness(active),
             *(
                 [f"behind Service {format_truncated_list(service_names, _MAX_LISTED_NAMES)}"]
                 if service_names
@@ -286,10 +288,10 @@ def _select_pods(workloads: Sequence[WorkloadSummary]) -> list[WorkloadSummary]:
     return [each for each in workloads if each.kind == "pod"]
 
 
-def _describe_readiness(active: Sequence[WorkloadSummary]) -> str:
-    pods = _select_pods(active)
+def _describe_pod_readiness(active_workloads: Sequence[WorkloadSummary]) -> str:
+    pods = _select_pods(active_workloads)
     if not pods:
-        return f"no pod runs now, but {_format_workload_names(active)} can start some"
+        return f"no pod runs now, but {_format_workload_names(active_workloads)} can start some"
     ready = sum(each.ready for each in pods)
     return f"{ready} of {len(pods)} pods ready"
 

@@ -34,26 +34,26 @@ from countersign.kube.owner import OWNER_CLUSTER_ROLE
 from countersign.operator.protection.diff import (
     Repair,
     TamperingKind,
-    find_last_foreign_manager,
+    find_last_foreign_field_manager,
     list_differences,
     list_missing_fields,
 )
 from countersign.policies.objects import COLLECTIONS, AdmissionObject, get_collection_path
-from countersign.policies.self_protection.fallback import build_fallback_policies
+from countersign.policies.self_protection.fallback import build_fallback_policies_for_webhooks
 from countersign.policies.self_protection.webhook_shape import (
     MUTATED_CONFIGURATION_MESSAGE,
-    build_structure_checks,
+    build_same_webhook_structure_cel,
 )
 
 _OWNER_PATH: Final = f"/apis/rbac.authorization.k8s.io/v1/clusterroles/{OWNER_CLUSTER_ROLE}"
 _CONFLICT_ATTEMPTS: Final = 5
 # more concurrent writes would take the API server's CPU away from other clients
 _MAX_CONCURRENT_WRITES: Final = 4
-_RETRY_PAUSE: Final = 0.1  # seconds
+_RETRY_PAUSE: Final = 0.1  # seconds between retries of a write
 _FORBIDDEN: Final = 403
 _POLICY_LOAD_ATTEMPTS: Final = 50
-# Counted in retry pauses. The API server reloads policies about once a second (k8s.io/apiserver
-# policy/generic/policy_source.go).
+# How many retry pauses to wait until a new policy is loaded. The API server reloads policies about
+# once a second (k8s.io/apiserver policy/generic/policy_source.go).
 _PAUSES_UNTIL_LOADED: Final = 12
 
 _log = logging.getLogger(__name__)
@@ -84,34 +84,34 @@ class _LastWrite:
         cls,
         admission_object: AdmissionObject,
         response: JsonObject,
-        last: "_LastWrite | None",
+        previous_write: "_LastWrite | None",
         checked_version: int,
     ) -> "_LastWrite":
         return cls(
             admission_object,
-            extract_compared_fields(response),
+            strip_server_managed_fields(response),
             _parse_resource_version(response),
-            last.state if last else {},
+            previous_write.state if previous_write else {},
             checked_version,
         )
 
-    def overwrote_tampering(self, document: JsonObject) -> bool:
+    def overwrote_foreign_change(self, document: JsonObject) -> bool:
         """Whether the operator's last write overwrote a change that somebody else had made just
         before it.
         """
         return self.checked_version < _parse_resource_version(
             document
-        ) < self.version and extract_compared_fields(document) not in (
+        ) < self.version and strip_server_managed_fields(document) not in (
             self.state,
             self.previous_state,
         )
 
-    def is_expected_event(self, event: str, document: JsonObject) -> bool:
+    def is_expected_watch_event(self, event: str, document: JsonObject) -> bool:
         """Whether a watch event shows the object in its desired state, or in a version from before
         the operator's last write.
         """
         return event != "DELETED" and (
-            extract_compared_fields(document) == self.state
+            strip_server_managed_fields(document) == self.state
             or 0 < _parse_resource_version(document) <= self.version
         )
 
@@ -152,19 +152,19 @@ class AdmissionObjectWriter:
                 partial(self._handle_watch_event, get_collection_path(kind)),
             )
 
-    async def apply_admission_objects(self, desired: Sequence[AdmissionObject]) -> None:
+    async def apply_admission_objects(self, admission_objects: Sequence[AdmissionObject]) -> None:
         """Write the desired admission objects, the last of which must be the webhook configuration,
         and delete obsolete ones.
 
         Raises the first ApiError after trying all writes, or CannotDecideError while the objects are not
         being watched.
         """
-        *policies, configuration = desired
+        *policies, configuration = admission_objects
         semaphore, before = (
             asyncio.Semaphore(_MAX_CONCURRENT_WRITES),
             self._last_writes.get(configuration.path),
         )
-        await self._apply_if_structure_unchanged(configuration, semaphore)
+        await self._apply_webhooks_if_policies_accept(configuration, semaphore)
         changed = [
             admission_object for admission_object in policies if self._needs_write(admission_object)
         ]
@@ -195,9 +195,9 @@ class AdmissionObjectWriter:
         if answers and not any(answers):
             self._loaded_at = self._clock.monotonic() + _PAUSES_UNTIL_LOADED * self._pause
         answers = [*answers, await self._apply_if_changed(configuration, semaphore)]
-        if answers[-1] is not None and not await self._has_intact_webhook_entries(configuration):
-            instead = list(build_fallback_policies(configuration))
-            desired = [*desired, *instead]
+        if answers[-1] is not None and not await self._are_required_webhooks_intact(configuration):
+            instead = list(build_fallback_policies_for_webhooks(configuration))
+            admission_objects = [*admission_objects, *instead]
             answers += await asyncio.gather(
                 *(
                     self._apply_if_changed(admission_object, semaphore)
@@ -205,12 +205,12 @@ class AdmissionObjectWriter:
                 )
             )
         unwanted = (self._existing | self._last_writes.keys()) - {
-            admission_object.path for admission_object in desired
+            admission_object.path for admission_object in admission_objects
         }
         # Wait for the new policies to load before deleting old objects, or before a new operator
         # becomes ready. In other cases, do not delay the next change.
         if unwanted or ((late or before is None) and not any(answers)):
-            await asyncio.sleep(self.get_seconds_until_loaded())
+            await asyncio.sleep(self.get_seconds_until_policies_loaded())
         answers += [
             await self._apply_if_changed(admission_object, semaphore) for admission_object in late
         ]
@@ -222,10 +222,10 @@ class AdmissionObjectWriter:
         if failed is not None:
             raise failed
         self._watches.check(
-            {get_collection_path(admission_object.kind) for admission_object in desired}
+            {get_collection_path(admission_object.kind) for admission_object in admission_objects}
         )
 
-    async def apply_prerequisites(
+    async def apply_objects_needed_by_webhook(
         self, prerequisites: Sequence[AdmissionObject], configuration: AdmissionObject
     ) -> None:
         """Write, in order, the admission objects that the webhook configuration will depend on.
@@ -237,8 +237,9 @@ class AdmissionObjectWriter:
             [each for each in prerequisites if self._needs_write(each)],
         )
         if changed and all(each.path in self._last_writes for each in prerequisites):
-            # so that protection for a newly registered agent is not delayed
-            await self._apply_if_structure_unchanged(configuration, semaphore)
+            # Write the webhook configuration early, so that a newly registered agent is restricted
+            # without delay.
+            await self._apply_webhooks_if_policies_accept(configuration, semaphore)
         absent = [
             each
             for each in changed
@@ -249,14 +250,15 @@ class AdmissionObjectWriter:
                 raise error
             self._loaded_at = self._clock.monotonic() + _PAUSES_UNTIL_LOADED * self._pause
         if absent and await self._get_if_exists(configuration.path):
-            # skipped at installation, when no webhook configuration exists yet
-            await asyncio.sleep(self.get_seconds_until_loaded())
+            # Wait for the new policies to load. This is skipped at installation, when no webhook
+            # configuration exists yet.
+            await asyncio.sleep(self.get_seconds_until_policies_loaded())
 
-    def get_seconds_until_loaded(self) -> float:
+    def get_seconds_until_policies_loaded(self) -> float:
         """Seconds until the API server has loaded all policies that were written."""
         return max(0.0, self._loaded_at - self._clock.monotonic())
 
-    async def _apply_if_structure_unchanged(
+    async def _apply_webhooks_if_policies_accept(
         self, configuration: AdmissionObject, semaphore: asyncio.Semaphore
     ) -> None:
         """Write the webhook configuration if the loaded policies already accept its structure.
@@ -267,26 +269,27 @@ class AdmissionObjectWriter:
         if (
             before
             and self._needs_write(configuration)
-            and build_structure_checks(before.guard) == build_structure_checks(configuration)
+            and build_same_webhook_structure_cel(before.guard)
+            == build_same_webhook_structure_cel(configuration)
         ):
             await self._apply_if_changed(configuration, semaphore)
 
-    def _needs_write(self, desired: AdmissionObject) -> bool:
+    def _needs_write(self, desired_object: AdmissionObject) -> bool:
         return (
-            desired.path not in self._last_writes
-            or self._last_writes[desired.path].guard.body != desired.body
+            desired_object.path not in self._last_writes
+            or self._last_writes[desired_object.path].guard.body != desired_object.body
         )
 
     async def _apply_if_changed(
-        self, desired: AdmissionObject, semaphore: asyncio.Semaphore
+        self, desired_object: AdmissionObject, semaphore: asyncio.Semaphore
     ) -> ApiError | None:
         """Write the object if it has changed. An error is returned rather than raised, so that one
         blocked object does not block the others.
         """
-        async with semaphore, self._locks[desired.path]:
-            if self._needs_write(desired):
+        async with semaphore, self._locks[desired_object.path]:
+            if self._needs_write(desired_object):
                 try:
-                    await self._apply_with_retry(desired)
+                    await self._apply_with_retry(desired_object)
                 except ApiError as error:
                     return error
         return None
@@ -306,7 +309,8 @@ class AdmissionObjectWriter:
         if is_being_written or (
             known is not None
             and (
-                not known.is_expected_event(event, document) or known.overwrote_tampering(document)
+                not known.is_expected_watch_event(event, document)
+                or known.overwrote_foreign_change(document)
             )
         ):
             task = asyncio.create_task(self._restore_or_requeue(path, event, document))
@@ -318,7 +322,8 @@ class AdmissionObjectWriter:
             await self._restore_if_tampered(path, event, document)
         except ApiError as error:
             _log.error("restoring a guard failed, will retry: %s", error)
-            # so that the next reconcile writes the object regardless of its state
+            # Forget our last write, so that the next reconcile writes the object regardless of its
+            # state.
             self._last_writes.pop(path, None)
             self._wake()
 
@@ -328,12 +333,14 @@ class AdmissionObjectWriter:
             known = self._last_writes.get(path)
             if known is None:
                 return
-            # The event is from the operator's own write and arrived before the response, or it
-            # shows a change that this write has already overwritten.
-            if known.is_expected_event(event, document):
-                if known.overwrote_tampering(document):
+            # The watch event is from the operator's own write and arrived before the response, or
+            # it shows a change that this write has already overwritten.
+            if known.is_expected_watch_event(event, document):
+                if known.overwrote_foreign_change(document):
                     self._on_repair(
-                        self._build_repair_report(known, TamperingKind.CHANGED, document, began)
+                        self._build_tampering_repair_report(
+                            known, TamperingKind.CHANGED, document, began
+                        )
                     )
                     self._last_writes[path] = replace(
                         known, checked_version=_parse_resource_version(document)
@@ -343,7 +350,7 @@ class AdmissionObjectWriter:
             # uninstalled.
             answer, owner = await asyncio.gather(
                 self._create_or_patch(known.guard, exists=event != "DELETED"),
-                self.fetch_owner_uid(),
+                self.fetch_owner_cluster_role_uid(),
             )
             if not owner:
                 await self._delete_if_exists(path)
@@ -351,20 +358,20 @@ class AdmissionObjectWriter:
             # If the version is unchanged, the event was stale, and the object was already correct.
             if _parse_resource_version(answer) != known.version:
                 self._on_repair(
-                    self._build_repair_report(
+                    self._build_tampering_repair_report(
                         known,
                         TamperingKind.DELETED if event == "DELETED" else TamperingKind.CHANGED,
                         document,
                         began,
                     )
                 )
-            self._record_write(known.guard, answer, known, _parse_resource_version(document))
+            self._remember_last_write(known.guard, answer, known, _parse_resource_version(document))
 
-    def _build_repair_report(
+    def _build_tampering_repair_report(
         self,
         last_write: _LastWrite,
         tampering: TamperingKind,
-        observed: JsonObject,
+        observed_object: JsonObject,
         started_at: float,
     ) -> Repair:
         gone = tampering is TamperingKind.DELETED
@@ -375,8 +382,10 @@ class AdmissionObjectWriter:
             what=tampering,
             lines=()
             if gone
-            else list_differences(last_write.state, extract_compared_fields(observed)),
-            by="" if gone else find_last_foreign_manager(observed, _FIELD_MANAGER_PREFIX),
+            else list_differences(last_write.state, strip_server_managed_fields(observed_object)),
+            by=""
+            if gone
+            else find_last_foreign_field_manager(observed_object, _FIELD_MANAGER_PREFIX),
             seconds=self._clock.monotonic() - started_at,
         )
 
@@ -384,35 +393,35 @@ class AdmissionObjectWriter:
         """Stop restoring admission objects, since another process is about to become the leader."""
         self._last_writes.clear()
 
-    def _record_write(
+    def _remember_last_write(
         self,
-        desired: AdmissionObject,
+        desired_object: AdmissionObject,
         response: JsonObject,
-        last: _LastWrite | None,
-        checked_version: int,
+        previous_write: _LastWrite | None,
+        checked_resource_version: int,
     ) -> None:
         """Remember the result of a write.
 
         Raises ApiError if the stored object differs from what was sent, so that the next reconcile
         tries again.
         """
-        if missing := list_missing_fields(desired.body, response):
-            self._last_writes.pop(desired.path, None)
+        if missing := list_missing_fields(desired_object.body, response):
+            self._last_writes.pop(desired_object.path, None)
             raise ApiError(
                 0,
-                f"A mutating policy or webhook changes {desired.kind} {desired.name}. Remove that policy or webhook. {'; '.join(missing[:3])}",
+                f"A mutating policy or webhook changes {desired_object.kind} {desired_object.name}. Remove that policy or webhook. {'; '.join(missing[:3])}",
             )
-        self._last_writes[desired.path] = _LastWrite.from_response(
-            desired, response, last, checked_version
+        self._last_writes[desired_object.path] = _LastWrite.from_response(
+            desired_object, response, previous_write, checked_resource_version
         )
 
-    async def _apply_with_retry(self, desired: AdmissionObject) -> None:
+    async def _apply_with_retry(self, desired_object: AdmissionObject) -> None:
         """Write a changed admission object, retrying while the loaded policies reject its
         structure. Raises ApiError.
         """
         for attempt in range(1, _POLICY_LOAD_ATTEMPTS + 1):
             try:
-                await self._apply_once(desired)
+                await self._apply_once(desired_object)
             except ApiError as error:
                 if (
                     MUTATED_CONFIGURATION_MESSAGE not in str(error)
@@ -423,33 +432,38 @@ class AdmissionObjectWriter:
             else:
                 return
 
-    async def _apply_once(self, desired: AdmissionObject) -> None:
+    async def _apply_once(self, desired_object: AdmissionObject) -> None:
         """Write the object regardless of its current state.
 
         On this process's first write, report any tampering that happened while no operator was
         watching.
         """
-        live, last = await self._get_if_exists(desired.path), self._last_writes.get(desired.path)
-        answer = await self._create_or_patch(desired, exists=live is not None)
+        live, last = (
+            await self._get_if_exists(desired_object.path),
+            self._last_writes.get(desired_object.path),
+        )
+        answer = await self._create_or_patch(desired_object, exists=live is not None)
         checked_version = last.version if last else _parse_resource_version(live or answer)
         if (
             live is not None
-            and desired.path not in self._known
-            and find_last_foreign_manager(live, _FIELD_MANAGER_PREFIX)
-            and list_missing_fields(desired.body, live)
+            and desired_object.path not in self._known
+            and find_last_foreign_field_manager(live, _FIELD_MANAGER_PREFIX)
+            and list_missing_fields(desired_object.body, live)
         ):
             self._on_repair(
-                self._build_repair_report(
-                    _LastWrite.from_response(desired, answer, last, checked_version),
+                self._build_tampering_repair_report(
+                    _LastWrite.from_response(desired_object, answer, last, checked_version),
                     TamperingKind.CHANGED,
                     live,
                     self._clock.monotonic(),
                 )
             )
-        self._known.add(desired.path)
-        self._record_write(desired, answer, last, checked_version)
+        self._known.add(desired_object.path)
+        self._remember_last_write(desired_object, answer, last, checked_version)
 
-    async def _create_or_patch(self, desired: AdmissionObject, *, exists: bool) -> JsonObject:
+    async def _create_or_patch(
+        self, desired_object: AdmissionObject, *, exists: bool
+    ) -> JsonObject:
         """Overwrite the object regardless of its state. The patch has no resourceVersion, since
         controllers update the status concurrently.
         """
@@ -457,16 +471,18 @@ class AdmissionObjectWriter:
             try:
                 if exists:
                     return await self._api.patch(
-                        desired.path,
-                        _build_restore_patch(desired),
+                        desired_object.path,
+                        _build_restore_patch(desired_object),
                         content_type="application/json-patch+json",
                     )
-                return await self._api.create(desired.path.rpartition("/")[0], desired.body)
+                return await self._api.create(
+                    desired_object.path.rpartition("/")[0], desired_object.body
+                )
             except (NotFoundError, ConflictError) as error:
                 exists = isinstance(error, ConflictError)
         raise ConflictError(
             409,
-            f"Something changes {desired.kind} {desired.name} faster than the operator can restore it. Find it in the API server's audit log.",
+            f"Something changes {desired_object.kind} {desired_object.name} faster than the operator can restore it. Find it in the API server's audit log.",
         )
 
     async def _get_if_exists(self, path: str) -> JsonObject | None:
@@ -475,7 +491,7 @@ class AdmissionObjectWriter:
         except NotFoundError:
             return None
 
-    async def _has_intact_webhook_entries(self, configuration: AdmissionObject) -> bool:
+    async def _are_required_webhooks_intact(self, configuration: AdmissionObject) -> bool:
         """Whether the live webhook configuration still sends all required requests to the webhook,
         even though writing this configuration failed.
         """
@@ -508,7 +524,7 @@ class AdmissionObjectWriter:
         except NotFoundError:
             return
 
-    async def fetch_owner_uid(self) -> str:
+    async def fetch_owner_cluster_role_uid(self) -> str:
         """Return the UID of the chart's ClusterRole, which owns the admission objects.
 
         If it is gone, Countersign is being uninstalled: return "", and stop restoring them.
@@ -525,23 +541,27 @@ class AdmissionObjectWriter:
         return get_uid(role)
 
 
-def _build_restore_patch(desired: AdmissionObject) -> list[JsonObject]:
+def _build_restore_patch(desired_object: AdmissionObject) -> list[JsonObject]:
     """Return a JSON patch that sets the object to its desired state. An `add` operation replaces
     any existing value.
     """
     metadata = {
-        "labels": desired.body["metadata"]["labels"],
-        "ownerReferences": desired.body["metadata"]["ownerReferences"],
+        "labels": desired_object.body["metadata"]["labels"],
+        "ownerReferences": desired_object.body["metadata"]["ownerReferences"],
     }
     parts = {
         f"/metadata/{key}": value
         for key, value in {**metadata, "annotations": {}, "finalizers": []}.items()
     }
-    parts |= {f"/{key}": desired.body[key] for key in ("spec", "webhooks") if key in desired.body}
+    parts |= {
+        f"/{key}": desired_object.body[key]
+        for key in ("spec", "webhooks")
+        if key in desired_object.body
+    }
     return [{"op": "add", "path": path, "value": value} for path, value in parts.items()]
 
 
-def extract_compared_fields(document: JsonObject) -> JsonObject:
+def strip_server_managed_fields(document: JsonObject) -> JsonObject:
     """Return an admission object without the fields that the API server maintains."""
     metadata = get_mapping(document, "metadata")
     keys = ("labels", "annotations", "ownerReferences", "finalizers", "deletionTimestamp")

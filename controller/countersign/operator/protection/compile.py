@@ -12,7 +12,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
-from countersign.agent_rules.match_conditions import compile_agent_rules
+from countersign.agent_rules.match_conditions import compile_agent_rules_to_admission_config
 from countersign.api.data_owners import NAMESPACE_OWNER_KINDS, ObservedOwners
 from countersign.api.types import AgentIdentity, Profile, ProtectedEnvironment, Reviewer
 from countersign.kube.api import Api, ApiError, Clock
@@ -27,20 +27,20 @@ from countersign.policies.agent_label import build_label_policies
 from countersign.policies.agent_tokens import build_agent_token_policies
 from countersign.policies.controller_accounts import build_controller_account_policies
 from countersign.policies.hardened.destructive_updates import build_destructive_update_policies
-from countersign.policies.hardened.policy_jail import build_policy_jail
+from countersign.policies.hardened.policy_jail import build_policy_write_throttle
 from countersign.policies.objects import (
     API,
     AdmissionObject,
     ClusterConfig,
     round_down_to_quarter_hour,
 )
-from countersign.policies.resource_writers import build_record_policies
+from countersign.policies.resource_writers import build_request_and_approval_write_policies
 from countersign.policies.retained_volumes import build_retained_volume_policies
-from countersign.policies.self_protection.agents import build_agent_policies
+from countersign.policies.self_protection.agents import build_policies_restricting_agents
 from countersign.policies.self_protection.policies import build_self_protection_policies
-from countersign.policies.shards import assign_to_shards
+from countersign.policies.shards import split_identities_into_cel_shards
 from countersign.policies.suspension import build_suspension_policies
-from countersign.policies.unprotect_warning import build_unprotect_warning_policies
+from countersign.policies.unprotect_warning import build_lost_protection_warning_policies
 from countersign.policies.webhooks.configuration import build_webhook_configuration
 from countersign.rbac.privileged_accounts import BASELINE_PRIVILEGED_ACCOUNTS, PrivilegedAccounts
 
@@ -61,19 +61,25 @@ def build_admission_objects(
     """Build all admission objects that the operator maintains. The last one is the webhook
     configuration.
     """
-    shards = assign_to_shards(identities, agents_only=cluster_config.agents_only).shards
+    shards = split_identities_into_cel_shards(
+        identities, agents_only=cluster_config.agents_only
+    ).shards
     ordered = sorted(environments, key=lambda environment: environment.meta.name)
-    rules = compile_agent_rules(cluster_config, privileged_accounts, identities, shards, ordered)
+    rules = compile_agent_rules_to_admission_config(
+        cluster_config, privileged_accounts, identities, shards, ordered
+    )
     configuration = build_webhook_configuration(cluster_config, shards, ordered, rules.entries)
     return (
         *build_self_protection_policies(cluster_config, configuration),
         *rules.policies,
-        *build_policy_jail(cluster_config, identities),
+        *build_policy_write_throttle(cluster_config, identities),
         *build_label_policies(cluster_config, shards, identities, ordered),
-        *build_agent_policies(cluster_config, shards),
-        *build_record_policies(cluster_config),
+        *build_policies_restricting_agents(cluster_config, shards),
+        *build_request_and_approval_write_policies(cluster_config),
         *build_suspension_policies(cluster_config, identities),
-        *build_unprotect_warning_policies(cluster_config, ordered, reviewers, agents=bool(shards)),
+        *build_lost_protection_warning_policies(
+            cluster_config, ordered, reviewers, agents=bool(shards)
+        ),
         *build_retained_volume_policies(cluster_config, shards),
         *build_destructive_update_policies(cluster_config, shards, ordered),
         *build_controller_account_policies(cluster_config, shards),
@@ -86,7 +92,7 @@ class AdmissionCompiler:
     """Compiles the admission objects, and writes them to the cluster.
 
     `owners` lists the kinds that may own namespaces besides the known ones, as `group/Kind`.
-    `build_policy_jail` turns on the `policy_jail` FlowSchema (policies/hardened/policy_jail.py).
+    `build_policy_write_throttle` turns on the `policy_jail` FlowSchema (policies/hardened/policy_jail.py).
     `observed` returns what has been seen to own data. `privileged_accounts` returns the privileged
     ServiceAccounts.
     """
@@ -120,8 +126,8 @@ class AdmissionCompiler:
         self._unkept_secrets = unkept_secrets
         self._observed = observed
         self._label_policy = LabelPolicyWriter(writer, clock)
-        # Cached by `ClusterConfig.mutating`: while the API server rejects the
-        # MutatingAdmissionPolicy, each pass needs both variants.
+        # The compiled admission objects, cached with and without the MutatingAdmissionPolicy: while
+        # the API server rejects that policy, each reconcile needs both variants.
         self._last: dict[bool, tuple[object, tuple[AdmissionObject, ...], tuple[str, ...]]] = {}
         self.cluster_config: ClusterConfig | None = None
         """None until the admission objects have been compiled once."""
@@ -132,7 +138,7 @@ class AdmissionCompiler:
         environments: Sequence[ProtectedEnvironment],
         reviewers: Sequence[Reviewer],
         ca_bundle: bytes,
-        agents_only: Collection[str] = (),
+        agent_only_namespaces: Collection[str] = (),
     ) -> tuple[str, ...]:
         """Compile and apply all admission objects. Return the names of the AgentIdentities that did
         not fit within the size limits.
@@ -140,7 +146,7 @@ class AdmissionCompiler:
         It tries every object, and then raises the first ApiError. Raises CannotDecideError while
         the admission objects are not watched, or roles are not listed.
         """
-        owner = await self._writer.fetch_owner_uid()
+        owner = await self._writer.fetch_owner_cluster_role_uid()
         if not owner:
             return ()
         mutating, founders, privileged_accounts, older, system = await asyncio.gather(
@@ -173,22 +179,30 @@ class AdmissionCompiler:
             agents_only=tuple(
                 sorted(
                     name
-                    for name in agents_only
+                    for name in agent_only_namespaces
                     if name != self._namespace and not name.startswith("kube-")
                 )
             ),
         )
         is_first = self.cluster_config is None
         compile_for = partial(
-            self._compile_cached, identities, environments, reviewers, privileged_accounts
+            self._build_admission_objects_cached,
+            identities,
+            environments,
+            reviewers,
+            privileged_accounts,
         )
         made, left_out = await compile_for(cluster_config)
-        if cluster_config.mutating and not await self._label_policy.try_store_policy(made):
+        if (
+            cluster_config.mutating
+            and not await self._label_policy.try_create_mutating_label_policy(made)
+        ):
             cluster_config = replace(cluster_config, mutating=False)
             made, left_out = await compile_for(cluster_config)
         if is_first and await is_webhook_configuration_outdated(self._api):
-            # During an upgrade, policies must enforce each rule until the webhook configuration
-            # covers it. This includes rules that move out of a policy which itself stays.
+            # During an upgrade, admission policies must enforce each restriction on agents until
+            # the webhook configuration covers it. This includes restrictions that move to the
+            # webhook from a policy that is not deleted.
             await self._writer.apply_admission_objects(
                 build_admission_objects(
                     replace(cluster_config, older_webhooks=True),
@@ -202,7 +216,7 @@ class AdmissionCompiler:
         await self._writer.apply_admission_objects(made)
         return left_out
 
-    async def _compile_cached(
+    async def _build_admission_objects_cached(
         self,
         identities: Sequence[AgentIdentity],
         environments: Sequence[ProtectedEnvironment],
@@ -220,8 +234,8 @@ class AdmissionCompiler:
         )
         last = self._last.get(cluster_config.mutating)
         if last is None or last[0] != key:
-            # With thousands of identities this takes a tenth of a second. It runs in a thread, so
-            # that restoring a tampered object does not wait for it.
+            # With thousands of agents, compiling the policies takes a tenth of a second. It runs in
+            # a thread, so that restoring a tampered object does not wait for it.
             made = await asyncio.to_thread(
                 build_admission_objects,
                 cluster_config,
@@ -230,12 +244,14 @@ class AdmissionCompiler:
                 reviewers,
                 privileged_accounts,
             )
-            left_out = assign_to_shards(identities, agents_only=cluster_config.agents_only).left_out
+            left_out = split_identities_into_cel_shards(
+                identities, agents_only=cluster_config.agents_only
+            ).left_out
             last = self._last[cluster_config.mutating] = (key, made, left_out)
         return last[1:]
 
-    def get_seconds_until_loaded(self) -> float:
-        return self._writer.get_seconds_until_loaded()
+    def get_seconds_until_policies_loaded(self) -> float:
+        return self._writer.get_seconds_until_policies_loaded()
 
     async def _supports_mutating_policies(self) -> bool:
         """Whether the API server serves MutatingAdmissionPolicy v1. We ask each time, since an

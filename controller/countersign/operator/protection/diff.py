@@ -78,7 +78,7 @@ def list_missing_fields(desired: Any, observed: Any) -> tuple[str, ...]:
     return tuple(lines[:MAX_DIFF_LINES])
 
 
-def find_last_foreign_manager(document: JsonObject, own_manager_prefix: str) -> str:
+def find_last_foreign_field_manager(document: JsonObject, own_manager_prefix: str) -> str:
     """Return the field manager of the newest write that was not the operator's, or "" if
     managedFields names none.
     """

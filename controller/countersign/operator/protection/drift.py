@@ -27,7 +27,7 @@ from countersign.operator.reports import KubernetesEvent
 
 _log = logging.getLogger(__name__)
 
-# the most namespaces that get an Event for one environment in one reconcile pass
+# the maximum number of namespaces per environment that get an Event in one reconcile
 _MAX_EVENTS_PER_ENVIRONMENT: Final = 20
 
 
@@ -43,20 +43,20 @@ class ProtectionDriftReconciler:
         self._last_inputs: object = None
         """The inputs of the last reconcile pass, if it finished."""
 
-    async def reconcile(self, snapshot: Snapshot) -> None:
+    async def reconcile(self, cluster_state: Snapshot) -> None:
         """Compare with the previous pass, report any lost protection, and update the namespaces'
         annotations.
 
         It tries every namespace, and then raises the last ApiError.
         """
-        settings = CustomResourceState.from_snapshot(snapshot)
-        namespaces = tuple(snapshot.namespaces.values())
+        settings = CustomResourceState.from_snapshot(cluster_state)
+        namespaces = tuple(cluster_state.namespaces.values())
         if self._last_inputs == (settings, namespaces):
             return
         self._last_inputs = None
         environments = tuple(settings.environments.values())
         memberships = {
-            each.meta.uid: lost_protection.compute_membership(each, environments)
+            each.meta.uid: lost_protection.compute_environments_of_namespace(each, environments)
             for each in namespaces
         }
         known, self._settings = self._settings, settings
@@ -66,8 +66,8 @@ class ProtectionDriftReconciler:
         }
         elsewhere = (
             {
-                name: lost_protection.find_reassigned_namespaces(
-                    name, known, settings, snapshot.namespaces
+                name: lost_protection.find_namespaces_moved_to_other_environment(
+                    name, known, settings, cluster_state.namespaces
                 )
                 for name in holding
             }
@@ -78,36 +78,38 @@ class ProtectionDriftReconciler:
         for each in namespaces:
             before = self._memberships.get(
                 each.meta.uid
-            ) or lost_protection.read_membership_annotation(each)
+            ) or lost_protection.read_environments_annotation(each)
             if not each.meta.deleting:
-                for one in lost_protection.find_departures(
+                for one in lost_protection.find_environments_left_by_namespace(
                     each, before, memberships[each.meta.uid], holding
                 ):
                     if each.meta.name not in elsewhere.get(one.environment, ()):
                         departed[one.environment].append(one)
         self._memberships = memberships
         for weakened in (
-            lost_protection.find_weakened_resources(known, settings, snapshot.namespaces)
+            lost_protection.find_resources_with_weakened_protection(
+                known, settings, cluster_state.namespaces
+            )
             if known
             else ()
         ):
-            await self._report_weakened(weakened)
+            await self._report_weakened_protection(weakened)
         for name, those in departed.items():
-            await self._report_departed_namespaces(name, those)
+            await self._report_namespaces_leaving_environment(name, those)
         by_labels = frozenset(each.meta.name for each in environments if not each.selector.is_empty)
         await self._annotate_namespaces(
             namespaces,
             {
-                uid: lost_protection.render_membership_annotation(each, by_labels)
+                uid: lost_protection.render_environments_annotation(each, by_labels)
                 for uid, each in memberships.items()
             },
         )
         self._last_inputs = (settings, namespaces)
 
-    async def _report_weakened(self, weakening: WeakenedResource) -> None:
-        self._metrics.count_protection_weakened(weakening.plural)
-        what = "; ".join(weakening.changes)
-        registers = weakening.plural == "reviewers"
+    async def _report_weakened_protection(self, weakened_resource: WeakenedResource) -> None:
+        self._metrics.count_protection_weakened(weakened_resource.plural)
+        what = "; ".join(weakened_resource.changes)
+        registers = weakened_resource.plural == "reviewers"
         reason, sentence = (
             (
                 "Registered",
@@ -122,19 +124,19 @@ class ProtectionDriftReconciler:
         about = Target(
             group=GROUP,
             version=VERSION,
-            resource=weakening.plural,
-            name=weakening.meta.name,
-            uid=weakening.meta.uid,
+            resource=weakened_resource.plural,
+            name=weakened_resource.meta.name,
+            uid=weakened_resource.meta.uid,
         )
         await self._event_recorder.record_event(
-            KubernetesEvent(weakening.kind, about, reason, sentence, warning=not registers)
+            KubernetesEvent(weakened_resource.kind, about, reason, sentence, warning=not registers)
         )
 
-    async def _report_departed_namespaces(
+    async def _report_namespaces_leaving_environment(
         self, environment: str, departures: Sequence[NamespaceDeparture]
     ) -> None:
         for _ in departures:
-            self._metrics.count_namespace_unprotected(environment)
+            self._metrics.count_namespace_losing_protection(environment)
         for one in departures[:_MAX_EVENTS_PER_ENVIRONMENT]:
             target = Target(
                 group="",

@@ -14,7 +14,7 @@ from countersign.policies.objects import AdmissionObject
 
 _log: Final = logging.getLogger(__name__)
 
-_RETRY: Final = 60.0  # seconds
+_RETRY: Final = 60.0  # seconds before retrying a label policy that the API server rejected
 
 
 class LabelPolicyWriter:
@@ -24,7 +24,9 @@ class LabelPolicyWriter:
         self._rejected: Sequence[AdmissionObject] = ()
         self._retry_at = 0.0
 
-    async def try_store_policy(self, admission_objects: Sequence[AdmissionObject]) -> bool:
+    async def try_create_mutating_label_policy(
+        self, admission_objects: Sequence[AdmissionObject]
+    ) -> bool:
         """Write the MutatingAdmissionPolicy among `admission_objects` and its binding, and return
         whether the API server stored them.
 
@@ -37,7 +39,7 @@ class LabelPolicyWriter:
         if mutation == self._rejected and self._clock.monotonic() < self._retry_at:
             return False
         try:
-            await self._writer.apply_prerequisites(mutation, admission_objects[-1])
+            await self._writer.apply_objects_needed_by_webhook(mutation, admission_objects[-1])
         except ApiError as error:
             if not self._rejected:
                 _log.warning(

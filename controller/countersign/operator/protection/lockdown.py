@@ -12,9 +12,9 @@ from dataclasses import asdict, replace
 from typing import Final
 
 from countersign.api.names import DEFAULT_ENVIRONMENT, GROUP, VERSION
-from countersign.api.status import read_incident
+from countersign.api.status import read_latest_lockdown_id
 from countersign.api.types import Lockdown, ProtectedEnvironment, Target
-from countersign.decision.emergency import get_unlifted_lockdown
+from countersign.decision.emergency import get_lockdown_unless_lifted
 from countersign.decision.snapshot import Snapshot
 from countersign.decision_log.record import DecisionLog
 from countersign.kube.api import Api, ApiError, Clock
@@ -56,11 +56,11 @@ class LockdownReconciler:
         self._active_lockdown: Lockdown | None = None
         self._tasks: set[asyncio.Task[None]] = set()
 
-    def report_repair(self, repair: Repair) -> None:
+    def report_tampering_repair(self, repair: Repair) -> None:
         """Record a repair. The calls to the API server are made afterwards in a background task."""
-        self._metrics.count_repair(repair.name, repair.what.value)
-        # During a lockdown, further tampering belongs to the same incident, so people only have to
-        # lift that one.
+        self._metrics.count_tampering_repair(repair.name, repair.what.value)
+        # Further tampering during a lockdown does not start a second lockdown, so people only have
+        # to lift one.
         incident = (
             self._active_lockdown.incident if self._active_lockdown else self._new_incident_id()
         )
@@ -76,7 +76,7 @@ class LockdownReconciler:
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
-    async def _lock_down_and_emit_event(self, incident: str, repair: Repair) -> None:
+    async def _lock_down_and_emit_event(self, tampering_id: str, repair: Repair) -> None:
         """Start the lockdown first, if it is enabled, and then emit the Event."""
         await self._write_lockdown_status(None)
         about = Target(
@@ -85,22 +85,22 @@ class LockdownReconciler:
             resource=repair.collection,
             name=repair.name,
         )
-        message = f"{repair.event_message} Incident {incident}."
+        message = f"{repair.event_message} Incident {tampering_id}."
         await self._event_recorder.record_event(
             KubernetesEvent(repair.kind, about, "GuardRepaired", message, warning=True)
         )
 
     # ── The lockdown in the status of the `default` environment
 
-    async def reconcile(self, snapshot: Snapshot) -> None:
+    async def reconcile(self, cluster_state: Snapshot) -> None:
         """A lockdown lasts until somebody lifts it, even if the object with its status was
         deleted.
         """
-        default = snapshot.default_environment
-        current = get_unlifted_lockdown(default) if default is not None else None
+        default = cluster_state.default_environment
+        current = get_lockdown_unless_lifted(default) if default is not None else None
         self._active_lockdown = current or self._active_lockdown
         if self._active_lockdown is not None and default is not None:
-            if _is_lifted_by_recreation(default, self._active_lockdown):
+            if _was_lockdown_lifted_by_recreation(default, self._active_lockdown):
                 self._active_lockdown = replace(
                     self._active_lockdown, incident=self._new_incident_id()
                 )
@@ -114,12 +114,18 @@ class LockdownReconciler:
                 await self._write_lockdown_status(default)
         self._metrics.set_lockdown(self._active_lockdown is not None)
 
-    async def _write_lockdown_status(self, default: ProtectedEnvironment | None) -> None:
+    async def _write_lockdown_status(
+        self, default_environment: ProtectedEnvironment | None
+    ) -> None:
         lockdown = self._active_lockdown
         if lockdown is None:
             return
         written = {**asdict(lockdown), "since": lockdown.since.strftime("%Y-%m-%dT%H:%M:%SZ")}
-        uid = {"metadata": {"uid": default.meta.uid}} if default is not None else {}
+        uid = (
+            {"metadata": {"uid": default_environment.meta.uid}}
+            if default_environment is not None
+            else {}
+        )
         try:
             answer = await self._api.patch(
                 _DEFAULT_STATUS_PATH, {**uid, "status": {"lockdown": written}}
@@ -127,7 +133,7 @@ class LockdownReconciler:
         except ApiError as error:
             _log.error("the lockdown %s is not in force yet: %s", lockdown.incident, error)
             return
-        if read_incident(get_mapping(answer, "status")) != lockdown.incident:
+        if read_latest_lockdown_id(get_mapping(answer, "status")) != lockdown.incident:
             _log.error(_LOCKDOWN_REMOVED_MESSAGE, lockdown.incident)
             append_log_record(self._records, self._clock, lockdownTakenOut=written)
             return
@@ -138,19 +144,23 @@ class LockdownReconciler:
         append_log_record(self._records, self._clock, lockdown=written)
 
 
-def _is_lifted_by_recreation(default: ProtectedEnvironment, lockdown: Lockdown) -> bool:
-    """Whether somebody deleted the `default` environment and recreated it with the incident's ID in
+def _was_lockdown_lifted_by_recreation(
+    default_environment: ProtectedEnvironment, lockdown: Lockdown
+) -> bool:
+    """Whether somebody deleted the `default_environment` environment and recreated it with the incident's ID in
     spec.lockdownLifted.
 
     That needed no approval, so it must not lift the lockdown.
     """
-    created = default.meta.created
-    is_anew = default.lockdown is None and created is not None and created >= lockdown.since
-    return is_anew and default.lockdown_lifted == lockdown.incident
+    created = default_environment.meta.created
+    is_anew = (
+        default_environment.lockdown is None and created is not None and created >= lockdown.since
+    )
+    return is_anew and default_environment.lockdown_lifted == lockdown.incident
 
 
-def build_lockdown_condition(default: ProtectedEnvironment) -> Condition:
-    lockdown = get_unlifted_lockdown(default)
+def build_lockdown_condition(default_environment: ProtectedEnvironment) -> Condition:
+    lockdown = get_lockdown_unless_lifted(default_environment)
     if lockdown is None:
         return Condition(
             "LockedDown",

@@ -20,8 +20,8 @@ from countersign.api.types import (
 from countersign.decision import weakening
 from countersign.decision.snapshot import Snapshot
 
-# In characters. After a restart, the operator does not know the environments that did not fit into
-# the annotation.
+# The maximum length, in characters, of the annotation that lists a namespace's environments. After
+# a restart, the operator does not know the environments that did not fit.
 _MAX_ANNOTATION_LENGTH: Final = 4000
 
 
@@ -89,12 +89,16 @@ class CustomResourceState:
     reviewers: Mapping[str, Reviewer]
 
     @classmethod
-    def from_snapshot(cls, snapshot: Snapshot) -> "CustomResourceState":
+    def from_snapshot(cls, cluster_state: Snapshot) -> "CustomResourceState":
         """Copy the resources, since the operator's snapshot keeps changing."""
-        return cls(dict(snapshot.environments), dict(snapshot.identities), dict(snapshot.reviewers))
+        return cls(
+            dict(cluster_state.environments),
+            dict(cluster_state.identities),
+            dict(cluster_state.reviewers),
+        )
 
 
-def compute_membership(
+def compute_environments_of_namespace(
     namespace: Namespace, environments: Iterable[ProtectedEnvironment]
 ) -> NamespaceMembership:
     names = frozenset(
@@ -105,7 +109,7 @@ def compute_membership(
     return NamespaceMembership(names, dict(namespace.labels))
 
 
-def read_membership_annotation(namespace: Namespace) -> NamespaceMembership:
+def read_environments_annotation(namespace: Namespace) -> NamespaceMembership:
     """The environments listed in the namespace's annotation, which survives a restart of the
     operator.
     """
@@ -118,14 +122,14 @@ def read_membership_annotation(namespace: Namespace) -> NamespaceMembership:
     )
 
 
-def render_membership_annotation(
-    membership: NamespaceMembership, label_selected: frozenset[str]
+def render_environments_annotation(
+    namespace_environments: NamespaceMembership, label_selected_environments: frozenset[str]
 ) -> str | None:
     """The annotation's value, or None for no annotation.
 
-    `label_selected` names the environments that a namespace can leave by a change of its labels.
+    `label_selected_environments` names the environments that a namespace can leave by a change of its labels.
     """
-    text = ",".join(sorted(membership.environments & label_selected))
+    text = ",".join(sorted(namespace_environments.environments & label_selected_environments))
     return (
         text
         if len(text) <= _MAX_ANNOTATION_LENGTH
@@ -133,7 +137,7 @@ def render_membership_annotation(
     ) or None
 
 
-def find_departures(
+def find_environments_left_by_namespace(
     namespace: Namespace,
     before: NamespaceMembership,
     after: NamespaceMembership,
@@ -166,7 +170,7 @@ def _list_selector_keys(environment: ProtectedEnvironment) -> frozenset[str]:
     )
 
 
-def find_reassigned_namespaces(
+def find_namespaces_moved_to_other_environment(
     environment_name: str,
     old: CustomResourceState,
     new: CustomResourceState,
@@ -185,7 +189,7 @@ def find_reassigned_namespaces(
     )
 
 
-def find_weakened_resources(
+def find_resources_with_weakened_protection(
     old: CustomResourceState, new: CustomResourceState, namespaces: Mapping[str, Namespace]
 ) -> tuple[WeakenedResource, ...]:
     """Find our custom resources that protect less in `new` than in `old`. This includes objects
@@ -197,41 +201,43 @@ def find_weakened_resources(
         )
         for name, before in old.environments.items()
         if (
-            what := _describe_environment_weakening(
+            what := _describe_how_environment_was_weakened(
                 before,
                 after := new.environments.get(name),
-                find_reassigned_namespaces(name, old, new, namespaces),
+                find_namespaces_moved_to_other_environment(name, old, new, namespaces),
             )
         )
     ]
     found += [
         WeakenedResource("AgentIdentity", "agentidentities", (now or before).meta, what)
         for name, before in old.identities.items()
-        if (what := _describe_identity_weakening(before, now := new.identities.get(name)))
+        if (what := _describe_how_identity_was_weakened(before, now := new.identities.get(name)))
     ]
     found += [
         WeakenedResource("Reviewer", "reviewers", after.meta, what)
         for name, after in new.reviewers.items()
-        if (what := weakening.list_reviewer_weakenings(old.reviewers.get(name), after))
+        if (what := weakening.list_changes_widening_who_can_approve(old.reviewers.get(name), after))
     ]
     return tuple(found)
 
 
-def _describe_environment_weakening(
-    before: ProtectedEnvironment, after: ProtectedEnvironment | None, reassigned: frozenset[str]
+def _describe_how_environment_was_weakened(
+    before: ProtectedEnvironment,
+    after: ProtectedEnvironment | None,
+    moved_namespaces: frozenset[str],
 ) -> tuple[str, ...]:
     return (
         ("an environment is deleted",)
         if after is None
-        else weakening.list_environment_weakenings(before, after, reassigned)
+        else weakening.list_changes_weakening_environment(before, after, moved_namespaces)
     )
 
 
-def _describe_identity_weakening(
+def _describe_how_identity_was_weakened(
     before: AgentIdentity, after: AgentIdentity | None
 ) -> tuple[str, ...]:
     return (
         ("an agent is unregistered",)
         if after is None
-        else weakening.list_identity_weakenings(before, after)
+        else weakening.list_changes_weakening_agent_identity(before, after)
     )

@@ -26,9 +26,10 @@ MAX_OBJECTS_PER_KIND: Final = 200
 With more, the webhook covers the whole kind, since CEL expressions have a limited length.
 """
 
-# seconds between full scans, since an owner may itself have gained an owner
+# seconds between full scans for objects that own PVCs, since such an owner may itself have gained
+# an owner
 _RESCAN_INTERVAL: Final = 600.0
-# seconds between full scans while some owner could not be read
+# seconds between full scans while some owner of a PVC could not be read
 _RESCAN_INTERVAL_AFTER_ERROR: Final = 60.0
 # the API server needs about 0.3 s to compile the changed admission objects
 _PAUSE_AFTER_CHANGE: Final = 5.0
@@ -89,14 +90,14 @@ class DataOwnerTracker:
             above = await self._ancestry.find_owners(document)
             self._owners.update((owner.uid, owner) for owner in above.owners)
             self._unreadable_kinds.update(above.unreadable)
-        found = group_owners_by_kind(self._owners.values(), self._kinds)
+        found = group_data_owners_by_kind(self._owners.values(), self._kinds)
         if found == self.observed:
             return False
         self.observed, self._kinds = found, found.kinds
         self._wake()
         return True
 
-    def build_owners_known_condition(self, _: ProtectedEnvironment) -> Condition:
+    def build_data_owners_known_condition(self, _: ProtectedEnvironment) -> Condition:
         """The condition `DataOwnersKnown` for the environment `default`."""
         if self._unreadable_kinds:
             kinds = ", ".join(sorted(self._unreadable_kinds))
@@ -113,14 +114,14 @@ class DataOwnerTracker:
         )
 
 
-def group_owners_by_kind(
-    owners: Iterable[Target], earlier_kinds: frozenset[GroupResource] = frozenset()
+def group_data_owners_by_kind(
+    owners: Iterable[Target], already_protected_kinds: frozenset[GroupResource] = frozenset()
 ) -> ObservedOwners:
     """Decide which owners are protected as a whole kind, and which as single objects.
 
-    `earlier_kinds` stay protected, so that new objects of such a kind are covered at once.
+    `already_protected_kinds` stay protected, so that new objects of such a kind are covered at once.
     """
-    kinds, objects = set(earlier_kinds), set()
+    kinds, objects = set(already_protected_kinds), set()
     for owner in owners:
         if owner.kind in DATA_KINDS:
             continue

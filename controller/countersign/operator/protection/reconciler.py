@@ -1,7 +1,7 @@
 """Makes the cluster match the ProtectedEnvironments and AgentIdentities: admission objects, the
 webhook's certificate, namespace labels, reviewer registration and conditions.
 
-`plan_protection` is pure, and its `ProtectionPlan` can be printed. `ProtectionReconciler` executes
+`plan_label_and_status_updates` is pure, and its `ProtectionPlan` can be printed. `ProtectionReconciler` executes
 it.
 """
 
@@ -20,7 +20,7 @@ from countersign.api.names import (
     LABEL_PROTECTED,
     MANUAL,
 )
-from countersign.api.protection_levels import compute_protected_label
+from countersign.api.protection_levels import compute_namespace_protection_label
 from countersign.api.types import (
     AgentIdentity,
     ProtectedEnvironment,
@@ -28,14 +28,14 @@ from countersign.api.types import (
     Reviewer,
 )
 from countersign.decision.config_validation import list_available_approvers
-from countersign.decision.registration import is_registration_closed
+from countersign.decision.registration import do_new_reviewers_need_approval
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import Api, ApiError, Clock, NotFoundError
 from countersign.operator.events import ApiEventRecorder
 from countersign.operator.metrics import OperatorMetrics
 from countersign.operator.reports import Condition, StatusReport, build_environment_event
 from countersign.operator.status import StatusWriter
-from countersign.policies.last_reviewers import is_registration_deadlocked
+from countersign.policies.last_reviewers import has_too_few_reviewers_to_add_another
 
 
 class AdmissionObjectApplier(Protocol):
@@ -45,15 +45,15 @@ class AdmissionObjectApplier(Protocol):
         environments: Sequence[ProtectedEnvironment],
         reviewers: Sequence[Reviewer],
         ca_bundle: bytes,
-        agents_only: Collection[str],
+        agent_only_namespaces: Collection[str],
     ) -> tuple[str, ...]:
         """Write the admission policies and the webhook configuration. Raises ApiError.
 
-        Return the AgentIdentities that did not fit within the size limits. `agents_only` are the
+        Return the AgentIdentities that did not fit within the size limits. `agent_only_namespaces` are the
         namespaces whose ServiceAccounts are all agents.
         """
 
-    def get_seconds_until_loaded(self) -> float:
+    def get_seconds_until_policies_loaded(self) -> float:
         """Seconds until the API server has loaded what was written."""
 
 
@@ -89,50 +89,50 @@ class ProtectionPlan:
     """The statuses to report. Each is only written if it changed."""
 
 
-def plan_protection(
-    snapshot: Snapshot,
+def plan_label_and_status_updates(
+    cluster_state: Snapshot,
     identities: Sequence[AgentIdentity],
     environments: Sequence[ProtectedEnvironment],
-    left_out: Sequence[str],
+    identities_over_limit: Sequence[str],
     now: datetime,
-    in_force: Condition,
+    webhook_condition: Condition,
 ) -> ProtectionPlan:
     """Compute the labels and statuses to write.
 
     `identities` and `environments` are those in the admission objects that were just written. The
     plan reports only these as in force.
     """
-    default = snapshot.default_environment
+    default = cluster_state.default_environment
     return ProtectionPlan(
-        levels=_compute_label_changes(snapshot, environments),
+        levels=_compute_namespace_label_changes(cluster_state, environments),
         close_registration=default is not None
         and default.registration is not Registration.CLOSED
-        and is_registration_closed(snapshot, now),
+        and do_new_reviewers_need_approval(cluster_state, now),
         reports=(
-            *_build_identity_reports(identities, left_out),
-            *_build_reviewer_reports(snapshot, now),
-            *_build_environment_reports(environments, snapshot, now, in_force),
+            *_build_identity_status_updates(identities, identities_over_limit),
+            *_build_reviewer_status_updates(cluster_state, now),
+            *_build_environment_status_updates(environments, cluster_state, now, webhook_condition),
         ),
     )
 
 
-def _compute_label_changes(
-    snapshot: Snapshot, environments: Sequence[ProtectedEnvironment]
+def _compute_namespace_label_changes(
+    cluster_state: Snapshot, environments: Sequence[ProtectedEnvironment]
 ) -> Mapping[str, str | None]:
     wanted = {
-        name: compute_protected_label(namespace, environments)
-        for name, namespace in snapshot.namespaces.items()
+        name: compute_namespace_protection_label(namespace, environments)
+        for name, namespace in cluster_state.namespaces.items()
         if not namespace.meta.deleting
     }
     return {
         name: level
         for name, level in wanted.items()
-        if level != snapshot.namespaces[name].labels.get(LABEL_PROTECTED)
+        if level != cluster_state.namespaces[name].labels.get(LABEL_PROTECTED)
     }
 
 
-def _build_identity_reports(
-    identities: Iterable[AgentIdentity], left_out: Sequence[str]
+def _build_identity_status_updates(
+    identities: Iterable[AgentIdentity], identities_over_limit: Sequence[str]
 ) -> Iterable[StatusReport]:
     """Build the `InForce` condition of each AgentIdentity. It holds for the API server that the
     operator wrote to.
@@ -141,7 +141,7 @@ def _build_identity_reports(
     check.
     """
     for identity in sorted(identities, key=lambda identity: identity.meta.name):
-        if identity.meta.name in left_out:
+        if identity.meta.name in identities_over_limit:
             sentence = "Countersign does not check this agent's requests, because the AgentIdentities list too many names. Replace single names with globs or groups. They are in spec.subjects of each AgentIdentity."
             condition = Condition("InForce", holds=False, reason="TooManyAgents", message=sentence)
         else:
@@ -154,8 +154,12 @@ def _build_identity_reports(
         yield StatusReport("agentidentities", identity.meta, (condition,))
 
 
-def _build_reviewer_reports(snapshot: Snapshot, now: datetime) -> Iterable[StatusReport]:
-    for reviewer in sorted(snapshot.reviewers.values(), key=lambda reviewer: reviewer.meta.name):
+def _build_reviewer_status_updates(
+    cluster_state: Snapshot, now: datetime
+) -> Iterable[StatusReport]:
+    for reviewer in sorted(
+        cluster_state.reviewers.values(), key=lambda reviewer: reviewer.meta.name
+    ):
         yield StatusReport("reviewers", reviewer.meta, (_build_can_sign_condition(reviewer, now),))
 
 
@@ -189,32 +193,32 @@ def _build_can_sign_condition(reviewer: Reviewer, now: datetime) -> Condition:
     )
 
 
-def _build_environment_reports(
+def _build_environment_status_updates(
     environments: Iterable[ProtectedEnvironment],
-    snapshot: Snapshot,
+    cluster_state: Snapshot,
     now: datetime,
-    in_force: Condition,
+    webhook_condition: Condition,
 ) -> Iterable[StatusReport]:
     for environment in sorted(environments, key=lambda environment: environment.meta.name):
         yield StatusReport(
             "protectedenvironments",
             environment.meta,
-            (in_force, _build_satisfiable_condition(environment, snapshot, now)),
+            (webhook_condition, _build_enough_reviewers_condition(environment, cluster_state, now)),
         )
 
 
-def _build_satisfiable_condition(
-    environment: ProtectedEnvironment, snapshot: Snapshot, now: datetime
+def _build_enough_reviewers_condition(
+    environment: ProtectedEnvironment, cluster_state: Snapshot, now: datetime
 ) -> Condition:
-    people = list_available_approvers(environment, snapshot, now)
+    people = list_available_approvers(environment, cluster_state, now)
     required = environment.approvals.required
     count = f"{required} {'approval is' if required == 1 else 'approvals are'} required, {len(people)} {'reviewer is' if len(people) == 1 else 'reviewers are'} eligible"
     if len(people) > required:
         return Condition("Satisfiable", holds=True, reason="EnoughReviewers", message=f"{count}.")
-    default = snapshot.default_environment
+    default = cluster_state.default_environment
     if default is not None and default.registration is not Registration.CLOSED:
         remedy = "register more Reviewers, or require fewer approvals. Until then, Reviewers can be registered without approval."
-    elif is_registration_deadlocked(required, len(people), len(snapshot.reviewers)):
+    elif has_too_few_reviewers_to_add_another(required, len(people), len(cluster_state.reviewers)):
         remedy = f"too few are left to approve a new Reviewer. An administrator must use break-glass ({MANUAL}breaking-glass.md). That is the emergency procedure for changes without approval."
     else:
         remedy = "register more Reviewers while enough are left to approve that, or require fewer approvals."
@@ -258,24 +262,25 @@ class ProtectionReconciler:
         pass's admission objects.
         """
 
-    async def reconcile(self, snapshot: Snapshot) -> datetime | None:
+    async def reconcile(self, cluster_state: Snapshot) -> datetime | None:
         """Write the admission objects first, then labels and statuses. Return when the next
         statuses are due. Raises ApiError.
         """
         bundle, failed = await self._get_ca_bundle()
         if bundle is None:
             return None  # Countersign is being uninstalled
-        # Copy them, since the snapshot changes while the admission objects are written.
+        # Copy the identities and environments, since the cache changes while the admission objects
+        # are written.
         identities, environments = (
-            tuple(snapshot.identities.values()),
-            tuple(snapshot.environments.values()),
+            tuple(cluster_state.identities.values()),
+            tuple(cluster_state.environments.values()),
         )
         reviewers = tuple(
-            drop_expired_keys(each, self._clock.now()) for each in snapshot.reviewers.values()
+            drop_expired_keys(each, self._clock.now()) for each in cluster_state.reviewers.values()
         )
         agents_only = [
             name
-            for name, namespace in snapshot.namespaces.items()
+            for name, namespace in cluster_state.namespaces.items()
             if namespace.labels.get(LABEL_ACCOUNTS) == ALL_AGENTS
         ]
         try:
@@ -283,7 +288,8 @@ class ProtectionReconciler:
                 identities, environments, reviewers, bundle, agents_only
             )
         except ApiError as error:
-            # Somebody may be blocking our write. Report it before anything else.
+            # Somebody may be blocking the operator's writes of admission policies. Report that
+            # before any other status.
             self._pending_reports.clear()
             not_written = Condition(
                 "InForce",
@@ -291,33 +297,35 @@ class ProtectionReconciler:
                 reason="NotWritten",
                 message=f"The operator could not write one of its admission policies or webhook configurations: {error}",
             )
-            for report in _build_environment_reports(
-                snapshot.environments.values(), snapshot, self._clock.now(), not_written
+            for report in _build_environment_status_updates(
+                cluster_state.environments.values(), cluster_state, self._clock.now(), not_written
             ):
                 await self._statuses.write_status(report)
             raise
-        made = plan_protection(
-            snapshot, identities, environments, left_out, self._clock.now(), self._in_force()
+        made = plan_label_and_status_updates(
+            cluster_state, identities, environments, left_out, self._clock.now(), self._in_force()
         )
         failed = await self._update_authorizer_files(identities, bundle) or failed
-        failed = await self._apply_plan(made) or failed
-        due = await self._report_statuses_when_loaded(made.reports)
+        failed = await self._apply_protection_plan(made) or failed
+        due = await self._write_statuses_once_policies_loaded(made.reports)
         if failed is not None:
             raise failed
         return due
 
-    async def _report_statuses_when_loaded(
-        self, reports: Sequence[StatusReport]
+    async def _write_statuses_once_policies_loaded(
+        self, status_updates: Sequence[StatusReport]
     ) -> datetime | None:
         """Delay the statuses until the API server has loaded the admission objects, so that
         `InForce` is never reported too early. Return when to call this again.
         """
         now, loaded = self._clock.monotonic(), None
-        self._pending_reports.append((now + self._admission.get_seconds_until_loaded(), reports))
+        self._pending_reports.append(
+            (now + self._admission.get_seconds_until_policies_loaded(), status_updates)
+        )
         while self._pending_reports and self._pending_reports[0][0] <= now:
             _, loaded = self._pending_reports.popleft()
         if loaded is not None:
-            await self._report_statuses(loaded)
+            await self._write_statuses(loaded)
         if not self._pending_reports:
             return None
         return self._clock.now() + timedelta(
@@ -339,7 +347,7 @@ class ProtectionReconciler:
         return self._bundle, None
 
     async def _update_authorizer_files(
-        self, identities: Sequence[AgentIdentity], bundle: bytes
+        self, identities: Sequence[AgentIdentity], ca_bundle: bytes
     ) -> ApiError | None:
         """Update the authorizer's files.
 
@@ -348,29 +356,29 @@ class ProtectionReconciler:
         """
         if self._authorizer is not None:
             try:
-                await self._authorizer.update_authorizer_files(identities, bundle)
+                await self._authorizer.update_authorizer_files(identities, ca_bundle)
             except ApiError as error:
                 return error
         return None
 
-    async def _apply_plan(self, planned: ProtectionPlan) -> ApiError | None:
+    async def _apply_protection_plan(self, protection_plan: ProtectionPlan) -> ApiError | None:
         failed: ApiError | None = None
-        for namespace, level in planned.levels.items():
+        for namespace, level in protection_plan.levels.items():
             failed = await self._set_protected_label(namespace, level) or failed
-        if planned.close_registration:
-            await self._close_registration()
+        if protection_plan.close_registration:
+            await self._require_approval_for_new_reviewers()
         return failed
 
-    async def _report_statuses(self, reports: Sequence[StatusReport]) -> None:
+    async def _write_statuses(self, status_updates: Sequence[StatusReport]) -> None:
         """Write the statuses, which say what is in force and who can approve.
 
         If an environment has dropped to too few reviewers since the last pass, also emit an Event.
         """
-        for report in reports:
+        for report in status_updates:
             await self._statuses.write_status(report)
         found = [
             (report.meta, each)
-            for report in reports
+            for report in status_updates
             for each in report.conditions
             if each.type == "Satisfiable"
         ]
@@ -378,7 +386,7 @@ class ProtectionReconciler:
             self._satisfiable,
             {meta.name: bool(condition.holds) for meta, condition in found},
         )
-        self._metrics.set_quorum_satisfiable(self._satisfiable)
+        self._metrics.set_has_enough_reviewers(self._satisfiable)
         for meta, condition in found:
             if before.get(meta.name) and not condition.holds:
                 await self._event_recorder.record_event(
@@ -387,7 +395,7 @@ class ProtectionReconciler:
                     )
                 )
 
-    async def _close_registration(self) -> None:
+    async def _require_approval_for_new_reviewers(self) -> None:
         """Set `registration: Closed` in the environment `default`. Our own webhook checks this
         change.
 
@@ -403,11 +411,13 @@ class ProtectionReconciler:
         else:
             _log.info("registration is closed: from now on new reviewers and keys need signatures")
 
-    async def _set_protected_label(self, namespace: str, level: str | None) -> ApiError | None:
+    async def _set_protected_label(
+        self, namespace: str, protection_level: str | None
+    ) -> ApiError | None:
         try:
             await self._api.patch(
                 f"/api/v1/namespaces/{namespace}",
-                {"metadata": {"labels": {LABEL_PROTECTED: level}}},
+                {"metadata": {"labels": {LABEL_PROTECTED: protection_level}}},
             )
         except NotFoundError:
             return None
@@ -430,18 +440,18 @@ class InstallationStatusReconciler:
         self._conditions = conditions
         self._fields = fields
 
-    async def reconcile(self, snapshot: Snapshot) -> None:
+    async def reconcile(self, cluster_state: Snapshot) -> None:
         """Write the installation's conditions and fields to the status of `default`. Raises
         ApiError.
         """
-        if snapshot.default_environment is not None:
+        if cluster_state.default_environment is not None:
             conditions = tuple(
-                condition(snapshot.default_environment) for condition in self._conditions
+                condition(cluster_state.default_environment) for condition in self._conditions
             )
             await self._statuses.write_status(
                 StatusReport(
                     "protectedenvironments",
-                    snapshot.default_environment.meta,
+                    cluster_state.default_environment.meta,
                     conditions,
                     self._fields(),
                 )

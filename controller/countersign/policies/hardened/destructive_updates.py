@@ -14,16 +14,16 @@ from countersign.api.names import ANNOTATION_CREATED_BY
 from countersign.api.protected_kinds import DATA_KINDS, RUNNING_KINDS, SCALABLE_KINDS
 from countersign.api.types import Mode, Profile, ProtectedEnvironment
 from countersign.kube.cel import FALSE, join_with_and, join_with_or, negate, quote_string
-from countersign.policies.matching import USERNAME, build_environment_covers_cel
+from countersign.policies.matching import USERNAME, build_environment_covers_namespace_cel
 from countersign.policies.objects import (
     AdmissionObject,
     ClusterConfig,
     ResourceRule,
-    build_agents_only_conditions,
-    build_match_condition_entry,
+    build_agents_only_match_conditions,
+    build_is_agent_variable_after_match,
     build_match_constraints,
+    build_named_match_condition,
     build_operation_in_cel,
-    build_prefiltered_agent_variables,
     build_resource_in_cel,
     build_rules_for_kinds,
     build_subresource_is_cel,
@@ -42,7 +42,7 @@ _KEDA_PAUSED_ANNOTATION: Final = "autoscaling.keda.sh/paused-replicas"
 
 def build_destructive_update_policies(
     cluster_config: ClusterConfig,
-    shards: Sequence[AgentShard],
+    agent_shards: Sequence[AgentShard],
     environments: Sequence[ProtectedEnvironment],
 ) -> list[AdmissionObject]:
     """Build the policies of the hardened profile. The standard profile has none."""
@@ -51,17 +51,17 @@ def build_destructive_update_policies(
     enforced = [environment for environment in environments if environment.mode is Mode.ENFORCE]
     return (
         [
-            *_build_workload_policy(cluster_config, shards, enforced),
-            *_build_crd_policy(cluster_config, shards),
+            *_build_workload_policy(cluster_config, agent_shards, enforced),
+            *_build_crd_policy(cluster_config, agent_shards),
         ]
-        if shards and enforced
+        if agent_shards and enforced
         else []
     )
 
 
 def _build_workload_policy(
     cluster_config: ClusterConfig,
-    shards: Sequence[AgentShard],
+    agent_shards: Sequence[AgentShard],
     environments: Sequence[ProtectedEnvironment],
 ) -> list[AdmissionObject]:
     protected_kinds = [
@@ -81,8 +81,8 @@ def _build_workload_policy(
             ],
         },
         "matchConditions": [
-            *build_agents_only_conditions(shards),
-            build_match_condition_entry(
+            *build_agents_only_match_conditions(agent_shards),
+            build_named_match_condition(
                 "emptying",
                 join_with_or(
                     _build_delete_collection_cel(),
@@ -92,7 +92,7 @@ def _build_workload_policy(
             ),
         ],
         "variables": [
-            *build_prefiltered_agent_variables(shards),
+            *build_is_agent_variable_after_match(agent_shards),
             build_variable("held", _build_protected_namespace_cel(cluster_config, environments)),
         ],
         "validations": [
@@ -133,8 +133,8 @@ def _build_protected_namespace_cel(
     """
     inside = [
         join_with_and(
-            build_environment_covers_cel(environment, _NAMESPACE),
-            negate(_build_own_work_cel(cluster_config, environment.own_work)),
+            build_environment_covers_namespace_cel(environment, _NAMESPACE),
+            negate(_build_namespace_created_by_agent_cel(cluster_config, environment.own_work)),
         )
         for environment in environments
     ]
@@ -144,11 +144,14 @@ def _build_protected_namespace_cel(
     bounds = [environment.own_work for environment in environments]
     strictest = None if None in bounds else min(bound for bound in bounds if bound is not None)
     return join_with_or(
-        f"{_NAMESPACE} == null", negate(_build_own_work_cel(cluster_config, strictest))
+        f"{_NAMESPACE} == null",
+        negate(_build_namespace_created_by_agent_cel(cluster_config, strictest)),
     )
 
 
-def _build_own_work_cel(cluster_config: ClusterConfig, max_age: timedelta | None) -> str:
+def _build_namespace_created_by_agent_cel(
+    cluster_config: ClusterConfig, max_age: timedelta | None
+) -> str:
     """CEL: whether the agent created the namespace recently.
 
     CEL has no clock, so the operator updates the time every 15 minutes.
@@ -158,8 +161,8 @@ def _build_own_work_cel(cluster_config: ClusterConfig, max_age: timedelta | None
     since = cluster_config.now - max_age
     return join_with_and(
         f'{_NAMESPACE}.metadata.?annotations[?{quote_string(ANNOTATION_CREATED_BY)}].orValue("") == {USERNAME}',
-        # At run time this is a string, although its declared type is a timestamp (k8s.io/apiserver
-        # pkg/admission/plugin/cel/compile.go).
+        # At run time creationTimestamp is a string, although its declared type is a timestamp
+        # (k8s.io/apiserver pkg/admission/plugin/cel/compile.go).
         f"timestamp(dyn({_NAMESPACE}.metadata.creationTimestamp)) >= timestamp({quote_string(since.strftime('%Y-%m-%dT%H:%M:%SZ'))})",
     )
 
@@ -196,10 +199,10 @@ def _build_scale_to_zero_cel() -> str:
     )
 
 
-def _build_replicas_cel(tree: str, default: str) -> str:
+def _build_replicas_cel(object_variable: str, default: str) -> str:
     return (
-        f'(has({tree}.spec) && type({tree}.spec) == map && "replicas" in {tree}.spec && type({tree}.spec.replicas) == int '
-        f"? {tree}.spec.replicas : {default})"
+        f'(has({object_variable}.spec) && type({object_variable}.spec) == map && "replicas" in {object_variable}.spec && type({object_variable}.spec.replicas) == int '
+        f"? {object_variable}.spec.replicas : {default})"
     )
 
 
@@ -233,7 +236,7 @@ def _build_autoscale_to_zero_cel() -> str:
 
 
 def _build_crd_policy(
-    cluster_config: ClusterConfig, shards: Sequence[AgentShard]
+    cluster_config: ClusterConfig, agent_shards: Sequence[AgentShard]
 ) -> list[AdmissionObject]:
     """Build the policy that denies agents changes to a CRD's spec. Removing a version or a property
     hides or empties all objects of that kind at once.
@@ -243,8 +246,8 @@ def _build_crd_policy(
         "matchConstraints": build_match_constraints(
             ResourceRule("apiextensions.k8s.io", ["customresourcedefinitions"], ["UPDATE"])
         ),
-        "matchConditions": build_agents_only_conditions(shards),
-        "variables": build_prefiltered_agent_variables(shards),
+        "matchConditions": build_agents_only_match_conditions(agent_shards),
+        "variables": build_is_agent_variable_after_match(agent_shards),
         "validations": [
             build_validation(
                 join_with_or("object.spec == oldObject.spec", "!variables.agent"),

@@ -30,7 +30,7 @@ _WRITES: Final = ("create", "delete", "deletecollection", "patch", "update")
 _GROUP: Final = "admissionregistration.k8s.io"
 
 
-def build_policy_jail(
+def build_policy_write_throttle(
     cluster_config: ClusterConfig, identities: Iterable[AgentIdentity]
 ) -> list[AdmissionObject]:
     """Return the PriorityLevelConfiguration and FlowSchema, or nothing if `policy_jail` is off or a
@@ -70,7 +70,7 @@ def build_policy_jail(
     ]
 
 
-def is_covered_by_policy_jail(identity: AgentIdentity) -> bool:
+def can_flow_schema_throttle_agent(identity: AgentIdentity) -> bool:
     """Whether the FlowSchema can match every subject of this AgentIdentity."""
     return all(_to_flow_schema_subject(subject) is not None for subject in identity.subjects)
 

@@ -20,9 +20,9 @@ from countersign.policies.objects import (
     ClusterConfig,
     ResourceRule,
     build_agent_policy_spec,
-    build_agent_variables,
-    build_match_condition_entry,
+    build_is_agent_cel_variables,
     build_match_constraints,
+    build_named_match_condition,
     build_namespace_name_selector,
     build_resource_in_cel,
     build_validating_policy,
@@ -50,28 +50,28 @@ it checks a different user.
 _ASK_SPONSOR: Final = "ask the person you work for to do it."
 
 
-def build_agent_policies(
-    cluster_config: ClusterConfig, shards: Sequence[AgentShard]
+def build_policies_restricting_agents(
+    cluster_config: ClusterConfig, agent_shards: Sequence[AgentShard]
 ) -> list[AdmissionObject]:
     return (
         [
-            *_build_restricted_kinds_policy(cluster_config, shards),
-            *_build_own_namespace_policy(cluster_config, shards),
+            *_build_restricted_kinds_policy(cluster_config, agent_shards),
+            *_build_countersign_namespace_policy(cluster_config, agent_shards),
         ]
-        if shards
+        if agent_shards
         else []
     )
 
 
 def _build_restricted_kinds_policy(
-    cluster_config: ClusterConfig, shards: Sequence[AgentShard]
+    cluster_config: ClusterConfig, agent_shards: Sequence[AgentShard]
 ) -> list[AdmissionObject]:
     ours = f'request.resource.group == "{GROUP}"'
     permissions = f'request.resource.group == "{RBAC}"'
     flows = 'request.resource.group == "flowcontrol.apiserver.k8s.io"'
     asked = f"object.?webhooks.orValue([]).exists(hook, hook.?rules.orValue([]).exists(rule, rule.?apiGroups.orValue([]).exists(group, group in {quote_string_list((GROUP, *_AUTH_API_GROUPS, '*'))})))"
     spec = build_agent_policy_spec(
-        shards,
+        agent_shards,
         build_match_constraints(
             ResourceRule(
                 GROUP, [*OWN_KINDS, "agentidentities/status"], ["CREATE", "UPDATE", "DELETE"]
@@ -109,7 +109,9 @@ def _build_restricted_kinds_policy(
                 f"Agents may not create, change or delete Reviewers, AgentIdentities or ProtectedEnvironments: {_ASK_SPONSOR}",
             ),
             build_validation(
-                negate(join_with_and(permissions, _render_own_rbac_cel(), "variables.agent")),
+                negate(
+                    join_with_and(permissions, _build_is_countersign_rbac_cel(), "variables.agent")
+                ),
                 f"Agents may not change Countersign's roles and their bindings: {_ASK_SPONSOR}",
             ),
             build_validation(
@@ -129,19 +131,19 @@ def _build_restricted_kinds_policy(
     return build_validating_policy(cluster_config, NAME, spec)
 
 
-def _render_own_rbac_cel() -> str:
+def _build_is_countersign_rbac_cel() -> str:
     """Return CEL that matches Countersign's roles and bindings, bindings to its roles, and roles
     that aggregate into them.
     """
     return join_with_or(
-        _render_countersign_name_cel("variables.name"),
-        _render_countersign_name_cel("variables.role"),
+        _build_is_countersign_name_cel("variables.name"),
+        _build_is_countersign_name_cel("variables.role"),
         _render_aggregation_label_cel("object"),
         _render_aggregation_label_cel("oldObject"),
     )
 
 
-def _render_countersign_name_cel(name: str) -> str:
+def _build_is_countersign_name_cel(name: str) -> str:
     return f'{name} == "countersign" || {name}.startsWith("countersign-")'
 
 
@@ -149,8 +151,8 @@ def _render_aggregation_label_cel(object_variable: str) -> str:
     return f'{object_variable} != null && {object_variable}.metadata.?labels.orValue({{}}).exists(key, key.startsWith("{GROUP}/aggregate-"))'
 
 
-def _build_own_namespace_policy(
-    cluster_config: ClusterConfig, shards: Sequence[AgentShard]
+def _build_countersign_namespace_policy(
+    cluster_config: ClusterConfig, agent_shards: Sequence[AgentShard]
 ) -> list[AdmissionObject]:
     ours = [cluster_config.namespace, get_history_namespace(cluster_config.namespace)]
     spec = {
@@ -164,11 +166,11 @@ def _build_own_namespace_policy(
         },
         # For a Namespace, the API server sets `request.namespace` to the object's own name.
         "matchConditions": [
-            build_match_condition_entry(
+            build_named_match_condition(
                 "in-our-namespace", f'request.?namespace.orValue("") in {quote_string_list(ours)}'
             )
         ],
-        "variables": build_agent_variables(shards),
+        "variables": build_is_agent_cel_variables(agent_shards),
         "validations": [
             build_validation(
                 "!variables.agent",

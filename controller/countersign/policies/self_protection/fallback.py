@@ -13,7 +13,7 @@ from countersign.api.names import GROUP, HEARTBEAT
 from countersign.kube.cel import FALSE
 from countersign.kube.document import Json
 from countersign.policies.objects import API, CONFIGURATION, AdmissionObject, build_validation
-from countersign.policies.webhook_split import join_webhook_entries
+from countersign.policies.webhook_split import rejoin_split_webhooks
 
 PREFIX: Final = "countersign-stand-in-"
 _DENIAL_MESSAGE: Final = (
@@ -22,17 +22,22 @@ _DENIAL_MESSAGE: Final = (
 )
 
 
-def build_fallback_policies(configuration: AdmissionObject) -> Iterator[AdmissionObject]:
+def build_fallback_policies_for_webhooks(
+    webhook_configuration: AdmissionObject,
+) -> Iterator[AdmissionObject]:
     """Yield a policy and its binding for each webhook entry that fails closed."""
-    for hook in join_webhook_entries(configuration.body["webhooks"]):
+    for hook in rejoin_split_webhooks(webhook_configuration.body["webhooks"]):
         entry = hook["name"].removesuffix(f".{GROUP}")
         if hook["failurePolicy"] == "Fail" and entry != HEARTBEAT:
-            yield _build_fallback_object(
-                configuration, "ValidatingAdmissionPolicy", entry, _build_fallback_policy_spec(hook)
+            yield _build_fallback_policy_or_binding(
+                webhook_configuration,
+                "ValidatingAdmissionPolicy",
+                entry,
+                _build_fallback_policy_spec(hook),
             )
             bound = {"policyName": PREFIX + entry, "validationActions": ["Deny"]}
-            yield _build_fallback_object(
-                configuration, "ValidatingAdmissionPolicyBinding", entry, bound
+            yield _build_fallback_policy_or_binding(
+                webhook_configuration, "ValidatingAdmissionPolicyBinding", entry, bound
             )
 
 
@@ -48,8 +53,8 @@ def _build_fallback_policy_spec(webhook_entry: Json) -> Json:
     }
 
 
-def _build_fallback_object(
-    configuration: AdmissionObject, kind: str, entry: str, spec: Json
+def _build_fallback_policy_or_binding(
+    webhook_configuration: AdmissionObject, kind: str, webhook_name: str, spec: Json
 ) -> AdmissionObject:
-    metadata = {**configuration.body["metadata"], "name": PREFIX + entry}
+    metadata = {**webhook_configuration.body["metadata"], "name": PREFIX + webhook_name}
     return AdmissionObject({"apiVersion": API, "kind": kind, "metadata": metadata, "spec": spec})

@@ -35,8 +35,8 @@ from countersign.policies.objects import (
     AdmissionObject,
     ClusterConfig,
     ResourceRule,
-    build_match_condition_entry,
     build_match_constraints,
+    build_named_match_condition,
     build_operation_in_cel,
     build_resource_in_cel,
     build_subresource_is_cel,
@@ -47,7 +47,7 @@ from countersign.policies.self_protection.webhook_shape import (
     MUTATED_CONFIGURATION_MESSAGE,
     STRUCTURE_VARIABLE,
     build_calls_our_webhook_cel,
-    build_structure_checks,
+    build_same_webhook_structure_cel,
 )
 
 NAME: Final = "countersign-guards"
@@ -67,9 +67,9 @@ _FLOW_CONTROL_RESOURCES: Final = (
 
 
 def build_self_protection_policies(
-    cluster_config: ClusterConfig, configuration: AdmissionObject
+    cluster_config: ClusterConfig, webhook_configuration: AdmissionObject
 ) -> list[AdmissionObject]:
-    """Return both copies of the policy. `configuration` is the webhook configuration that they must
+    """Return both copies of the policy. `webhook_configuration` is the webhook configuration that they must
     accept.
     """
     webhook, definition, role = (
@@ -122,7 +122,7 @@ def build_self_protection_policies(
             ),
             ResourceRule("", ["namespaces"], ["DELETE"], names=[cluster_config.namespace]),
         ),
-        "matchConditions": [build_match_condition_entry("one-of-ours", ours)],
+        "matchConditions": [build_named_match_condition("one-of-ours", ours)],
         "variables": [STRUCTURE_VARIABLE],
         "validations": [
             build_validation(
@@ -171,8 +171,8 @@ def build_self_protection_policies(
                 join_with_or(
                     negate(home),
                     collected,
-                    _render_manifest_install_cel(),
-                    negate(_render_still_installed_cel(cluster_config)),
+                    _build_installed_without_helm_cel(),
+                    negate(_build_countersign_still_installed_cel(cluster_config)),
                 ),
                 f"Deleting Countersign's namespace would leave its admission policies and webhooks behind, and Helm could no longer remove them. A cluster administrator must uninstall it first: helm uninstall countersign --namespace {cluster_config.namespace}",
             ),
@@ -193,7 +193,7 @@ def build_self_protection_policies(
                 build_validation(
                     join_with_or(negate(written), demand), MUTATED_CONFIGURATION_MESSAGE
                 )
-                for demand in build_structure_checks(configuration)
+                for demand in build_same_webhook_structure_cel(webhook_configuration)
             ),
         ],
     }
@@ -203,14 +203,14 @@ def build_self_protection_policies(
     ]
 
 
-def _render_manifest_install_cel() -> str:
+def _build_installed_without_helm_cel() -> str:
     """Return CEL that detects an installation without Helm. Its namespace is in the manifest file
     that people delete to uninstall (deploy/manifests).
     """
     return 'oldObject.metadata.?labels["app.kubernetes.io/part-of"].orValue("") == "countersign"'
 
 
-def _render_still_installed_cel(cluster_config: ClusterConfig) -> str:
+def _build_countersign_still_installed_cel(cluster_config: ClusterConfig) -> str:
     """Return CEL that checks whether the operator still has its permissions. Uninstalling removes
     those immediately, but these policies only some seconds later.
     """

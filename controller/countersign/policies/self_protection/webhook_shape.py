@@ -47,25 +47,25 @@ _STRUCTURE_CEL: Final = " + ".join(
         f'hook.rules.map(rule, {quote_string_list(_RULE_LIST_FIELDS)}.map(key, string(size(rule[key])) + rule[key].join(",")).join(";") + rule.scope)',
     ]
 )
-"""The CEL equivalent of `_list_structure_values`.
+"""The CEL equivalent of `_list_webhook_structure_values`.
 
 Entries are compared as joined strings, since the API server compiles one long literal much faster
 than many short ones.
 """
 
 
-def build_structure_checks(configuration: AdmissionObject) -> list[str]:
+def build_same_webhook_structure_cel(webhook_configuration: AdmissionObject) -> list[str]:
     """Return CEL expressions that are all true if `object` has the same structure as this webhook
     configuration.
     """
-    hooks: Sequence[Json] = configuration.body["webhooks"]
+    hooks: Sequence[Json] = webhook_configuration.body["webhooks"]
     there = "object.?webhooks.orValue([])"
     demands = [
-        f"object.metadata.?ownerReferences.orValue([]) == {render_constant(configuration.body['metadata']['ownerReferences'])}",
+        f"object.metadata.?ownerReferences.orValue([]) == {render_constant(webhook_configuration.body['metadata']['ownerReferences'])}",
         f'{there}.all(hook, hook.clientConfig.?caBundle.orValue("") == {quote_string(hooks[0]["clientConfig"]["caBundle"])})',
         f"{there}.size() == {len(hooks)}",
         *(
-            f"{quote_string(' '.join(_list_structure_values(hook)))} in variables.frames"
+            f"{quote_string(' '.join(_list_webhook_structure_values(hook)))} in variables.frames"
             for hook in hooks
         ),
     ]
@@ -78,10 +78,10 @@ STRUCTURE_VARIABLE: Final = {
     "name": "frames",
     "expression": f'object.?webhooks.orValue([]).map(hook, has(hook.rules) ? ({_STRUCTURE_CEL}).join(" ") : "")',
 }
-"""The policy variable that the expressions from `build_structure_checks` need."""
+"""The policy variable that the expressions from `build_same_webhook_structure_cel` need."""
 
 
-def _list_structure_values(webhook_entry: Json) -> list[str]:
+def _list_webhook_structure_values(webhook_entry: Json) -> list[str]:
     client = webhook_entry["clientConfig"]
     words = [webhook_entry[key] for key in _SCALAR_FIELDS]
     words += (

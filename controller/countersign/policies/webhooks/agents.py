@@ -23,7 +23,7 @@ from countersign.policies.objects import (
     ClusterConfig,
     ResourceRule,
     build_label_object_selector,
-    build_match_condition_entry,
+    build_named_match_condition,
     build_namespace_name_selector,
     build_operation_in_cel,
     build_rules_for_kinds,
@@ -32,56 +32,56 @@ from countersign.policies.objects import (
 from countersign.policies.shards import AgentShard
 from countersign.policies.webhooks.destructive_requests import (
     find_label_selected_environments,
-    list_extra_kinds,
-    match_data_owners,
-    match_namespace_leaving,
-    match_outage_update,
+    list_extra_protected_kinds,
+    match_deletions_of_data_owning_objects,
+    match_namespace_leaving_environment,
     match_scale_to_zero,
+    match_update_causing_outage,
     protects_workloads,
 )
 from countersign.policies.webhooks.entry import build_webhook_entry, match_agents
 
 
-def build_agent_entries(
+def build_webhooks_for_agents(
     cluster_config: ClusterConfig,
-    shards: Sequence[AgentShard],
+    agent_shards: Sequence[AgentShard],
     environments: Sequence[ProtectedEnvironment],
 ) -> list[Json]:
-    if not shards:
+    if not agent_shards:
         return []
     workloads = cluster_config.profile is Profile.HARDENED or protects_workloads(environments)
     return [
         *(
-            _build_deletion_entry(
-                cluster_config, f"agents-{index}", shard, environments, workloads=workloads
+            _build_agent_deletion_webhook(
+                cluster_config, f"agents-{index}", shard, environments, protect_workloads=workloads
             )
-            for index, shard in enumerate(shards)
+            for index, shard in enumerate(agent_shards)
         ),
-        _build_write_entry(cluster_config, shards, workloads=workloads),
-        *(_build_deployment_scale_entries(cluster_config, shards) if workloads else []),
+        _build_destructive_write_webhook(cluster_config, agent_shards, protect_workloads=workloads),
+        *(_build_deployment_scale_webhooks(cluster_config, agent_shards) if workloads else []),
     ]
 
 
-def _build_deletion_entry(
+def _build_agent_deletion_webhook(
     cluster_config: ClusterConfig,
     name: str,
-    shard: AgentShard,
+    agent_shard: AgentShard,
     environments: Sequence[ProtectedEnvironment],
     *,
-    workloads: bool,
+    protect_workloads: bool,
 ) -> Json:
     """Matches deletions, scale-downs of StatefulSets, and namespaces that leave an environment.
 
-    `workloads`: whether workloads are protected from agents.
+    `protect_workloads`: whether workloads are protected from agents.
     """
     protected_kinds = [
         *DATA_KINDS,
-        *(RUNNING_KINDS | SHARED_INFRASTRUCTURE_KINDS if workloads else ()),
+        *(RUNNING_KINDS | SHARED_INFRASTRUCTURE_KINDS if protect_workloads else ()),
         *cluster_config.observed.kinds,
-        *list_extra_kinds(environments),
+        *list_extra_protected_kinds(environments),
         *CONFIG_KINDS,
     ]
-    owner_kinds, owns_data = match_data_owners(cluster_config, protected_kinds)
+    owner_kinds, owns_data = match_deletions_of_data_owning_objects(cluster_config, protected_kinds)
     can_leave = find_label_selected_environments(environments)
     rules = [
         *build_rules_for_kinds([*protected_kinds, *owner_kinds], ["DELETE"]),
@@ -90,17 +90,17 @@ def _build_deletion_entry(
     ]
     is_destructive = join_with_or(
         join_with_and(build_operation_in_cel("DELETE"), owns_data),
-        _match_scale_down(),
-        match_namespace_leaving(environments),
+        _build_scale_down_cel(),
+        match_namespace_leaving_environment(environments),
     )
     conditions = [
-        build_match_condition_entry(AGENT_CONDITION_NAME, shard.match_except_controllers_cel),
-        build_match_condition_entry(RELEVANT_CHANGE_CONDITION_NAME, is_destructive),
+        build_named_match_condition(AGENT_CONDITION_NAME, agent_shard.match_except_controllers_cel),
+        build_named_match_condition(RELEVANT_CHANGE_CONDITION_NAME, is_destructive),
     ]
     return build_webhook_entry(cluster_config, name, rules, conditions)
 
 
-def _match_scale_down() -> str:
+def _build_scale_down_cel() -> str:
     """CEL: the subresource `scale` gets fewer replicas.
 
     A Scale omits zero, and does not show whether the StatefulSet would delete PVCs.
@@ -111,19 +111,19 @@ def _match_scale_down() -> str:
     )
 
 
-def _build_write_entry(
-    cluster_config: ClusterConfig, shards: Sequence[AgentShard], *, workloads: bool
+def _build_destructive_write_webhook(
+    cluster_config: ClusterConfig, agent_shards: Sequence[AgentShard], *, protect_workloads: bool
 ) -> Json:
     """Matches writes that cause an outage, or that may delete a StatefulSet's PVCs: a new
     StatefulSet with such a retention policy, and autoscalers of any StatefulSet.
     """
     deletes_pvcs = join_with_or(
         *(
-            data_deletion.has_deleting_policy(NEW, f"spec.{data_deletion.RETENTION}.{when}").cel
+            data_deletion.has_non_retain_policy(NEW, f"spec.{data_deletion.RETENTION}.{when}").cel
             for when in ("whenDeleted", "whenScaled")
         )
     )
-    # KEDA also scales by an annotation.
+    # KEDA can also be made to scale a workload through an annotation.
     is_changed = join_with_or(
         "oldObject == null",
         "object.spec != oldObject.spec",
@@ -135,16 +135,20 @@ def _build_write_entry(
     rules = [
         ResourceRule("apps", ["statefulsets"], ["CREATE"]),
         *build_rules_for_kinds(AUTOSCALERS, ["CREATE", "UPDATE"]),
-        *(build_rules_for_kinds([*SCALABLE_KINDS, SERVICES], ["UPDATE"]) if workloads else []),
+        *(
+            build_rules_for_kinds([*SCALABLE_KINDS, SERVICES], ["UPDATE"])
+            if protect_workloads
+            else []
+        ),
     ]
     is_destructive = join_with_or(
         join_with_and(build_operation_in_cel("CREATE"), deletes_pvcs),
         autoscales,
-        match_outage_update() if workloads else FALSE,
+        match_update_causing_outage() if protect_workloads else FALSE,
     )
     conditions = [
-        *match_agents(shards),
-        build_match_condition_entry("may-stop-or-drop-claims", is_destructive),
+        *match_agents(agent_shards),
+        build_named_match_condition("may-stop-or-drop-claims", is_destructive),
     ]
     return {
         **build_webhook_entry(cluster_config, "agents-claims", rules, conditions),
@@ -152,8 +156,8 @@ def _build_write_entry(
     }
 
 
-def _build_deployment_scale_entries(
-    cluster_config: ClusterConfig, shards: Sequence[AgentShard]
+def _build_deployment_scale_webhooks(
+    cluster_config: ClusterConfig, agent_shards: Sequence[AgentShard]
 ) -> list[Json]:
     """Matches `kubectl scale` of Deployments to zero. A Scale has no labels to select by.
 
@@ -162,8 +166,8 @@ def _build_deployment_scale_entries(
     """
     rules = [ResourceRule("apps", ["deployments/scale"], ["UPDATE"])]
     conditions = [
-        *match_agents(shards),
-        build_match_condition_entry("stops-it", match_scale_to_zero()),
+        *match_agents(agent_shards),
+        build_named_match_condition("stops-it", match_scale_to_zero()),
     ]
     return [
         {

@@ -13,31 +13,31 @@ from countersign.kube.document import Json
 from countersign.policies.objects import (
     AdmissionObject,
     ClusterConfig,
-    build_validating_configuration,
+    build_validating_webhook_configuration,
 )
 from countersign.policies.shards import AgentShard
-from countersign.policies.webhook_split import split_webhook_entries
-from countersign.policies.webhooks.agents import build_agent_entries
-from countersign.policies.webhooks.custom_resources import build_custom_resource_entries
-from countersign.policies.webhooks.non_agents import build_non_agent_entries
+from countersign.policies.webhook_split import split_webhooks_by_namespace_selector
+from countersign.policies.webhooks.agents import build_webhooks_for_agents
+from countersign.policies.webhooks.custom_resources import build_custom_resource_webhooks
+from countersign.policies.webhooks.non_agents import build_webhooks_for_non_agents
 
 
 def build_webhook_configuration(
     cluster_config: ClusterConfig,
-    shards: Sequence[AgentShard],
+    agent_shards: Sequence[AgentShard],
     environments: Sequence[ProtectedEnvironment],
-    agent_rule_entries: Sequence[Json],
+    agent_rule_webhooks: Sequence[Json],
 ) -> AdmissionObject:
-    """The ValidatingWebhookConfiguration `countersign`. `agent_rule_entries`: the agent rules' entries."""
+    """The ValidatingWebhookConfiguration `countersign`. `agent_rule_webhooks`: the agent rules' entries."""
     entries = [
-        *build_agent_entries(cluster_config, shards, environments),
-        *agent_rule_entries,
-        *build_non_agent_entries(cluster_config, shards, environments),
-        *build_custom_resource_entries(cluster_config, environments),
+        *build_webhooks_for_agents(cluster_config, agent_shards, environments),
+        *agent_rule_webhooks,
+        *build_webhooks_for_non_agents(cluster_config, agent_shards, environments),
+        *build_custom_resource_webhooks(cluster_config, environments),
     ]
-    return build_validating_configuration(
+    return build_validating_webhook_configuration(
         cluster_config,
-        list(split_webhook_entries(entries, cluster_config.namespace))
+        list(split_webhooks_by_namespace_selector(entries, cluster_config.namespace))
         if cluster_config.split_webhooks
         else entries,
     )

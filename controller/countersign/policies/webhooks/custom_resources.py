@@ -13,7 +13,7 @@ from countersign.policies.objects import (
     ClusterConfig,
     ResourceRule,
     build_client_config,
-    build_match_condition_entry,
+    build_named_match_condition,
     build_operation_in_cel,
     build_resource_in_cel,
 )
@@ -22,17 +22,17 @@ from countersign.policies.webhooks.entry import build_webhook_entry, exclude_bui
 from countersign.policies.webhooks.non_agents import PROTECTED_FROM_PEOPLE
 
 
-def build_custom_resource_entries(
+def build_custom_resource_webhooks(
     cluster_config: ClusterConfig, environments: Sequence[ProtectedEnvironment]
 ) -> list[Json]:
     return [
-        *_build_configuration_entries(cluster_config, environments),
-        _build_approval_entry(cluster_config),
-        _build_heartbeat_entry(cluster_config),
+        *_build_config_resource_webhooks(cluster_config, environments),
+        _build_approval_webhook(cluster_config),
+        _build_heartbeat_webhook(cluster_config),
     ]
 
 
-def _build_configuration_entries(
+def _build_config_resource_webhooks(
     cluster_config: ClusterConfig, environments: Sequence[ProtectedEnvironment]
 ) -> list[Json]:
     """Matches changes to AgentIdentities, Reviewers and ProtectedEnvironments."""
@@ -41,25 +41,26 @@ def _build_configuration_entries(
         GROUP, ["agentidentities", "protectedenvironments"], ["DELETE"], "Cluster"
     )
     enforced, audited = (
-        _match_protected_deletion(environments, mode) for mode in (Mode.ENFORCE, Mode.AUDIT)
+        _build_protected_deletion_cel(environments, mode) for mode in (Mode.ENFORCE, Mode.AUDIT)
     )
     needs_review = join_with_or(
         build_operation_in_cel("CREATE"),
         join_with_and(
-            build_operation_in_cel("UPDATE"), join_with_or(_match_spec_change(), ENDS_SUSPENSION)
+            build_operation_in_cel("UPDATE"),
+            join_with_or(_build_spec_changed_cel(), ENDS_SUSPENSION),
         ),
         join_with_and(build_operation_in_cel("DELETE"), enforced),
     )
     conditions = [
         exclude_builtin_controllers(),
-        build_match_condition_entry(RELEVANT_CHANGE_CONDITION_NAME, needs_review),
+        build_named_match_condition(RELEVANT_CHANGE_CONDITION_NAME, needs_review),
     ]
     entries = [build_webhook_entry(cluster_config, "own", [writes, deletions], conditions)]
     if any(
         environment.mode is Mode.AUDIT and environment.protect_from in PROTECTED_FROM_PEOPLE
         for environment in environments
     ):
-        audit_only = build_match_condition_entry(
+        audit_only = build_named_match_condition(
             "held-by-a-trial-alone", join_with_and(audited, negate(enforced))
         )
         conditions = [exclude_builtin_controllers(), audit_only]
@@ -71,7 +72,7 @@ def _build_configuration_entries(
     return entries
 
 
-def _match_spec_change() -> str:
+def _build_spec_changed_cel() -> str:
     """CEL: the update changes the spec.
 
     An apply that changes nothing must succeed while the webhook is down. Otherwise nobody could
@@ -82,7 +83,7 @@ def _match_spec_change() -> str:
     )
 
 
-def _match_protected_deletion(environments: Sequence[ProtectedEnvironment], mode: Mode) -> str:
+def _build_protected_deletion_cel(environments: Sequence[ProtectedEnvironment], mode: Mode) -> str:
     """CEL: an environment in this mode protects the deleted object from the requester.
 
     With `protectFrom: Agents`, humans may delete ProtectedEnvironments and AgentIdentities. Agents'
@@ -108,13 +109,13 @@ def _match_protected_deletion(environments: Sequence[ProtectedEnvironment], mode
     )
 
 
-def _build_approval_entry(cluster_config: ClusterConfig) -> Json:
+def _build_approval_webhook(cluster_config: ClusterConfig) -> Json:
     """Matches every requester, since the webhook validates each new Approval."""
     rule = ResourceRule(GROUP, ["approvals"], ["CREATE"], "Cluster")
     return build_webhook_entry(cluster_config, "approvals", [rule], [])
 
 
-def _build_heartbeat_entry(cluster_config: ClusterConfig) -> Json:
+def _build_heartbeat_webhook(cluster_config: ClusterConfig) -> Json:
     """Matches only the operator's dry runs, which test whether the API server can reach the webhook
     (operator/webhook_probe.py).
     """
@@ -126,7 +127,7 @@ def _build_heartbeat_entry(cluster_config: ClusterConfig) -> Json:
         cluster_config,
         HEARTBEAT,
         [ResourceRule(GROUP, ["protectedenvironments/status"], ["UPDATE"], "Cluster")],
-        [build_match_condition_entry("a-heartbeat", is_heartbeat)],
+        [build_named_match_condition("a-heartbeat", is_heartbeat)],
     )
     return {
         **entry,

@@ -16,7 +16,7 @@ from countersign.kube.cel import (
     quote_string,
     quote_string_list,
 )
-from countersign.policies.matching import build_environment_covers_cel
+from countersign.policies.matching import build_environment_covers_namespace_cel
 from countersign.policies.objects import (
     ClusterConfig,
     build_operation_in_cel,
@@ -34,7 +34,7 @@ condition, never a narrower one, and the webhook evaluates each environment itse
 _NAME_LABEL: Final = "kubernetes.io/metadata.name"
 
 
-def list_extra_kinds(environments: Sequence[ProtectedEnvironment]) -> list[GroupResource]:
+def list_extra_protected_kinds(environments: Sequence[ProtectedEnvironment]) -> list[GroupResource]:
     """The kinds that the environments list in `spec.resources`."""
     return [kind for environment in environments for kind in environment.resources]
 
@@ -43,7 +43,7 @@ def protects_workloads(environments: Sequence[ProtectedEnvironment]) -> bool:
     return any(environment.protect is Protect.EVERYTHING for environment in environments)
 
 
-def match_data_owners(
+def match_deletions_of_data_owning_objects(
     cluster_config: ClusterConfig, protected_kinds: Sequence[GroupResource]
 ) -> tuple[list[GroupResource], str]:
     """The further kinds of which only some objects own data, and a CEL expression for deletions.
@@ -95,7 +95,7 @@ def match_scale_to_zero() -> str:
     )
 
 
-def match_outage_update() -> str:
+def match_update_causing_outage() -> str:
     """CEL: the update scales a workload to zero, or releases the address of a load balancer, which
     the cloud provider then gives to somebody else.
     """
@@ -119,8 +119,8 @@ def match_outage_update() -> str:
     )
 
 
-def _match_load_balancer(tree: str) -> str:
-    return f'{tree}.?spec.type.orValue("") == "LoadBalancer"'
+def _match_load_balancer(object_variable: str) -> str:
+    return f'{object_variable}.?spec.type.orValue("") == "LoadBalancer"'
 
 
 def find_label_selected_environments(
@@ -141,7 +141,7 @@ def find_label_selected_environments(
     ]
 
 
-def match_namespace_leaving(environments: Sequence[ProtectedEnvironment]) -> str:
+def match_namespace_leaving_environment(environments: Sequence[ProtectedEnvironment]) -> str:
     """CEL: the update takes a namespace out of an environment.
 
     With very many environments, it matches every update that changes the namespace's labels.
@@ -149,8 +149,8 @@ def match_namespace_leaving(environments: Sequence[ProtectedEnvironment]) -> str
     exact = join_with_or(
         *(
             join_with_and(
-                build_environment_covers_cel(environment, "oldObject"),
-                negate(build_environment_covers_cel(environment, "object")),
+                build_environment_covers_namespace_cel(environment, "oldObject"),
+                negate(build_environment_covers_namespace_cel(environment, "object")),
             )
             for environment in find_label_selected_environments(environments)
         )

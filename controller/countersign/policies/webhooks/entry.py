@@ -9,9 +9,9 @@ from countersign.policies.matching import build_is_builtin_controller_cel
 from countersign.policies.objects import (
     ClusterConfig,
     ResourceRule,
-    build_agents_only_conditions,
+    build_agents_only_match_conditions,
     build_client_config,
-    build_match_condition_entry,
+    build_named_match_condition,
 )
 from countersign.policies.shards import AgentShard
 
@@ -22,20 +22,20 @@ def build_webhook_entry(
     rules: Sequence[ResourceRule],
     conditions: Sequence[Json],
     *,
-    protected: Sequence[str] = (),
+    protection_levels: Sequence[str] = (),
     fail_open: bool = False,
 ) -> Json:
-    """`protected`: the entry only matches namespaces whose protection label has such a value.
+    """`protection_levels`: the entry only matches namespaces whose protection label has such a value.
 
     `fail_open`: without an answer from the webhook, the request is allowed after a short timeout.
     """
     selector = (
         {
             "matchExpressions": [
-                {"key": LABEL_PROTECTED, "operator": "In", "values": list(protected)}
+                {"key": LABEL_PROTECTED, "operator": "In", "values": list(protection_levels)}
             ]
         }
-        if protected
+        if protection_levels
         else {}
     )
     return {
@@ -54,28 +54,28 @@ def build_webhook_entry(
 
 
 def exclude_builtin_controllers() -> Json:
-    return build_match_condition_entry(
+    return build_named_match_condition(
         "not-a-built-in-controller", negate(build_is_builtin_controller_cel())
     )
 
 
-def match_agents(shards: Sequence[AgentShard]) -> list[Json]:
+def match_agents(agent_shards: Sequence[AgentShard]) -> list[Json]:
     """The match conditions for agents' requests.
 
     If the agents' names need several expressions, other requesters match too, and the webhook
     identifies the agents itself.
     """
-    return build_agents_only_conditions(shards) or [exclude_builtin_controllers()]
+    return build_agents_only_match_conditions(agent_shards) or [exclude_builtin_controllers()]
 
 
-def exclude_agents(shards: Sequence[AgentShard]) -> list[Json]:
+def exclude_agents(agent_shards: Sequence[AgentShard]) -> list[Json]:
     """The match conditions that leave out agents, who have entries of their own.
 
     If the agents' names need several expressions, agents match both entries. The webhook is then
     called twice, and denies both times.
     """
     return (
-        [build_match_condition_entry("not-an-agent", negate(shards[0].match_cel))]
-        if len(shards) == 1
+        [build_named_match_condition("not-an-agent", negate(agent_shards[0].match_cel))]
+        if len(agent_shards) == 1
         else []
     )

@@ -12,7 +12,7 @@ from countersign.kube.cel import FALSE, TRUE, join_with_and, join_with_or, negat
 from countersign.kube.document import Json
 from countersign.policies import data_deletion
 from countersign.policies.matching import (
-    build_environment_covers_cel,
+    build_environment_covers_namespace_cel,
     build_is_human_cel,
     build_is_machine_cel,
 )
@@ -22,7 +22,7 @@ from countersign.policies.objects import (
     RELEVANT_CHANGE_CONDITION_NAME,
     ClusterConfig,
     ResourceRule,
-    build_match_condition_entry,
+    build_named_match_condition,
     build_operation_in_cel,
     build_resource_in_cel,
     build_rules_for_kinds,
@@ -31,10 +31,10 @@ from countersign.policies.objects import (
 from countersign.policies.shards import AgentShard
 from countersign.policies.webhooks.destructive_requests import (
     MAX_EXPRESSION_LENGTH,
-    list_extra_kinds,
-    match_data_owners,
-    match_namespace_leaving,
-    match_outage_update,
+    list_extra_protected_kinds,
+    match_deletions_of_data_owning_objects,
+    match_namespace_leaving_environment,
+    match_update_causing_outage,
     protects_workloads,
 )
 from countersign.policies.webhooks.entry import build_webhook_entry, exclude_agents
@@ -49,9 +49,9 @@ _SCALE_RULE: Final = ResourceRule(
 )
 
 
-def build_non_agent_entries(
+def build_webhooks_for_non_agents(
     cluster_config: ClusterConfig,
-    shards: Sequence[AgentShard],
+    agent_shards: Sequence[AgentShard],
     environments: Sequence[ProtectedEnvironment],
 ) -> list[Json]:
     """The entries `people…` match humans, and the entries `everyone…` match machines.
@@ -64,8 +64,8 @@ def build_non_agent_entries(
         ("everyone", build_is_machine_cel(), (ProtectFrom.EVERYONE,)),
     ):
         requesters = [
-            build_match_condition_entry("a-requester-held-back", is_requester),
-            *exclude_agents(shards),
+            build_named_match_condition("a-requester-held-back", is_requester),
+            *exclude_agents(agent_shards),
         ]
         enforcing, auditing = (
             [
@@ -76,53 +76,56 @@ def build_non_agent_entries(
             for mode in (Mode.ENFORCE, Mode.AUDIT)
         )
         enforce_labels, audit_labels = (
-            protection_levels.list_enforced_label_values(protect_from),
-            protection_levels.list_audit_label_values(protect_from),
+            protection_levels.list_label_values_for_enforce_mode(protect_from),
+            protection_levels.list_label_values_for_audit_mode(protect_from),
         )
-        # After a change of mode, the operator needs a moment to relabel the namespaces.
+        # After an environment switches between Audit and Enforce, the operator needs a moment to
+        # relabel its namespaces. So if only one mode is in use, match the labels of both.
         if not (enforcing and auditing):
             enforce_labels = audit_labels = [*enforce_labels, *audit_labels]
         if enforcing:
-            entries += _build_entry_pair(
+            entries += _build_cluster_and_namespaced_webhooks(
                 cluster_config, name, requesters, enforcing, enforce_labels
             )
         if auditing:
-            entries += _build_entry_pair(
+            entries += _build_cluster_and_namespaced_webhooks(
                 cluster_config,
                 f"{name}-trial",
                 requesters,
                 auditing,
                 audit_labels,
-                covered=enforcing,
+                already_matched_environments=enforcing,
             )
-        if enforcing and (kinds := _find_audit_only_kinds(cluster_config, auditing, enforcing)):
+        if enforcing and (
+            kinds := _find_kinds_only_in_audit_mode(cluster_config, auditing, enforcing)
+        ):
             entries.append(
                 build_webhook_entry(
                     cluster_config,
                     f"{name}-trial-listed",
                     build_rules_for_kinds(kinds, ["DELETE"], "Namespaced"),
                     requesters,
-                    protected=enforce_labels,
+                    protection_levels=enforce_labels,
                     fail_open=True,
                 )
             )
     return entries
 
 
-def _build_entry_pair(
+def _build_cluster_and_namespaced_webhooks(
     cluster_config: ClusterConfig,
     name: str,
-    requesters: Sequence[Json],
+    requester_conditions: Sequence[Json],
     environments: Sequence[ProtectedEnvironment],
-    labels: Sequence[str],
-    covered: Sequence[ProtectedEnvironment] = (),
+    protection_levels: Sequence[str],
+    already_matched_environments: Sequence[ProtectedEnvironment] = (),
 ) -> list[Json]:
-    """One entry for cluster-scoped kinds, and one for objects in namespaces with these `labels`.
+    """One entry for cluster-scoped kinds, and one for objects in namespaces with these `protection_levels`.
 
     Updates match only for humans: operators and storage drivers must be able to add owners and to
     release volumes.
 
-    `covered`: environments that have entries already. A request that matched two entries would be
+    `already_matched_environments`: environments that have entries already. A request that matched two entries would be
     recorded twice.
     """
     for_humans = name.startswith("people")
@@ -130,10 +133,14 @@ def _build_entry_pair(
     operations = ["DELETE", "UPDATE"] if for_humans else ["DELETE"]
     deletes = build_operation_in_cel("DELETE")
     if for_humans:
-        deletes = join_with_or(deletes, _match_indirect_deletion())
-    custom_kinds = [*cluster_config.observed.kinds, *list_extra_kinds(environments)]
+        deletes = join_with_or(deletes, _match_update_that_causes_deletion())
+    custom_kinds = [*cluster_config.observed.kinds, *list_extra_protected_kinds(environments)]
 
-    covered_kinds = _list_protected_kinds(cluster_config, covered) if covered else frozenset()
+    covered_kinds = (
+        _list_protected_kinds(cluster_config, already_matched_environments)
+        if already_matched_environments
+        else frozenset()
+    )
     cluster_kinds = [
         kind
         for kind in (*_CLUSTER_KINDS, *custom_kinds)
@@ -143,21 +150,24 @@ def _build_entry_pair(
         *build_rules_for_kinds(_add_status_subresources(cluster_kinds), operations, "Cluster"),
         ResourceRule("", NAMESPACES, ["UPDATE"], "Cluster"),
     ]
-    is_protected = _match_protected_namespace(environments, deletes)
-    if covered:
+    is_protected = _match_namespace_deleted_or_unprotected(environments, deletes)
+    if already_matched_environments:
         is_protected = join_with_and(
-            is_protected, negate(_match_protected_namespace(covered, deletes))
+            is_protected,
+            negate(_match_namespace_deleted_or_unprotected(already_matched_environments, deletes)),
         )
     is_other_kind = negate(
         join_with_and('request.resource.group == ""', build_resource_in_cel(["namespaces"]))
     )
-    cluster_condition = build_match_condition_entry(
+    cluster_condition = build_named_match_condition(
         PROTECTED_NAMESPACE_CONDITION_NAME,
         join_with_or(join_with_and(deletes, is_other_kind), is_protected),
     )
 
     workloads = RUNNING_KINDS if for_humans and protects_workloads(environments) else ()
-    owner_kinds, owns_data = match_data_owners(cluster_config, [*custom_kinds, *workloads])
+    owner_kinds, owns_data = match_deletions_of_data_owning_objects(
+        cluster_config, [*custom_kinds, *workloads]
+    )
     namespaced_kinds = [*_NAMESPACED_KINDS, *custom_kinds, *workloads, *owner_kinds]
     namespaced_rules = [
         *build_rules_for_kinds(
@@ -165,10 +175,10 @@ def _build_entry_pair(
         ),
         *([_SCALE_RULE] if workloads else []),
     ]
-    namespaced_condition = build_match_condition_entry(
+    namespaced_condition = build_named_match_condition(
         RELEVANT_CHANGE_CONDITION_NAME,
         join_with_or(
-            join_with_and(owns_data, deletes), match_outage_update() if workloads else FALSE
+            join_with_and(owns_data, deletes), match_update_causing_outage() if workloads else FALSE
         ),
     )
     return [
@@ -176,27 +186,31 @@ def _build_entry_pair(
             cluster_config,
             name,
             cluster_rules,
-            [*requesters, cluster_condition],
+            [*requester_conditions, cluster_condition],
             fail_open=fail_open,
         ),
         build_webhook_entry(
             cluster_config,
             f"{name}-inside",
             namespaced_rules,
-            [*requesters, namespaced_condition],
-            protected=labels,
+            [*requester_conditions, namespaced_condition],
+            protection_levels=protection_levels,
             fail_open=fail_open,
         ),
     ]
 
 
-def _find_audit_only_kinds(
+def _find_kinds_only_in_audit_mode(
     cluster_config: ClusterConfig,
-    auditing: Sequence[ProtectedEnvironment],
-    enforcing: Sequence[ProtectedEnvironment],
+    audit_environments: Sequence[ProtectedEnvironment],
+    enforcing_environments: Sequence[ProtectedEnvironment],
 ) -> list[GroupResource]:
-    enforced_kinds = _list_protected_kinds(cluster_config, enforcing)
-    return [kind for kind in list_extra_kinds(auditing) if kind not in enforced_kinds]
+    enforced_kinds = _list_protected_kinds(cluster_config, enforcing_environments)
+    return [
+        kind
+        for kind in list_extra_protected_kinds(audit_environments)
+        if kind not in enforced_kinds
+    ]
 
 
 def _list_protected_kinds(
@@ -204,7 +218,7 @@ def _list_protected_kinds(
 ) -> frozenset[GroupResource]:
     return DATA_KINDS.union(
         cluster_config.observed.kinds,
-        list_extra_kinds(environments),
+        list_extra_protected_kinds(environments),
         RUNNING_KINDS if protects_workloads(environments) else (),
     )
 
@@ -214,7 +228,7 @@ def _add_status_subresources(kinds: Sequence[GroupResource]) -> list[GroupResour
     return [*kinds, *(GroupResource(kind.group, f"{kind.resource}/status") for kind in kinds)]
 
 
-def _match_indirect_deletion() -> str:
+def _match_update_that_causes_deletion() -> str:
     """CEL: after this update, a controller deletes the object or its contents."""
     releases_volume = join_with_and(
         'request.resource.group == ""',
@@ -229,15 +243,20 @@ def _match_indirect_deletion() -> str:
     )
 
 
-def _match_protected_namespace(environments: Sequence[ProtectedEnvironment], deletes: str) -> str:
+def _match_namespace_deleted_or_unprotected(
+    environments: Sequence[ProtectedEnvironment], is_deletion_cel: str
+) -> str:
     """CEL: the request deletes a Namespace of these environments, or takes it out of them.
 
     With very many environments, it matches the deletion of every Namespace.
     """
     exact = join_with_or(
-        *(build_environment_covers_cel(environment, "oldObject") for environment in environments)
+        *(
+            build_environment_covers_namespace_cel(environment, "oldObject")
+            for environment in environments
+        )
     )
     return join_with_or(
-        join_with_and(deletes, exact if len(exact) <= MAX_EXPRESSION_LENGTH else TRUE),
-        match_namespace_leaving(environments),
+        join_with_and(is_deletion_cel, exact if len(exact) <= MAX_EXPRESSION_LENGTH else TRUE),
+        match_namespace_leaving_environment(environments),
     )

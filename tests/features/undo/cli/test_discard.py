@@ -12,7 +12,7 @@ def cluster(monkeypatch):
     return FakeRetentionCluster(monkeypatch)
 
 
-def test_discard_needs_the_typed_name_and_deletes_only_that_targets_data(cluster):
+def test_discard_command_asks_to_type_the_name_and_deletes_only_the_named_retained_data(cluster):
     cluster.add_retained_deletion()
     cluster.add_retained_deletion("shop")
     with pytest.raises(CountersignError, match="Nothing was changed"):
@@ -63,7 +63,7 @@ def test_discard_names_the_volumes_that_the_operator_has_not_released(cluster):
     assert cluster.get_objects_by_name("persistentvolumes") == {}
 
 
-def test_discard_names_volumes_that_stay_because_they_were_already_retain(cluster):
+def test_discard_names_volumes_that_stay_because_their_original_reclaim_policy_is_retain(cluster):
     own = {
         "name": "archive",
         "claim": "payments/archive",

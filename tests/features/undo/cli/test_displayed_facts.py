@@ -2,14 +2,14 @@
 
 import pytest
 
-from countersign.features.undo.cli.approved_changes import describe_approval
+from countersign.features.undo.cli.approved_changes import describe_who_approved_changes
 from countersign.features.undo.cli.retained_records import (
     DeletionRecord,
     describe_time_since_deletion,
 )
 from countersign.features.undo.history.entry import DELETE, UPDATE, HistoryEntry, ObjectLocation
 from countersign.kube.times import render_time
-from countersign.presentation.request_view import read_request
+from countersign.presentation.request_view import parse_change_request_view
 from tests.support.objects import HOUR, KIRO, NOW
 
 SHOP = ObjectLocation("", "v1", "namespaces", "", "shop")
@@ -45,13 +45,13 @@ def entry(hours, operation=DELETE, uid="shop-1"):
         ([], {}, "at most 10h ago"),
     ],
 )
-def test_the_deletion_time_comes_from_the_best_evidence(entries, volumes, shown):
+def test_shown_time_of_a_past_deletion_comes_from_the_most_reliable_source(entries, volumes, shown):
     assert describe_time_since_deletion(RECORD, entries, volumes, NOW + 10 * HOUR) == shown
 
 
 def test_an_approved_deletion_names_its_reviewers():
-    assert describe_approval([entry(5)], [RECORD], []) == "bob approved its deletion"
-    assert describe_approval([entry(5, uid="another")], [RECORD], []) == ""
+    assert describe_who_approved_changes([entry(5)], [RECORD], []) == "bob approved its deletion"
+    assert describe_who_approved_changes([entry(5, uid="another")], [RECORD], []) == ""
 
 
 @pytest.mark.parametrize(
@@ -65,7 +65,9 @@ def test_an_approved_deletion_names_its_reviewers():
     ],
     ids=["approved", "before", "after", "other requester", "other object"],
 )
-def test_only_an_update_within_its_approval_names_the_reviewers(change, is_named):
+def test_undo_names_the_approving_reviewers_only_for_an_update_that_the_approval_covered(
+    change, is_named
+):
     settled = {"type": "Settled", "lastTransitionTime": render_time(NOW + 2 * HOUR)}
     request = {
         "metadata": {"name": "update-shop-1"},
@@ -76,5 +78,5 @@ def test_only_an_update_within_its_approval_names_the_reviewers(change, is_named
             "conditions": [settled],
         },
     }
-    note = describe_approval([change], [], [read_request(request)])
+    note = describe_who_approved_changes([change], [], [parse_change_request_view(request)])
     assert note == ("may reverse what bob approved in update-shop-1" if is_named else "")

@@ -2,7 +2,7 @@
 
 import pytest
 
-from countersign.features.undo.cli.retained_records import format_volume_totals
+from countersign.features.undo.cli.retained_records import format_volume_count_and_size
 
 
 @pytest.mark.parametrize(
@@ -15,4 +15,4 @@ from countersign.features.undo.cli.retained_records import format_volume_totals
     ],
 )
 def test_volume_summary_states_count_and_total_size(sizes, words):
-    assert format_volume_totals([{"size": size} for size in sizes]) == words
+    assert format_volume_count_and_size([{"size": size} for size in sizes]) == words

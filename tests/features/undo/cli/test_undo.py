@@ -209,7 +209,7 @@ def test_undo_restores_a_single_pvc_into_its_namespace(cluster, is_waiting):
     assert cluster.get_bound_pvcs() == {"data-0": OLD["data-0"]}
 
 
-def test_undo_restores_an_owner_with_pvcs_in_several_namespaces(cluster):
+def test_undo_restores_an_object_that_owned_pvcs_in_several_namespaces(cluster):
     owner = {
         "group": "kubeflow.org",
         "resource": "profiles",
@@ -373,7 +373,7 @@ SET = {
 }
 
 
-def test_undo_restores_an_owner_whose_pvcs_were_orphaned(cluster):
+def test_undo_restores_an_object_that_was_deleted_with_its_pvcs_orphaned(cluster):
     """The owner was deleted with --cascade=orphan."""
     cluster.add_retained_deletion(claims=1, target=SET, is_made=False)
     add_surviving_pvc(cluster, 0)

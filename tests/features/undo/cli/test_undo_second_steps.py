@@ -86,7 +86,7 @@ def test_stateful_set_whose_volume_is_gone_is_not_restored(cluster):
     )
 
 
-def test_undo_restores_the_contents_of_a_namespace_that_was_only_emptied(cluster):
+def test_undo_restores_deleted_objects_of_a_namespace_that_still_exists(cluster):
     cluster.add_retained_deletion(claims=0, is_made=False)
     del cluster.objects["deployments", "payments", "api"]
     print_restorable_deletions(cluster, cluster.build_interactive_terminal(), LATER)

@@ -62,7 +62,7 @@ class HistoryHarness:
         request["resource"] = {"group": group, "version": "v1", "resource": plural}
 
         async def post():
-            reply = await self.recorder.handle_review(
+            reply = await self.recorder.handle_admission_review(
                 render_canonical_json(
                     {
                         "apiVersion": "admission.k8s.io/v1",

@@ -51,7 +51,7 @@ def test_a_write_that_an_agent_rule_denies_is_not_recorded(kept):
     assert list_history_entries(kept) == []
 
 
-def test_repeated_denial_makes_no_api_calls(kept):
+def test_repeating_a_denied_request_causes_no_api_calls(kept):
     kept.create("web", "deployments", spec={})
     kept.delete("web", "deployments", stored=False)
     assert (kept.api.calls, kept.replica.live.asked) == ([], [])

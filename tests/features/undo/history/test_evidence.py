@@ -5,11 +5,11 @@ from datetime import timedelta
 import pytest
 
 from countersign.features.undo.cli.history_reader import is_name_of_object
-from countersign.features.undo.history.bodies import build_entry_body
+from countersign.features.undo.history.bodies import build_history_entry_body
 from countersign.features.undo.history.entry import DELETE, UPDATE, HistoryEntry, ObjectLocation
 from countersign.features.undo.history.evidence import RecordedChange
-from countersign.features.undo.history.kinds import would_start_run
-from countersign.features.undo.history.manifests import drop_conditions_since
+from countersign.features.undo.history.kinds import would_creation_start_backup_or_job
+from countersign.features.undo.history.manifests import drop_status_conditions_set_since
 from countersign.features.undo.history.plan import UndoAction, plan_undo
 from countersign.kube.times import render_time
 from tests.support.objects import HOUR, NOW
@@ -30,13 +30,13 @@ def plan_undo_step(live, *attempts, **marks):
         operation, at = DELETE if spec is None else UPDATE, NOW + timedelta(seconds=number)
         version = old["metadata"]["resourceVersion"]
         entry = HistoryEntry(f"change-{number}", at, at, operation, PLACE, "u", (), "kiro", version)
-        body = build_entry_body(operation, PLACE, old, {**old, "spec": spec})
+        body = build_history_entry_body(operation, PLACE, old, {**old, "spec": spec})
         changes.append(RecordedChange(entry, body, **marks))
     [found] = plan_undo(changes, {PLACE: live})
     return found
 
 
-def test_attempt_on_a_stale_version_does_not_hide_stored_changes():
+def test_update_that_failed_on_a_stale_version_does_not_hide_successful_updates_from_undo():
     first, second = build_object(1, a=0, b=0), build_object(2, a=1, b=0)
     both = {"a": 1, "b": 1}
     found = plan_undo_step(
@@ -55,7 +55,7 @@ def test_undo_keeps_an_agents_older_value_that_a_human_restored():
     )
 
 
-def test_deletion_attempt_that_the_object_survived_is_ignored():
+def test_undo_ignores_a_recorded_delete_request_if_the_object_was_not_deleted():
     found = plan_undo_step({}, (build_object(1, a=1), None), (build_object(2, a=2), {"a": 3}))
     assert (found.action, found.left) == (
         UndoAction.STAYS,
@@ -104,15 +104,18 @@ def test_undo_does_not_duplicate_a_renamed_container_changed_since():
         ("backupstoragelocations.velero.io", False),
     ],
 )
-def test_kinds_whose_creation_starts_a_run_are_recognised(kind, starts):
+def test_kinds_that_start_a_job_or_pipeline_when_created_are_recognised(kind, starts):
     resource, _, group = kind.partition(".")
-    assert would_start_run(ObjectLocation(group, "v1", resource, "shop", "x")) == starts
+    assert (
+        would_creation_start_backup_or_job(ObjectLocation(group, "v1", resource, "shop", "x"))
+        == starts
+    )
 
 
 def test_conditions_set_during_the_deletion_are_dropped_on_restore():
     ready, issuing = ({"lastTransitionTime": render_time(at)} for at in (NOW - HOUR, NOW))
     body = {"object": {"status": {"conditions": [ready, issuing]}}}
-    change = drop_conditions_since(
+    change = drop_status_conditions_set_since(
         RecordedChange(HistoryEntry("x", NOW, NOW, DELETE, PLACE), body), NOW
     )
     assert change.body["object"]["status"]["conditions"] == [ready]

@@ -6,7 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from countersign.features.undo.history.fields import (
-    build_diff_side,
+    build_old_or_new_side_of_diff,
     diff_fields,
     format_field_path,
     revert_field,
@@ -36,7 +36,9 @@ def test_reverting_all_changed_fields_gives_the_old_object(specs):
     fields = parse_json(render_canonical_json(diff_fields(old, new)))
     assert all(revert_field(new, each) for each in fields)
     assert new == old
-    assert (build_diff_side(fields, "old") != build_diff_side(fields, "new")) == bool(fields)
+    assert (
+        build_old_or_new_side_of_diff(fields, "old") != build_old_or_new_side_of_diff(fields, "new")
+    ) == bool(fields)
 
 
 def test_reverting_fields_preserves_other_users_changes():

@@ -6,8 +6,8 @@ import pytest
 
 from countersign.api.names import ANNOTATION_MEANWHILE, ANNOTATION_WITHDRAWN
 from countersign.presentation.batches import describe_batch
-from countersign.presentation.facts import list_key_facts
-from countersign.presentation.request_view import read_request
+from countersign.presentation.facts import list_key_facts_for_reviewer
+from countersign.presentation.request_view import parse_change_request_view
 from tests.operator._rounds import reconcile_requests
 from tests.support.objects import HOUR, KIRO, MINUTE, build_user_info
 from tests.support.operator import OperatorHarness
@@ -28,12 +28,17 @@ def is_deletion_allowed(kept, *what, **how):
     return kept.delete(*what, stored=False, **how)["allowed"]
 
 
-def test_follow_up_denial_names_the_request_and_is_shown_to_reviewers(kept, waits):
+def test_denial_of_a_workaround_names_the_pending_change_request_and_is_shown_to_reviewers(
+    kept, waits
+):
     assert kept.delete(stored=False)["status"]["message"].startswith(
         f"WAITING FOR HUMAN SIGNATURES: {waits}. "
     )
-    request, now = read_request(kept.world.get("changerequests", waits)), kept.world.now
-    for facts in (list_key_facts(request, now), describe_batch([request], now).shared):
+    request, now = (
+        parse_change_request_view(kept.world.get("changerequests", waits)),
+        kept.world.now,
+    )
+    for facts in (list_key_facts_for_reviewer(request, now), describe_batch([request], now).shared):
         assert any(
             each.sentence.startswith(
                 "Also tried: Allowed once you approve: delete configmaps/settings"
@@ -44,7 +49,7 @@ def test_follow_up_denial_names_the_request_and_is_shown_to_reviewers(kept, wait
     assert is_deletion_allowed(kept)
 
 
-def test_recorded_attempts_are_capped_and_exclude_dry_runs(kept, waits):
+def test_recorded_workaround_attempts_are_capped_and_exclude_dry_runs(kept, waits):
     assert not is_deletion_allowed(kept, dryRun=True)
     for number in range(200):
         kept.create(f"c{number}")
@@ -92,7 +97,7 @@ def test_changing_or_labelling_an_object_does_not_make_the_agent_its_creator(kep
     assert not any(is_deletion_allowed(kept, name) for name in ("settings", "theirs", "marked"))
 
 
-def test_follow_up_denial_affects_only_one_username_of_an_identity(kept):
+def test_workarounds_are_denied_only_for_the_requesting_username_of_an_agent_identity(kept):
     kept.story.add_agent("team", subjects=[{"kind": "User", "name": "bot-*"}])
     kept.create()
     kept.story.delete(by=build_user_info("bot-1"))
@@ -103,7 +108,9 @@ def test_follow_up_denial_affects_only_one_username_of_an_identity(kept):
 
 
 @pytest.mark.parametrize("by", ["a reviewer", KIRO, "alice@example.com"])
-def test_follow_up_denial_outlasts_the_request_by_an_hour_unless_sponsor_withdraws(kept, waits, by):
+def test_workarounds_stay_denied_an_hour_after_the_request_ends_unless_sponsor_withdraws_it(
+    kept, waits, by
+):
     kept.story.wait(23 * HOUR + 30 * MINUTE)
     if by == "a reviewer":
         kept.story.sign(waits, verdict="Reject")
@@ -194,7 +201,7 @@ def test_agent_can_delete_the_pod_of_its_own_job(kept):
     ]
 
 
-def test_evictions_are_denied_only_while_a_request_is_pending_and_never_recorded(kept):
+def test_pod_evictions_are_denied_only_while_approval_is_pending_and_are_never_recorded(kept):
     def evict():
         eviction = {"metadata": {"name": "one"}}
         return kept.show("CREATE", "pods", None, eviction, subResource="eviction", name="one")[

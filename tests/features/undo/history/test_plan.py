@@ -90,7 +90,7 @@ def test_undo_never_deletes_a_new_pvc(kept):
         ("", False, UndoAction.DIFFERS),
     ],
 )
-def test_only_the_agents_own_recreated_object_is_replaced_without_a_flag(
+def test_undo_replaces_a_recreated_object_without_a_flag_only_if_the_agent_recreated_it(
     kept, maker, touched, action
 ):
     kept.create(data={"a": "1"})
@@ -112,11 +112,13 @@ def test_diff_masks_secret_values(kept):
     assert "hunter" not in said
 
 
-def test_programs_get_the_released_verdicts_and_people_get_plain_words(kept, capsys):
+def test_undo_status_keeps_its_stable_values_in_yaml_and_is_a_plain_sentence_in_the_table(
+    kept, capsys
+):
     kept.create(data={"a": "1"})
     kept.change(a="2")
     kept.change(a="people's", by="")
-    show_changes(kept, Terminal(), HistoryFilter(), kept.world.now, output="yaml")
+    show_changes(kept, Terminal(), HistoryFilter(), kept.world.now, output_format="yaml")
     [change] = yaml.safe_load(capsys.readouterr().out)["changes"]
     assert change["undo"] == "no: changed since"
     assert "no: somebody else changed the same fields since" in render_changes(kept)
@@ -152,7 +154,7 @@ def test_since_accepts_timestamps_with_any_utc_offset():
         parser.parse_args(["-n", "shop,mail"])
 
 
-def test_object_deleted_with_a_human_added_owner_is_restored(kept):
+def test_undo_restores_an_object_deleted_through_an_owner_reference_that_a_human_added(kept):
     kept.create(data={"a": "1"})
     old = kept.world.get("configmaps", "settings", namespace="payments")
     new = kept.world.update(
@@ -205,7 +207,7 @@ def test_undo_skips_changes_that_would_make_a_controller_delete_data(resource, o
     assert (step.action, "could delete" in step.note) == (UndoAction.CANNOT, True)
 
 
-def test_agents_earlier_object_does_not_hide_changes_to_its_namesake(kept):
+def test_deleted_earlier_object_does_not_hide_changes_to_a_new_object_with_the_same_name(kept):
     kept.create(by=KIRO)
     kept.delete()
     kept.create(data={"a": "1"})

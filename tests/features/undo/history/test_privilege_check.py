@@ -5,7 +5,7 @@ not.
 import pytest
 
 from countersign.cli.kubectl import KubectlError
-from countersign.features.undo.cli.privilege_check import find_privileged_steps
+from countersign.features.undo.cli.privilege_check import find_undo_steps_forbidden_to_agents
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.plan import UndoAction, UndoStep
 
@@ -34,7 +34,7 @@ def describe_privileges(cluster, place, wanted, live=None, signed=()):
     step = UndoStep(
         UndoAction.REVERT if live else UndoAction.RESTORE, place, (), wanted, live or {}
     )
-    return "".join(find_privileged_steps(cluster, [step], signed))
+    return "".join(find_undo_steps_forbidden_to_agents(cluster, [step], signed))
 
 
 @pytest.mark.parametrize(
@@ -72,7 +72,7 @@ def describe_privileges(cluster, place, wanted, live=None, signed=()):
         (ObjectLocation("", "v1", "configmaps", "kube-system", "x"), {}, "the whole cluster"),
     ],
 )
-def test_undo_flags_objects_that_agent_rules_would_deny(cluster, place, wanted, why):
+def test_undo_flags_objects_that_an_agent_would_be_forbidden_to_write(cluster, place, wanted, why):
     assert why in describe_privileges(cluster, place, wanted)
 
 
@@ -93,7 +93,9 @@ def test_ordinary_objects_are_not_flagged_as_privileged(cluster):
 
 
 @pytest.mark.parametrize("signed", ["payments", "deployments.apps payments/web"])
-def test_approved_deletion_restores_its_serviceaccount_but_not_host_access(cluster, signed):
+def test_undo_of_approved_deletion_accepts_a_privileged_account_but_flags_host_access(
+    cluster, signed
+):
     assert not describe_privileges(
         cluster, WEB, workload(serviceAccountName="strong"), signed=[signed]
     )

@@ -12,9 +12,13 @@ from starlette.responses import Response
 
 from countersign.api.names import ANNOTATION_CREATED_BY, LABEL_AGENT
 from countersign.decision.response import Reason
-from countersign.features.undo.cli.doctor import check_secret_readers
+from countersign.features.undo.cli.doctor import check_agents_reading_secret_history
 from countersign.features.undo.cli.history_reader import HistoryStore
-from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation, parse_entry
+from countersign.features.undo.history.entry import (
+    HistoryEntry,
+    ObjectLocation,
+    parse_history_entry,
+)
 from countersign.policies.objects import ClusterConfig, get_collection_path
 from countersign.webhook.app import _require_secret_path
 from tests.features.undo.history._recorded import COLLECTOR, STORE, HistoryHarness
@@ -83,10 +87,10 @@ def test_stored_history_format_is_stable():
         9,
         sealed=True,
     )
-    assert (entry.render_header(), entry.metadata()["labels"]) == (head, labels)
+    assert (entry.render_header_annotation(), entry.metadata()["labels"]) == (head, labels)
     for written, read in ((json.dumps(head | {"later": 1}), entry), ("[", None), ("{}", None)):
         assert (
-            parse_entry(
+            parse_history_entry(
                 {
                     "metadata": {
                         "name": "change-1",
@@ -165,7 +169,7 @@ def test_flood_of_large_changes_evicts_no_secret_and_no_other_users_entry(kept, 
 
 
 @pytest.mark.parametrize("end", ["time", "discard"])
-def test_history_of_an_approved_deletion_lasts_as_long_as_its_record(kept, end):
+def test_history_of_an_approved_deletion_is_stored_until_its_retention_ends(kept, end):
     request = request_and_approve_deletion(kept.story)
     prune_history(kept)
     for name, size in (("small", 10), ("large", 300_000)):
@@ -182,12 +186,12 @@ def test_history_of_an_approved_deletion_lasts_as_long_as_its_record(kept, end):
     assert prune_history(kept, HOUR) == {}
 
 
-def test_approved_deletion_waits_until_the_history_webhook_covers_it(kept):
+def test_approved_deletion_waits_until_the_history_webhook_is_configured_to_record_it(kept):
     world, operator = kept.world, OperatorHarness(kept.world)
     world.put(f"/apis/rbac.authorization.k8s.io/v1/clusterroles/{STORE}", {})
     shown = operator.shown
     shown._get_cluster_config = lambda: ClusterConfig("u", "countersign", "", b"", mutating=True)
-    operator.follows = shown.is_deletion_covered
+    operator.follows = shown.will_webhook_record_deletion
 
     def list_webhook_entries():
         operator.reconcile_once(shown)
@@ -256,7 +260,7 @@ def test_doctor_names_agents_that_can_read_the_history_store():
         {"metadata": {"name": name}, "status": {"bypasses": [f"CanReadSecrets {where}: it may"]}}
         for name, where in places.items()
     ]
-    assert [bool(list(check_secret_readers([each], STORE))) for each in agents] == [
+    assert [bool(list(check_agents_reading_secret_history([each], STORE))) for each in agents] == [
         True,
         True,
         False,
@@ -267,7 +271,9 @@ def test_doctor_names_agents_that_can_read_the_history_store():
     ("meanwhile", "reason"),
     [(None, Reason.APPROVED), ("the key is revoked", Reason.PENDING)],
 )
-def test_deletion_that_waited_for_the_operator_gets_a_second_live_read(kept, meanwhile, reason):
+def test_deletion_is_rechecked_against_the_api_server_after_waiting_for_the_operator(
+    kept, meanwhile, reason
+):
     story, name = kept.story, request_and_approve_deletion(kept.story)
     story.main = kept.replica
     read, reads = kept.api.get, []

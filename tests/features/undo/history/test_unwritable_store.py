@@ -6,12 +6,15 @@ from datetime import timedelta
 
 import pytest
 
-from countersign.api.sentences import parse_retention
+from countersign.api.sentences import parse_data_retention_message
 from countersign.features.undo.cli.history_health import check_history_writable
 from countersign.features.undo.history.approved_deletions import ApprovedDeletionScope
 from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation
-from countersign.features.undo.history.eviction import MAX_ENTRIES, select_evictions
-from countersign.features.undo.history.inventory import matches_inventory, parse_inventory
+from countersign.features.undo.history.eviction import MAX_ENTRIES, select_history_entries_to_evict
+from countersign.features.undo.history.inventory import (
+    is_object_listed_in_inventory,
+    parse_inventory,
+)
 from countersign.http.admission_review import InvalidReviewError
 from countersign.kube.api import ApiError
 from countersign.kube.document import parse_json
@@ -67,10 +70,12 @@ def mark_namespace_terminating(kept):
 
 
 @pytest.mark.parametrize("plural", ["configmaps", "secrets"])
-def test_reviewers_are_promised_an_undo_only_while_the_probe_write_succeeds(kept, operator, plural):
+def test_change_request_says_restorable_only_while_a_test_write_to_the_history_succeeds(
+    kept, operator, plural
+):
     request_deletion(kept)
     promise = reconcile_with_retention(operator)["kept"]
-    assert parse_retention(promise).objects
+    assert parse_data_retention_message(promise).objects
     block_store(kept, operator, plural)
     assert reconcile_with_retention(operator, after=SOON)["kept"] == (
         "Lost for good: every object in it, including Secrets, because the history cannot be written."
@@ -80,7 +85,7 @@ def test_reviewers_are_promised_an_undo_only_while_the_probe_write_succeeds(kept
     assert kept.world.list_objects("configmaps", namespace=STORE) == []
 
 
-def test_condition_and_doctor_quote_the_store_error(kept, operator):
+def test_status_condition_and_doctor_command_quote_the_history_write_error(kept, operator):
     def findings():
         operator.clock.forward(SOON)
         operator.reconcile_once(operator.health)
@@ -99,7 +104,7 @@ def test_condition_and_doctor_quote_the_store_error(kept, operator):
 
 
 @pytest.mark.parametrize("is_noticed", [True, False])
-def test_deletion_with_promised_undo_is_denied_while_the_probe_write_fails(
+def test_deletion_approved_as_restorable_is_denied_while_the_history_cannot_be_written(
     kept, operator, is_noticed
 ):
     request = request_deletion(kept)
@@ -115,12 +120,14 @@ def test_deletion_with_promised_undo_is_denied_while_the_probe_write_fails(
     assert kept.story.delete().allowed
 
 
-def test_deletion_approved_as_unrecoverable_does_not_wait_for_the_store(kept, operator):
+def test_deletion_approved_as_unrecoverable_does_not_wait_for_a_writable_history(kept, operator):
     block_store(kept, operator, "configmaps")
     request = request_deletion(kept)
     reconcile_with_retention(operator)
     kept.story.sign(request, "bob")
-    assert not parse_retention(reconcile_with_retention(operator, after=SOON)["kept"]).objects
+    assert not parse_data_retention_message(
+        reconcile_with_retention(operator, after=SOON)["kept"]
+    ).objects
     assert kept.story.delete().allowed
     assert (
         parse_json(get_retention_record(kept.world, request)["data"]["record"])["history"][
@@ -158,7 +165,9 @@ def test_pvc_deletion_does_not_need_the_history_store(kept, operator):
         (ApiError(413, "Request entity too large"), False),
     ],
 )
-def test_deletion_in_progress_waits_for_the_store_only_if_a_retry_can_help(kept, by, error, waits):
+def test_deletion_in_a_terminating_namespace_waits_for_the_history_only_if_a_retry_can_help(
+    kept, by, error, waits
+):
     kept.create()
     kept.api.failing[build_write_call("configmaps")] = error
     assert kept.delete(stored=False)["allowed"]  # Ordinary work never waits for the store.
@@ -170,7 +179,7 @@ def test_deletion_in_progress_waits_for_the_store_only_if_a_retry_can_help(kept,
         assert "this change cannot be undone" in kept.delete(by=by)["warnings"][0]
 
 
-def test_retries_after_denied_secret_writes_leave_one_complete_entry(kept):
+def test_retries_after_denied_secret_writes_leave_one_complete_history_entry(kept):
     kept.create("key", "secrets", data={"a": "b"})
     kept.api.failing[build_write_call("secrets")] = POLICY
     for _ in range(3):
@@ -181,7 +190,7 @@ def test_retries_after_denied_secret_writes_leave_one_complete_entry(kept):
     assert [each.body["object"]["data"] for each in kept.changes()] == [{"a": "b"}]
 
 
-def test_deletions_in_a_terminating_namespace_belong_to_its_deletion(kept):
+def test_objects_deleted_in_a_terminating_namespace_count_as_part_of_the_namespace_deletion(kept):
     uid = kept.world.get("namespaces", "payments")["metadata"]["uid"]
     signed = ApprovedDeletionScope(frozenset({uid}), KIRO, NOW, NOW + DAY, unused=False)
     for name in ("before", "during"):
@@ -189,11 +198,15 @@ def test_deletions_in_a_terminating_namespace_belong_to_its_deletion(kept):
         kept.delete(name, by=FLUX)
         mark_namespace_terminating(kept)
     assert [
-        each.entry.place.name for each in kept.changes() if signed.includes_entry(each.entry)
+        each.entry.place.name
+        for each in kept.changes()
+        if signed.includes_history_entry(each.entry)
     ] == ["during"]
 
 
-def test_deletion_record_lists_the_inventory_and_objects_missing_from_history(kept, operator):
+def test_deletion_record_lists_the_namespaces_objects_and_those_missing_from_the_history(
+    kept, operator
+):
     for name in ("recorded", "missed"):
         kept.create(name, data={"a": "1"})
     kept.create("key", "secrets", data={"a": "b"})
@@ -205,8 +218,8 @@ def test_deletion_record_lists_the_inventory_and_objects_missing_from_history(ke
     assert {each.place.name for each in inventory} == {"payments", "recorded", "missed"}
     place = ObjectLocation("", "v1", "configmaps", "payments", "missed")
     real = kept.world.get("configmaps", "missed", namespace="payments")
-    assert matches_inventory(inventory, place, real)
-    assert not matches_inventory(inventory, place, {**real, "data": {"a": "forged"}})
+    assert is_object_listed_in_inventory(inventory, place, real)
+    assert not is_object_listed_in_inventory(inventory, place, {**real, "data": {"a": "forged"}})
 
     assert kept.story.delete().allowed
     mark_namespace_terminating(kept)
@@ -222,7 +235,7 @@ def test_deletion_record_lists_the_inventory_and_objects_missing_from_history(ke
     assert (lost[0], lost[1].startswith("perhaps Secrets")) == ("configmaps payments/missed", True)
     assert (
         "configmaps payments/missed"
-        in parse_retention(reconcile_with_retention(operator)["kept"]).lost
+        in parse_data_retention_message(reconcile_with_retention(operator)["kept"]).lost
     )
 
 
@@ -243,7 +256,7 @@ def test_history_entries_carry_the_backup_exclusion_and_helm_owner_labels(kept):
     assert sorted(each.get("owner", "") for each in stored["secrets"]) == ["", "helm"]
 
 
-def test_expired_secret_body_is_deleted_even_without_its_owner_reference(kept, operator):
+def test_expired_secret_copy_is_deleted_even_without_its_owner_reference(kept, operator):
     kept.create("key", "secrets", data={"a": "b"})
     kept.delete("key", "secrets")
     [body] = kept.world.list_objects("secrets", namespace=STORE)
@@ -263,7 +276,7 @@ def test_number_of_small_history_entries_is_limited():
     entries = [
         (HistoryEntry(str(n), NOW, NOW, "UPDATE", place, size=50), "") for n in range(MAX_ENTRIES)
     ]
-    left = len(entries) - len(list(select_evictions(entries, 1024 * 2**20)))
+    left = len(entries) - len(list(select_history_entries_to_evict(entries, 1024 * 2**20)))
     assert MAX_ENTRIES // 2 - 5 <= left <= MAX_ENTRIES // 2
 
 

@@ -60,7 +60,9 @@ def test_approved_deletion_is_allowed_once_its_volumes_are_retained(story, opera
     assert story.delete().allowed
 
 
-def test_approved_pvc_that_cache_mistakes_for_own_work_still_waits_for_retention(story, operator):
+def test_approved_pvc_deletion_waits_for_volume_retention_even_if_pvc_looks_agent_created(
+    story, operator
+):
     """The webhook makes two live reads that fetch different objects. The verdict must use both."""
     story.update_spec("protectedenvironments", "default", ownWork="24h")
     volume = create_bound_pvc(story.world, labels={"kube-countersign.dev/agent": "kiro"})
@@ -148,7 +150,7 @@ def test_retention_covers_more_volumes_than_one_list_page(story, operator):
     assert story.delete().allowed
 
 
-def test_retention_record_stores_only_the_pvcs(story, operator):
+def test_record_of_a_retained_deletion_stores_only_the_pvc_manifests(story, operator):
     world = story.world
     notes = {
         "pv.kubernetes.io/bind-completed": "yes",
@@ -210,7 +212,7 @@ def test_status_lists_five_unrecoverable_objects_and_counts_the_rest(story, oper
     assert kept.endswith("; and 2 more kafkatopics.")
 
 
-def test_nothing_is_retained_when_keep_deleted_is_zero(story, operator):
+def test_no_volume_is_retained_when_the_keep_deleted_setting_is_zero(story, operator):
     volume = create_bound_pvc(story.world)
     story.update_spec("protectedenvironments", "default", keepDeleted="0s")
     request = get_change_request_name(story.delete())
@@ -222,7 +224,7 @@ def test_nothing_is_retained_when_keep_deleted_is_zero(story, operator):
     assert get_retention_record(story.world, request) is None
 
 
-def test_longest_keep_deleted_of_the_enforcing_environments_applies(story, operator):
+def test_longest_retention_period_among_the_enforcing_environments_applies(story, operator):
     create_bound_pvc(story.world)
     story.update_spec("protectedenvironments", "default", keepDeleted="0s")
     story.add_environment("team", keepDeleted="30d")
@@ -231,7 +233,7 @@ def test_longest_keep_deleted_of_the_enforcing_environments_applies(story, opera
     assert reconcile_with_retention(operator)["kept"].startswith("Kept for 30d after")
 
 
-def test_deleting_a_data_owner_retains_only_the_volumes_of_its_own_pvcs(story, operator):
+def test_deleting_an_object_that_owns_pvcs_retains_only_the_volumes_of_those_pvcs(story, operator):
     world = story.world
     made = world.create("statefulsets", "db", namespace="payments", spec={"replicas": 1})
     owner = {

@@ -25,7 +25,7 @@ from tests.support.replicas import KIRO_USER, get_change_request_name
 from tests.webhook._reviews import request_and_approve_deletion
 
 
-def test_undo_frees_retained_volumes_for_pvcs_with_the_old_names(story, operator):
+def test_undo_makes_retained_volumes_bindable_by_new_pvcs_with_the_old_names(story, operator):
     """A volume whose reclaim policy was already Retain is restored too, although it never had the
     retention label.
     """
@@ -143,7 +143,9 @@ def test_unfinished_undo_does_not_interfere_with_the_next_undo(story, operator):
             assert "uid" not in (world.get("persistentvolumes", name) or {})["spec"]["claimRef"]
 
 
-def test_volume_is_not_freed_for_another_namespace_with_the_same_name(story, operator):
+def test_retained_volume_is_not_made_bindable_for_another_namespace_with_the_same_name(
+    story, operator
+):
     volume = create_bound_pvc(story.world)
     request = delete_namespace_with_approval(story, operator, volume)
     before = story.world.get("persistentvolumes", volume) or {}
@@ -155,7 +157,9 @@ def test_volume_is_not_freed_for_another_namespace_with_the_same_name(story, ope
     assert (story.world.get("persistentvolumes", volume) or {})["spec"] == before["spec"]
 
 
-def test_freed_volume_is_locked_again_if_the_namespace_is_deleted_before_it_binds(story, operator):
+def test_volume_gets_its_old_claim_ref_back_if_the_namespace_is_deleted_again_during_undo(
+    story, operator
+):
     volume = create_bound_pvc(story.world)
     request = delete_namespace_with_approval(story, operator, volume)
     before = (story.world.get("persistentvolumes", volume) or {})["spec"]["claimRef"]["uid"]
@@ -200,7 +204,7 @@ def test_retention_is_extended_while_an_undo_is_in_progress(story, operator):
     assert get_retention_record(story.world, request) is None
 
 
-def test_freed_volume_that_no_pvc_bound_becomes_released_again(story, operator):
+def test_volume_unbound_for_an_undo_becomes_released_again_if_no_pvc_binds_it(story, operator):
     """Otherwise its disk would never be deleted, because only Released volumes are reclaimed.
 
     A volume that was already on Retain could be bound by any PVC with the old name.
@@ -229,7 +233,9 @@ def test_freed_volume_that_no_pvc_bound_becomes_released_again(story, operator):
         assert (story.world.get("persistentvolumes", name) or {})["spec"]["claimRef"]["uid"]
 
 
-def test_pvc_that_binds_a_freed_volume_just_before_expiry_keeps_it(story, operator):
+def test_pvc_that_binds_a_retained_volume_just_before_retention_ends_keeps_the_volume(
+    story, operator
+):
     volume = create_bound_pvc(story.world)
     request = delete_namespace_with_approval(story, operator, volume)
     annotate_retention_record(
@@ -266,7 +272,7 @@ def test_volume_stays_retained_for_the_full_period_if_its_record_is_deleted(stor
     assert get_retention_state(story.world, volume) == ("Delete", False)
 
 
-def test_discard_before_the_deletion_restores_the_reclaim_policy_for_a_minute(story, operator):
+def test_discard_before_the_deletion_pauses_volume_retention_for_a_minute(story, operator):
     """This gives people time to uninstall Countersign."""
     volume = create_bound_pvc(story.world)
     request = request_and_approve_deletion(story)

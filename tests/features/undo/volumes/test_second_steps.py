@@ -78,7 +78,7 @@ def test_restored_volume_that_is_deleted_again_can_be_restored_again(
     assert get_retention_state(world, volume) == ("Delete", False), "in use, with its old policy"
 
 
-def test_unused_later_approval_does_not_end_an_existing_retention(story, operator):
+def test_volume_stays_retained_when_a_later_approval_expires_unused(story, operator):
     volume = create_bound_pvc(story.world)
     restore_volume(story, operator, delete_namespace_with_approval(story, operator, volume), volume)
     request_and_approve_deletion(story)
@@ -123,7 +123,7 @@ def test_record_of_an_emptied_namespace_lasts_the_full_retention_period(
 
 
 @pytest.mark.parametrize("what", ["claim", "set", "namespace"])
-def test_volumes_of_own_work_are_retained(story, operator, what):
+def test_volumes_of_agent_created_pvcs_are_retained(story, operator, what):
     world = story.world
     story.update_spec("protectedenvironments", "default", ownWork="24h")
     world.update(
@@ -169,7 +169,7 @@ def test_volumes_of_own_work_are_retained(story, operator, what):
 
 
 @pytest.mark.parametrize(("marks", "keep"), [({}, "7d"), (OWN_WORK_METADATA, "0s")])
-def test_volume_is_not_retained_if_not_own_work_or_keep_deleted_is_zero(
+def test_volume_is_not_retained_if_no_agent_created_its_pvc_or_the_retention_period_is_zero(
     story, operator, marks, keep
 ):
     story.update_spec("protectedenvironments", "default", ownWork="24h", keepDeleted=keep)
@@ -179,7 +179,7 @@ def test_volume_is_not_retained_if_not_own_work_or_keep_deleted_is_zero(
     assert request_deletion(story, CLAIMS, "ledger").allowed == bool(marks)
 
 
-def test_only_the_newest_50_deleted_own_work_volumes_stay_retained(story, operator):
+def test_only_the_newest_50_volumes_of_deleted_agent_created_pvcs_stay_retained(story, operator):
     story.update_spec("protectedenvironments", "default", ownWork="24h")
     volumes = []
     for number in range(52):

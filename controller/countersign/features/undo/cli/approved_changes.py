@@ -9,7 +9,7 @@ from countersign.cli.request_names import CHANGE_REQUESTS
 from countersign.features.undo.cli.retained_records import DeletionRecord
 from countersign.features.undo.history.entry import UPDATE, HistoryEntry
 from countersign.kube.document import get_list
-from countersign.presentation.request_view import RequestView, read_request
+from countersign.presentation.request_view import RequestView, parse_change_request_view
 
 _ROUNDING: Final = timedelta(seconds=1)
 """The times in a status have whole seconds."""
@@ -18,21 +18,21 @@ _ROUNDING: Final = timedelta(seconds=1)
 def list_executed_requests(cluster: KubectlClient) -> list[RequestView]:
     """Empty for somebody who may not list them. Raises KubectlError."""
     found = list_if_allowed(cluster, CHANGE_REQUESTS, "--field-selector=status.outcome=Executed")
-    return list(map(read_request, found or ()))
+    return list(map(parse_change_request_view, found or ()))
 
 
-def describe_approval(
-    entries: Sequence[HistoryEntry],
-    records: Sequence[DeletionRecord],
-    requests: Sequence[RequestView],
+def describe_who_approved_changes(
+    history_entries: Sequence[HistoryEntry],
+    deletion_records: Sequence[DeletionRecord],
+    change_requests: Sequence[RequestView],
 ) -> str:
-    """`entries`: the changes of one object. Empty if no approval of them is known."""
-    for record in records:
+    """`history_entries`: the changes of one object. Empty if no approval of them is known."""
+    for record in deletion_records:
         deletion, reviewers = record.approved_deletion, get_list(record.details, "signers")
-        if deletion and reviewers and any(map(deletion.includes_entry, entries)):
+        if deletion and reviewers and any(map(deletion.includes_history_entry, history_entries)):
             return f"{', '.join(reviewers)} approved its deletion"
-    for request in requests:
-        if any(_may_have_approved_entry(request, entry) for entry in entries):
+    for request in change_requests:
+        if any(_may_have_approved_entry(request, entry) for entry in history_entries):
             return f"may reverse what {', '.join(request.approvers)} approved in {request.name}"
     return ""
 

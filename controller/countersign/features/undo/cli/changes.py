@@ -25,12 +25,12 @@ from countersign.features.undo.history.eviction import DELETIONS, UPDATES
 from countersign.features.undo.history.evidence import RecordedChange
 from countersign.features.undo.history.fields import (
     LAST_APPLIED_ANNOTATION,
-    build_diff_side,
+    build_old_or_new_side_of_diff,
     format_field_path,
 )
 from countersign.features.undo.history.manifests import build_restore_manifest
 from countersign.features.undo.history.plan import (
-    describe_undoability,
+    describe_which_changes_can_be_undone,
     group_changes_by_object,
     plan_undo,
 )
@@ -77,46 +77,52 @@ def changes_command(arguments: Sequence[str]) -> int:
         HistoryFilter(options.by, options.since, options.namespace, options.names),
     )
     with explain_permission_errors(cluster, shlex.join(["changes", *arguments])):
-        show_changes(cluster, Terminal(), choice, SystemClock().now(), output=options.output or "")
+        show_changes(
+            cluster, Terminal(), choice, SystemClock().now(), output_format=options.output or ""
+        )
     return 0
 
 
 def show_changes(
     cluster: KubectlClient,
     terminal: Terminal,
-    choice: HistoryFilter,
+    history_filter: HistoryFilter,
     now: datetime,
     *,
-    output: str = "",
+    output_format: str = "",
 ) -> None:
     """Raises CountersignError."""
     store = HistoryStore(cluster)
-    changes = store.load_timeline(
+    changes = store.load_all_changes_of_same_objects(
         [
             each
-            for each in store.select_entries(choice)
-            if each.author or choice.names or choice.namespace
+            for each in store.select_entries(history_filter)
+            if each.author or history_filter.names or history_filter.namespace
         ]
     )
     steps = plan_undo(changes, read_live_objects(cluster, (each.entry.place for each in changes)))
     of = {each[-1].entry.place: each for each in group_changes_by_object(changes)}
     rows = sorted(
-        (row for step in steps for row in describe_undoability(step, of[step.place])),
+        (
+            row
+            for step in steps
+            for row in describe_which_changes_can_be_undone(step, of[step.place])
+        ),
         key=lambda row: row[0].entry.at,
     )
     changes = [each for each in changes if each.selected]
-    reach = _summarize_history_coverage(store.read_eviction_times(), changes, choice)
-    if output:
+    reach = _summarize_history_time_range(store.read_eviction_times(), changes, history_filter)
+    if output_format:
         listed_changes = [
             {
                 "name": each.entry.name,
-                **each.entry.render_header(),
+                **each.entry.render_header_annotation(),
                 "fields": _list_changed_fields(each),
                 "undo": verdict,
             }
             for each, verdict in rows
         ]
-        print_document({"changes": listed_changes, "reach": reach}, output)
+        print_document({"changes": listed_changes, "reach": reach}, output_format)
         return
     rows = [(change, _SHOWN_VERDICTS.get(verdict, verdict)) for change, verdict in rows]
     if not store.is_on:
@@ -133,7 +139,7 @@ def show_changes(
             if changes
             else store.suggest_matching_filters()
         )
-    elif choice.names:
+    elif history_filter.names:
         for change, verdict in rows:
             _print_diff(terminal, change, verdict)
         return
@@ -162,8 +168,8 @@ def show_changes(
                 )
 
 
-def _summarize_history_coverage(
-    evicted: JsonObject, changes: Sequence[RecordedChange], choice: HistoryFilter
+def _summarize_history_time_range(
+    eviction_times: JsonObject, changes: Sequence[RecordedChange], history_filter: HistoryFilter
 ) -> Json:
     """For each agent: the time of its oldest listed change, and of the newest entry that was
     evicted from each pool.
@@ -171,10 +177,12 @@ def _summarize_history_coverage(
     found: Json = {}
     for change in sorted(changes, key=lambda each: each.entry.at):
         found.setdefault(change.entry.author, {"oldest": render_time(change.entry.at)})
-    since = render_time(choice.since) if choice.since else ""
+    since = render_time(history_filter.since) if history_filter.since else ""
     for pool in (DELETIONS, UPDATES):
-        for agent, time in get_mapping(evicted, pool).items():
-            if time >= since and (agent in found or choice.by.casefold() in ("", agent.casefold())):
+        for agent, time in get_mapping(eviction_times, pool).items():
+            if time >= since and (
+                agent in found or history_filter.by.casefold() in ("", agent.casefold())
+            ):
                 found.setdefault(agent, {})[pool] = time
     return {agent: found[agent] for agent in sorted(found) if agent}
 
@@ -187,31 +195,44 @@ def _list_changed_fields(change: RecordedChange) -> list[str]:
     ]
 
 
-def _format_table_row(rows: Sequence[tuple[RecordedChange, str]], now: datetime) -> Sequence[str]:
-    entry = rows[-1][0].entry
-    fields = sorted({name for each, _ in rows for name in _list_changed_fields(each)})
+def _format_table_row(
+    changes_with_undo_status: Sequence[tuple[RecordedChange, str]], now: datetime
+) -> Sequence[str]:
+    entry = changes_with_undo_status[-1][0].entry
+    fields = sorted(
+        {name for each, _ in changes_with_undo_status for name in _list_changed_fields(each)}
+    )
     age = format_short_duration(now - entry.at)
     return (
         entry.name,
         age,
-        ", ".join(dict.fromkeys(each.entry.author or "Kubernetes" for each, _ in rows)),
-        ", ".join(dict.fromkeys(_OPERATION_VERBS[each.entry.operation] for each, _ in rows)),
+        ", ".join(
+            dict.fromkeys(each.entry.author or "Kubernetes" for each, _ in changes_with_undo_status)
+        ),
+        ", ".join(
+            dict.fromkeys(
+                _OPERATION_VERBS[each.entry.operation] for each, _ in changes_with_undo_status
+            )
+        ),
         entry.place.display_name,
-        str(len(rows)),
-        "; ".join(dict.fromkeys(verdict for _, verdict in rows)),
+        str(len(changes_with_undo_status)),
+        "; ".join(dict.fromkeys(verdict for _, verdict in changes_with_undo_status)),
         format_truncated_list(fields, 2) if fields else "",
     )
 
 
-def _print_diff(terminal: Terminal, change: RecordedChange, verdict: str) -> None:
+def _print_diff(terminal: Terminal, change: RecordedChange, undo_status: str) -> None:
     entry = change.entry
     terminal.print_line(
         style_bold(
             f"{entry.name}: {entry.username} {_OPERATION_VERBS[entry.operation]} {entry.place.display_name} at {render_time(entry.at)}."
         ),
-        f" Can undo: {verdict}",
+        f" Can undo: {undo_status}",
     )
-    sides = [build_diff_side(get_list(change.body, "fields"), member) for member in ("old", "new")]
+    sides = [
+        build_old_or_new_side_of_diff(get_list(change.body, "fields"), member)
+        for member in ("old", "new")
+    ]
     if "object" in change.body:
         sides[0] = build_restore_manifest(entry.place, change.body["object"])
     for document, when in zip(sides, ("before", "after"), strict=True):

@@ -13,9 +13,9 @@ from countersign.cli.terminal import Terminal, style_bold, style_green, style_re
 from countersign.features.undo.cli.history_reader import HistoryFilter, HistoryStore
 from countersign.features.undo.cli.retained_records import (
     DeletionRecord,
-    annotate_record,
+    annotate_deletion_record,
     explain_permission_errors,
-    find_newest_record,
+    find_newest_deletion_record,
     format_volume_lines,
     get_existing_objects,
     list_deletion_records,
@@ -66,7 +66,7 @@ def discard_command(arguments: Sequence[str]) -> int:
     ):
         if options.secret:
             return discard_history_entries(
-                cluster, Terminal(), options.secret, yes=options.yes, secret=True
+                cluster, Terminal(), options.secret, yes=options.yes, only_secret_values=True
             )
         return discard_retained_data(cluster, Terminal(), options.name or "", yes=options.yes)
 
@@ -80,7 +80,7 @@ def discard_retained_data(
     """
     chosen = list_deletion_records(cluster)
     if name:
-        if (found := find_newest_record(cluster, terminal, chosen, name)) is None:
+        if (found := find_newest_deletion_record(cluster, terminal, chosen, name)) is None:
             return discard_history_entries(cluster, terminal, name, yes=yes)
         chosen = [found]
     volumes = {
@@ -113,7 +113,7 @@ def discard_retained_data(
             f"Permanently delete the retained data of {chosen[0].target_description if name else 'all approved deletions'}"
         )
     )
-    terminal.print_facts(
+    terminal.print_titled_rows(
         [
             (
                 "Permanently deleted",
@@ -135,7 +135,7 @@ def discard_retained_data(
     ):
         raise CountersignError("Cancelled. Nothing was changed.")
     for record in chosen:
-        annotate_record(cluster, record, {ANNOTATION_DISCARD: "true"})
+        annotate_deletion_record(cluster, record, {ANNOTATION_DISCARD: "true"})
     _wait_until_discarded(cluster, terminal, chosen, volumes)
     terminal.print_line(
         style_green("Done."),
@@ -153,7 +153,7 @@ def discard_retained_data(
 
 def _describe_remaining_history(cluster: KubectlClient) -> str:
     store = HistoryStore(cluster)
-    count = len(store.list_entries(HistoryFilter(), with_copies=True))
+    count = len(store.list_entries(HistoryFilter(), include_copies=True))
     return (
         (
             f"The history still has {count} changes, which may contain previous values of Secrets. "
@@ -170,18 +170,18 @@ def discard_history_entries(
     name: str,
     *,
     yes: bool = False,
-    secret: bool = False,
+    only_secret_values: bool = False,
 ) -> int:
     """Deletes one recorded change, or all recorded changes of one object.
 
-    With `secret`, only a Secret's old values are deleted, and `changes` still lists the change.
+    With `only_secret_values`, only a Secret's old values are deleted, and `changes` still lists the change.
     Raises CountersignError.
     """
     store = HistoryStore(cluster)
     entries = [
         each
-        for each in store.select_entries(HistoryFilter(names=[name]), with_copies=True)
-        if not secret or each.place.qualified_resource == "secrets"
+        for each in store.select_entries(HistoryFilter(names=[name]), include_copies=True)
+        if not only_secret_values or each.place.qualified_resource == "secrets"
     ]
     if not entries:
         raise CountersignError(
@@ -204,7 +204,7 @@ def discard_history_entries(
         raise CountersignError("Cancelled. Nothing was changed.")
     for entry in entries:
         for resource in (
-            *([] if secret else ["configmaps"]),
+            *([] if only_secret_values else ["configmaps"]),
             *(["secrets"] if entry.sealed else []),
         ):
             try:
@@ -221,7 +221,7 @@ def discard_history_entries(
 def _wait_until_discarded(
     cluster: KubectlClient,
     terminal: Terminal,
-    chosen: Sequence[DeletionRecord],
+    deletion_records: Sequence[DeletionRecord],
     volumes: Mapping[str, JsonObject],
 ) -> None:
     """Waits until the operator has restored the old reclaim policies, and the storage drivers have
@@ -235,9 +235,12 @@ def _wait_until_discarded(
             for each in get_existing_objects(cluster, "persistentvolumes", volumes)
             if _is_volume_cleanup_pending(each)
         ]
-        names = [each.name for each in chosen]
+        names = [each.name for each in deletion_records]
         return not left and not (
-            names and get_existing_objects(cluster, "configmaps", names, chosen[0].own_namespace)
+            names
+            and get_existing_objects(
+                cluster, "configmaps", names, deletion_records[0].own_namespace
+            )
         )
 
     try:

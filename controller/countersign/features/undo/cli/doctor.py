@@ -19,20 +19,24 @@ from countersign.kube.words import format_truncated_list
 
 def check_history(objects: ClusterObjects) -> Iterator[Finding]:
     store = get_history_namespace(objects.own_namespace)
-    yield from check_secret_readers(objects.identities, store)
+    yield from check_agents_reading_secret_history(objects.identities, store)
     yield from check_history_writable(objects.environments, store)
 
 
-def check_secret_readers(identities: Sequence[JsonObject], store: str) -> Iterator[Finding]:
-    def reads(bypass: ReportedBypass) -> bool:
+def check_agents_reading_secret_history(
+    identities: Sequence[JsonObject], history_namespace: str
+) -> Iterator[Finding]:
+    def can_read_history_secrets(bypass: ReportedBypass) -> bool:
         return bypass.name == "CanReadSecrets" and (
-            bypass.is_cluster_wide or store in bypass.namespaces
+            bypass.is_cluster_wide or history_namespace in bypass.namespaces
         )
 
     if names := [
-        get_name(each) for each in identities if any(map(reads, read_agent(each).bypasses))
+        get_name(each)
+        for each in identities
+        if any(map(can_read_history_secrets, read_agent(each).bypasses))
     ]:
-        message = f"agent {format_truncated_list(names, MAX_NAMES_LISTED)} can read the recorded previous values of Secrets in namespace {store}."
+        message = f"agent {format_truncated_list(names, MAX_NAMES_LISTED)} can read the recorded previous values of Secrets in namespace {history_namespace}."
         yield Finding(
             FindingState.CHECK,
             message,

@@ -24,7 +24,7 @@ from countersign.features.undo.history.entry import (
     HistoryEntry,
     ObjectLocation,
     decompress_body,
-    parse_entry,
+    parse_history_entry,
 )
 from countersign.features.undo.history.evidence import RecordedChange
 from countersign.kube.document import (
@@ -67,7 +67,7 @@ _KIND_SHORT_NAMES: Final = {
     "svc": "service",
 }
 _PAGE_SIZE: Final = 500
-_MAX_NAMES_PER_SELECTOR: Final = 200  # Names in one label selector
+_MAX_NAMES_PER_SELECTOR: Final = 200  # The maximum number of names in one label selector
 _MAX_NAMESPACED_LISTS: Final = 5  # With more namespaces than this, one cluster-wide list is faster
 
 
@@ -81,31 +81,38 @@ class HistoryFilter(NamedTuple):
     namespace: str = ""
     names: Sequence[str] = ()
 
-    def matches_entry(self, entry: HistoryEntry) -> bool:
+    def matches_entry(self, history_entry: HistoryEntry) -> bool:
         return (
-            self.by.casefold() in ("", *entry.agents, entry.username.casefold())
-            and (self.since is None or entry.at >= self.since)
-            and self.namespace in ("", entry.place.effective_namespace)
-            and (not self.names or any(self.matches_name(name, entry) for name in self.names))
+            self.by.casefold() in ("", *history_entry.agents, history_entry.username.casefold())
+            and (self.since is None or history_entry.at >= self.since)
+            and self.namespace in ("", history_entry.place.effective_namespace)
+            and (
+                not self.names or any(self.matches_name(name, history_entry) for name in self.names)
+            )
         )
 
-    def matches_name(self, name: str, entry: HistoryEntry) -> bool:
+    def matches_name(self, name: str, history_entry: HistoryEntry) -> bool:
         return (
-            name in (entry.name, entry.name.removeprefix("change-"), entry.place.namespaced_name)
-            or f"{self.namespace}/{name}" == entry.place.namespaced_name
-            or is_name_of_object(name, entry.place)
+            name
+            in (
+                history_entry.name,
+                history_entry.name.removeprefix("change-"),
+                history_entry.place.namespaced_name,
+            )
+            or f"{self.namespace}/{name}" == history_entry.place.namespaced_name
+            or is_name_of_object(name, history_entry.place)
         )
 
 
-def is_name_of_object(name: str, place: ObjectLocation) -> bool:
+def is_name_of_object(name: str, location: ObjectLocation) -> bool:
     """Whether `name` is NAMESPACE/NAME or KIND/NAME of the object."""
     kind, _, rest = name.partition("/")
     word, _, group = kind.lower().partition(".")
     word = _KIND_SHORT_NAMES.get(word, word)
-    return name == place.namespaced_name or (
-        rest == place.name
-        and group in ("", place.group)
-        and place.resource in (word, f"{word}s", f"{word}es", f"{word[:-1]}ies")
+    return name == location.namespaced_name or (
+        rest == location.name
+        and group in ("", location.group)
+        and location.resource in (word, f"{word}s", f"{word}es", f"{word[:-1]}ies")
     )
 
 
@@ -160,7 +167,8 @@ class HistoryStore:
 
     def __init__(self, cluster: KubectlClient) -> None:
         self._cluster = cluster
-        # Agents cannot write this binding, but they could create a namespace with any name.
+        # Find the history's namespace through this ClusterRoleBinding, which agents cannot write. A
+        # namespace's name proves nothing, since an agent could create a namespace with any name.
         binding = get_object_or_empty(
             cluster, f"/apis/rbac.authorization.k8s.io/v1/clusterrolebindings/{NAME}"
         )
@@ -176,7 +184,7 @@ class HistoryStore:
         self._metadata: dict[str, JsonObject] = {}
         self._listed: list[HistoryEntry] = []
 
-    def open_after_rollback(self, own_namespace: str) -> None:
+    def use_history_left_by_helm_rollback(self, own_namespace: str) -> None:
         """Points the store at the history that remains after a rollback to an older chart. A
         deletion record proves that the history existed.
         """
@@ -188,8 +196,8 @@ class HistoryStore:
         """All entries of the last list request, including those that the filter did not select."""
         return self._listed
 
-    def get_entry_label(self, entry: HistoryEntry, key: str) -> str:
-        return get_string(self._metadata.get(entry.name), "labels", key)
+    def get_entry_label(self, history_entry: HistoryEntry, key: str) -> str:
+        return get_string(self._metadata.get(history_entry.name), "labels", key)
 
     def get_recorded_environments(self, changes: Sequence[RecordedChange]) -> str:
         known = (self._metadata.get(each.entry.name) for each in changes)
@@ -197,19 +205,21 @@ class HistoryStore:
             (get_string(each, "annotations", ANNOTATION_ENVIRONMENTS) for each in known), default=""
         )
 
-    def load_timeline(self, entries: Sequence[HistoryEntry]) -> list[RecordedChange]:
+    def load_all_changes_of_same_objects(
+        self, history_entries: Sequence[HistoryEntry]
+    ) -> list[RecordedChange]:
         """Loads these changes, marked as selected, together with the other listed entries of the
         same objects as evidence.
         """
         names, objects = (
-            {each.name for each in entries},
-            {each.place.display_name for each in entries},
+            {each.name for each in history_entries},
+            {each.place.display_name for each in history_entries},
         )
         undone: dict[str, list[str]] = {}
         finished_markers = list_all_pages(
             self._cluster, f"{self.root}/configmaps", f"{LABEL_FINISHED}=true"
         )
-        for mark in finished_markers if entries else ():
+        for mark in finished_markers if history_entries else ():
             for name, left in get_mapping(
                 decompress_body(get_string(mark, "binaryData", BODY_KEY)), "undone"
             ).items():
@@ -238,13 +248,15 @@ class HistoryStore:
         return f"No recorded change matches. {f'Try one of these selections (number of changes): {found}.' if found else 'The history is empty.'}"
 
     def list_entries(
-        self, selection: HistoryFilter, *, with_copies: bool = False
+        self, history_filter: HistoryFilter, *, include_copies: bool = False
     ) -> list[HistoryEntry]:
         selector = [f"{LABEL_HISTORY}={FORMAT}"]
-        selector += [f"{LABEL_NAMESPACE}={selection.namespace}"] if selection.namespace else []
         selector += (
-            [f"{LABEL_SECOND}>{max(int(selection.since.timestamp()) - 1, 0)}"]
-            if selection.since
+            [f"{LABEL_NAMESPACE}={history_filter.namespace}"] if history_filter.namespace else []
+        )
+        selector += (
+            [f"{LABEL_SECOND}>{max(int(history_filter.since.timestamp()) - 1, 0)}"]
+            if history_filter.since
             else []
         )
         found = []
@@ -253,43 +265,47 @@ class HistoryStore:
             if self.namespace
             else ()
         ):
-            if (entry := parse_entry(document)) and not get_string(
+            if (entry := parse_history_entry(document)) and not get_string(
                 document, "metadata", "labels", LABEL_FINISHED
             ):
                 found.append(entry)
                 self._bodies[entry.name] = get_string(document, "binaryData", BODY_KEY)
                 self._metadata[entry.name] = get_mapping(document, "metadata")
-        # Where people require approval, the webhook records the writes of `undo` a second time.
-        # Drop those duplicates.
+        # Where people need approval too, the webhook records the writes of the `undo` command a
+        # second time. Drop those duplicate history entries.
         saved = {
-            _build_request_key(each) for each in found if self.get_entry_label(each, LABEL_RUN)
+            _build_admission_request_key(each)
+            for each in found
+            if self.get_entry_label(each, LABEL_RUN)
         }
         self._listed = [
             each
             for each in found
-            if self.get_entry_label(each, LABEL_RUN) or _build_request_key(each) not in saved
+            if self.get_entry_label(each, LABEL_RUN)
+            or _build_admission_request_key(each) not in saved
         ]
-        runs = selection._replace(names=())
+        runs = history_filter._replace(names=())
         return [
             each
-            for each in (found if with_copies else self._listed)
-            if selection.matches_entry(each)
+            for each in (found if include_copies else self._listed)
+            if history_filter.matches_entry(each)
             or (
-                self.get_entry_label(each, LABEL_RUN) in selection.names
+                self.get_entry_label(each, LABEL_RUN) in history_filter.names
                 and runs.matches_entry(each)
             )
         ]
 
     def select_entries(
-        self, selection: HistoryFilter, *, with_copies: bool = False
+        self, history_filter: HistoryFilter, *, include_copies: bool = False
     ) -> list[HistoryEntry]:
         """Like `list_entries`, but for user input: raises CountersignError for a name that matches
         nothing.
         """
-        found = self.list_entries(selection, with_copies=with_copies)
-        for name in selection.names:
+        found = self.list_entries(history_filter, include_copies=include_copies)
+        for name in history_filter.names:
             if not any(
-                selection.matches_name(name, each) or name == self.get_entry_label(each, LABEL_RUN)
+                history_filter.matches_name(name, each)
+                or name == self.get_entry_label(each, LABEL_RUN)
                 for each in found
             ):
                 raise CountersignError(
@@ -301,12 +317,12 @@ class HistoryStore:
             )
         return found
 
-    def load_entry_bodies(self, entries: Sequence[HistoryEntry]) -> list[RecordedChange]:
+    def load_entry_bodies(self, history_entries: Sequence[HistoryEntry]) -> list[RecordedChange]:
         """The entries with their bodies. If a body is unavailable, the entry's `lost` field says
         why.
         """
         sealed, why = (
-            [each.name for each in entries if each.sealed],
+            [each.name for each in history_entries if each.sealed],
             "its old contents were discarded",
         )
         try:
@@ -323,7 +339,7 @@ class HistoryStore:
             why = (
                 f"you may not read the Secrets in {self.namespace}, but a cluster administrator can"
             )
-        bodies = ((each, decompress_body(self._bodies[each.name])) for each in entries)
+        bodies = ((each, decompress_body(self._bodies[each.name])) for each in history_entries)
         return [
             RecordedChange(each, body)
             if body
@@ -342,8 +358,13 @@ class HistoryStore:
         return found
 
 
-def _build_request_key(entry: HistoryEntry) -> tuple[str, ...]:
-    return entry.uid, entry.operation, entry.based_on, entry.username
+def _build_admission_request_key(history_entry: HistoryEntry) -> tuple[str, ...]:
+    return (
+        history_entry.uid,
+        history_entry.operation,
+        history_entry.based_on,
+        history_entry.username,
+    )
 
 
 def get_object_or_empty(cluster: KubectlClient, path: str) -> JsonObject:
@@ -358,14 +379,14 @@ def get_object_or_empty(cluster: KubectlClient, path: str) -> JsonObject:
 
 
 def list_all_pages(
-    cluster: KubectlClient, collection: str, selector: str = ""
+    cluster: KubectlClient, collection_path: str, selector: str = ""
 ) -> Iterator[JsonObject]:
     """Raises KubectlError."""
     following = ""
     while True:
         page = get_object_or_empty(
             cluster,
-            f"{collection}?{urlencode({'labelSelector': selector, 'limit': _PAGE_SIZE, 'continue': following})}",
+            f"{collection_path}?{urlencode({'labelSelector': selector, 'limit': _PAGE_SIZE, 'continue': following})}",
         )
         head = {
             "apiVersion": get_string(page, "apiVersion"),
@@ -377,7 +398,7 @@ def list_all_pages(
 
 
 def read_live_objects(
-    cluster: KubectlClient, places: Iterable[ObjectLocation]
+    cluster: KubectlClient, locations: Iterable[ObjectLocation]
 ) -> Mapping[ObjectLocation, JsonObject | None]:
     """The current state of each object: empty if it no longer exists, None if the user may not read
     it.
@@ -385,32 +406,32 @@ def read_live_objects(
     Raises KubectlError.
     """
     kinds: dict[ObjectLocation, dict[str, set[ObjectLocation]]] = {}
-    for place in places:
+    for place in locations:
         kinds.setdefault(place._replace(namespace="", name=""), {}).setdefault(
             place.namespace, set()
         ).add(place)
 
     def read_collection(
-        within: ObjectLocation, wanted: set[ObjectLocation]
+        collection_location: ObjectLocation, wanted_objects: set[ObjectLocation]
     ) -> Mapping[ObjectLocation, JsonObject | None]:
-        found: dict[ObjectLocation, JsonObject | None] = {each: {} for each in wanted}
+        found: dict[ObjectLocation, JsonObject | None] = {each: {} for each in wanted_objects}
         try:
             for each in (
-                [get_object_or_empty(cluster, min(wanted).api_path)]
-                if len(wanted) == 1
-                else list_all_pages(cluster, within.collection_path)
+                [get_object_or_empty(cluster, min(wanted_objects).api_path)]
+                if len(wanted_objects) == 1
+                else list_all_pages(cluster, collection_location.collection_path)
             ):
                 if (
-                    place := within._replace(
+                    place := collection_location._replace(
                         namespace=get_namespace(each),
                         name=get_name(each),
                     )
-                ) in wanted:
+                ) in wanted_objects:
                     found[place] = each
         except KubectlError as error:
             if not error.is_forbidden:
                 raise
-            return dict.fromkeys(wanted)
+            return dict.fromkeys(wanted_objects)
         return found
 
     calls = [

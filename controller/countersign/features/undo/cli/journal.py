@@ -14,7 +14,7 @@ from countersign.features.undo.cli.history_reader import (
     HistoryStore,
     list_all_pages,
 )
-from countersign.features.undo.history.bodies import build_entry_body
+from countersign.features.undo.history.bodies import build_history_entry_body
 from countersign.features.undo.history.entry import (
     CREATE,
     MAX_BODY_BYTES,
@@ -23,12 +23,12 @@ from countersign.features.undo.history.entry import (
     ObjectLocation,
     compress_body,
 )
-from countersign.features.undo.history.kinds import needs_secret_storage
+from countersign.features.undo.history.kinds import must_store_history_in_secret
 from countersign.features.undo.history.plan import UndoStep
 from countersign.features.undo.history.storage import (
     HELM_LABELS,
-    build_body_secret,
     build_entry_config_map,
+    build_secret_for_entry_body,
     generate_entry_name,
 )
 from countersign.kube.clock import SystemClock
@@ -72,17 +72,19 @@ class UndoJournal:
             return {step.place for step, _, _ in writes}
         entries, failed = [], set()
         for step, operation, new in writes:
-            if body := build_entry_body(operation, step.place, step.live, new):
+            if body := build_history_entry_body(operation, step.place, step.live, new):
                 packed = compress_body(body)
                 if len(packed) > MAX_BODY_BYTES:
                     failed.add(step.place)
                     self.fault = "it is too large for the history"
                     continue
-                entry = self._build_entry(step.place, operation, [step], len(packed))._replace(
+                entry = self._build_history_entry(
+                    step.place, operation, [step], len(packed)
+                )._replace(
                     uid=get_uid(step.live or new),
                     username=self.username,
                     based_on=get_string(step.live, "metadata", "resourceVersion"),
-                    sealed=needs_secret_storage(step.place),
+                    sealed=must_store_history_in_secret(step.place),
                 )
                 entries.append((entry, step, packed))
         made = self._create_objects(
@@ -106,41 +108,52 @@ class UndoJournal:
     def mark_undone(self, steps: Sequence[UndoStep]) -> bool:
         """Marks the changes that these steps have verified as undone. Returns False if that failed."""
         done = {
-            name: left for each in steps for name, left in each.collect_finished_changes().items()
+            name: left
+            for each in steps
+            for name, left in each.collect_changes_needing_no_more_undo().items()
         }
         if not (done and self._store.is_on):
             return True
         packed = compress_body({"undone": done})
-        entry = self._build_entry(
+        entry = self._build_history_entry(
             ObjectLocation("", "v1", "configmaps", "", self.name), UPDATE, steps, len(packed)
         )
         head = self._build_entry_config_map(entry, steps[0], packed)
         head["metadata"]["labels"][LABEL_FINISHED] = "true"
         return bool(self._create_objects("configmaps", [head]))
 
-    def _build_entry(
-        self, place: ObjectLocation, operation: str, steps: Sequence[UndoStep], size: int
+    def _build_history_entry(
+        self, location: ObjectLocation, operation: str, undo_steps: Sequence[UndoStep], size: int
     ) -> HistoryEntry:
         now = SystemClock().now()
-        spans = (each.entry.until - each.entry.at for step in steps for each in step.load_changes)
+        spans = (
+            each.entry.until - each.entry.at for step in undo_steps for each in step.load_changes
+        )
         until = now + max([_MIN_RETENTION, *spans])
-        return HistoryEntry(generate_entry_name(), now, until, operation, place, size=size)
+        return HistoryEntry(generate_entry_name(), now, until, operation, location, size=size)
 
-    def _build_entry_config_map(self, entry: HistoryEntry, step: UndoStep, packed: bytes) -> Json:
+    def _build_entry_config_map(
+        self, history_entry: HistoryEntry, step: UndoStep, compressed_body: bytes
+    ) -> Json:
         made = build_entry_config_map(
-            entry, packed, self._store.get_recorded_environments(step.load_changes), {}
+            history_entry,
+            compressed_body,
+            self._store.get_recorded_environments(step.load_changes),
+            {},
         )
         made["metadata"]["labels"][LABEL_RUN] = self.name
-        if any(each.entry.username == entry.username for each in step.load_changes):
+        if any(each.entry.username == history_entry.username for each in step.load_changes):
             made["metadata"]["labels"][LABEL_OWN] = "true"
         return made
 
     def _build_entry_secret(
-        self, entry_config_map: JsonObject, step: UndoStep, packed: bytes
+        self, entry_config_map: JsonObject, step: UndoStep, compressed_body: bytes
     ) -> Json:
         is_helm = get_string(step.live, "metadata", "labels", "owner") == HELM_LABELS["owner"]
-        return build_body_secret(
-            entry_config_map, packed, {LABEL_RUN: self.name, **(HELM_LABELS if is_helm else {})}
+        return build_secret_for_entry_body(
+            entry_config_map,
+            compressed_body,
+            {LABEL_RUN: self.name, **(HELM_LABELS if is_helm else {})},
         )
 
     def _create_objects(self, resource: str, documents: Sequence[Json]) -> Mapping[str, JsonObject]:
@@ -155,8 +168,8 @@ class UndoJournal:
                 "create", together, "--validate=false", f"--namespace={self._store.namespace}"
             )
         except KubectlError as error:
-            # kubectl continues after a failure and prints no single document, so the list below
-            # determines what was created.
+            # kubectl continues after a failure and its output cannot be parsed as one document, so
+            # list the objects below to learn which were created.
             self.fault = (
                 "the write to the history was denied"
                 if error.is_forbidden

@@ -11,7 +11,7 @@ from functools import cached_property, partial
 from typing import Final
 
 from countersign.agent_rules.pods import CUSTOM_ACCOUNT, POD
-from countersign.agent_rules.rule import AgentRule, RuleContext, build_expression_variables
+from countersign.agent_rules.rule import AgentRule, RuleContext, build_cel_variables_for_request
 from countersign.agent_rules.table import RULES
 from countersign.api.names import API_VERSION, RBAC
 from countersign.cache.store import ClusterCache
@@ -30,7 +30,7 @@ from countersign.rbac.privileged_accounts import (
     find_privileged_accounts_for_environments,
 )
 
-# A placeholder agent, because a forged change may name any agent.
+# A placeholder agent for the check, because a forged history entry may name any agent.
 _ANY_AGENT: Final = Agent("", ("",), (), "")
 _COLLECTION_PATHS: Final = {
     "namespaces": "/api/v1/namespaces",
@@ -41,7 +41,7 @@ _COLLECTION_PATHS: Final = {
 }
 
 
-def find_privileged_steps(
+def find_undo_steps_forbidden_to_agents(
     cluster: KubectlClient, steps: Sequence[UndoStep], approved_targets: Collection[str]
 ) -> Iterator[str]:
     """Yields each object that agents may not write, with the reason. Raises CountersignError.
@@ -58,8 +58,8 @@ def find_privileged_steps(
             is_signed = (
                 place.namespace in approved_targets or place.display_name in approved_targets
             )
-            if why := table.find_violation(
-                _build_admission_request(step), check_accounts=not is_signed
+            if why := table.find_agent_rule_violation(
+                _build_admission_request(step), check_service_accounts=not is_signed
             ):
                 yield f"{place.display_name} ({why})"
 
@@ -84,9 +84,9 @@ def _build_admission_request(step: UndoStep) -> Request:
         old_object=None if is_new else old,
         dry_run=True,
     )
-    # The agent rules expect objects with the API server's defaults applied.
+    # The rules that restrict agents expect objects with the API server's defaults applied.
     for tree in (new, old):
-        if pod := POD.evaluate({**build_expression_variables(request), "object": tree}):
+        if pod := POD.evaluate({**build_cel_variables_for_request(request), "object": tree}):
             account = pod.get("serviceAccountName") or pod.get("serviceAccount")
             pod["serviceAccountName"] = account or "default"
     return request
@@ -100,11 +100,11 @@ class _AgentRuleChecker:
     def __init__(self, cluster: KubectlClient) -> None:
         self._cluster = cluster
 
-    def find_violation(self, request: Request, *, check_accounts: bool) -> str:
+    def find_agent_rule_violation(self, request: Request, *, check_service_accounts: bool) -> str:
         for row in RULES:
             if (
                 row.only_unrecorded_secrets
-                or (row.evaluator and not check_accounts)
+                or (row.evaluator and not check_service_accounts)
                 or not row.matches_request(request)
             ):
                 continue
@@ -126,7 +126,9 @@ class _AgentRuleChecker:
             target = rule.reads(request)
             read = self._get_objects(target.resource).get((target.namespace, target.name))
         account = (
-            rule.account.evaluate(build_expression_variables(request, read)) if rule.account else ""
+            rule.account.evaluate(build_cel_variables_for_request(request, read))
+            if rule.account
+            else ""
         )
         return RuleContext(
             request, _ANY_AGENT, self._snapshot, self._account_privileges, read, account

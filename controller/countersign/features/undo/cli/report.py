@@ -17,46 +17,48 @@ from countersign.kube.words import format_truncated_list
 def report_undo_result(
     terminal: Terminal,
     run: UndoRun,
-    steps: Sequence[UndoStep],
-    after: Sequence[UndoStep],
-    failed: set[ObjectLocation],
-    record: DeletionRecord | None,
+    planned_steps: Sequence[UndoStep],
+    rechecked_steps: Sequence[UndoStep],
+    failed_objects: set[ObjectLocation],
+    deletion_record: DeletionRecord | None,
 ) -> int:
     """Marks the verified changes as undone, and prints the totals. Returns the exit status."""
-    if not run.journal.mark_undone([each for each in after if each.place not in failed]):
+    if not run.journal.mark_undone(
+        [each for each in rechecked_steps if each.place not in failed_objects]
+    ):
         terminal.print_line(
             style_yellow(
                 f"Warning: the changes could not be marked as undone: {run.journal.fault}. Do not run this undo again later, because it would revert them again."
             )
         )
-    left = {each.place: each.left for each in after if each.left}
+    left = {each.place: each.left for each in rechecked_steps if each.left}
     for place, why in left.items():
-        if place not in failed:
+        if place not in failed_objects:
             terminal.print_line(style_yellow(f"Not undone: {place.display_name}:"), f" {why}.")
-    left = dict.fromkeys(failed, "see above") | left
-    rest = [each.action for each in steps if each.place not in left]
+    left = dict.fromkeys(failed_objects, "see above") | left
+    rest = [each.action for each in planned_steps if each.place not in left]
     if run.journal.has_saved:
         terminal.print_line(
             f"To reverse this undo: {get_program_name()} undo {run.journal.name} --created"
         )
-    lost = record.lost if record else ()
+    lost = deletion_record.lost if deletion_record else ()
     for sentence in lost:
         terminal.print_line(
             style_yellow(
                 f"Missing from the history, so restore it from your own manifests or backups: {sentence}"
             )
         )
-    if record and not (left or lost):
+    if deletion_record and not (left or lost):
         terminal.print_line(
             style_green(
-                f"{record.target_description[:1].upper()}{record.target_description[1:]} is restored."
+                f"{deletion_record.target_description[:1].upper()}{deletion_record.target_description[1:]} is restored."
             )
         )
-    if record and list_unsaved_kinds(record):
+    if deletion_record and list_kinds_not_saved_for_undo(deletion_record):
         terminal.print_line(
             'Recreate the objects listed under "Not restorable" from your own manifests. Pods cannot start until their Secrets exist.'
         )
-    if failed:
+    if failed_objects:
         terminal.print_line(
             "Fix the errors above, then run the same command again to continue. To skip an object, add --except KIND/NAME."
         )
@@ -77,5 +79,7 @@ def report_undo_result(
     return int(bool(left or lost))
 
 
-def list_unsaved_kinds(record: DeletionRecord) -> Sequence[str]:
-    return () if record.approved_deletion else get_list(record.details, "notCopied")
+def list_kinds_not_saved_for_undo(deletion_record: DeletionRecord) -> Sequence[str]:
+    return (
+        () if deletion_record.approved_deletion else get_list(deletion_record.details, "notCopied")
+    )

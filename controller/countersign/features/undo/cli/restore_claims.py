@@ -19,7 +19,7 @@ from countersign.features.undo.cli.history_reader import read_live_objects
 from countersign.features.undo.cli.restore_objects import ObjectRestorer
 from countersign.features.undo.cli.retained_records import (
     DeletionRecord,
-    annotate_record,
+    annotate_deletion_record,
     get_existing_objects,
     has_released_volume,
     wait_until,
@@ -44,13 +44,13 @@ def get_volume_name(pvc: JsonObject) -> str:
     return get_string(pvc, "spec", "volumeName")
 
 
-def find_retaining_record(
-    deletions: Sequence[DeletionRecord], pvc_step: UndoStep
+def find_deletion_record_retaining_volume(
+    deletion_records: Sequence[DeletionRecord], pvc_step: UndoStep
 ) -> DeletionRecord | None:
     """The newest deletion record that retains the PVC's old volume."""
     keeping = (
         each
-        for each in deletions
+        for each in deletion_records
         if {ANNOTATION_UNUSED, ANNOTATION_DISCARD}.isdisjoint(each.annotations)
     )
     return next(
@@ -70,7 +70,7 @@ def restore_pvcs(
     cluster: KubectlClient,
     terminal: Terminal,
     restorer: ObjectRestorer,
-    deletions: Sequence[DeletionRecord],
+    deletion_records: Sequence[DeletionRecord],
     pvc_steps: Sequence[UndoStep],
     namespaces: Mapping[str, str],
 ) -> None:
@@ -81,7 +81,7 @@ def restore_pvcs(
     The operator frees the volumes first, because PVCs created before that would take longer to
     bind.
     """
-    restorer.apply_steps(
+    restorer.apply_undo_steps(
         each
         for each in pvc_steps
         if each.action is UndoAction.FINISH or not (get_volume_name(each.wanted) or each.live)
@@ -101,19 +101,22 @@ def restore_pvcs(
     )
     keepers: dict[str, DeletionRecord] = {}
     for claim in pvc_steps:
-        old, record = get_volume_name(claim.wanted), find_retaining_record(deletions, claim)
+        old, record = (
+            get_volume_name(claim.wanted),
+            find_deletion_record_retaining_volume(deletion_records, claim),
+        )
         if old not in known:
-            restorer.report_failure(
+            restorer.report_restore_failure(
                 claim.place,
                 "Its PersistentVolume no longer exists, so the data is permanently lost. Restore it from your own backups.",
             )
         elif record is None:
-            restorer.report_failure(
+            restorer.report_restore_failure(
                 claim.place,
                 f"Its PersistentVolume {old} exists, but Countersign no longer retains it. Create a PVC and bind it to that volume yourself.",
             )
         elif get_volume_name(claim.live):
-            restorer.report_failure(
+            restorer.report_restore_failure(
                 claim.place,
                 f"A PVC of this name exists and is bound to another volume. The original volume {old} is retained until {get_string(record.details, 'until')}. To switch the PVC to the original volume, run the same command with --replace.",
             )
@@ -121,10 +124,10 @@ def restore_pvcs(
             keepers[record.name] = record
     if not (pvc_steps := [each for each in pvc_steps if each.place not in restorer.failed]):
         return
-    remedy = f"Check that Countersign's operator is running: kubectl -n {deletions[0].own_namespace} get pods. Then run the same command again to continue."
+    remedy = f"Check that Countersign's operator is running: kubectl -n {deletion_records[0].own_namespace} get pods. Then run the same command again to continue."
     free = {"", *(get_uid(each.live) for each in pvc_steps)}
 
-    def list_unfreed_volumes() -> list[JsonObject]:
+    def list_volumes_bound_to_deleted_pvcs() -> list[JsonObject]:
         """The volumes whose claimRef still points to a deleted PVC."""
         found = get_existing_objects(
             cluster, "persistentvolumes", (get_volume_name(each.wanted) for each in pvc_steps)
@@ -135,12 +138,13 @@ def restore_pvcs(
         found = read_live_objects(cluster, {each.place for each in pvc_steps} - restorer.failed)
         return all(get_string(each, "status", "phase") == "Bound" for each in found.values())
 
-    # Wait for the release first. Otherwise the operator would mistake the volume of a just-deleted
-    # PVC for one that is already restored.
+    # Wait until the volumes are no longer Bound. Otherwise the operator would mistake the volume of
+    # a just-deleted PVC for one that is already restored.
     wait_until(
         terminal,
         lambda: all(
-            get_string(each, "status", "phase") != "Bound" for each in list_unfreed_volumes()
+            get_string(each, "status", "phase") != "Bound"
+            for each in list_volumes_bound_to_deleted_pvcs()
         ),
         "Kubernetes has released the volumes",
         remedy,
@@ -149,19 +153,19 @@ def restore_pvcs(
         annotate_restore_namespaces(cluster, record, namespaces)
     wait_until(
         terminal,
-        lambda: not list_unfreed_volumes(),
+        lambda: not list_volumes_bound_to_deleted_pvcs(),
         "the operator has made the volumes available",
         remedy,
     )
-    restorer.apply_steps(each for each in pvc_steps if not each.live)
+    restorer.apply_undo_steps(each for each in pvc_steps if not each.live)
     wait_until(terminal, are_pvcs_bound, "all PVCs are bound to their original volumes", remedy)
-    # Check the PVCs that already existed unbound: a storage driver may have provisioned a new
-    # volume for them first.
+    # A PVC that existed unbound before the undo may have got a newly provisioned volume instead of
+    # its original one, so check its volume name.
     waited = [each for each in pvc_steps if each.live]
     found = read_live_objects(cluster, (each.place for each in waited))
     for claim in waited:
         if get_volume_name(found[claim.place] or {}) != get_volume_name(claim.wanted):
-            restorer.report_failure(
+            restorer.report_restore_failure(
                 claim.place,
                 "The PVC was bound to a new volume first. To switch the PVC to the original volume, run the same command with --replace.",
             )
@@ -176,14 +180,16 @@ def annotate_restore_namespaces(
     uids = [namespaces[name] for name in record.namespaces if name in namespaces] or [
         get_string(record.target, "uid")
     ]
-    annotate_record(cluster, record, {ANNOTATION_UNDO: ",".join(uids), ANNOTATION_UNDONE: None})
+    annotate_deletion_record(
+        cluster, record, {ANNOTATION_UNDO: ",".join(uids), ANNOTATION_UNDONE: None}
+    )
 
 
 def delete_conflicting_pvcs(
     cluster: KubectlClient,
     terminal: Terminal,
     restorer: ObjectRestorer,
-    deletions: Sequence[DeletionRecord],
+    deletion_records: Sequence[DeletionRecord],
     steps: Sequence[UndoStep],
 ) -> list[UndoStep]:
     """Deletes the new PVCs that have the names of old ones, and the workloads that use them.
@@ -195,7 +201,7 @@ def delete_conflicting_pvcs(
         for each in steps
         if each.place.qualified_resource == CLAIMS
         and each.action is UndoAction.REPLACE
-        and find_retaining_record(deletions, each)
+        and find_deletion_record_retaining_volume(deletion_records, each)
     ]
     known = set(
         map(
@@ -224,7 +230,8 @@ def delete_conflicting_pvcs(
     for claim in claims:
         if volume := get_volume_name(claim.live):
             # Remove our label and annotation, so that the volume is retained permanently, even if
-            # the operator was retaining it as somebody's own work.
+            # the operator was retaining it for a limited time because its creator may delete the
+            # PVC without approval.
             patch = {
                 "metadata": {"labels": {LABEL_KEPT: None}, "annotations": {LABEL_KEPT: None}},
                 "spec": {"persistentVolumeReclaimPolicy": "Retain"},
@@ -268,8 +275,8 @@ def uses_pvc(document: JsonObject, pvc_name: str) -> bool:
     )
 
 
-def find_required_pvcs(
-    deletions: Sequence[DeletionRecord],
+def find_deleted_pvcs_needed_by_steps(
+    deletion_records: Sequence[DeletionRecord],
     volumes: Mapping[str, JsonObject],
     steps: Sequence[UndoStep],
 ) -> list[RecordedChange]:
@@ -281,8 +288,10 @@ def find_required_pvcs(
         {each.place for each in steps},
         [each for each in steps if each.action is UndoAction.RESTORE],
     )
-    for record in (each for each in reversed(deletions) if has_released_volume(each, volumes)):
-        for claim in record.unpack_saved_objects():
+    for record in (
+        each for each in reversed(deletion_records) if has_released_volume(each, volumes)
+    ):
+        for claim in record.unpack_saved_pvcs():
             place, phase = (
                 claim.entry.place,
                 get_string(volumes.get(get_volume_name(claim.body["object"])), "status", "phase"),
@@ -292,7 +301,7 @@ def find_required_pvcs(
                 and place not in own
                 and any(
                     uses_pvc(each.wanted, place.namespaced_name)
-                    or _contained_own_work_pvc(each, record)
+                    or _contained_pvc_deleted_by_its_creator(each, record)
                     for each in coming
                 )
             ):
@@ -300,14 +309,17 @@ def find_required_pvcs(
     return list(found.values())
 
 
-def _contained_own_work_pvc(namespace: UndoStep, record: DeletionRecord) -> bool:
+def _contained_pvc_deleted_by_its_creator(
+    namespace_step: UndoStep, deletion_record: DeletionRecord
+) -> bool:
     """Whether the record is of a PVC that was deleted as own work from this namespace."""
-    is_there = namespace.place.qualified_resource == "namespaces" and record.namespaces == [
-        namespace.place.name
-    ]
+    is_there = (
+        namespace_step.place.qualified_resource == "namespaces"
+        and deletion_record.namespaces == [namespace_step.place.name]
+    )
     return (
         is_there
-        and record.name.startswith(OWN_WORK_PREFIX)
-        and get_string(record.details, "approved")
-        >= get_string(namespace.wanted, "metadata", "creationTimestamp")
+        and deletion_record.name.startswith(OWN_WORK_PREFIX)
+        and get_string(deletion_record.details, "approved")
+        >= get_string(namespace_step.wanted, "metadata", "creationTimestamp")
     )

@@ -46,8 +46,8 @@ _ALREADY_ALLOCATED: Final = "is already allocated"
 _FIELD_MANAGER_QUERY: Final = f"?fieldManager={UNDO_FIELD_MANAGER}"
 _MAX_ATTEMPTS: Final = 5
 _BATCH_SIZE: Final = 100
-# Pauses Strimzi until the status is restored, because it would otherwise give the Kafka cluster a
-# new ID.
+# This annotation pauses Strimzi until the Kafka resource's status is restored. Otherwise Strimzi
+# would give the Kafka cluster a new ID.
 _STRIMZI_PAUSE_ANNOTATION: Final = "strimzi.io/pause-reconciliation"
 _WORKLOAD_GROUPS: Final = ("apps", "batch")
 _RECREATABLE_KINDS: Final = (
@@ -62,18 +62,22 @@ _RECREATABLE_KINDS: Final = (
 """If a field of one of these kinds is immutable, `--replace` deletes and recreates the object."""
 
 
-def _get_restore_order(step: UndoStep) -> int:
+def _get_dependency_sort_key(step: UndoStep) -> int:
     """Orders the steps so that each object comes after its dependencies.
 
     Secrets come before their owners, which would otherwise generate new passwords.
     """
     place = step.place
     if step.action is UndoAction.DELETE and parse_release_record_name(place.name)[0]:
-        return 6  # Last, so that an interrupted undo can still tell that it concerns a Helm release
+        # Delete Helm's release records last, so that an interrupted undo can still tell that it
+        # concerns a Helm release
+        return 6
     if step.action is UndoAction.DELETE or place.qualified_resource == DEFINITIONS:
         return 0
     if place.qualified_resource == "resourcequotas" and step.action is UndoAction.RESTORE:
-        return 5  # Late, because a new quota denies everything until its usage is computed
+        # Restore ResourceQuotas late, because a new quota denies everything until its usage is
+        # computed
+        return 5
     if place.group in _WORKLOAD_GROUPS or place.qualified_resource == "replicationcontrollers":
         return 4
     return (
@@ -113,8 +117,10 @@ class ObjectRestorer:
         self._written: list[tuple[UndoStep, JsonObject]] = []
         self.failed: set[ObjectLocation] = set()
 
-    def apply_steps(self, steps: Iterable[UndoStep]) -> None:
-        for _, wave in groupby(sorted(steps, key=_get_restore_order), _get_restore_order):
+    def apply_undo_steps(self, steps: Iterable[UndoStep]) -> None:
+        for _, wave in groupby(
+            sorted(steps, key=_get_dependency_sort_key), _get_dependency_sort_key
+        ):
             waiting = list(wave)
             for start in range(0, len(waiting), _BATCH_SIZE):
                 if saved := self._back_up_live_objects(waiting[start : start + _BATCH_SIZE]):
@@ -130,12 +136,12 @@ class ObjectRestorer:
         may proceed.
         """
         unsaved = self._journal.record_writes(
-            [write for each in steps if (write := _build_planned_write(each))]
+            [write for each in steps if (write := _build_planned_overwrite(each))]
         )
         for step in (each for each in steps if each.place in unsaved):
             is_loss = step.action is UndoAction.DELETE or step.place.qualified_resource == "secrets"
             if is_loss and not self._accept_loss:
-                self.report_failure(
+                self.report_restore_failure(
                     step.place,
                     f"Its current contents cannot be saved first: {self._journal.fault}. Copy them yourself if you need them, then run the same command with --accept-loss, which loses them permanently.",
                 )
@@ -161,15 +167,19 @@ class ObjectRestorer:
                 *(partial(self._restore_owners_and_field_managers, *each) for each in self._written)
             )
 
-    def _is_created_by_undo(self, step: UndoStep, written: JsonObject) -> bool:
+    def _is_created_by_undo(self, step: UndoStep, written_object: JsonObject) -> bool:
         """Whether this undo, or the interrupted one that it finishes, has created the object."""
         if step.action is UndoAction.FINISH:
-            return _is_recreation(step) and not self._journal.has_history_entry(get_uid(written))
-        return get_uid(written) != get_uid(step.live)
+            return _recreates_deleted_object(step) and not self._journal.has_history_entry(
+                get_uid(written_object)
+            )
+        return get_uid(written_object) != get_uid(step.live)
 
-    def report_failure(self, place: ObjectLocation, reason: str) -> None:
-        self.failed.add(place)
-        self._terminal.print_line(style_red(f"Not restored: {place.display_name}."), f" {reason}")
+    def report_restore_failure(self, object_location: ObjectLocation, reason: str) -> None:
+        self.failed.add(object_location)
+        self._terminal.print_line(
+            style_red(f"Not restored: {object_location.display_name}."), f" {reason}"
+        )
 
     def back_up_and_delete(self, step: UndoStep) -> None:
         """Records the live object in the history, and deletes it. Raises KubectlError."""
@@ -199,26 +209,28 @@ class ObjectRestorer:
             if step.action is UndoAction.DELETE:
                 self._delete_object(step)
                 return
-            written = self._write_object(step)
+            written = self._recreate_or_update_object(step)
             self._uids[get_uid(step.wanted)] = get_uid(written)
             self._written.append(
                 (
                     step,
-                    written if not _is_recreation(step) else self._restore_status(step, written),
+                    written
+                    if not _recreates_deleted_object(step)
+                    else self._restore_status(step, written),
                 )
             )
         except KubectlError as error:
             if error.is_conflict and attempts:
-                self._retry_after_conflict(step, attempts - 1)
+                self._replan_step_after_write_conflict(step, attempts - 1)
             elif error.is_rbac_denial:
-                self.report_failure(
+                self.report_restore_failure(
                     step.place,
                     f"{error.answer.splitlines()[-1]}. Ask a cluster administrator to run the same command.",
                 )
             elif not (error.is_not_found and step.action is UndoAction.DELETE):
-                self.report_failure(step.place, str(error))
+                self.report_restore_failure(step.place, str(error))
 
-    def _retry_after_conflict(self, step: UndoStep, attempts: int) -> None:
+    def _replan_step_after_write_conflict(self, step: UndoStep, attempts: int) -> None:
         """Somebody else changed the object first. Plans the step again, and writes only if its
         action is still the same.
         """
@@ -241,7 +253,7 @@ class ObjectRestorer:
         )
         return answer
 
-    def _write_object(self, step: UndoStep) -> JsonObject:
+    def _recreate_or_update_object(self, step: UndoStep) -> JsonObject:
         if step.action is UndoAction.REVERT:
             return self._put_object(step)
         if step.action is UndoAction.REPLACE:
@@ -273,14 +285,14 @@ class ObjectRestorer:
                 return self._create_service_with_new_addresses(step.place, made)
             raise
 
-    def _post_object(self, place: ObjectLocation, document: JsonObject) -> JsonObject:
+    def _post_object(self, object_location: ObjectLocation, document: JsonObject) -> JsonObject:
         answer: JsonObject = self._cluster.send_raw_request(
-            "create", place.collection_path + _FIELD_MANAGER_QUERY, document
+            "create", object_location.collection_path + _FIELD_MANAGER_QUERY, document
         )
         return answer
 
     def _create_service_with_new_addresses(
-        self, place: ObjectLocation, service: JsonObject
+        self, object_location: ObjectLocation, service: JsonObject
     ) -> JsonObject:
         """Creates a Service whose old cluster IP or node ports now belong to other Services.
 
@@ -297,36 +309,38 @@ class ObjectRestorer:
             ("a new cluster IP and new node ports", address | ports),
         ):
             try:
-                made = self._post_object(place, {**service, "spec": {**service["spec"], **changed}})
+                made = self._post_object(
+                    object_location, {**service, "spec": {**service["spec"], **changed}}
+                )
             except KubectlError as error:
                 if _ALREADY_ALLOCATED not in error.answer:
                     raise
             else:
                 self._terminal.print_line(
-                    f"Service {place.namespaced_name} was restored with {what}, because another Service now uses the original. Update any client that has the original hard-coded."
+                    f"Service {object_location.namespaced_name} was restored with {what}, because another Service now uses the original. Update any client that has the original hard-coded."
                 )
                 return made
         raise KubectlError(
             "Other Services now use its cluster IP or node ports. Free them, then run the same command again."
         )
 
-    def _restore_status(self, step: UndoStep, written: JsonObject) -> JsonObject:
+    def _restore_status(self, step: UndoStep, written_object: JsonObject) -> JsonObject:
         status = get_mapping(step.wanted, "status")
         if (
             not is_custom_resource_group(step.place.group)
             or not status
-            or status == get_mapping(written, "status")
+            or status == get_mapping(written_object, "status")
         ):
-            return written
+            return written_object
 
-        def merge_old_status(live: Json) -> Json:
+        def merge_old_status(live_object: Json) -> Json:
             """Keeps the conditions that the object's controller has written in the meantime,
             because they are newer.
             """
-            newer = get_list(live, "status", "conditions")
-            return {**live, "status": {**status, **({"conditions": newer} if newer else {})}}
+            newer = get_list(live_object, "status", "conditions")
+            return {**live_object, "status": {**status, **({"conditions": newer} if newer else {})}}
 
-        return self._update_with_retry(step.place, written, merge_old_status, "/status")
+        return self._update_with_retry(step.place, written_object, merge_old_status, "/status")
 
     def _resolve_owner_references(self, step: UndoStep) -> list[JsonObject]:
         """The ownerReferences whose owners exist, with their current UIDs.
@@ -339,7 +353,7 @@ class ObjectRestorer:
             if (uid := self._find_owner_uid(step.place, each))
         ]
 
-    def _find_owner_uid(self, place: ObjectLocation, reference: JsonObject) -> str:
+    def _find_owner_uid(self, object_location: ObjectLocation, reference: JsonObject) -> str:
         if (old := get_string(reference, "uid")) not in self._uids:
             kind = f"{get_string(reference, 'kind')}.{get_string(reference, 'apiVersion').rpartition('/')[0]}".rstrip(
                 "."
@@ -347,7 +361,7 @@ class ObjectRestorer:
             try:
                 found = self._cluster.run_text(
                     "get",
-                    f"--namespace={place.namespace}",
+                    f"--namespace={object_location.namespace}",
                     "-o=jsonpath={.metadata.uid}",
                     "--",
                     kind,
@@ -358,16 +372,18 @@ class ObjectRestorer:
             self._uids[old] = old if found == old else ""
         return self._uids[old]
 
-    def _restore_owners_and_field_managers(self, step: UndoStep, written: JsonObject) -> None:
+    def _restore_owners_and_field_managers(
+        self, step: UndoStep, written_object: JsonObject
+    ) -> None:
         """Restores the old field managers, because the next server-side apply, such as Helm's,
         would otherwise conflict with ours.
         """
 
-        def set_old_field_managers(live: Json) -> Json:
-            known = [*get_list(live, "metadata", "managedFields")]
+        def set_old_field_managers(live_object: Json) -> Json:
+            known = [*get_list(live_object, "metadata", "managedFields")]
             earlier = [get_list(each.body, "managedFields") for each in step.load_changes]
             known = restore_field_managers(known, earlier, UNDO_FIELD_MANAGER)
-            if _is_recreation(step):
+            if _recreates_deleted_object(step):
                 known += [
                     each
                     for each in get_list(step.wanted, "metadata", "managedFields")
@@ -379,28 +395,30 @@ class ObjectRestorer:
                 ): each
                 for each in known
             }
-            live["metadata"]["managedFields"] = [
+            live_object["metadata"]["managedFields"] = [
                 each for key, each in managers.items() if key[0] != UNDO_FIELD_MANAGER
             ] or [{}]
-            live["metadata"].get("labels", {}).pop(LABEL_ASIDE, None)
+            live_object["metadata"].get("labels", {}).pop(LABEL_ASIDE, None)
             if _STRIMZI_PAUSE_ANNOTATION not in get_string_map(
                 step.wanted, "metadata", "annotations"
             ):
-                live["metadata"].get("annotations", {}).pop(_STRIMZI_PAUSE_ANNOTATION, None)
-            return live
+                live_object["metadata"].get("annotations", {}).pop(_STRIMZI_PAUSE_ANNOTATION, None)
+            return live_object
 
-        def set_old_owners(live: Json) -> Json:
-            live["metadata"].setdefault("ownerReferences", self._resolve_owner_references(step))
-            return live
+        def set_old_owners(live_object: Json) -> Json:
+            live_object["metadata"].setdefault(
+                "ownerReferences", self._resolve_owner_references(step)
+            )
+            return live_object
 
         try:
             if (
-                _is_recreation(step)
+                _recreates_deleted_object(step)
                 and self._resolve_owner_references(step)
-                and not get_list(written, "metadata", "ownerReferences")
+                and not get_list(written_object, "metadata", "ownerReferences")
             ):
-                written = self._update_with_retry(step.place, written, set_old_owners)
-            self._update_with_retry(step.place, written, set_old_field_managers)
+                written_object = self._update_with_retry(step.place, written_object, set_old_owners)
+            self._update_with_retry(step.place, written_object, set_old_field_managers)
         except KubectlError as error:
             self._terminal.print_line(
                 style_yellow(
@@ -411,8 +429,8 @@ class ObjectRestorer:
 
     def _update_with_retry(
         self,
-        place: ObjectLocation,
-        live: JsonObject,
+        object_location: ObjectLocation,
+        live_object: JsonObject,
         mutate: Callable[[Json], JsonObject],
         subresource: str = "",
     ) -> JsonObject:
@@ -423,13 +441,13 @@ class ObjectRestorer:
             try:
                 answer: JsonObject = self._cluster.send_raw_request(
                     "replace",
-                    place.api_path + subresource + _FIELD_MANAGER_QUERY,
-                    mutate(deepcopy(dict(live))),
+                    object_location.api_path + subresource + _FIELD_MANAGER_QUERY,
+                    mutate(deepcopy(dict(live_object))),
                 )
             except KubectlError as error:
                 if not error.is_conflict:
                     raise
-                live = self._cluster.send_raw_request("get", place.api_path)
+                live_object = self._cluster.send_raw_request("get", object_location.api_path)
             else:
                 return answer
         raise KubectlError(
@@ -437,18 +455,18 @@ class ObjectRestorer:
         )
 
 
-def _is_recreation(step: UndoStep) -> bool:
+def _recreates_deleted_object(step: UndoStep) -> bool:
     """Whether the step restores a deleted object, rather than fields of the live one."""
     return not get_uid(step.live) or get_uid(step.wanted) != get_uid(step.live)
 
 
 def _build_updated_object(step: UndoStep) -> JsonObject:
     if step.action is UndoAction.REPLACE:
-        return _build_replacement(step, deepcopy(dict(step.live)))
+        return _build_replacement_object(step, deepcopy(dict(step.live)))
     return step.wanted
 
 
-def _build_planned_write(step: UndoStep) -> "PlannedWrite | None":
+def _build_planned_overwrite(step: UndoStep) -> "PlannedWrite | None":
     """None for a step that overwrites nothing."""
     if step.action is UndoAction.DELETE:
         return step, DELETE, {}
@@ -456,17 +474,19 @@ def _build_planned_write(step: UndoStep) -> "PlannedWrite | None":
     return (step, UPDATE, _build_updated_object(step)) if is_update else None
 
 
-def _build_replacement(step: UndoStep, live: Json) -> Json:
+def _build_replacement_object(step: UndoStep, live_object: Json) -> Json:
     """The object's old contents, combined with the live object's metadata."""
     made = build_restore_manifest(step.place, step.wanted)
     for member in ("labels", "annotations"):
         ours = {
             key: value
-            for key, value in get_string_map(live, "metadata", member).items()
+            for key, value in get_string_map(live_object, "metadata", member).items()
             if is_countersign_metadata_key(key)
         }
-        live["metadata"][member] = get_string_map(made, "metadata", member) | ours
-    made["metadata"] = live["metadata"]
+        live_object["metadata"][member] = get_string_map(made, "metadata", member) | ours
+    made["metadata"] = live_object["metadata"]
     if step.place.qualified_resource == "services":  # A Service's cluster IP is immutable
-        made["spec"] |= {member: live["spec"].get(member) for member in ("clusterIP", "clusterIPs")}
+        made["spec"] |= {
+            member: live_object["spec"].get(member) for member in ("clusterIP", "clusterIPs")
+        }
     return made

@@ -60,7 +60,7 @@ from countersign.kube.document import (
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import parse_time, render_time
 from countersign.presentation.change_requests import format_short_duration
-from countersign.presentation.request_view import read_request
+from countersign.presentation.request_view import parse_change_request_view
 from countersign.presentation.titles import format_target
 
 _POLL_SECONDS: Final = 0.5
@@ -97,7 +97,7 @@ class DeletionRecord(NamedTuple):
     @property
     def target_description(self) -> str:
         """The deleted object's kind and name, such as `namespace payments`."""
-        return format_target(read_request({"spec": self.details}).target)
+        return format_target(parse_change_request_view({"spec": self.details}).target)
 
     @property
     def resource(self) -> str:
@@ -138,9 +138,11 @@ class DeletionRecord(NamedTuple):
 
     @property
     def approved_deletion(self) -> ApprovedDeletionScope | None:
-        return parse_deletion_scope(self.details, unused=ANNOTATION_UNUSED in self.annotations)
+        return parse_deletion_scope(
+            self.details, is_approval_unused=ANNOTATION_UNUSED in self.annotations
+        )
 
-    def unpack_saved_objects(self) -> list[RecordedChange]:
+    def unpack_saved_pvcs(self) -> list[RecordedChange]:
         """The PVCs saved in this record, in the form of history changes.
 
         A record from an earlier version also contains other kinds.
@@ -179,13 +181,13 @@ class DeletionRecord(NamedTuple):
             self.display_name if self.is_namespace else get_string(self.target, "namespace"),
         )
         found = (
-            store.load_timeline(
+            store.load_all_changes_of_same_objects(
                 [
                     each
                     for each in store.list_entries(
                         HistoryFilter(since=signed.since, namespace=within)
                     )
-                    if signed.includes_entry(each)
+                    if signed.includes_history_entry(each)
                 ]
             )
             if signed
@@ -194,7 +196,7 @@ class DeletionRecord(NamedTuple):
         whole = {each.entry.place for each in found if each.body and each.selected}
         return [
             *found,
-            *(each for each in self.unpack_saved_objects() if each.entry.place not in whole),
+            *(each for each in self.unpack_saved_pvcs() if each.entry.place not in whole),
         ]
 
 
@@ -256,20 +258,25 @@ def list_deletion_records(cluster: KubectlClient) -> list[DeletionRecord]:
     )
 
 
-def find_newest_record(
-    cluster: KubectlClient, terminal: Terminal, all_records: Sequence[DeletionRecord], name: str
+def find_newest_deletion_record(
+    cluster: KubectlClient,
+    terminal: Terminal,
+    all_records: Sequence[DeletionRecord],
+    deleted_object_name: str,
 ) -> DeletionRecord | None:
     """The record of the latest deletion of the object with this name.
 
     Raises CountersignError for a namespace from which nothing was deleted.
     """
-    found = [each for each in all_records if name in (each.name, each.display_name)]
+    found = [each for each in all_records if deleted_object_name in (each.name, each.display_name)]
     if not found:
         return None
-    unmade = find_unexecuted_deletions(cluster, found)
+    unmade = find_approved_but_unexecuted_deletions(cluster, found)
     made = [each for each in found if each.name not in unmade]
     if not made and not found[0].is_namespace:
-        return None  # The history may still have a change, such as an approved scale to zero
+        # The deletion never happened, but the history may have another change to undo, such as an
+        # approved scale to zero
+        return None
     if not made:
         raise CountersignError(
             f"Nothing was deleted: {found[0].target_description} still exists. To list what was changed in it, run: {get_program_name()} changes -n {found[0].display_name}"
@@ -279,12 +286,12 @@ def find_newest_record(
             f"{each.name} ({get_string(each.details, 'approved')})" for each in made[1:]
         )
         terminal.print_line(
-            f"{len(made)} deletions of {name} are retained, and the newest is selected. To select an older one, use its name instead: {older}\n"
+            f"{len(made)} deletions of {deleted_object_name} are retained, and the newest is selected. To select an older one, use its name instead: {older}\n"
         )
     return made[0]
 
 
-def find_unexecuted_deletions(
+def find_approved_but_unexecuted_deletions(
     cluster: KubectlClient, deletions: Sequence[DeletionRecord]
 ) -> Collection[str]:
     """The names of the records whose deletion was approved but never executed. Raises KubectlError.
@@ -329,14 +336,16 @@ def find_unexecuted_deletions(
     return {
         each.name
         for each in unmade
-        if not (each.is_namespace and _has_deleted_objects(cluster, each))
+        if not (each.is_namespace and _has_deletion_removed_any_object(cluster, each))
     }
 
 
-def _has_deleted_objects(cluster: KubectlClient, record: DeletionRecord) -> bool:
+def _has_deletion_removed_any_object(
+    cluster: KubectlClient, deletion_record: DeletionRecord
+) -> bool:
     changes = [
         each
-        for each in record.load_changes(HistoryStore(cluster))
+        for each in deletion_record.load_changes(HistoryStore(cluster))
         if each.entry.place.qualified_resource not in ("namespaces", CLAIMS)
     ]
     steps = plan_undo(changes, read_live_objects(cluster, (each.entry.place for each in changes)))
@@ -344,12 +353,12 @@ def _has_deleted_objects(cluster: KubectlClient, record: DeletionRecord) -> bool
         UndoAction.RESTORE,
         UndoAction.CANNOT,
         UndoAction.FINISH,
-        *([UndoAction.DIFFERS] if record.approved_deletion else []),
+        *([UndoAction.DIFFERS] if deletion_record.approved_deletion else []),
     )
     return any(each.action in gone for each in steps)
 
 
-def get_record_volumes(
+def get_volumes_of_deletion_records(
     cluster: KubectlClient, deletions: Iterable[DeletionRecord]
 ) -> Mapping[str, JsonObject]:
     """The records' PersistentVolumes that still exist, by name."""
@@ -361,15 +370,15 @@ def get_record_volumes(
     }
 
 
-def has_released_volume(record: DeletionRecord, volumes: Mapping[str, JsonObject]) -> bool:
+def has_released_volume(deletion_record: DeletionRecord, volumes: Mapping[str, JsonObject]) -> bool:
     """Whether one of the record's PersistentVolumes is no longer bound to a PVC."""
     return any(
         get_string(volumes.get(get_string(each, "name")), "status", "phase") not in ("", "Bound")
-        for each in get_list(record.details, "volumes")
+        for each in get_list(deletion_record.details, "volumes")
     )
 
 
-def revoke_approvals(
+def revoke_deletion_approvals(
     cluster: KubectlClient,
     terminal: Terminal,
     deletions: Sequence[DeletionRecord],
@@ -383,7 +392,7 @@ def revoke_approvals(
     CountersignError.
     """
     for record in deletions:
-        annotate_record(cluster, record, {ANNOTATION_REVOKED: render_time(now)})
+        annotate_deletion_record(cluster, record, {ANNOTATION_REVOKED: render_time(now)})
 
     if deletions and not wait:
         terminal.print_line(
@@ -448,9 +457,9 @@ def list_retained_volumes(cluster: KubectlClient) -> Mapping[str, JsonObject]:
     }
 
 
-def annotate_record(
+def annotate_deletion_record(
     cluster: KubectlClient,
-    record: DeletionRecord,
+    deletion_record: DeletionRecord,
     annotations: Mapping[str, str | None],
     *,
     dry_run: bool = False,
@@ -463,7 +472,7 @@ def annotate_record(
     document = {
         "apiVersion": "v1",
         "kind": "ConfigMap",
-        "metadata": {"name": record.name, "namespace": record.own_namespace},
+        "metadata": {"name": deletion_record.name, "namespace": deletion_record.own_namespace},
     }
     cluster.send_manifest(
         "patch",
@@ -475,7 +484,7 @@ def annotate_record(
 
 
 def wait_until(
-    terminal: Terminal, is_done: Callable[[], bool], description: str, remedy: str
+    terminal: Terminal, is_done: Callable[[], bool], description: str, timeout_advice: str
 ) -> None:
     """Polls until `is_done` returns true, and prints a message if that takes long. Raises
     CountersignError after two minutes.
@@ -487,21 +496,21 @@ def wait_until(
             terminal.print_line(f"Waiting until {description} ...")
         time.sleep(_POLL_SECONDS)
     raise CountersignError(
-        f"Timed out after two minutes while waiting until {description}. {remedy}"
+        f"Timed out after two minutes while waiting until {description}. {timeout_advice}"
     )
 
 
-def prompt_user(terminal: Terminal, question: str, script_flag: str) -> str:
-    """`script_flag` is the flag that scripts pass instead of answering. Raises NoTerminalError."""
+def prompt_user(terminal: Terminal, question: str, non_interactive_flag: str) -> str:
+    """`non_interactive_flag` is the flag that scripts pass instead of answering. Raises NoTerminalError."""
     try:
         return terminal.prompt(question)
     except NoTerminalError as error:
         raise NoTerminalError(
-            f"{error}\nTo continue without a prompt, add {script_flag}."
+            f"{error}\nTo continue without a prompt, add {non_interactive_flag}."
         ) from None
 
 
-def read_deletion_entries(
+def read_history_since_deletions(
     cluster: KubectlClient, records: Sequence[DeletionRecord]
 ) -> Sequence[HistoryEntry]:
     """The history since the oldest of these deletions was requested.
@@ -543,14 +552,14 @@ def describe_time_since_deletion(
     recorded = (
         each.at
         for each in entries
-        if approval and each.uid == uid and approval.includes_entry(each)
+        if approval and each.uid == uid and approval.includes_history_entry(each)
     )
     if deleted_at := min(recorded, default=None) or max(released, default=None):
         return f"{format_short_duration(now - deleted_at)} ago"
     return f"at most {format_short_duration(now - parse_time(get_string(record.details, 'approved')))} ago"
 
 
-def format_volume_totals(volumes: Sequence[JsonObject]) -> str:
+def format_volume_count_and_size(volumes: Sequence[JsonObject]) -> str:
     """The number of volumes and their total size."""
     size = sum(parse_quantity_bytes(get_string(each, "size")) for each in volumes) / 2**30
     count = f"{len(volumes)} volume{'' if len(volumes) == 1 else 's'}"

@@ -27,15 +27,15 @@ from countersign.features.undo.cli.retained_records import (
     get_existing_objects,
     is_terminating,
     prompt_user,
-    revoke_approvals,
+    revoke_deletion_approvals,
     wait_until,
 )
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.evidence import RecordedChange
 from countersign.features.undo.history.helm import (
-    adjust_steps_for_release,
+    adjust_undo_steps_for_helm_release,
     parse_release_record_name,
-    select_new_release_records,
+    select_steps_for_new_helm_revisions,
     skip_reinstalled_releases,
 )
 from countersign.features.undo.history.kinds import CLAIMS
@@ -67,27 +67,32 @@ class UndoOptions(NamedTuple):
     without: Sequence[str] = ()
 
 
-def require_confirmation(terminal: Terminal, question: str, script_flag: str) -> None:
+def require_confirmation(terminal: Terminal, question: str, non_interactive_flag: str) -> None:
     """Raises CountersignError unless the user answers yes."""
-    if prompt_user(terminal, f"{question} [y/N] ", script_flag).lower() not in ("y", "yes"):
+    if prompt_user(terminal, f"{question} [y/N] ", non_interactive_flag).lower() not in (
+        "y",
+        "yes",
+    ):
         raise CountersignError("Cancelled. Nothing was changed.")
 
 
-def wait_until_deleted(cluster: KubectlClient, terminal: Terminal, record: DeletionRecord) -> None:
+def wait_until_deleted(
+    cluster: KubectlClient, terminal: Terminal, deletion_record: DeletionRecord
+) -> None:
     """Waits until the deletion is complete, because only then has the history recorded all of it.
 
     Raises CountersignError.
     """
     uid, claims = (
-        get_string(record.target, "uid"),
+        get_string(deletion_record.target, "uid"),
         [
             each.entry.place
-            for each in record.unpack_saved_objects()
+            for each in deletion_record.unpack_saved_pvcs()
             if each.entry.place.qualified_resource == CLAIMS
         ],
     )
-    if record.resource == CLAIMS:
-        _check_pvcs_unused(
+    if deletion_record.resource == CLAIMS:
+        _check_no_pod_uses_pvcs(
             cluster,
             [
                 place
@@ -99,12 +104,12 @@ def wait_until_deleted(cluster: KubectlClient, terminal: Terminal, record: Delet
     def is_deletion_complete() -> bool:
         target = get_existing_objects(
             cluster,
-            record.resource,
-            [get_string(record.target, "name")],
-            get_string(record.target, "namespace"),
+            deletion_record.resource,
+            [get_string(deletion_record.target, "name")],
+            get_string(deletion_record.target, "namespace"),
         )
         namespaces, left = (
-            get_existing_objects(cluster, "namespaces", record.namespaces),
+            get_existing_objects(cluster, "namespaces", deletion_record.namespaces),
             list(filter(None, read_live_objects(cluster, claims).values())),
         )
         owners = {
@@ -121,12 +126,12 @@ def wait_until_deleted(cluster: KubectlClient, terminal: Terminal, record: Delet
     wait_until(
         terminal,
         is_deletion_complete,
-        f"the deletion of {record.target_description} is complete",
+        f"the deletion of {deletion_record.target_description} is complete",
         _RETRY_REMEDY,
     )
 
 
-def _check_pvcs_unused(cluster: KubectlClient, pvcs: Iterable[ObjectLocation]) -> None:
+def _check_no_pod_uses_pvcs(cluster: KubectlClient, pvcs: Iterable[ObjectLocation]) -> None:
     """Raises CountersignError if a pod blocks the deletion of a PVC, because waiting would not
     help.
     """
@@ -171,7 +176,7 @@ class UndoRun:
         steps = plan_undo(changes, live, created=self._wishes.created, replace=self._wishes.replace)
         releases = {
             (each.place.namespace, parse_release_record_name(each.place.name)[0]): each.place
-            for each in select_new_release_records(steps)
+            for each in select_steps_for_new_helm_revisions(steps)
         }
         for (_, release), record in releases.items():
             try:
@@ -184,12 +189,13 @@ class UndoRun:
                 if not error.is_forbidden:
                     raise
                 found = []
-            steps = adjust_steps_for_release(steps, record, found)
+            steps = adjust_undo_steps_for_helm_release(steps, record, found)
         return skip_reinstalled_releases(steps)
 
     def verify_steps(self, steps: Sequence[UndoStep]) -> list[UndoStep]:
         """Reads the objects again, and returns for each step what still remains to do."""
-        # A PVC that differed may since have been bound to its old volume.
+        # Also re-read objects that differed from their saved version: such a PVC may since have
+        # been bound to its old volume.
         written = {
             each.place for each in steps if each.action in (*WRITE_ACTIONS, UndoAction.DIFFERS)
         }
@@ -248,7 +254,7 @@ class UndoRun:
             annotate_restore_namespaces(cluster, record, namespaces)
         written = {get_uid(each.live) for each in steps if each.action in WRITE_ACTIONS}
         touched = {*namespaces.values(), *written}
-        revoke_approvals(
+        revoke_deletion_approvals(
             cluster,
             terminal,
             [
@@ -313,15 +319,17 @@ class UndoRun:
         steps = [each for each in steps if each.place not in claims]
         for step in steps:
             if step.action is UndoAction.CANNOT:
-                restorer.report_failure(step.place, f"{step.note[:1].upper()}{step.note[1:]}.")
+                restorer.report_restore_failure(
+                    step.place, f"{step.note[:1].upper()}{step.note[1:]}."
+                )
             elif step.action is UndoAction.RESTORE and (
                 needed := sorted(claim for claim in lacking if uses_pvc(step.wanted, claim))
             ):
-                restorer.report_failure(
+                restorer.report_restore_failure(
                     step.place,
                     f"It would start without the data of PVC {', '.join(needed)}. Fix the error for that PVC above, then run the same command again.",
                 )
-        restorer.apply_steps(
+        restorer.apply_undo_steps(
             [
                 each
                 for each in steps
@@ -376,7 +384,7 @@ class UndoRun:
                     there, [each for each in coming if each.place.namespace == place.name]
                 )
         bare = {"apiVersion": "v1", "kind": "Namespace"}
-        restorer.apply_steps(
+        restorer.apply_undo_steps(
             own.get(place) or UndoStep(UndoAction.RESTORE, place, (), bare, {})
             for place in places
             if not found[place]
@@ -398,8 +406,8 @@ class UndoRun:
             get_uid(namespace),
             parse_time(get_string(namespace, "metadata", "creationTimestamp")),
         )
-        # An object saved in a deletion record has no namespace UID, so take it from the record's
-        # target.
+        # An object saved in a deletion record has no namespace UID, so use the UID of the deleted
+        # namespace that the record names.
         targets = {
             each.name: get_string(each.target, "uid")
             for each in self._deletion_records

@@ -19,10 +19,13 @@ from countersign.features.undo.cli.retained_records import (
     has_released_volume,
 )
 from countersign.features.undo.history.entry import HistoryEntry
-from countersign.features.undo.history.evidence import RecordedChange, select_stored_changes
+from countersign.features.undo.history.evidence import (
+    RecordedChange,
+    select_changes_persisted_by_api_server,
+)
 from countersign.features.undo.history.helm import belongs_to_release, find_helm_upgrades
 from countersign.features.undo.history.kinds import CLAIMS
-from countersign.features.undo.history.manifests import drop_conditions_since
+from countersign.features.undo.history.manifests import drop_status_conditions_set_since
 from countersign.features.undo.history.plan import UndoAction, UndoStep, group_changes_by_object
 from countersign.kube.document import JsonObject
 from countersign.kube.errors import CountersignError
@@ -31,7 +34,7 @@ from countersign.kube.errors import CountersignError
 def load_deletion_changes(
     cluster: KubectlClient,
     store: HistoryStore,
-    record: DeletionRecord,
+    deletion_record: DeletionRecord,
     volumes: Mapping[str, JsonObject],
 ) -> list[RecordedChange]:
     """The changes of an approved deletion.
@@ -39,10 +42,10 @@ def load_deletion_changes(
     If its volumes have lost their PVCs again, only this record can rebind them. Those PVCs then do
     not count as undone, nor does anything else if the whole namespace was deleted again.
     """
-    changes, signed = record.load_changes(store), record.approved_deletion
-    if has_released_volume(record, volumes):
-        is_gone = record.is_namespace and not get_existing_objects(
-            cluster, "namespaces", [record.display_name]
+    changes, signed = deletion_record.load_changes(store), deletion_record.approved_deletion
+    if has_released_volume(deletion_record, volumes):
+        is_gone = deletion_record.is_namespace and not get_existing_objects(
+            cluster, "namespaces", [deletion_record.display_name]
         )
         changes = [
             each._replace(undone=False)
@@ -50,21 +53,29 @@ def load_deletion_changes(
             else each
             for each in changes
         ]
-    return [drop_conditions_since(each, signed.since) for each in changes] if signed else changes
+    return (
+        [drop_status_conditions_set_since(each, signed.since) for each in changes]
+        if signed
+        else changes
+    )
 
 
-def find_unrecorded_deletions(
+def find_deleted_objects_not_in_history(
     cluster: KubectlClient,
     approved_deletions: Sequence[DeletionRecord],
     changes: Sequence[RecordedChange],
 ) -> list[UndoStep]:
     """The objects that approved deletions covered, and that are gone without a history entry."""
-    from countersign.features.undo.history.inventory import find_unrecorded_objects, parse_inventory  # noqa: PLC0415  # Imported lazily for a fast start
+    from countersign.features.undo.history.inventory import (  # noqa: PLC0415  # Imported lazily for a fast start
+        find_objects_missing_from_history,
+        parse_inventory,
+    )
 
     known = {each.entry.place for each in changes if each.selected}
     seen = [each for record in approved_deletions for each in parse_inventory(record.inventory)]
     places = {
-        each.place for each in find_unrecorded_objects(seen, (each.entry for each in changes))
+        each.place
+        for each in find_objects_missing_from_history(seen, (each.entry for each in changes))
     } - known
     return [
         UndoStep(UndoAction.CANNOT, place, (), {}, {}).skip_with_reason(
@@ -75,24 +86,29 @@ def find_unrecorded_deletions(
     ]
 
 
-def select_changes(
-    cluster: KubectlClient, store: HistoryStore, selection: HistoryFilter
+def select_changes_to_undo(
+    cluster: KubectlClient, store: HistoryStore, history_filter: HistoryFilter
 ) -> list[RecordedChange]:
     """An object's name without `--by` or `--since` selects only its latest stored change."""
 
-    def is_selected(entry: HistoryEntry) -> bool:
-        # Treat undo's own entries separately, or repeating a command would undo its earlier run
+    def is_history_entry_selected(entry: HistoryEntry) -> bool:
+        # Treat history entries that an undo wrote separately. Otherwise repeating an undo command
+        # would revert its own earlier run.
         if run := store.get_entry_label(entry, LABEL_RUN):
             is_named = not {run, entry.name, entry.name.removeprefix("change-")}.isdisjoint(
-                selection.names
+                history_filter.names
             )
-            return is_named or bool(selection.by and not store.get_entry_label(entry, LABEL_OWN))
+            return is_named or bool(
+                history_filter.by and not store.get_entry_label(entry, LABEL_OWN)
+            )
         # Changes by people are selected only if the command names them.
-        return bool(selection.names or (entry.author and (selection.by or entry.agents)))
+        return bool(history_filter.names or (entry.author and (history_filter.by or entry.agents)))
 
-    changes = store.load_timeline(list(filter(is_selected, store.select_entries(selection))))
+    changes = store.load_all_changes_of_same_objects(
+        list(filter(is_history_entry_selected, store.select_entries(history_filter)))
+    )
     selected = [each.entry for each in changes if each.selected]
-    for name in selection.names:
+    for name in history_filter.names:
         if (
             len({each.place.namespace for each in selected if is_name_of_object(name, each.place)})
             > 1
@@ -100,20 +116,20 @@ def select_changes(
             raise CountersignError(
                 f"{name!a} has changes in several namespaces. Choose one with -n NAMESPACE."
             )
-    if not selection.names or selection.by or selection.since:
+    if not history_filter.names or history_filter.by or history_filter.since:
         return changes
     live = read_live_objects(cluster, (each.entry.place for each in changes))
     latest = {
         (name, each.entry.place.display_name): each.entry.name
         for some in group_changes_by_object(changes)
-        for each in select_stored_changes(some, live[some[-1].entry.place] or {})
-        for name in selection.names
-        if each.selected and selection.matches_name(name, each.entry)
+        for each in select_changes_persisted_by_api_server(some, live[some[-1].entry.place] or {})
+        for name in history_filter.names
+        if each.selected and history_filter.matches_name(name, each.entry)
     }.values()
     return [
         each._replace(
             selected=each.entry.name in latest
-            or store.get_entry_label(each.entry, LABEL_RUN) in selection.names
+            or store.get_entry_label(each.entry, LABEL_RUN) in history_filter.names
         )
         for each in changes
     ]
@@ -123,7 +139,7 @@ def expand_to_whole_helm_upgrades(
     store: HistoryStore,
     steps: Sequence[UndoStep],
     changes: Sequence[RecordedChange],
-    plan: Callable[[Sequence[RecordedChange]], list[UndoStep]],
+    plan_steps: Callable[[Sequence[RecordedChange]], list[UndoStep]],
 ) -> list[UndoStep]:
     """Widens a selection that covers only part of a Helm upgrade to the whole upgrade.
 
@@ -137,8 +153,10 @@ def expand_to_whole_helm_upgrades(
             more |= during - names
     if not more:
         return list(steps)
-    wider = plan(
-        store.load_timeline([each for each in store.listed_entries if each.name in names | more])
+    wider = plan_steps(
+        store.load_all_changes_of_same_objects(
+            [each for each in store.listed_entries if each.name in names | more]
+        )
     )
     of_releases = [
         each for each in wider if any(belongs_to_release(each, record) for record in records)

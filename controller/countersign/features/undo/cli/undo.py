@@ -17,29 +17,32 @@ from countersign.cli.arguments import build_command_parser, build_kubectl
 from countersign.cli.kubectl import KubectlClient, run_concurrently
 from countersign.cli.program_name import get_program_name
 from countersign.cli.terminal import Part, Terminal, style_bold, style_red, style_yellow
-from countersign.features.undo.cli.approved_changes import describe_approval, list_executed_requests
+from countersign.features.undo.cli.approved_changes import (
+    describe_who_approved_changes,
+    list_executed_requests,
+)
 from countersign.features.undo.cli.history_reader import (
     HistoryFilter,
     HistoryStore,
     add_history_filter_flags,
     is_name_of_object,
 )
-from countersign.features.undo.cli.report import list_unsaved_kinds, report_undo_result
-from countersign.features.undo.cli.restore_claims import find_required_pvcs
+from countersign.features.undo.cli.report import list_kinds_not_saved_for_undo, report_undo_result
+from countersign.features.undo.cli.restore_claims import find_deleted_pvcs_needed_by_steps
 from countersign.features.undo.cli.retained_records import (
     DeletionRecord,
-    annotate_record,
+    annotate_deletion_record,
     describe_time_since_deletion,
     explain_permission_errors,
-    find_newest_record,
-    find_unexecuted_deletions,
+    find_approved_but_unexecuted_deletions,
+    find_newest_deletion_record,
+    format_volume_count_and_size,
     format_volume_lines,
-    format_volume_totals,
-    get_record_volumes,
+    get_volumes_of_deletion_records,
     has_released_volume,
     list_deletion_records,
     list_retained_volumes,
-    read_deletion_entries,
+    read_history_since_deletions,
 )
 from countersign.features.undo.cli.run import (
     UndoOptions,
@@ -49,13 +52,13 @@ from countersign.features.undo.cli.run import (
 )
 from countersign.features.undo.cli.selection import (
     expand_to_whole_helm_upgrades,
-    find_unrecorded_deletions,
+    find_deleted_objects_not_in_history,
     load_deletion_changes,
-    select_changes,
+    select_changes_to_undo,
 )
 from countersign.features.undo.history.entry import DELETE, ObjectLocation
 from countersign.features.undo.history.kinds import CLAIMS
-from countersign.features.undo.history.manifests import describe_binding
+from countersign.features.undo.history.manifests import describe_role_binding
 from countersign.features.undo.history.plan import WRITE_ACTIONS, UndoAction, UndoStep
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import get_list, get_string
@@ -133,9 +136,9 @@ def undo_command(arguments: Sequence[str]) -> int:
         if not any(choice):
             print_restorable_deletions(cluster, terminal, now)
             return 0
-        from countersign.cli.suspended_agents import build_active_agent_warnings  # noqa: PLC0415  # Imported lazily for a fast start
+        from countersign.cli.suspended_agents import build_unsuspended_agent_warnings  # noqa: PLC0415  # Imported lazily for a fast start
 
-        for hint in build_active_agent_warnings(cluster, choice.by) if choice.by else ():
+        for hint in build_unsuspended_agent_warnings(cluster, choice.by) if choice.by else ():
             terminal.print_line(hint)
         return undo_changes(cluster, terminal, choice, now, wishes)
 
@@ -145,14 +148,14 @@ def print_restorable_deletions(cluster: KubectlClient, terminal: Terminal, now: 
     deletion_records, volumes = run_concurrently(
         lambda: list_deletion_records(cluster), lambda: list_retained_volumes(cluster)
     )
-    unmade = find_unexecuted_deletions(cluster, deletion_records)
+    unmade = find_approved_but_unexecuted_deletions(cluster, deletion_records)
     deletion_records = [each for each in deletion_records if each.name not in unmade]
-    entries = read_deletion_entries(cluster, deletion_records)
+    entries = read_history_since_deletions(cluster, deletion_records)
     newest_of = {each.display_name: each for each in reversed(deletion_records)}
     rows = [
         (
             each.display_name if newest_of[each.display_name] is each else each.name,
-            format_volume_totals(get_list(each.details, "volumes")),
+            format_volume_count_and_size(get_list(each.details, "volumes")),
             describe_time_since_deletion(each, entries, volumes, now),
             get_string(each.details, "requester"),
             ", ".join(get_list(each.details, "signers")) or "nobody (own work)",
@@ -174,7 +177,7 @@ def print_restorable_deletions(cluster: KubectlClient, terminal: Terminal, now: 
 def undo_changes(
     cluster: KubectlClient,
     terminal: Terminal,
-    selection: HistoryFilter,
+    history_filter: HistoryFilter,
     now: datetime,
     undo_options: UndoOptions,
 ) -> int:
@@ -189,19 +192,19 @@ def undo_changes(
     deletion_records, store = run_concurrently(
         lambda: list_deletion_records(cluster), lambda: HistoryStore(cluster)
     )
-    is_one = len(selection.names) == 1 and not (selection.by or selection.since)
+    is_one = len(history_filter.names) == 1 and not (history_filter.by or history_filter.since)
     record = (
-        find_newest_record(
+        find_newest_deletion_record(
             cluster,
             terminal,
             deletion_records,
-            f"{selection.namespace}/{selection.names[0]}".lstrip("/"),
+            f"{history_filter.namespace}/{history_filter.names[0]}".lstrip("/"),
         )
         if is_one
         else None
     )
     if record and record.approved_deletion and not store.namespace:
-        store.open_after_rollback(record.own_namespace)
+        store.use_history_left_by_helm_rollback(record.own_namespace)
     if record and ANNOTATION_DISCARD in record.annotations:
         raise CountersignError(
             f"Cannot restore {record.target_description}: somebody has discarded its retained data, which is being deleted now. Restore it from your own backups."
@@ -210,10 +213,12 @@ def undo_changes(
     chosen = (
         []
         if record
-        else select_changes(
+        else select_changes_to_undo(
             cluster,
             store,
-            selection._replace(names=[called.get(name, name) for name in selection.names]),
+            history_filter._replace(
+                names=[called.get(name, name) for name in history_filter.names]
+            ),
         )
     )
     gone = {
@@ -234,9 +239,11 @@ def undo_changes(
     )
     for each in signed:
         # Step 2: a dry run checks the user's permission
-        annotate_record(cluster, each, {ANNOTATION_REVOKED: render_time(now)}, dry_run=True)
+        annotate_deletion_record(
+            cluster, each, {ANNOTATION_REVOKED: render_time(now)}, dry_run=True
+        )
         wait_until_deleted(cluster, terminal, each)
-    volumes = get_record_volumes(cluster, deletion_records)
+    volumes = get_volumes_of_deletion_records(cluster, deletion_records)
     of_records = [
         change for each in signed for change in load_deletion_changes(cluster, store, each, volumes)
     ]
@@ -258,8 +265,8 @@ def undo_changes(
         if not record
         else steps
     )
-    steps += find_unrecorded_deletions(cluster, signed, changes)
-    steps += run.plan_steps(find_required_pvcs(deletion_records, volumes, steps))
+    steps += find_deleted_objects_not_in_history(cluster, signed, changes)
+    steps += run.plan_steps(find_deleted_pvcs_needed_by_steps(deletion_records, volumes, steps))
     for name in undo_options.without:
         if not any(is_name_of_object(name, each.place) for each in steps):
             raise CountersignError(
@@ -275,7 +282,7 @@ def undo_changes(
         when = describe_time_since_deletion(
             record, (each.entry for each in of_records), volumes, now
         )
-        terminal.print_facts(_build_restore_summary(record, steps, when))
+        terminal.print_titled_rows(_build_restore_summary(record, steps, when))
     _print_steps(
         terminal,
         [
@@ -283,7 +290,7 @@ def undo_changes(
             for each in steps
             if not record or each.action is not UndoAction.RESTORE or _format_step_note(each)
         ],
-        {} if record else _describe_approvals(cluster, steps, deletion_records),
+        {} if record else _describe_who_approved_undone_changes(cluster, steps, deletion_records),
     )
     if not record and not any(each.action in WRITE_ACTIONS for each in steps):
         terminal.print_line(
@@ -293,15 +300,15 @@ def undo_changes(
     if not undo_options.yes:
         require_confirmation(terminal, "Restore it?" if record else "Undo these changes?", "--yes")
     if not undo_options.privileged:
-        _confirm_privileged_steps(cluster, terminal, steps, signed)
+        _confirm_restoring_privileged_objects(cluster, terminal, steps, signed)
     failed = run.execute_steps(steps, signed)  # Step 4: execute the steps
     return report_undo_result(terminal, run, steps, run.verify_steps(steps), failed, record)
 
 
 def _build_restore_summary(
-    record: DeletionRecord, steps: Sequence[UndoStep], deletion_age: str
+    deletion_record: DeletionRecord, steps: Sequence[UndoStep], deletion_age: str
 ) -> Iterator[tuple[str, Sequence[Part]]]:
-    volumes = get_list(record.details, "volumes")
+    volumes = get_list(deletion_record.details, "volumes")
     coming = (
         each
         for each in steps
@@ -320,25 +327,31 @@ def _build_restore_summary(
         for each in steps
         if each.place.qualified_resource == CLAIMS and each.place.namespaced_name not in own
     ]
-    yield "Deleted", [f"{deletion_age} by {get_string(record.details, 'requester')}"]
+    yield "Deleted", [f"{deletion_age} by {get_string(deletion_record.details, 'requester')}"]
     yield (
         "Approved by",
-        [", ".join(get_list(record.details, "signers")) or "nobody (own work needs no approval)"],
+        [
+            ", ".join(get_list(deletion_record.details, "signers"))
+            or "nobody (own work needs no approval)"
+        ],
     )
     yield (
         "Restores",
         [
-            *([format_volume_totals(volumes)] if volumes or not counted else []),
+            *([format_volume_count_and_size(volumes)] if volumes or not counted else []),
             *format_volume_lines(volumes),
             *others,
             *([counted] if counted else []),
         ],
     )
-    yield "Not restorable", [style_red(each) for each in list_unsaved_kinds(record)]
-    yield "Retained until", [get_string(record.details, "until")]
+    yield (
+        "Not restorable",
+        [style_red(each) for each in list_kinds_not_saved_for_undo(deletion_record)],
+    )
+    yield "Retained until", [get_string(deletion_record.details, "until")]
 
 
-def _describe_approvals(
+def _describe_who_approved_undone_changes(
     cluster: KubectlClient, steps: Sequence[UndoStep], deletion_records: Sequence[DeletionRecord]
 ) -> dict[ObjectLocation, str]:
     """For each step that writes, who approved what it reverses. Raises KubectlError."""
@@ -346,14 +359,14 @@ def _describe_approvals(
     reverts = any(step.action is UndoAction.REVERT for step in writing)
     requests = list_executed_requests(cluster) if reverts else []
     return {
-        step.place: describe_approval(
+        step.place: describe_who_approved_changes(
             [each.entry for each in step.load_changes], deletion_records, requests
         )
         for step in writing
     }
 
 
-def _name_step(step: UndoStep) -> Part:
+def _format_step_action(step: UndoStep) -> Part:
     name = _STEP_NAMES.get(step.action, step.action.value)
     return name if step.action in WRITE_ACTIONS else style_yellow(name)
 
@@ -369,7 +382,7 @@ def _format_step_note(step: UndoStep) -> str:
             (
                 "restores the Secret's previous value" if is_old_value else "",
                 step.note,
-                describe_binding(step.wanted) if step.action in WRITE_ACTIONS else "",
+                describe_role_binding(step.wanted) if step.action in WRITE_ACTIONS else "",
             ),
         )
     )
@@ -380,7 +393,7 @@ def _print_steps(
 ) -> None:
     rows = [
         (
-            _name_step(each),
+            _format_step_action(each),
             each.place.display_name,
             "; ".join(filter(None, (_format_step_note(each), approvals.get(each.place)))),
         )
@@ -392,7 +405,7 @@ def _print_steps(
         terminal.print_line(f"Objects: {len(rows)}.")
 
 
-def _confirm_privileged_steps(
+def _confirm_restoring_privileged_objects(
     cluster: KubectlClient,
     terminal: Terminal,
     steps: Sequence[UndoStep],
@@ -401,10 +414,13 @@ def _confirm_privileged_steps(
     """Asks before writing objects that agents may not write themselves. Raises CountersignError
     unless the user agrees.
     """
-    from countersign.features.undo.history.inventory import matches_inventory, parse_inventory  # noqa: PLC0415  # Imported lazily for a fast start
+    from countersign.features.undo.history.inventory import (  # noqa: PLC0415  # Imported lazily for a fast start
+        is_object_listed_in_inventory,
+        parse_inventory,
+    )
 
-    # Objects saved in a deletion record have no username: the operator wrote them, so they need no
-    # check.
+    # Objects saved in a deletion record need no privilege check, because the operator wrote them.
+    # They are the ones without a username.
     seen = [each for record in approved_deletions for each in parse_inventory(record.inventory)]
     user_changes = [
         each
@@ -412,18 +428,19 @@ def _confirm_privileged_steps(
         if each.action in WRITE_ACTIONS
         and any(change.entry.username for change in each.load_changes)
         and not (
-            each.action is UndoAction.RESTORE and matches_inventory(seen, each.place, each.wanted)
+            each.action is UndoAction.RESTORE
+            and is_object_listed_in_inventory(seen, each.place, each.wanted)
         )
     ]
     if not user_changes:
         return
-    from countersign.features.undo.cli.privilege_check import find_privileged_steps  # noqa: PLC0415  # Imported lazily: it is slow to load
+    from countersign.features.undo.cli.privilege_check import find_undo_steps_forbidden_to_agents  # noqa: PLC0415  # Imported lazily: it is slow to load
 
     away = [
         each.display_name if each.is_namespace else f"{each.resource} {each.display_name}"
         for each in approved_deletions
     ]
-    if found := list(find_privileged_steps(cluster, user_changes, away)):
+    if found := list(find_undo_steps_forbidden_to_agents(cluster, user_changes, away)):
         terminal.print_line(
             style_yellow(
                 f"This undo would use your permissions to write privileged objects that agents may not write themselves: {', '.join(found)}."

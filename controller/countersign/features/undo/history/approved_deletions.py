@@ -24,11 +24,17 @@ class ApprovedDeletionScope(NamedTuple):
     unused: bool
     promised: bool = True
 
-    def involves_target(self, entry: HistoryEntry) -> bool:
-        return not self.uids.isdisjoint((entry.uid, entry.namespace_uid, *entry.owners))
+    def involves_deleted_object(self, history_entry: HistoryEntry) -> bool:
+        return not self.uids.isdisjoint(
+            (history_entry.uid, history_entry.namespace_uid, *history_entry.owners)
+        )
 
-    def includes_entry(self, entry: HistoryEntry) -> bool:
-        if entry.operation != DELETE or entry.at < self.since or not self.involves_target(entry):
+    def includes_history_entry(self, entry: HistoryEntry) -> bool:
+        if (
+            entry.operation != DELETE
+            or entry.at < self.since
+            or not self.involves_deleted_object(entry)
+        ):
             return False
         if not entry.author or entry.terminating:  # controllers may take days to finish a deletion
             return entry.at <= self.usable or not self.unused
@@ -37,20 +43,22 @@ class ApprovedDeletionScope(NamedTuple):
         )
 
 
-def parse_deletion_scope(record: JsonObject, *, unused: bool) -> ApprovedDeletionScope | None:
+def parse_deletion_scope(
+    deletion_record: JsonObject, *, is_approval_unused: bool
+) -> ApprovedDeletionScope | None:
     """Read the field `history` of a deletion record. Return None for own work, and for a record
     from an earlier version, which has copies of the objects instead.
     """
-    if "history" not in record:
+    if "history" not in deletion_record:
         return None
     since, usable = (
-        parse_time(get_string(record, "history", member)) for member in ("since", "usable")
+        parse_time(get_string(deletion_record, "history", member)) for member in ("since", "usable")
     )
     return ApprovedDeletionScope(
-        frozenset(get_list(record, "history", "uids")),
-        get_string(record, "requester"),
+        frozenset(get_list(deletion_record, "history", "uids")),
+        get_string(deletion_record, "requester"),
         since,
         usable,
-        unused,
-        promised=get_mapping(record, "history").get("promised") is not False,
+        is_approval_unused,
+        promised=get_mapping(deletion_record, "history").get("promised") is not False,
     )

@@ -6,17 +6,17 @@ from countersign.features.undo.history.entry import CREATE, DELETE, ObjectLocati
 from countersign.features.undo.history.fields import (
     compute_digest,
     diff_fields,
-    select_client_fields,
+    select_client_written_fields,
     strip_metadata_and_status,
 )
 from countersign.kube.document import Json, JsonObject, get_list, get_mapping
 
 
-def build_entry_body(
+def build_history_entry_body(
     operation: str,
-    place: ObjectLocation,
-    old: JsonObject,
-    new: JsonObject,
+    object_location: ObjectLocation,
+    old_object: JsonObject,
+    new_object: JsonObject,
     *,
     subresource: str = "",
 ) -> Json | None:
@@ -27,22 +27,28 @@ def build_entry_body(
     help to guess its contents.
     """
     if operation == DELETE:
-        return {"object": old}
+        return {"object": old_object}
     if operation == CREATE:
-        return {"digest": compute_digest(strip_metadata_and_status(new))}
+        return {"digest": compute_digest(strip_metadata_and_status(new_object))}
     if subresource == "scale":  # a Scale object omits `replicas` when it is zero
-        old, new = (
+        old_object, new_object = (
             {"spec": {"replicas": get_mapping(each, "spec").get("replicas", 0)}}
-            for each in (old, new)
+            for each in (old_object, new_object)
         )
-        fields = diff_fields(old, new)
+        fields = diff_fields(old_object, new_object)
         return {"fields": fields, "subresource": subresource} if fields else None
-    if not (fields := diff_fields(old, new, secret=place.qualified_resource == "secrets")):
+    if not (
+        fields := diff_fields(
+            old_object, new_object, omit_new_values=object_location.qualified_resource == "secrets"
+        )
+    ):
         return None
     return {
         "fields": fields,
-        "before": compute_digest(select_client_fields(old)),
-        "after": compute_digest(select_client_fields(new)),
-        "generation": [get_mapping(each, "metadata").get("generation", 0) for each in (old, new)],
-        "managedFields": list(get_list(old, "metadata", "managedFields")),
+        "before": compute_digest(select_client_written_fields(old_object)),
+        "after": compute_digest(select_client_written_fields(new_object)),
+        "generation": [
+            get_mapping(each, "metadata").get("generation", 0) for each in (old_object, new_object)
+        ],
+        "managedFields": list(get_list(old_object, "metadata", "managedFields")),
     }

@@ -52,7 +52,7 @@ class DecisionPredictor:
         self._evaluator = evaluator
         self._review = review
 
-    async def is_denied_or_approved(self, request: Request) -> bool:
+    async def will_be_denied_or_use_approval(self, request: Request) -> bool:
         """Whether Countersign will deny the request, or allow it through an approval and then
         record it in the history itself.
 
@@ -62,50 +62,51 @@ class DecisionPredictor:
         if request.user.username in BUILTIN_CONTROLLERS:
             return False
         try:
-            return await self._predict_validate_decision(request) or (
+            return await self._predict_validating_webhook_decision(request) or (
                 any(row.matches_request(request) for row in self._rules)
-                and await self._predict_by_dry_run(request, rules=True)
+                and await self._predict_decision_by_dry_run(request, rules=True)
             )
         except CountersignError:
             return False
 
-    async def _predict_validate_decision(self, request: Request) -> bool:
+    async def _predict_validating_webhook_decision(self, request: Request) -> bool:
         snapshot = self._dependencies.state.snapshot()
         match classify_request(request):
-            case Deletion() as change if _is_deletion_or_equivalent(request, snapshot):
-                return await self._predict_protected_change(request, change, snapshot)
+            case Deletion() as change if _is_deletion_or_equally_destructive(request, snapshot):
+                return await self._predict_protected_change_decision(request, change, snapshot)
             case NamespaceRelabel() as change:
-                return await self._predict_protected_change(request, change, snapshot)
+                return await self._predict_protected_change_decision(request, change, snapshot)
             case ScaleToZero() if _scales_to_zero(request):
-                return await self._predict_by_dry_run(request)
+                return await self._predict_decision_by_dry_run(request)
             case StatefulSetShrink() if _may_delete_pvcs(request):
-                return await self._predict_by_dry_run(request)
+                return await self._predict_decision_by_dry_run(request)
             case _:
                 return False
 
-    async def _predict_protected_change(
-        self, request: Request, change: Deletion | NamespaceRelabel, snapshot: Snapshot
+    async def _predict_protected_change_decision(
+        self, request: Request, change: Deletion | NamespaceRelabel, cluster_state: Snapshot
     ) -> bool:
         """A repeated denial is predicted from the cache, without a live read."""
         now = self._dependencies.clock.now()
-        verdict = self._evaluator.evaluate_change(request, change, snapshot, now, {}).verdict
+        verdict = self._evaluator.evaluate_change(request, change, cluster_state, now, {}).verdict
         if isinstance(verdict, DenyVerdict) or verdict.request is not None:
             return True
-        # Only a live read shows who created the object, and whether it owns volumes.
+        # The cache does not show who created the object or whether it owns volumes, so that takes a
+        # read from the API server.
         needs_read = verdict.reason is Reason.OWN_WORK or (
             request.operation is Operation.DELETE
             and is_custom_resource_group(request.group)
-            and isinstance(snapshot.directory.identify_user(request.user), Agent | Human)
+            and isinstance(cluster_state.directory.identify_user(request.user), Agent | Human)
             and (
                 await self._dependencies.live.count_losses(
                     change.target, timeout=_PREDICTION_TIMEOUT
                 )
             ).is_confirmed_owner
         )
-        return needs_read and await self._predict_by_dry_run(request)
+        return needs_read and await self._predict_decision_by_dry_run(request)
 
-    async def _predict_by_dry_run(self, request: Request, *, rules: bool = False) -> bool:
-        answer = await self._review.simulate_review(
+    async def _predict_decision_by_dry_run(self, request: Request, *, rules: bool = False) -> bool:
+        answer = await self._review.simulate_admission_review(
             replace(request, dry_run=True),
             deadline=self._dependencies.clock.monotonic() + _PREDICTION_TIMEOUT,
             rules=rules,
@@ -115,11 +116,11 @@ class DecisionPredictor:
         return answer.reason not in _INCONCLUSIVE_REASONS
 
 
-# `classify_request` relies on the API server to send only some updates (policies/webhooks/). The history
-# gets all of them, so these functions repeat that choice.
+# `classify_request` assumes that the webhook's match conditions (policies/webhooks/) have filtered
+# the updates. The history webhook gets all updates, so the functions below apply the same filter.
 
 
-def _is_deletion_or_equivalent(request: Request, snapshot: Snapshot) -> bool:
+def _is_deletion_or_equally_destructive(request: Request, cluster_state: Snapshot) -> bool:
     if request.operation is Operation.DELETE or _scales_to_zero(request):
         return True
     if is_load_balancer_removal(request):
@@ -128,7 +129,9 @@ def _is_deletion_or_equivalent(request: Request, snapshot: Snapshot) -> bool:
         {get_string(owner, "uid") for owner in get_list(each, "metadata", "ownerReferences")}
         for each in (request.old_object, request.object)
     )
-    return not after <= before and isinstance(snapshot.directory.identify_user(request.user), Human)
+    return not after <= before and isinstance(
+        cluster_state.directory.identify_user(request.user), Human
+    )
 
 
 def _get_replica_counts(request: Request) -> tuple[int, int]:

@@ -133,7 +133,7 @@ class HistoryEntry(NamedTuple):
             self.agents[0] if self.agents else "" if self.username in CONTROLLERS else self.username
         )
 
-    def render_header(self) -> Json:
+    def render_header_annotation(self) -> Json:
         return {
             "at": render_time_microseconds(self.at),
             "until": render_time_microseconds(self.until),
@@ -158,21 +158,21 @@ class HistoryEntry(NamedTuple):
         return {
             "name": self.name,
             "labels": labels,
-            "annotations": {HEADER_KEY: render_canonical_json(self.render_header())},
+            "annotations": {HEADER_KEY: render_canonical_json(self.render_header_annotation())},
         }
 
 
-def parse_entry(document: JsonObject) -> HistoryEntry | None:
+def parse_history_entry(config_map: JsonObject) -> HistoryEntry | None:
     """Parse a history entry. Return None for a ConfigMap that is not an entry of this format.
 
     Strings are interned, since the operator holds all entries in memory.
     """
-    if get_string(document, "metadata", "labels", LABEL_HISTORY) != FORMAT:
+    if get_string(config_map, "metadata", "labels", LABEL_HISTORY) != FORMAT:
         return None
     try:
-        head = parse_json(get_string(document, "metadata", "annotations", HEADER_KEY))
+        head = parse_json(get_string(config_map, "metadata", "annotations", HEADER_KEY))
         return HistoryEntry(
-            name=get_name(document),
+            name=get_name(config_map),
             at=datetime.fromisoformat(get_string(head, "at")),
             until=datetime.fromisoformat(get_string(head, "until")),
             operation=intern(get_string(head, "operation")),

@@ -9,8 +9,8 @@ from prometheus_client import CollectorRegistry, Counter
 
 from countersign.features.undo.history.entry import DELETE, UPDATE, HistoryEntry
 from countersign.features.undo.history.storage import (
-    build_body_secret,
     build_entry_config_map,
+    build_secret_for_entry_body,
     generate_entry_name,
     is_permanent_write_error,
 )
@@ -40,8 +40,8 @@ class HistoryEntryWriter:
         self._api = api
         self._root = f"/api/v1/namespaces/{store}"
         self._writing: dict[object, asyncio.Task[HistoryWriteFailure | None]] = {}
-        # ConfigMaps whose Secret could not be created. They are reused, since a controller retries
-        # for an hour and must not add a ConfigMap each time.
+        # History ConfigMaps whose accompanying Secret could not be created. They are reused, since
+        # a controller retries for an hour and must not add a ConfigMap each time.
         self._incomplete_entries: dict[object, JsonObject] = {}
         self._changes_counter = Counter(
             "countersign_history_changes_total",
@@ -51,8 +51,12 @@ class HistoryEntryWriter:
         )
         self._changes_counter.labels("false")
 
-    async def write_entry(
-        self, entry: HistoryEntry, packed: bytes, environments: str, labels: Mapping[str, str]
+    async def write_history_entry(
+        self,
+        entry: HistoryEntry,
+        compressed_body: bytes,
+        environments: str,
+        labels: Mapping[str, str],
     ) -> HistoryWriteFailure | None:
         """Write a history entry. The write continues if the caller is cancelled.
 
@@ -62,40 +66,45 @@ class HistoryEntryWriter:
         key = (entry.uid, entry.based_on, entry.username) if is_deletion else entry.name
         if key not in self._writing:
             task = asyncio.create_task(
-                self._create_entry_objects(key, entry, packed, environments, labels)
+                self._create_entry_config_map_and_secret(
+                    key, entry, compressed_body, environments, labels
+                )
             )
             self._writing[key] = task
             task.add_done_callback(lambda _: self._writing.pop(key))
         return await asyncio.shield(self._writing[key])
 
-    async def _create_entry_objects(
+    async def _create_entry_config_map_and_secret(
         self,
-        key: object,
+        retry_key: object,
         entry: HistoryEntry,
-        packed: bytes,
+        compressed_body: bytes,
         environments: str,
         labels: Mapping[str, str],
     ) -> HistoryWriteFailure | None:
-        stored = self._incomplete_entries.pop(key, None)
+        stored = self._incomplete_entries.pop(retry_key, None)
         try:
             stored = stored or await self._api.create(
                 f"{self._root}/configmaps",
-                build_entry_config_map(entry, packed, environments, labels),
+                build_entry_config_map(entry, compressed_body, environments, labels),
                 timeout=_WRITE_TIMEOUT,
             )
             if entry.sealed:
-                await self._create_entry_secret(stored, packed, labels)
+                await self._create_entry_secret(stored, compressed_body, labels)
         except ApiError as error:
             if "already exists" in str(error) and not stored and entry.operation == UPDATE:
-                # An earlier attempt at the same suspension already used this name, so use a new one
-                # (agent_rules/deployer_suspensions.py).
-                return await self.write_entry(
-                    entry._replace(name=generate_entry_name()), packed, environments, labels
+                # An earlier attempt to suspend the same GitOps resource already used this history
+                # entry's name, so generate a new name (agent_rules/deployer_suspensions.py).
+                return await self.write_history_entry(
+                    entry._replace(name=generate_entry_name()),
+                    compressed_body,
+                    environments,
+                    labels,
                 )
             if stored and len(self._incomplete_entries) >= _MAX_INCOMPLETE_ENTRIES:
                 del self._incomplete_entries[next(iter(self._incomplete_entries))]
             if stored:
-                self._incomplete_entries[key] = stored
+                self._incomplete_entries[retry_key] = stored
             _log.error(
                 "not kept: %s of %a by %a: HTTP status %d",
                 entry.operation,
@@ -109,9 +118,9 @@ class HistoryEntryWriter:
         return None
 
     async def _create_entry_secret(
-        self, owner: JsonObject, packed: bytes, labels: Mapping[str, str]
+        self, owner_config_map: JsonObject, compressed_body: bytes, labels: Mapping[str, str]
     ) -> None:
-        body = build_body_secret(owner, packed, labels)
+        body = build_secret_for_entry_body(owner_config_map, compressed_body, labels)
         try:
             await self._api.create(f"{self._root}/secrets", body, timeout=_WRITE_TIMEOUT)
         except ConflictError as error:

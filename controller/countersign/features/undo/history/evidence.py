@@ -13,9 +13,9 @@ from typing import NamedTuple
 from countersign.features.undo.history.entry import CREATE, DELETE, UPDATE, HistoryEntry
 from countersign.features.undo.history.fields import (
     compute_digest,
-    has_new_value,
+    has_value_from_after_change,
     revert_field,
-    select_client_fields,
+    select_client_written_fields,
 )
 from countersign.kube.document import Json, JsonObject, get_list, get_mapping, get_string, get_uid
 
@@ -40,8 +40,8 @@ class RecordedChange(NamedTuple):
         return self.undone and not self.open_fields
 
 
-def select_stored_changes(
-    changes: Sequence[RecordedChange], live: JsonObject
+def select_changes_persisted_by_api_server(
+    changes: Sequence[RecordedChange], live_object: JsonObject
 ) -> list[RecordedChange]:
     """Of the changes to one object name, return those that the API server may have stored. Both
     lists have the oldest first.
@@ -51,38 +51,39 @@ def select_stored_changes(
         by_uid.setdefault(change.entry.uid, []).append(change)
     return [
         change
-        for uid in sorted(by_uid, key=lambda each: bool(each) and each == get_uid(live))
-        for change in _select_stored_changes_of_uid(by_uid[uid], live)
+        for uid in sorted(by_uid, key=lambda each: bool(each) and each == get_uid(live_object))
+        for change in _select_persisted_changes_of_one_uid(by_uid[uid], live_object)
     ]
 
 
-def _get_base_version(change: RecordedChange) -> int:
+def _get_base_resource_version(change: RecordedChange) -> int:
     return int(change.entry.based_on) if change.entry.based_on.isdecimal() else 0
 
 
-def _select_stored_changes_of_uid(
-    changes: Sequence[RecordedChange], live: JsonObject
+def _select_persisted_changes_of_one_uid(
+    changes: Sequence[RecordedChange], live_object: JsonObject
 ) -> list[RecordedChange]:
     creations, updates, deletions = (
         sorted(
-            (each for each in changes if each.entry.operation == operation), key=_get_base_version
+            (each for each in changes if each.entry.operation == operation),
+            key=_get_base_resource_version,
         )
         for operation in (CREATE, UPDATE, DELETE)
     )
-    is_live = bool(get_uid(live)) and changes[0].entry.uid == get_uid(live)
-    if (is_live and not get_string(live, "metadata", "deletionTimestamp")) or (
+    is_live = bool(get_uid(live_object)) and changes[0].entry.uid == get_uid(live_object)
+    if (is_live and not get_string(live_object, "metadata", "deletionTimestamp")) or (
         deletions and _was_updated_after_deletion(deletions[-1], updates)
     ):
         deletions = []
-    last, end = live, get_string(live, "metadata", "resourceVersion")
+    last, end = live_object, get_string(live_object, "metadata", "resourceVersion")
     if deletions:
         last, end = get_mapping(deletions[-1].body, "object"), deletions[-1].entry.based_on
     if end.isdecimal() and (is_live or deletions):
-        updates = [each for each in updates if _get_base_version(each) < int(end)]
+        updates = [each for each in updates if _get_base_resource_version(each) < int(end)]
     existed = is_live or len(changes) > len(creations)
     return [
         *(creations[-1:] if existed else ()),
-        *reversed(list(_select_stored_updates(updates, last))),
+        *reversed(list(_select_persisted_updates(updates, last))),
         *deletions[-1:],
     ]
 
@@ -98,38 +99,39 @@ def _was_updated_after_deletion(
     is_for_owner = any(
         field["path"] == ["metadata", "ownerReferences"]
         for each in updates
-        if _get_base_version(each) == _get_base_version(deletion)
+        if _get_base_resource_version(each) == _get_base_resource_version(deletion)
         for field in get_list(each.body, "fields")
     )
     return not is_for_owner and any(
-        _get_base_version(each) > _get_base_version(deletion) for each in updates
+        _get_base_resource_version(each) > _get_base_resource_version(deletion) for each in updates
     )
 
 
-def _select_stored_updates(
-    updates: Sequence[RecordedChange], last: JsonObject
+def _select_persisted_updates(
+    updates: Sequence[RecordedChange], last_object_state: JsonObject
 ) -> Iterator[RecordedChange]:
     """Yield the updates that may have been stored, walking back from the object's last state one
     resourceVersion at a time.
     """
-    state: Json = deepcopy(dict(last))
+    state: Json = deepcopy(dict(last_object_state))
     following, generation = (
-        compute_digest(select_client_fields(last)),
-        get_mapping(last, "metadata").get("generation"),
+        compute_digest(select_client_written_fields(last_object_state)),
+        get_mapping(last_object_state, "metadata").get("generation"),
     )
     later: list[RecordedChange] = []
-    for _, group in groupby(reversed(updates), _get_base_version):
+    for _, group in groupby(reversed(updates), _get_base_resource_version):
         attempts = list(group)
-        possible = [each for each in attempts if not _exceeds_generation(each, generation)]
-        scores = [_score_attempt(each, state, following) for each in possible]
+        possible = [each for each in attempts if not _exceeds_object_generation(each, generation)]
+        scores = [_score_update_against_next_version(each, state, following) for each in possible]
         if any(scores):
             yield possible[scores.index(max(scores))]
         else:
             for each in possible:
-                if not any(_is_retry(other, each) for other in later):
+                if not any(_is_retry_of_update(other, each) for other in later):
                     yield each._replace(proven=False)
                     later.append(each)
-        # The old values in an attempt are real, whether or not the attempt was stored.
+        # A recorded update shows the object's true previous values, even if the API server never
+        # stored that update.
         for each in attempts:
             for field in get_list(each.body, "fields"):
                 revert_field(state, field, force=True)
@@ -138,28 +140,36 @@ def _select_stored_updates(
         generation = next(iter(get_list(attempts[0].body, "generation")), None)
 
 
-def _exceeds_generation(attempt: RecordedChange, generation: int | None) -> bool:
-    return bool(generation) and max(get_list(attempt.body, "generation"), default=0) > (
+def _exceeds_object_generation(attempted_update: RecordedChange, generation: int | None) -> bool:
+    return bool(generation) and max(get_list(attempted_update.body, "generation"), default=0) > (
         generation or 0
     )
 
 
-def _score_attempt(attempt: RecordedChange, state: JsonObject, next_digest: str) -> float:
+def _score_update_against_next_version(
+    attempted_update: RecordedChange, next_version: JsonObject, next_digest: str
+) -> float:
     """Rate how well the next version matches the attempt: 2 if it is exactly the attempt's result,
     and otherwise the fraction of the attempt's fields that it has.
     """
-    if next_digest and get_string(attempt.body, "after") == next_digest:
+    if next_digest and get_string(attempted_update.body, "after") == next_digest:
         return 2
-    fields = get_list(attempt.body, "fields")
-    return sum(has_new_value(state, each) for each in fields) / max(len(fields), 1)
+    fields = get_list(attempted_update.body, "fields")
+    return sum(has_value_from_after_change(next_version, each) for each in fields) / max(
+        len(fields), 1
+    )
 
 
-def _is_retry(later: RecordedChange, attempt: RecordedChange) -> bool:
+def _is_retry_of_update(later_update: RecordedChange, earlier_update: RecordedChange) -> bool:
     asked, again = (
         {
             (str(field["path"]), get_string(field, "became"))
             for field in get_list(each.body, "fields")
         }
-        for each in (attempt, later)
+        for each in (earlier_update, later_update)
     )
-    return later.entry.username == attempt.entry.username and bool(asked) and asked <= again
+    return (
+        later_update.entry.username == earlier_update.entry.username
+        and bool(asked)
+        and asked <= again
+    )

@@ -17,28 +17,30 @@ def _list_managed_field_paths(
             yield path if key == "." else (*path, key)
 
 
-def _get_manager_key(manager: JsonObject) -> tuple[str, ...]:
+def _get_field_manager_key(manager: JsonObject) -> tuple[str, ...]:
     return tuple(get_string(manager, member) for member in ("manager", "operation", "subresource"))
 
 
 def restore_field_managers(
-    current: Sequence[JsonObject], earlier: Sequence[Sequence[JsonObject]], our_manager: str
+    current_managed_fields: Sequence[JsonObject],
+    earlier_managed_fields: Sequence[Sequence[JsonObject]],
+    our_manager: str,
 ) -> list[JsonObject]:
-    """Return the managedFields `current` without `our_manager`. Each of its fields goes to its
-    owners in the first snapshot of `earlier` that has the field.
+    """Return the managedFields `current_managed_fields` without `our_manager`. Each of its fields goes to its
+    owners in the first snapshot of `earlier_managed_fields` that has the field.
     """
     managers = {
-        _get_manager_key(each): each
-        for each in current
+        _get_field_manager_key(each): each
+        for each in current_managed_fields
         if get_string(each, "manager") != our_manager
     }
     free = {
         path
-        for each in current
+        for each in current_managed_fields
         if get_string(each, "manager") == our_manager
         for path in _list_managed_field_paths(get_mapping(each, "fieldsV1"))
     }
-    for snapshot in earlier:
+    for snapshot in earlier_managed_fields:
         taken: set[tuple[str, ...]] = set()
         for old in (each for each in snapshot if get_string(each, "manager") != our_manager):
             if paths := free.intersection(_list_managed_field_paths(get_mapping(old, "fieldsV1"))):
@@ -46,14 +48,14 @@ def restore_field_managers(
                 tree: Json = {}
                 for path in paths.union(
                     _list_managed_field_paths(
-                        get_mapping(managers.get(_get_manager_key(old)), "fieldsV1")
+                        get_mapping(managers.get(_get_field_manager_key(old)), "fieldsV1")
                     )
                 ):
                     node = tree
                     for step in (*path, "."):
                         node = node.setdefault(step, {})
-                managers[_get_manager_key(old)] = {
-                    **managers.get(_get_manager_key(old), old),
+                managers[_get_field_manager_key(old)] = {
+                    **managers.get(_get_field_manager_key(old), old),
                     "fieldsV1": tree,
                 }
         free -= taken

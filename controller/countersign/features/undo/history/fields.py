@@ -24,8 +24,8 @@ LAST_APPLIED_ANNOTATION: Final = "kubectl.kubernetes.io/last-applied-configurati
 _ABSENT: Final = object()
 # The API server omits these maps while they are empty.
 _OMIT_EMPTY_MAPS: Final = ("labels", "annotations", "data", "binaryData")
-# The longest new value that is recorded, in characters. A larger one could leave no space in the
-# entry for the old value.
+# The maximum length of a field's new value in a history entry, in characters. A longer one could
+# leave no space for the old value.
 _MAX_NEW_VALUE_LENGTH: Final = 8192
 
 
@@ -48,26 +48,26 @@ def compute_digest(value: object) -> str:
     return "" if value is _ABSENT else sha256(render_canonical_json(value).encode()).hexdigest()
 
 
-def diff_fields(old: JsonObject, new: JsonObject, *, secret: bool = False) -> list[Json]:
-    """List the fields that differ between two versions of an object. With `secret`, leave out the
+def diff_fields(old: JsonObject, new: JsonObject, *, omit_new_values: bool = False) -> list[Json]:
+    """List the fields that differ between two versions of an object. With `omit_new_values`, leave out the
     new values.
     """
     found = []
     for path, before, after in _walk_differences(
-        (), select_client_fields(old), select_client_fields(new)
+        (), select_client_written_fields(old), select_client_written_fields(new)
     ):
         field: Json = {"path": list(path)} | ({} if before is _ABSENT else {"old": before})
         if after is not _ABSENT:
             field |= {"became": compute_digest(after)} | (
                 {}
-                if secret or len(render_canonical_json(after)) > _MAX_NEW_VALUE_LENGTH
+                if omit_new_values or len(render_canonical_json(after)) > _MAX_NEW_VALUE_LENGTH
                 else {"new": after}
             )
         found.append(field)
     return found
 
 
-def select_client_fields(document: JsonObject) -> Json:
+def select_client_written_fields(document: JsonObject) -> Json:
     """The parts of an object that clients write: no status, and of the metadata only owners,
     finalizers, and labels and annotations that are not ours.
     """
@@ -106,7 +106,8 @@ def _walk_differences(
         and after
         and [name for name in before if name in after] == [name for name in after if name in before]
     ):
-        # Added items come first: once they are removed again, the old indexes are correct.
+        # Yield added list items first: once an undo has removed them, the old indexes of the other
+        # items are correct.
         for index, name in [
             *((0, name) for name in after if name not in before),
             *enumerate(before),
@@ -138,47 +139,52 @@ def _get_at_path(tree: Any, path: Sequence[Any]) -> Any:
     return tree
 
 
-def split_list_field(field: JsonObject) -> list[JsonObject]:
+def split_list_change_into_items(field_change: JsonObject) -> list[JsonObject]:
     """If a whole list of named items was added or removed, return one field for each item.
 
     So an item that somebody else has added since does not block the revert.
     """
-    if "old" in field and "became" in field:
-        return [field]
-    entries = _index_by_name(field.get("old", field.get("new")))
+    if "old" in field_change and "became" in field_change:
+        return [field_change]
+    entries = _index_by_name(field_change.get("old", field_change.get("new")))
     return [
-        {"path": [*field["path"], {"name": name, "at": index}], "whole": True}
-        | ({"old": each} if "old" in field else {"became": compute_digest(each)})
+        {"path": [*field_change["path"], {"name": name, "at": index}], "whole": True}
+        | ({"old": each} if "old" in field_change else {"became": compute_digest(each)})
         for index, (name, each) in enumerate(entries.items())
-    ] or [field]
+    ] or [field_change]
 
 
-def is_replaced_by_renamed_item(
-    document: JsonObject, field: JsonObject, others: Sequence[JsonObject], failed: Collection[str]
+def is_item_renamed_and_not_revertible(
+    document: JsonObject,
+    field_change: JsonObject,
+    other_changes: Sequence[JsonObject],
+    failed_paths: Collection[str],
 ) -> bool:
     """Whether the update renamed this list item, and the item with the new name cannot be reverted.
 
     Restoring the old item would leave both in the list, such as two containers on one port.
     """
     return (
-        not isinstance(field["path"][-1], str)
-        and "became" not in field
+        not isinstance(field_change["path"][-1], str)
+        and "became" not in field_change
         and any(
-            each["path"][:-1] == field["path"][:-1]
+            each["path"][:-1] == field_change["path"][:-1]
             and "old" not in each
-            and format_field_path(each) in failed
-            and not has_old_value(document, each)
-            for each in others
+            and format_field_path(each) in failed_paths
+            and not has_value_from_before_change(document, each)
+            for each in other_changes
         )
     )
 
 
-def has_old_value(document: JsonObject, field: JsonObject) -> bool:
-    return bool(_get_at_path(document, field["path"]) == field.get("old", _ABSENT))
+def has_value_from_before_change(document: JsonObject, field_change: JsonObject) -> bool:
+    return bool(_get_at_path(document, field_change["path"]) == field_change.get("old", _ABSENT))
 
 
-def has_new_value(document: JsonObject, field: JsonObject) -> bool:
-    return compute_digest(_get_at_path(document, field["path"])) == get_string(field, "became")
+def has_value_from_after_change(document: JsonObject, field_change: JsonObject) -> bool:
+    return compute_digest(_get_at_path(document, field_change["path"])) == get_string(
+        field_change, "became"
+    )
 
 
 def revert_field(document: Json, field: JsonObject, *, force: bool = False) -> bool:
@@ -186,7 +192,7 @@ def revert_field(document: Json, field: JsonObject, *, force: bool = False) -> b
 
     Return False if it no longer has the value that the update gave it, unless `force` is set.
     """
-    if not (force or has_new_value(document, field)):
+    if not (force or has_value_from_after_change(document, field)):
         return False
     *above, last = field["path"]
     around = _get_at_path(document, above[:-1]) if above and above[-1] in _OMIT_EMPTY_MAPS else None
@@ -224,7 +230,7 @@ def format_field_path(field: JsonObject) -> str:
     ).removeprefix(".")
 
 
-def build_diff_side(fields: Sequence[JsonObject], side: str) -> Json:
+def build_old_or_new_side_of_diff(fields: Sequence[JsonObject], side: str) -> Json:
     """Build an object with only these fields, as one side of a diff. `side` is "old" or
     "new".
     """

@@ -11,7 +11,7 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Final
 
-from countersign.api.history import build_creation_entry_name, get_history_namespace
+from countersign.api.history import build_history_name_for_creation, get_history_namespace
 from countersign.api.names import ANNOTATION_MEANWHILE, API_VERSION
 from countersign.api.protected_kinds import CREATOR_TRACKED_KINDS, NAMESPACES
 from countersign.api.types import Mode, Target
@@ -21,28 +21,28 @@ from countersign.decision.classify import PODS, Deletion, is_only_scale_to_zero,
 from countersign.decision.decide import DenyVerdict
 from countersign.decision.follow_up import (
     FollowUpBlock,
-    find_blocked_namespaces,
+    find_namespaces_blocked_after_denial,
     get_controller_reference,
     get_destructive_verb,
-    is_irreplaceable,
+    will_controller_not_recreate_object,
 )
 from countersign.decision.identify import Agent
 from countersign.decision.own_work import get_creator
 from countersign.decision.request import Operation, Request
 from countersign.decision.response import AdmissionAnswer
 from countersign.features.undo.history.entry import ObjectLocation
-from countersign.features.undo.history.kinds import is_ephemeral
+from countersign.features.undo.history.kinds import is_ephemeral_object
 from countersign.kube.api import METADATA_ONLY, Api, ApiError, ConflictError, NotFoundError
 from countersign.kube.document import get_list, get_namespace, get_string
 from countersign.kube.errors import CountersignError
-from countersign.webhook.annotations import annotate_answer
+from countersign.webhook.annotations import add_audit_annotations_and_log_fields
 from countersign.webhook.dependencies import WebhookDependencies
 from countersign.webhook.evaluate import ChangeEvaluator
 
 _log: Final = logging.getLogger(__name__)
 
-# The timeout for reads. Together with the next timeout, it must stay below the two seconds that the
-# API server waits.
+# The timeout for API reads. Together with the timeout defined below, it must stay under the two
+# seconds that the API server waits for this webhook.
 _READ_TIMEOUT: Final = 1.2
 _ANNOTATE_TIMEOUT: Final = 0.5
 _MAX_LISTED_ATTEMPTS: Final = 30
@@ -64,7 +64,7 @@ class FollowUpDenier:
             f"/api/v1/namespaces/{get_history_namespace(namespace)}/configmaps"
         )
 
-    async def find_follow_up_denial(self, request: Request) -> AdmissionAnswer | None:
+    async def find_denial_of_workaround_attempt(self, request: Request) -> AdmissionAnswer | None:
         """Return the follow-up denial, or None if the request may proceed. Raises CannotDecideError until
         the cache has synced.
         """
@@ -74,16 +74,16 @@ class FollowUpDenier:
             request.group, request.version, request.resource, request.namespace, request.target_name
         )
         is_inside = request.namespace and request.kind != NAMESPACES
-        is_replaced = is_ephemeral(place, request.old_object or {}) and not is_irreplaceable(
-            request
-        )
+        is_replaced = is_ephemeral_object(
+            place, request.old_object or {}
+        ) and not will_controller_not_recreate_object(request)
         if not verb or not (is_inside or verb == "cordon") or is_replaced:
             return None
         started, snapshot = clock.monotonic(), self._dependencies.state.snapshot()
         who = snapshot.directory.identify_user(request.user)
         only = "" if request.kind == PODS else request.namespace
         restrictions = (
-            find_blocked_namespaces(who, snapshot, clock.now(), only)
+            find_namespaces_blocked_after_denial(who, snapshot, clock.now(), only)
             if isinstance(who, Agent)
             else {}
         )
@@ -92,21 +92,21 @@ class FollowUpDenier:
         try:
             async with asyncio.timeout(_READ_TIMEOUT):
                 closed = await (
-                    self._check_node(place.name, restrictions)
+                    self._find_block_on_node_cordon(place.name, restrictions)
                     if verb == "cordon"
-                    else self._check_eviction(request, place, restrictions)
+                    else self._find_block_on_pod_eviction(request, place, restrictions)
                     if is_eviction
-                    else self._check_namespaced_request(request, restrictions)
+                    else self._find_block_on_namespaced_deletion(request, restrictions)
                 )
         except (CountersignError, TimeoutError) as error:
             _log.warning("reading whose %a is failed: %s", place.display_name, error)
-            # If the read fails, assume that somebody else created the object. A node may be
-            # unrelated to the namespace, so it stays allowed.
+            # If the object cannot be read, assume that the agent did not create it. A request on a
+            # node stays allowed, since the node may be unrelated to the restricted namespace.
             closed = restrictions.get(request.namespace)
         if closed is None:
             return None
         if closed.until is None and not request.dry_run:
-            await self._annotate_denied_attempt(
+            await self._note_denied_attempt_on_change_request(
                 closed.request.meta.name,
                 " ".join(f"{verb} {request.resource}/{place.name}".split())[:300],
             )
@@ -114,13 +114,13 @@ class FollowUpDenier:
         attempted = Target(
             request.group, request.version, request.resource, place.name, request.namespace
         )
-        answer = denial.deny_follow_up(
+        answer = denial.deny_workaround_after_denial(
             closed,
             verb,
             attempted,
             build_helm_warnings(change) if isinstance(change, Deletion) else (),
         )
-        answer = annotate_answer(
+        answer = add_audit_annotations_and_log_fields(
             request, snapshot, DenyVerdict(answer.reason, request=closed.request), answer=answer
         )
         seconds = clock.monotonic() - started
@@ -129,34 +129,39 @@ class FollowUpDenier:
         )
         return self._dependencies.record_decision(request, answer, seconds) or answer
 
-    async def _check_eviction(
-        self, request: Request, place: ObjectLocation, restrictions: Mapping[str, FollowUpBlock]
+    async def _find_block_on_pod_eviction(
+        self,
+        request: Request,
+        object_location: ObjectLocation,
+        blocks_by_namespace: Mapping[str, FollowUpBlock],
     ) -> FollowUpBlock | None:
         """Check an eviction, even of a pod that a controller would replace, since `kubectl drain`
         still evicts after its cordon was denied.
         """
         try:
-            pod = await self._api.get(place.api_path)
+            pod = await self._api.get(object_location.api_path)
         except NotFoundError:
             return None
-        return await self._check_namespaced_request(replace(request, old_object=pod), restrictions)
+        return await self._find_block_on_namespaced_deletion(
+            replace(request, old_object=pod), blocks_by_namespace
+        )
 
-    async def _check_namespaced_request(
-        self, request: Request, restrictions: Mapping[str, FollowUpBlock]
+    async def _find_block_on_namespaced_deletion(
+        self, request: Request, blocks_by_namespace: Mapping[str, FollowUpBlock]
     ) -> FollowUpBlock | None:
         """Return the restriction that applies to a namespaced object, or None. A pod in another
         namespace is treated like its node, since a drain evicts all pods on the node.
         """
         if not isinstance(change := parse_deletion(request), Deletion):
             return None
-        closed = restrictions.get(request.namespace)
+        closed = blocks_by_namespace.get(request.namespace)
         if closed is None and (node := get_string(request.old_object, "spec", "nodeName")):
-            closed = await self._check_node(node, restrictions)
-        if closed is None or await self._is_decided_by_validate(request, change):
+            closed = await self._find_block_on_node_cordon(node, blocks_by_namespace)
+        if closed is None or await self._is_decided_by_validating_webhook(request, change):
             return None
         return None if await self._was_created_by_requester(request, change) else closed
 
-    async def _is_decided_by_validate(self, request: Request, change: Deletion) -> bool:
+    async def _is_decided_by_validating_webhook(self, request: Request, change: Deletion) -> bool:
         """Whether /validate also evaluates this request, because of its kind or because the object
         owns data.
 
@@ -185,18 +190,18 @@ class FollowUpDenier:
         ):
             return True
         uids = [change.target.uid]
-        if request.kind == PODS or is_irreplaceable(request):
+        if request.kind == PODS or will_controller_not_recreate_object(request):
             uids.append(get_string(get_controller_reference(request.old_object), "uid"))
         for uid in filter(None, uids):
             with suppress(NotFoundError):
                 await self._api.get(
-                    f"{self._history_entries_path}/{build_creation_entry_name(uid, request.user.username)}"
+                    f"{self._history_entries_path}/{build_history_name_for_creation(uid, request.user.username)}"
                 )
                 return True
         return False
 
-    async def _check_node(
-        self, node: str, restrictions: Mapping[str, FollowUpBlock]
+    async def _find_block_on_node_cordon(
+        self, node: str, blocks_by_namespace: Mapping[str, FollowUpBlock]
     ) -> FollowUpBlock | None:
         """Return the restriction of any namespace that has a pod on this node. This catches the
         cordon with which a drain begins.
@@ -206,11 +211,15 @@ class FollowUpDenier:
             await self._api.get("/api/v1/pods", query=query, accept=METADATA_ONLY), "items"
         )
         return next(
-            (restrictions[home] for pod in pods if (home := get_namespace(pod)) in restrictions),
+            (
+                blocks_by_namespace[home]
+                for pod in pods
+                if (home := get_namespace(pod)) in blocks_by_namespace
+            ),
             None,
         )
 
-    async def _annotate_denied_attempt(self, request_name: str, attempt: str) -> None:
+    async def _note_denied_attempt_on_change_request(self, request_name: str, attempt: str) -> None:
         """Add the denied attempt to the change request's annotation for reviewers, if time allows.
         The decision log has all attempts anyway.
         """

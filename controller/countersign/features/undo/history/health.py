@@ -53,31 +53,31 @@ class HistoryHealthReconciler:
             self._probed_at and self._probed_at <= now < self._probed_at + _PROBE_INTERVAL
         ):
             # Probe twice, since a single failure may only be a connection that has just closed.
-            self._fault = await self._probe_store() and await self._probe_store()
+            self._fault = await self._probe_history_store() and await self._probe_history_store()
             self._probed_at = self._clock.now()
             self.failed_at = self._probed_at if self._fault else self.failed_at
         return self._fault
 
-    async def _probe_store(self) -> str:
+    async def _probe_history_store(self) -> str:
         return await probe_history_store(
             self._api, self._store, self._clock.now(), timeout=_PROBE_TIMEOUT
         )
 
-    async def reconcile(self, snapshot: Snapshot) -> datetime | None:
+    async def reconcile(self, cluster_state: Snapshot) -> datetime | None:
         """Report whether the history is writable, and return when to probe next. Raises ApiError."""
         fault = await self.get_write_error()
         self._gauge(bool(fault))
-        if snapshot.default_environment is not None:
+        if cluster_state.default_environment is not None:
             await self._statuses.write_status(
                 StatusReport(
                     "protectedenvironments",
-                    snapshot.default_environment.meta,
-                    (self._build_writable_condition(fault),),
+                    cluster_state.default_environment.meta,
+                    (self._build_history_writable_condition(fault),),
                 )
             )
         return self._probed_at + _PROBE_INTERVAL if self._probed_at else None
 
-    def _build_writable_condition(self, fault: str) -> Condition:
+    def _build_history_writable_condition(self, write_error: str) -> Condition:
         if not self._enabled:
             return Condition(
                 HISTORY_WRITABLE,
@@ -85,10 +85,10 @@ class HistoryHealthReconciler:
                 "Disabled",
                 "The history is disabled (the chart's value history.enabled). Changes are not recorded for undo until you set it to true.",
             )
-        if fault:
+        if write_error:
             message = (
                 "The history cannot be written, so changes that are made now cannot be undone. Remove the cause, such as a quota or a policy. "
-                f"A test write to the namespace {self._store} failed: {fault}"
+                f"A test write to the namespace {self._store} failed: {write_error}"
             )
             return Condition(HISTORY_WRITABLE, holds=False, reason="TrialFailed", message=message)
         message = f"The namespace {self._store} accepts new history entries."

@@ -15,17 +15,17 @@ def parse_release_record_name(name: str) -> tuple[str, int]:
     return (found[1], int(found[2])) if found else ("", 0)
 
 
-def belongs_to_release(step: UndoStep, record: ObjectLocation) -> bool:
-    release = parse_release_record_name(record.name)[0]
+def belongs_to_release(step: UndoStep, release_record: ObjectLocation) -> bool:
+    release = parse_release_record_name(release_record.name)[0]
     return (step.place.namespace, parse_release_record_name(step.place.name)[0]) == (
-        record.namespace,
+        release_record.namespace,
         release,
     ) or any(
         [
             get_string(each, "metadata", "annotations", f"meta.helm.sh/release-{member}")
             for member in ("name", "namespace")
         ]
-        == [release, record.namespace]
+        == [release, release_record.namespace]
         for each in (step.live, step.wanted)
     )
 
@@ -47,7 +47,7 @@ def find_helm_upgrades(
             yield made.place, {each.name for each in own if each.at <= min(ends, default=made.at)}
 
 
-def select_new_release_records(steps: Iterable[UndoStep]) -> list[UndoStep]:
+def select_steps_for_new_helm_revisions(steps: Iterable[UndoStep]) -> list[UndoStep]:
     """The undo steps for the Helm release records that the selected changes created."""
     return [
         each
@@ -58,39 +58,47 @@ def select_new_release_records(steps: Iterable[UndoStep]) -> list[UndoStep]:
     ]
 
 
-def adjust_steps_for_release(
-    steps: Sequence[UndoStep], record: ObjectLocation, live: Sequence[JsonObject]
+def adjust_undo_steps_for_helm_release(
+    steps: Sequence[UndoStep],
+    release_record: ObjectLocation,
+    live_release_records: Sequence[JsonObject],
 ) -> list[UndoStep]:
-    """Adjust the undo steps for the Helm release of `record`. `live` has the release's current
+    """Adjust the undo steps for the Helm release of `release_record`. `live_release_records` has the release's current
     records.
     """
-    release = parse_release_record_name(record.name)[0]
-    own = [each for each in select_new_release_records(steps) if belongs_to_release(each, record)]
+    release = parse_release_record_name(release_record.name)[0]
+    own = [
+        each
+        for each in select_steps_for_new_helm_revisions(steps)
+        if belongs_to_release(each, release_record)
+    ]
     first = min(parse_release_record_name(each.place.name)[1] for each in own)
     uids = {each.load_changes[0].entry.uid for each in own}
     others = [
-        parse_release_record_name(get_name(each))[1] for each in live if get_uid(each) not in uids
+        parse_release_record_name(get_name(each))[1]
+        for each in live_release_records
+        if get_uid(each) not in uids
     ]
     if first == 1 and others:
         why = f"somebody has upgraded the Helm release {release} since"
         return [
             each.skip_with_reason(why)
-            if belongs_to_release(each, record) and each.action in WRITE_ACTIONS
+            if belongs_to_release(each, release_record) and each.action in WRITE_ACTIONS
             else each
             for each in steps
         ]
-    if first > 1 and (not live or max(others, default=0) > first):
+    if first > 1 and (not live_release_records or max(others, default=0) > first):
         why = (
             f"the Helm release {release} has a later revision, or you may not read its records. "
-            f"Ask somebody with Helm access to that namespace to run: helm rollback {release} {first - 1} -n {record.namespace}"
+            f"Ask somebody with Helm access to that namespace to run: helm rollback {release} {first - 1} -n {release_record.namespace}"
         )
         return [
-            each.skip_with_reason(why) if belongs_to_release(each, record) else each
+            each.skip_with_reason(why) if belongs_to_release(each, release_record) else each
             for each in steps
         ]
     return [
-        _delete_if_created_by_upgrade(each, own)
-        if first > 1 and belongs_to_release(each, record)
+        _plan_deletion_if_created_by_upgrade(each, own)
+        if first > 1 and belongs_to_release(each, release_record)
         else each
         for each in steps
     ]
@@ -115,11 +123,13 @@ def skip_reinstalled_releases(steps: Sequence[UndoStep]) -> list[UndoStep]:
     ]
 
 
-def _delete_if_created_by_upgrade(step: UndoStep, records: Sequence[UndoStep]) -> UndoStep:
+def _plan_deletion_if_created_by_upgrade(
+    step: UndoStep, release_record_steps: Sequence[UndoStep]
+) -> UndoStep:
     if step.wanted or not step.live or step.action in WRITE_ACTIONS:
         return step
     if step.place.qualified_resource in DATA_HOLDING_KINDS:
         return step._replace(left="")
-    if step in records or not step.is_touched:
+    if step in release_record_steps or not step.is_touched:
         return step._replace(action=UndoAction.DELETE, note="the Helm upgrade created it", left="")
     return step

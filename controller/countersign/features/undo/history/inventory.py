@@ -28,8 +28,8 @@ __all__ = [
     "InventoryItem",
     "build_inventory_item",
     "compute_contents_digest",
-    "find_unrecorded_objects",
-    "matches_inventory",
+    "find_objects_missing_from_history",
+    "is_object_listed_in_inventory",
     "parse_inventory",
     "render_inventory",
 ]
@@ -41,19 +41,21 @@ class InventoryItem(NamedTuple):
     digest: str
 
 
-def compute_contents_digest(place: ObjectLocation, document: JsonObject) -> str:
+def compute_contents_digest(object_location: ObjectLocation, document: JsonObject) -> str:
     """The digest of the manifest that `undo` would create. Deletion records store it, so it must
     never change for a given object.
     """
-    made = build_restore_manifest(place, document)
+    made = build_restore_manifest(object_location, document)
     metadata = {
         member: get_string_map(made, "metadata", member) for member in ("labels", "annotations")
     }
     return compute_digest({**strip_metadata_and_status(made), "metadata": metadata})
 
 
-def build_inventory_item(place: ObjectLocation, document: JsonObject) -> InventoryItem:
-    return InventoryItem(place, get_uid(document), compute_contents_digest(place, document))
+def build_inventory_item(object_location: ObjectLocation, document: JsonObject) -> InventoryItem:
+    return InventoryItem(
+        object_location, get_uid(document), compute_contents_digest(object_location, document)
+    )
 
 
 def render_inventory(inventory: Iterable[InventoryItem]) -> str:
@@ -85,19 +87,19 @@ def parse_inventory(serialized: str) -> list[InventoryItem]:
     ]
 
 
-def matches_inventory(
-    inventory: Iterable[InventoryItem], place: ObjectLocation, document: JsonObject
+def is_object_listed_in_inventory(
+    inventory: Iterable[InventoryItem], object_location: ObjectLocation, document: JsonObject
 ) -> bool:
     """Whether the operator saw an object with exactly these contents at this location. A matching
     name or UID proves nothing.
     """
-    digests = [each.digest for each in inventory if each.place == place]
-    return bool(digests) and compute_contents_digest(place, document) in digests
+    digests = [each.digest for each in inventory if each.place == object_location]
+    return bool(digests) and compute_contents_digest(object_location, document) in digests
 
 
-def find_unrecorded_objects(
-    inventory: Iterable[InventoryItem], entries: Iterable[HistoryEntry]
+def find_objects_missing_from_history(
+    inventory: Iterable[InventoryItem], history_entries: Iterable[HistoryEntry]
 ) -> list[InventoryItem]:
     """The objects of the inventory whose deletion has no history entry."""
-    recorded = {each.uid for each in entries if each.operation == DELETE}
+    recorded = {each.uid for each in history_entries if each.operation == DELETE}
     return [each for each in inventory if each.uid not in recorded]

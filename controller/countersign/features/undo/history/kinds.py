@@ -64,46 +64,51 @@ def is_custom_resource_group(group: str) -> bool:
     return "." in group and not group.endswith(".k8s.io")
 
 
-def would_start_run(place: ObjectLocation) -> bool:
+def would_creation_start_backup_or_job(object_location: ObjectLocation) -> bool:
     """Whether creating the object would start a backup, a restore or another run."""
-    is_named_so = re.search(r"(restore|backup)(session|job|run|request)?s$", place.resource)
+    is_named_so = re.search(
+        r"(restore|backup)(session|job|run|request)?s$", object_location.resource
+    )
     return (
-        place.qualified_resource in RUN_ONCE
-        or place.qualified_resource == "certificaterequests.cert-manager.io"
-        or place.group == "acme.cert-manager.io"
+        object_location.qualified_resource in RUN_ONCE
+        or object_location.qualified_resource == "certificaterequests.cert-manager.io"
+        or object_location.group == "acme.cert-manager.io"
         or (
-            is_custom_resource_group(place.group)
+            is_custom_resource_group(object_location.group)
             and bool(is_named_so)
-            and "schedul" not in place.resource
+            and "schedul" not in object_location.resource
         )
     )
 
 
-def needs_secret_storage(place: ObjectLocation) -> bool:
+def must_store_history_in_secret(object_location: ObjectLocation) -> bool:
     """Whether the entry's body must be stored in a Secret. Custom resources may contain passwords,
     too.
     """
-    return place.qualified_resource == "secrets" or place.group not in _UNSEALED_GROUPS
+    return (
+        object_location.qualified_resource == "secrets"
+        or object_location.group not in _UNSEALED_GROUPS
+    )
 
 
-def is_ephemeral(place: ObjectLocation, document: JsonObject) -> bool:
+def is_ephemeral_object(object_location: ObjectLocation, document: JsonObject) -> bool:
     """Whether the cluster recreates the object by itself, or nobody would want it restored."""
     owners = get_list(document, "metadata", "ownerReferences")
-    if place.group in UNSEEN_GROUPS or (
-        not place.group and place.resource not in RECORDED_CORE_RESOURCES
+    if object_location.group in UNSEEN_GROUPS or (
+        not object_location.group and object_location.resource not in RECORDED_CORE_RESOURCES
     ):
         return True
-    if place.qualified_resource == "endpoints":
+    if object_location.qualified_resource == "endpoints":
         return "endpoints.kubernetes.io/managed-by" in get_string_map(
             document, "metadata", "labels"
         )
-    if place.qualified_resource == "configmaps" and place.name in (
+    if object_location.qualified_resource == "configmaps" and object_location.name in (
         "kube-root-ca.crt",
         "openshift-service-ca.crt",
     ):
         return True
-    if place.qualified_resource in _RECREATED_BY_CONTROLLERS:
+    if object_location.qualified_resource in _RECREATED_BY_CONTROLLERS:
         return any(owner.get("controller") for owner in owners)
-    return place.qualified_resource in _POD_OWNED_KINDS and any(
+    return object_location.qualified_resource in _POD_OWNED_KINDS and any(
         get_string(owner, "kind") == "Pod" for owner in owners
     )

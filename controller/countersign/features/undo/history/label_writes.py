@@ -10,7 +10,7 @@ from countersign.features.undo.history.entry import (
     UPDATE,
     HistoryEntry,
     decompress_body,
-    parse_entry,
+    parse_history_entry,
 )
 from countersign.kube.api import METADATA_ONLY, Api, NotFoundError
 from countersign.kube.document import JsonObject, get_list, get_string
@@ -33,16 +33,16 @@ class RecordedLabelWrites:
         entries = sorted(
             (
                 entry
-                for entry in map(parse_entry, get_list(found, "items"))
+                for entry in map(parse_history_entry, get_list(found, "items"))
                 if entry and entry.agents and entry.operation == UPDATE and entry.uid in uids
             ),
             key=lambda entry: entry.at,
         )
-        writes = [_report_unread(entry) for entry in entries[:-MAX_BODIES]]
+        writes = [_build_write_with_unknown_labels(entry) for entry in entries[:-MAX_BODIES]]
         for entry in entries[-MAX_BODIES:]:
-            body = await self._read_body(entry)
+            body = await self._read_history_entry_body(entry)
             if body is None:
-                writes.append(_report_unread(entry))
+                writes.append(_build_write_with_unknown_labels(entry))
                 continue
             writes += [
                 LabelWrite(entry.uid, entry.author, entry.at, field["path"][-1], field.get("old"))
@@ -51,7 +51,7 @@ class RecordedLabelWrites:
             ]
         return writes
 
-    async def _read_body(self, entry: HistoryEntry) -> JsonObject | None:
+    async def _read_history_entry_body(self, entry: HistoryEntry) -> JsonObject | None:
         """None if it is gone, or in a Secret, which the operator may not read."""
         if entry.sealed or entry.lost:
             return None
@@ -62,5 +62,5 @@ class RecordedLabelWrites:
         return decompress_body(get_string(stored, "binaryData", BODY_KEY))
 
 
-def _report_unread(entry: HistoryEntry) -> LabelWrite:
-    return LabelWrite(entry.uid, entry.author, entry.at)
+def _build_write_with_unknown_labels(history_entry: HistoryEntry) -> LabelWrite:
+    return LabelWrite(history_entry.uid, history_entry.author, history_entry.at)

@@ -21,15 +21,16 @@ from countersign.kube.times import render_time
 _SET_BY_CLUSTER: Final = (
     "kubernetes.io/metadata.name",
     "kubernetes.io/service-account.uid",
-    "pv.kubernetes.io/b",  # with `bind-completed`, a new PVC would get the phase Lost
+    # with the annotation `bind-completed`, a restored PVC would get the phase Lost
+    "pv.kubernetes.io/b",
     "volume.kubernetes.io/",
     "volume.beta.kubernetes.io/storage-provisioner",
     "deployment.kubernetes.io/",
     "deprecated.daemonset.template.generation",
     "batch.kubernetes.io/controller-uid",
     "controller-uid",
-    # With these, the cloud provider would look for the old load balancer instead of creating a new
-    # one.
+    # With these annotations or labels, the cloud provider would look for the old load balancer
+    # instead of creating a new one.
     "loadbalancer.openstack.org/load-balancer-",
     "service.beta.kubernetes.io/hash",
     "service.k8s.alibaba/loadbalancer-id",
@@ -39,7 +40,7 @@ have.
 """
 
 
-def build_restore_manifest(place: ObjectLocation, document: JsonObject) -> Json:
+def build_restore_manifest(object_location: ObjectLocation, document: JsonObject) -> Json:
     """A manifest that recreates the object, without owners and finalizers. Only custom resources
     keep their status.
     """
@@ -47,24 +48,27 @@ def build_restore_manifest(place: ObjectLocation, document: JsonObject) -> Json:
         {
             key: value
             for key, value in document.items()
-            if key != "status" or is_custom_resource_group(place.group)
+            if key != "status" or is_custom_resource_group(object_location.group)
         }
     )
     made["metadata"] = {
-        "name": place.name,
-        **({"namespace": place.namespace} if place.namespace else {}),
+        "name": object_location.name,
+        **({"namespace": object_location.namespace} if object_location.namespace else {}),
         **_copy_labels_and_annotations(document),
     }
-    if place.qualified_resource == "namespaces":
+    if object_location.qualified_resource == "namespaces":
         made.pop("spec", None)
     elif (
-        place.qualified_resource == "secrets"
+        object_location.qualified_resource == "secrets"
         and get_string(made, "type") == "kubernetes.io/service-account-token"
     ):
         # The old token became invalid when its Secret was deleted, and Kubernetes writes a new one.
         made.pop("data", None)
-    elif place.qualified_resource == "jobs.batch" and get_mapping(made, "spec", "template"):
-        made["spec"]["suspend"] = True  # otherwise the Job would run a second time
+    elif object_location.qualified_resource == "jobs.batch" and get_mapping(
+        made, "spec", "template"
+    ):
+        # restore the Job as suspended, or it would run a second time
+        made["spec"]["suspend"] = True
         if not made["spec"].get("manualSelector"):
             made["spec"].pop("selector", None)
             made["spec"]["template"]["metadata"] = _copy_labels_and_annotations(
@@ -73,7 +77,7 @@ def build_restore_manifest(place: ObjectLocation, document: JsonObject) -> Json:
     return made
 
 
-def drop_conditions_since(change: RecordedChange, since: datetime) -> RecordedChange:
+def drop_status_conditions_set_since(change: RecordedChange, since: datetime) -> RecordedChange:
     """Drop the status conditions that a controller set in reaction to the deletion itself.
 
     With `Issuing` restored, cert-manager would replace the key that was just restored.
@@ -102,7 +106,7 @@ def _copy_labels_and_annotations(document: JsonObject) -> Json:
     return {member: entries for member, entries in found.items() if entries}
 
 
-def describe_binding(document: JsonObject) -> str:
+def describe_role_binding(document: JsonObject) -> str:
     """Say which role a binding grants to which subjects. Return "" for other objects."""
     subjects = ", ".join(
         f"{get_string(each, 'kind')} {get_string(each, 'name')}"

@@ -9,23 +9,26 @@ from enum import StrEnum
 from typing import Final, NamedTuple
 
 from countersign.features.undo.history.entry import CREATE, DELETE, UPDATE, ObjectLocation
-from countersign.features.undo.history.evidence import RecordedChange, select_stored_changes
+from countersign.features.undo.history.evidence import (
+    RecordedChange,
+    select_changes_persisted_by_api_server,
+)
 from countersign.features.undo.history.fields import (
     LAST_APPLIED_ANNOTATION,
     compute_digest,
     diff_fields,
     format_field_path,
-    has_old_value,
-    is_replaced_by_renamed_item,
+    has_value_from_before_change,
+    is_item_renamed_and_not_revertible,
     revert_field,
-    split_list_field,
+    split_list_change_into_items,
     strip_metadata_and_status,
 )
 from countersign.features.undo.history.kinds import (
     CLAIMS,
     DATA_HOLDING_KINDS,
     DEFINITIONS,
-    would_start_run,
+    would_creation_start_backup_or_job,
 )
 from countersign.features.undo.history.manifests import build_restore_manifest
 from countersign.kube.document import Json, JsonObject, get_list, get_mapping, get_string, get_uid
@@ -82,7 +85,7 @@ class UndoStep(NamedTuple):
     def skip_with_reason(self, reason: str) -> "UndoStep":
         return self._replace(action=UndoAction.CANNOT, note=reason, left=reason)
 
-    def collect_finished_changes(self) -> dict[str, list[str]]:
+    def collect_changes_needing_no_more_undo(self) -> dict[str, list[str]]:
         """The changes that need no further undo, each with its fields that could not be reverted."""
         if self.action is not UndoAction.NOTHING and not (
             self.action is UndoAction.STAYS and self.open_fields
@@ -108,7 +111,7 @@ def _list_unreverted_fields(change: RecordedChange) -> list[JsonObject]:
     return [
         each
         for whole in get_list(change.body, "fields")
-        for each in split_list_field(whole)
+        for each in split_list_change_into_items(whole)
         if not change.undone or format_field_path(each) in change.open_fields
     ]
 
@@ -135,8 +138,8 @@ class _UndoSimulation:
         self.lost = ""
         self._oldest: dict[str, JsonObject] = {}
         self._failed: set[str] = set()
-        # The live object with only its own changes reverted. It is set on reaching an earlier
-        # object of the same name.
+        # If an object was deleted and recreated under one name: the live object with only the
+        # changes since its recreation reverted.
         self.reverted_live: Json | None = None
         self.live_conflicts: list[str] = []
 
@@ -158,17 +161,18 @@ class _UndoSimulation:
             for field in _list_unreverted_fields(change) if self.state else ():
                 name = format_field_path(field)
                 self._oldest[name] = field
-                # Once somebody else has written a field, older changes of it no longer apply.
-                if is_replaced_by_renamed_item(
+                # Once somebody else has written a field, the undo no longer reverts older changes
+                # to that field.
+                if is_item_renamed_and_not_revertible(
                     self.state, field, _list_unreverted_fields(change), self._failed
                 ):
                     self._failed.add(name)
                 elif name not in self._failed and revert_field(self.state, field):
                     taken += 1
-                elif change.proven or not has_old_value(self.state, field):
+                elif change.proven or not has_value_from_before_change(self.state, field):
                     self._failed.add(name)
-        # Skip this deletion if somebody else recreated the object afterwards, since their version
-        # is newer.
+        # Do not undo this deletion if somebody else recreated the object afterwards, since their
+        # version is newer.
         elif not (self.was_deleted and self.state):
             if self.reverted_live is None:
                 self.reverted_live, self.live_conflicts = self.state, self.list_conflicting_fields()
@@ -185,13 +189,14 @@ class _UndoSimulation:
         return sorted(
             name
             for name in self._failed
-            if not has_old_value(self.state, self._oldest[name]) and not name.endswith(_BOOKKEEPING)
+            if not has_value_from_before_change(self.state, self._oldest[name])
+            and not name.endswith(_BOOKKEEPING)
         )
 
 
 def plan_undo_step(
     changes: Sequence[RecordedChange],
-    live: JsonObject,
+    live_object: JsonObject,
     *,
     created: bool = False,
     replace: bool = False,
@@ -201,7 +206,7 @@ def plan_undo_step(
     With `created`, also delete an object that they created. With `replace`, also replace an object
     that somebody else has created under its name.
     """
-    place, rewind = changes[-1].entry.place, _UndoSimulation(live)
+    place, rewind = changes[-1].entry.place, _UndoSimulation(live_object)
     made = [each for each in changes if not each.is_fully_undone]
     for change in reversed(made):
         rewind.revert_change(change)
@@ -216,26 +221,26 @@ def plan_undo_step(
     )
     action, note = UndoAction.NOTHING, ""
     if rewind.was_deleted:
-        action, note = _plan_deletion_undo(place, rewind, live, replace=replace)
+        action, note = _plan_deletion_undo(place, rewind, live_object, replace=replace)
         if action is UndoAction.DIFFERS:
             left = f"a newer object has its name and differs in {note}. To save and replace it, add --replace"
         if (
             action is not UndoAction.REPLACE
             and rewind.reverted_live
-            and rewind.reverted_live != live
+            and rewind.reverted_live != live_object
         ):
             wanted = rewind.reverted_live
-            action, note = _plan_update_undo(place, wanted, live)
+            action, note = _plan_update_undo(place, wanted, live_object)
     elif rewind.is_new:
         action, note = _plan_creation_undo(place, rewind, created=created)
         left, fields = note if created and action is UndoAction.STAYS else "", []
-    elif not live:
+    elif not live_object:
         if made and made[0].entry.operation == UPDATE and made[-1].entry.operation != DELETE:
             left = (
                 "somebody has deleted it since. Recreate it from your own manifests if you need it"
             )
     elif wanted:
-        action, note = _plan_update_undo(place, wanted, live)
+        action, note = _plan_update_undo(place, wanted, live_object)
         left = "; ".join(filter(None, (left, rewind.lost)))
         if rewind.lost and action is UndoAction.NOTHING:
             action = UndoAction.CANNOT
@@ -243,38 +248,48 @@ def plan_undo_step(
         left = note or left
     elif action is UndoAction.NOTHING and any(
         get_string(each, "manager") == UNDO_FIELD_MANAGER
-        for each in get_list(live, "metadata", "managedFields")
+        for each in get_list(live_object, "metadata", "managedFields")
     ):
         action = UndoAction.FINISH
     elif action is UndoAction.NOTHING and left:
         action = UndoAction.STAYS
     note = left if note in left else "; ".join(filter(None, (note, left)))
-    return UndoStep(action, place, made, wanted, live, note, left, fields, not rewind.is_untouched)
+    return UndoStep(
+        action, place, made, wanted, live_object, note, left, fields, not rewind.is_untouched
+    )
 
 
 def _plan_update_undo(
-    place: ObjectLocation, wanted: JsonObject, live: JsonObject
+    object_location: ObjectLocation, desired_object: JsonObject, live_object: JsonObject
 ) -> tuple[UndoAction, str]:
-    paths = [each["path"] for each in diff_fields(wanted, live, secret=True)]
+    paths = [
+        each["path"] for each in diff_fields(desired_object, live_object, omit_new_values=True)
+    ]
     if all(path[-1] in (*_BOOKKEEPING, "kubectl.kubernetes.io/restartedAt") for path in paths):
         return UndoAction.NOTHING, ""  # reverting a rollout restart would restart the pods again
-    fields = _describe_differences(wanted, live)
-    if _could_revert_delete_data(wanted, live):
+    fields = _describe_differences(desired_object, live_object)
+    if _could_revert_delete_data(desired_object, live_object):
         return UndoAction.CANNOT, f"Kubernetes could delete data if this were reverted: {fields}"
-    if live.get("immutable") is True and any(path[0] != "metadata" for path in paths):
+    if live_object.get("immutable") is True and any(path[0] != "metadata" for path in paths):
         return UndoAction.CANNOT, "it is immutable"
-    if place.qualified_resource == CLAIMS and any(path[-1] == "storage" for path in paths):
+    if object_location.qualified_resource == CLAIMS and any(
+        path[-1] == "storage" for path in paths
+    ):
         return UndoAction.CANNOT, "a volume cannot shrink"
-    if get_string(live, "spec", "type") == "LoadBalancer" != get_string(wanted, "spec", "type"):
+    if (
+        get_string(live_object, "spec", "type")
+        == "LoadBalancer"
+        != get_string(desired_object, "spec", "type")
+    ):
         fields += "; this releases the address of its load balancer"
     return UndoAction.REVERT, fields
 
 
-def _could_revert_delete_data(wanted: JsonObject, live: JsonObject) -> bool:
+def _could_revert_delete_data(desired_object: JsonObject, live_object: JsonObject) -> bool:
     """Whether restoring the old fields would make a controller delete PVCs, a disk, or the object
     itself.
     """
-    was, now = get_mapping(wanted, "spec"), get_mapping(live, "spec")
+    was, now = get_mapping(desired_object, "spec"), get_mapping(live_object, "spec")
     shrinks = get_string(
         was, "persistentVolumeClaimRetentionPolicy", "whenScaled"
     ) == "Delete" and was.get("replicas", 1) < now.get("replicas", 1)
@@ -285,15 +300,15 @@ def _could_revert_delete_data(wanted: JsonObject, live: JsonObject) -> bool:
     )
     owners = [
         {get_string(owner, "uid") for owner in get_list(each, "metadata", "ownerReferences")}
-        for each in (wanted, live)
+        for each in (desired_object, live_object)
     ]
     return shrinks or frees or not owners[0] <= owners[1]
 
 
 def _plan_creation_undo(
-    place: ObjectLocation, simulation: _UndoSimulation, *, created: bool
+    object_location: ObjectLocation, simulation: _UndoSimulation, *, created: bool
 ) -> tuple[UndoAction, str]:
-    if place.qualified_resource in DATA_HOLDING_KINDS:
+    if object_location.qualified_resource in DATA_HOLDING_KINDS:
         return (
             UndoAction.STAYS,
             "it is new, but may contain other people's data. Delete it yourself if you are sure",
@@ -311,23 +326,30 @@ def _plan_creation_undo(
 
 
 def _plan_deletion_undo(
-    place: ObjectLocation, simulation: _UndoSimulation, live: JsonObject, *, replace: bool
+    object_location: ObjectLocation,
+    simulation: _UndoSimulation,
+    live_object: JsonObject,
+    *,
+    replace: bool,
 ) -> tuple[UndoAction, str]:
-    if would_start_run(place):
+    if would_creation_start_backup_or_job(object_location):
         return (
             (UndoAction.NOTHING, "")
-            if live
+            if live_object
             else (UndoAction.STAYS, "not recreated, because it would run a second time")
         )
     if not simulation.state:
-        return UndoAction.STAYS if live else UndoAction.CANNOT, simulation.lost
-    if not live or get_string(live, "metadata", "deletionTimestamp"):
+        return UndoAction.STAYS if live_object else UndoAction.CANNOT, simulation.lost
+    if not live_object or get_string(live_object, "metadata", "deletionTimestamp"):
         return UndoAction.RESTORE, {
             "jobs.batch": "restored as suspended, so that it does not run again",
             DEFINITIONS: "without its custom resources",
-        }.get(place.qualified_resource, simulation.lost)
-    old, new = (_normalize_for_comparison(place, each) for each in (simulation.state, live))
-    for member in ("labels", "annotations"):  # ignore added keys, since controllers add their own
+        }.get(object_location.qualified_resource, simulation.lost)
+    old, new = (
+        _normalize_for_comparison(object_location, each) for each in (simulation.state, live_object)
+    )
+    # ignore added labels and annotations, since controllers add their own
+    for member in ("labels", "annotations"):
         for key in {*get_mapping(new, "metadata", member)} - {
             *get_mapping(old, "metadata", member)
         }:
@@ -335,47 +357,53 @@ def _plan_deletion_undo(
     fields = _describe_differences(old, new)
     # A controller can regenerate the objects that it owns, but not a password or a volume.
     is_derived = (
-        place.qualified_resource not in ("secrets", CLAIMS)
+        object_location.qualified_resource not in ("secrets", CLAIMS)
         and not simulation.is_new
         and all(
             any(owner.get("controller") for owner in get_list(each, "metadata", "ownerReferences"))
-            for each in (simulation.state, live)
+            for each in (simulation.state, live_object)
         )
     )
-    is_unbound = place.qualified_resource == CLAIMS and not get_string(old, "spec", "volumeName")
+    is_unbound = object_location.qualified_resource == CLAIMS and not get_string(
+        old, "spec", "volumeName"
+    )
     if (
         not fields
-        or place.qualified_resource == "namespaces"
+        or object_location.qualified_resource == "namespaces"
         or is_unbound
         or (is_derived and not replace)
     ):
         return UndoAction.NOTHING, ""
     # Kubernetes recreates the ServiceAccount `default` at once, without what people had added to
     # it.
-    is_bare = (place.qualified_resource, place.name) == ("serviceaccounts", "default") and not (
-        strip_metadata_and_status(live) or get_mapping(live, "metadata", "annotations")
+    is_bare = (object_location.qualified_resource, object_location.name) == (
+        "serviceaccounts",
+        "default",
+    ) and not (
+        strip_metadata_and_status(live_object)
+        or get_mapping(live_object, "metadata", "annotations")
     )
-    is_agents = simulation.is_untouched and place.qualified_resource not in (
+    is_agents = simulation.is_untouched and object_location.qualified_resource not in (
         *DATA_HOLDING_KINDS,
         "jobs.batch",
     )
-    can_back_up = replace and bool(place.namespace)
+    can_back_up = replace and bool(object_location.namespace)
     return (
         UndoAction.REPLACE if can_back_up or is_bare or is_agents else UndoAction.DIFFERS,
         fields,
     )
 
 
-def _normalize_for_comparison(place: ObjectLocation, document: JsonObject) -> Json:
+def _normalize_for_comparison(object_location: ObjectLocation, document: JsonObject) -> Json:
     """The object without the fields that always differ after it is recreated."""
-    if place.qualified_resource == CLAIMS:
+    if object_location.qualified_resource == CLAIMS:
         return {"spec": {"volumeName": get_string(document, "spec", "volumeName")}}
-    made = build_restore_manifest(place, document)
-    if place.qualified_resource == "jobs.batch":
+    made = build_restore_manifest(object_location, document)
+    if object_location.qualified_resource == "jobs.batch":
         return strip_metadata_and_status(made)
     for part in (
         (made.get("spec", {}), *get_list(made, "spec", "ports"))
-        if place.qualified_resource == "services"
+        if object_location.qualified_resource == "services"
         else ()
     ):
         for member in _ASSIGNED_SERVICE_FIELDS:
@@ -383,18 +411,24 @@ def _normalize_for_comparison(place: ObjectLocation, document: JsonObject) -> Js
     return made
 
 
-def has_all_wanted_fields(place: ObjectLocation, wanted: JsonObject, live: JsonObject) -> bool:
+def has_all_wanted_fields(
+    object_location: ObjectLocation, desired_object: JsonObject, live_object: JsonObject
+) -> bool:
     """Whether the live object differs at most by additions, such as defaults."""
     fields = diff_fields(
-        *(_normalize_for_comparison(place, each) for each in (wanted, live)), secret=True
+        *(
+            _normalize_for_comparison(object_location, each)
+            for each in (desired_object, live_object)
+        ),
+        omit_new_values=True,
     )
     return not any("old" in each for each in fields)
 
 
-def _describe_differences(wanted: JsonObject, live: JsonObject) -> str:
+def _describe_differences(desired_object: JsonObject, live_object: JsonObject) -> str:
     fields = [
         format_field_path(each)
-        for each in diff_fields(wanted, live, secret=True)
+        for each in diff_fields(desired_object, live_object, omit_new_values=True)
         if each["path"][-1] != LAST_APPLIED_ANNOTATION
     ]
     return format_truncated_list(fields, _MAX_LISTED_FIELDS) if fields else ""
@@ -419,7 +453,9 @@ def plan_undo(
         found = live[place]
         made = [
             each
-            for each in (some if found is None else select_stored_changes(some, found))
+            for each in (
+                some if found is None else select_changes_persisted_by_api_server(some, found)
+            )
             if each.selected
         ]
         if made and found is not None:
@@ -431,7 +467,7 @@ def plan_undo(
     return steps
 
 
-def describe_undoability(
+def describe_which_changes_can_be_undone(
     step: UndoStep, changes: Sequence[RecordedChange]
 ) -> Iterator[tuple[RecordedChange, str]]:
     """Yield each stored change of a step, with a phrase that says whether it can be undone together
@@ -441,7 +477,7 @@ def describe_undoability(
         yield from ((each, f"no: {_UNREADABLE}") for each in changes)
         return
     rewind = _UndoSimulation(step.live)
-    for change in reversed(select_stored_changes(changes, step.live)):
+    for change in reversed(select_changes_persisted_by_api_server(changes, step.live)):
         if not change.selected:
             continue
         if change.is_fully_undone:

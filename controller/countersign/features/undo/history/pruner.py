@@ -22,9 +22,9 @@ from countersign.features.undo.history.entry import (
     LABEL_NAMESPACE,
     REACH,
     HistoryEntry,
-    parse_entry,
+    parse_history_entry,
 )
-from countersign.features.undo.history.eviction import SIGNED, select_evictions
+from countersign.features.undo.history.eviction import SIGNED, select_history_entries_to_evict
 from countersign.features.undo.volumes.store import RetentionStore, run_in_batches
 from countersign.kube.api import METADATA_ONLY, Api, Clock, NotFoundError
 from countersign.kube.document import (
@@ -39,11 +39,14 @@ from countersign.kube.document import (
 from countersign.kube.times import render_time
 
 _PRUNE_INTERVAL: Final = timedelta(seconds=4)
-# for every so many entries, the pause between passes grows by _PRUNE_INTERVAL
+# The pause between prunes grows by one _PRUNE_INTERVAL for each multiple of this many history
+# entries.
 _ENTRIES_PER_INTERVAL: Final = 10_000
-# after this many entries, the other reconcilers get their turn
+# After deleting this many history entries, stop so that the other reconcilers can run.
 _MAX_DELETIONS_PER_PASS: Final = 300
-_MAX_AGENTS_IN_REACH: Final = 1000  # the most agents that the ConfigMap REACH lists for one pool
+# The maximum number of agents for which the time of the newest evicted history entry is stored, per
+# category of entries.
+_MAX_AGENTS_IN_REACH: Final = 1000
 
 
 class HistoryPruneReconciler:
@@ -75,7 +78,7 @@ class HistoryPruneReconciler:
         self._due: datetime | None = None
 
     def handle_config_map_event(self, event: str, document: JsonObject) -> None:
-        entry = None if event == "DELETED" else parse_entry(document)
+        entry = None if event == "DELETED" else parse_history_entry(document)
         if entry is None:
             self._drop_cached_entry(get_name(document))
             return
@@ -88,31 +91,33 @@ class HistoryPruneReconciler:
         if entry and self._deleted.get(entry.uid) == entry.at:
             del self._deleted[entry.uid]
 
-    async def fetch_namespace_entries(self, namespace: str) -> list[HistoryEntry]:
+    async def fetch_namespace_history_entries(self, namespace: str) -> list[HistoryEntry]:
         """List a namespace's history entries with a live read, since the watch may lag. Raises
         ApiError.
         """
         query = {"labelSelector": f"{LABEL_NAMESPACE}={namespace}"}
         found = await self._api.get(self.path, query=query, accept=METADATA_ONLY)
-        return [entry for each in get_list(found, "items") if (entry := parse_entry(each))]
+        return [entry for each in get_list(found, "items") if (entry := parse_history_entry(each))]
 
     def get_deletion_time(self, uid: str) -> datetime | None:
         """When the deletion of this object was last recorded."""
         return self._deleted.get(uid)
 
-    async def erase_target_history(self, record: RetentionRecord) -> None:
+    async def erase_history_of_deleted_object(self, deletion_record: RetentionRecord) -> None:
         """Delete all history entries of a discarded target, including its earlier changes.
 
         Raises CountersignError.
         """
-        if signed := parse_deletion_scope(record.details, unused=record.unused):
+        if signed := parse_deletion_scope(
+            deletion_record.details, is_approval_unused=deletion_record.unused
+        ):
             self._watches.check([self.path])
             await run_in_batches(
-                [each for each in self._entries.values() if signed.involves_target(each)],
+                [each for each in self._entries.values() if signed.involves_deleted_object(each)],
                 self._delete_entry,
             )
 
-    async def reconcile(self, _snapshot: Snapshot) -> datetime | None:
+    async def reconcile(self, _cluster_state: Snapshot) -> datetime | None:
         """Delete expired entries, and evict others if the store is too large. Raises
         CountersignError.
         """
@@ -120,28 +125,29 @@ class HistoryPruneReconciler:
         now = self._clock.now()
         if self._due and now < self._due:
             return None
-        entries = self._pair_entries_with_records()
+        entries = self._pair_entries_with_deletion_records()
         over = [entry for entry, record in entries if not record and entry.until <= now]
         pushed = list(
-            select_evictions(
+            select_history_entries_to_evict(
                 ((entry, record) for entry, record in entries if record or entry.until > now),
                 self._size,
             )
         )
         if pushed:
-            await self._record_eviction_times(pushed)
+            await self._record_newest_evicted_entry_times(pushed)
         await run_in_batches(
-            [*pushed, *((entry, "") for entry in over)][:_MAX_DELETIONS_PER_PASS], self._evict_entry
+            [*pushed, *((entry, "") for entry in over)][:_MAX_DELETIONS_PER_PASS],
+            self._evict_history_entry,
         )
         if len(pushed) + len(over) > _MAX_DELETIONS_PER_PASS:
             return now
         self._due = now + _PRUNE_INTERVAL * (1 + len(entries) // _ENTRIES_PER_INTERVAL)
         return None
 
-    def _pair_entries_with_records(self) -> list[tuple[HistoryEntry, str]]:
+    def _pair_entries_with_deletion_records(self) -> list[tuple[HistoryEntry, str]]:
         by_uid: defaultdict[str, list[tuple[str, ApprovedDeletionScope]]] = defaultdict(list)
         for name, record in self._objects.records.items():
-            if signed := parse_deletion_scope(record.details, unused=record.unused):
+            if signed := parse_deletion_scope(record.details, is_approval_unused=record.unused):
                 for uid in signed.uids:
                     by_uid[uid].append((name, signed))
 
@@ -151,15 +157,15 @@ class HistoryPruneReconciler:
                 for uid in (entry.uid, entry.namespace_uid, *entry.owners)
                 for each in by_uid.get(uid, ())
             )
-            return next((name for name, signed in near if signed.includes_entry(entry)), "")
+            return next((name for name, signed in near if signed.includes_history_entry(entry)), "")
 
         return [(entry, find_deletion_record(entry)) for entry in self._entries.values()]
 
-    async def _evict_entry(self, eviction: tuple[HistoryEntry, str]) -> None:
+    async def _evict_history_entry(self, entry_and_pool: tuple[HistoryEntry, str]) -> None:
         """Evict one entry. An entry of an approved deletion only loses its body, so that `undo` can
         report what is missing.
         """
-        entry, pool = eviction
+        entry, pool = entry_and_pool
         if pool != SIGNED or entry.lost:
             await self._delete_entry(entry)
             return
@@ -184,7 +190,9 @@ class HistoryPruneReconciler:
             await self._api.delete(f"{self.path}/{entry.name}")
         self._drop_cached_entry(entry.name)
 
-    async def _record_eviction_times(self, evictions: Sequence[tuple[HistoryEntry, str]]) -> None:
+    async def _record_newest_evicted_entry_times(
+        self, evictions: Sequence[tuple[HistoryEntry, str]]
+    ) -> None:
         try:
             found = await self._api.get(f"{self.path}/{REACH}")
         except NotFoundError:

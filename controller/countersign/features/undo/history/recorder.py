@@ -15,12 +15,16 @@ from prometheus_client import CollectorRegistry
 
 from countersign.agent_rules import deployer_suspensions
 from countersign.agent_rules.table import UNRECORDED_SECRET_RULE
-from countersign.api.history import build_creation_entry_name, get_history_namespace
+from countersign.api.history import build_history_name_for_creation, get_history_namespace
 from countersign.api.names import API_VERSION
 from countersign.api.outcomes import Outcome
 from countersign.api.protected_kinds import NAMESPACES
 from countersign.api.retention import HISTORY_WRITABLE, NEVER_PROMISED
-from countersign.api.status import read_conditions, read_progress, read_retention
+from countersign.api.status import (
+    read_change_request_progress,
+    read_conditions,
+    read_retention_from_status,
+)
 from countersign.api.types import ChangeRequest, ProtectedEnvironment
 from countersign.cache.views import CachedState
 from countersign.decision.identify import BUILTIN_CONTROLLERS, Agent
@@ -28,7 +32,7 @@ from countersign.decision.request import Operation, Request
 from countersign.decision.response import AdmissionAnswer, Reason
 from countersign.decision.snapshot import Snapshot
 from countersign.decision.undo_window import has_cascading_deletions
-from countersign.features.undo.history.bodies import build_entry_body
+from countersign.features.undo.history.bodies import build_history_entry_body
 from countersign.features.undo.history.entry import (
     LABEL_ASIDE,
     MAX_BODY_BYTES,
@@ -37,13 +41,16 @@ from countersign.features.undo.history.entry import (
     compress_body,
 )
 from countersign.features.undo.history.entry_writer import HistoryEntryWriter, HistoryWriteFailure
-from countersign.features.undo.history.kinds import is_ephemeral, needs_secret_storage
+from countersign.features.undo.history.kinds import (
+    is_ephemeral_object,
+    must_store_history_in_secret,
+)
 from countersign.features.undo.history.storage import (
     HELM_LABELS,
     generate_entry_name,
     probe_history_store,
 )
-from countersign.features.undo.history.webhook_configuration import build_history_path
+from countersign.features.undo.history.webhook_configuration import build_history_webhook_url_path
 from countersign.http.admission_review import (
     InvalidReviewError,
     decode_admission_review,
@@ -69,8 +76,8 @@ _READY_OUTCOMES: Final = (Outcome.APPROVED, Outcome.EXECUTED)
 # The limit on history writes that continue after the admission response. Beyond that, updates
 # wait for their write, which bounds memory use.
 _MAX_BACKGROUND_WRITES: Final = 16
-# The retention period if no environment sets one. The retention record of an approved deletion may
-# extend it.
+# How long history entries are stored if no ProtectedEnvironment sets a period. An approved deletion
+# may extend this time.
 _FALLBACK_RETENTION: Final = timedelta(days=1)
 
 
@@ -79,7 +86,7 @@ class HistoryRecorder:
 
     `follow_up_denial` returns the follow-up denial for an agent that was denied before.
 
-    `is_denied_or_approved` says whether the deciding webhook will deny a request, or record it
+    `will_be_denied_or_use_approval` says whether the deciding webhook will deny a request, or record it
     itself when it allows it (decision_overlap.py).
     """
 
@@ -106,7 +113,7 @@ class HistoryRecorder:
         self._background_writes: set[asyncio.Task[HistoryWriteFailure | None]] = set()
         self._writer = HistoryEntryWriter(api, registry, store=self._store)
 
-    async def handle_review(self, body: bytes) -> HttpReply:
+    async def handle_admission_review(self, body: bytes) -> HttpReply:
         """Record the change and answer the review.
 
         If this raises InvalidReviewError, the API server allows ordinary work anyway, and controllers
@@ -114,8 +121,9 @@ class HistoryRecorder:
         """
         request = decode_admission_review(body)
         try:
-            # Reviewers can approve this request through its own agent rule, so it must not get a
-            # follow-up denial.
+            # A write to a Secret that the history does not record has its own approval rule.
+            # Reviewers can approve it, so do not deny it as a workaround for a pending change
+            # request.
             has_own_rule = (
                 not self._records_secret_contents
                 and UNRECORDED_SECRET_RULE.matches_request(request)
@@ -125,7 +133,9 @@ class HistoryRecorder:
             # an Eviction does not contain the pod, so there is nothing to record
             is_eviction = request.subresource == "eviction"
             lost = (
-                "" if request.dry_run or is_eviction else await self._record_unless_decided(request)
+                ""
+                if request.dry_run or is_eviction
+                else await self._record_unless_other_webhook_will(request)
             )
         except CannotDecideError as error:
             raise InvalidReviewError(
@@ -146,26 +156,27 @@ class HistoryRecorder:
         unknown.
         """
         try:
-            return build_history_path(self._state.snapshot(), self._own_namespaces[0])
+            return build_history_webhook_url_path(self._state.snapshot(), self._own_namespaces[0])
         except CannotDecideError:
             return ""
 
-    async def _record_unless_decided(self, request: Request) -> str:
+    async def _record_unless_other_webhook_will(self, request: Request) -> str:
         """Record the change unless the deciding webhook handles it. Return why it was not recorded
         if the requester should be warned, or "".
         """
-        if _gains_owner(request) or request.operation is Operation.DELETE:
+        if _gains_owner_reference(request) or request.operation is Operation.DELETE:
             return (
                 ""
                 if await self._is_decided(request)
-                else await self._record_with_implied_deletion(request)
+                else await self._record_change_and_possible_gc_deletion(request)
             )
-        return await self._record_change(request, unless=self._is_decided)
+        return await self._record_change(request, should_skip=self._is_decided)
 
-    async def _record_with_implied_deletion(self, request: Request) -> str:
-        if _gains_owner(request):
-            # With a new owner, the garbage collector may delete the object without the history
-            # seeing it. So record a deletion now, which only counts once the object is gone.
+    async def _record_change_and_possible_gc_deletion(self, request: Request) -> str:
+        if _gains_owner_reference(request):
+            # An object with a new ownerReference may be garbage-collected without the history
+            # webhook being called. So record its deletion now; that history entry only counts once
+            # the object is gone.
             await self._record_change(replace(request, operation=Operation.DELETE, object=None))
         return await self._record_change(request)
 
@@ -179,26 +190,26 @@ class HistoryRecorder:
             and request.subresource in ("", "scale")
         ):
             with suppress(CannotDecideError):
-                await self._record_with_implied_deletion(request)
+                await self._record_change_and_possible_gc_deletion(request)
 
-    async def wait_for_history_coverage(
-        self, request: Request, approved: ChangeRequest | None, seconds: float
+    async def wait_until_deletion_can_be_recorded(
+        self, request: Request, approved_request: ChangeRequest | None, max_seconds: float
     ) -> bool:
-        """Wait up to `seconds` until `record_approved_deletion` would succeed. Return False if no
+        """Wait up to `max_seconds` until `record_approved_deletion` would succeed. Return False if no
         wait was needed.
         """
-        if not _is_real_approved_deletion(approved, request) or await self._check_cascade_covered(
-            request, approved
-        ):
+        if not _is_approved_non_dry_run_deletion(
+            approved_request, request
+        ) or await self._check_cascade_will_be_recorded(request, approved_request):
             return False
         with suppress(TimeoutError):
-            async with asyncio.timeout(seconds):
-                while not await self._check_cascade_covered(request, approved):  # noqa: ASYNC110  # polling is needed, since the operator writes the status from another process
+            async with asyncio.timeout(max_seconds):
+                while not await self._check_cascade_will_be_recorded(request, approved_request):  # noqa: ASYNC110  # polling is needed, since the operator writes the status from another process
                     await asyncio.sleep(_POLL_INTERVAL)
         return True
 
     async def record_approved_deletion(
-        self, request: Request, approved: ChangeRequest | None
+        self, request: Request, approved_request: ChangeRequest | None
     ) -> bool:
         """Record a deletion that /validate is about to allow.
 
@@ -206,14 +217,14 @@ class HistoryRecorder:
         webhook. Raises StoreUnwritableError if reviewers were promised a history that cannot be
         written now.
         """
-        if not _is_real_approved_deletion(approved, request):
+        if not _is_approved_non_dry_run_deletion(approved_request, request):
             return True
-        status = await self._fetch_request_status(approved)
-        if not _is_cascade_covered(request, status):
+        status = await self._fetch_change_request_status(approved_request)
+        if not _will_cascade_be_recorded(request, status):
             return False
-        is_promised = _was_restore_promised(status)
-        # The cascade may include Secrets, so test that those can be written too, although the
-        # target's own entry is only a ConfigMap.
+        is_promised = _were_reviewers_told_undo_is_possible(status)
+        # The cascading deletion may include Secrets, so test that the history can store Secrets
+        # too, although the deleted object itself is recorded in a ConfigMap.
         if (
             is_promised
             and has_cascading_deletions(request.kind)
@@ -224,28 +235,30 @@ class HistoryRecorder:
             )
         ):
             raise StoreUnwritableError(fault)
-        await self._record_change(request, is_approved=True, promised=is_promised)
+        await self._record_change(request, is_approved=True, reviewers_expect_restore=is_promised)
         return True
 
-    async def _check_cascade_covered(self, request: Request, approved: ChangeRequest) -> bool:
-        return not has_cascading_deletions(request.kind) or _is_cascade_covered(
-            request, await self._fetch_request_status(approved)
+    async def _check_cascade_will_be_recorded(
+        self, request: Request, approved_request: ChangeRequest
+    ) -> bool:
+        return not has_cascading_deletions(request.kind) or _will_cascade_be_recorded(
+            request, await self._fetch_change_request_status(approved_request)
         )
 
-    async def _fetch_request_status(self, approved: ChangeRequest) -> JsonObject:
-        path = f"/apis/{API_VERSION}/changerequests/{approved.meta.name}"
+    async def _fetch_change_request_status(self, approved_request: ChangeRequest) -> JsonObject:
+        path = f"/apis/{API_VERSION}/changerequests/{approved_request.meta.name}"
         try:
             return get_mapping(await self._api.get(path, timeout=_API_TIMEOUT), "status")
         except ApiError:
             return {}
 
-    async def _is_in_terminating_namespace(self, request: Request, snapshot: Snapshot) -> bool:
+    async def _is_in_terminating_namespace(self, request: Request, cluster_state: Snapshot) -> bool:
         """Whether this is a deletion in a namespace that is being deleted."""
-        namespace = snapshot.namespaces.get(request.namespace)
+        namespace = cluster_state.namespaces.get(request.namespace)
         if request.operation is not Operation.DELETE or not namespace or request.kind == NAMESPACES:
             return False
         if namespace.meta.deleting or isinstance(
-            snapshot.directory.identify_user(request.user), Agent
+            cluster_state.directory.identify_user(request.user), Agent
         ):
             return namespace.meta.deleting
         # Read the namespace live, since a controller such as Flux may react faster than the watch
@@ -263,13 +276,13 @@ class HistoryRecorder:
         request: Request,
         *,
         is_approved: bool = False,
-        promised: bool = False,
-        unless: Callable[[Request], Awaitable[bool]] | None = None,
+        reviewers_expect_restore: bool = False,
+        should_skip: Callable[[Request], Awaitable[bool]] | None = None,
     ) -> str:
         """Write the history entry. Return why the change was not recorded if the requester should
         be warned, or "". Raises CannotDecideError.
 
-        `unless` is called just before the write, so that an update does not have to wait for it.
+        `should_skip` is called just before the write, so that an update does not have to wait for it.
         """
         snapshot, subject = self._state.snapshot(), request.old_object or request.object or {}
         within = (
@@ -280,20 +293,20 @@ class HistoryRecorder:
         )
         if (
             place.effective_namespace in self._own_namespaces
-            or is_ephemeral(place, subject)
+            or is_ephemeral_object(place, subject)
             or get_string(subject, "metadata", "deletionTimestamp")
         ):
             return ""
         is_controller = request.user.username in BUILTIN_CONTROLLERS
         is_aside = LABEL_ASIDE in get_string_map(request.object or subject, "metadata", "labels")
-        environments = _find_covering_environments(place, snapshot)
+        environments = _find_environments_protecting_object(place, snapshot)
         span = max((each.keep_deleted for each in environments), default=timedelta())
         is_terminating = not is_controller and await self._is_in_terminating_namespace(
             request, snapshot
         )
         if not (span or is_approved or is_controller or is_aside):
             return ""
-        body = build_entry_body(
+        body = build_history_entry_body(
             request.operation.value,
             place,
             request.old_object or {},
@@ -318,9 +331,10 @@ class HistoryRecorder:
             else ""
         )
         entry = HistoryEntry(
-            name=build_creation_entry_name(created, who.username)
+            name=build_history_name_for_creation(created, who.username)
             if created
-            else deployer_suspensions.build_suspension_entry_name(request) or generate_entry_name(),
+            else deployer_suspensions.build_sync_suspension_history_name(request)
+            or generate_entry_name(),
             at=now,
             until=now + (span or _FALLBACK_RETENTION),
             operation=request.operation.value,
@@ -332,22 +346,23 @@ class HistoryRecorder:
             namespace_uid=namespace.meta.uid if namespace else "",
             owners=_list_owner_uids(subject),
             size=len(packed),
-            sealed=bool(packed) and needs_secret_storage(place),
+            sealed=bool(packed) and must_store_history_in_secret(place),
             lost=lost,
             terminating=is_terminating,
         )
         is_helms = HELM_LABELS.items() <= get_string_map(subject, "metadata", "labels").items()
 
-        async def write_unless_skipped() -> HistoryWriteFailure | None:
-            if unless and await unless(request):
+        async def write_history_entry_unless_skipped() -> HistoryWriteFailure | None:
+            if should_skip and await should_skip(request):
                 return None
             names = ",".join(each.meta.name for each in environments)
-            return await self._writer.write_entry(
+            return await self._writer.write_history_entry(
                 entry, packed, names, HELM_LABELS if is_helms else {}
             )
 
-        # Use a task, so that the entry is written even if the API server stops waiting.
-        writing = asyncio.create_task(write_unless_skipped())
+        # Use a task, so that the history entry is written even if the API server stops waiting for
+        # the webhook.
+        writing = asyncio.create_task(write_history_entry_unless_skipped())
         self._background_writes.add(writing)
         writing.add_done_callback(self._background_writes.discard)
         waits = (
@@ -356,9 +371,12 @@ class HistoryRecorder:
             or len(self._background_writes) > _MAX_BACKGROUND_WRITES
         )
         if waits and (failure := await asyncio.shield(writing)):
-            # Failing makes the controller retry. After an hour, the operator ends that by changing
-            # the webhook entry's failurePolicy.
-            if promised or ((is_controller or is_terminating) and not failure.is_permanent):
+            # Fail the deletion, so that the controller retries it until the history can be written.
+            # After an hour, the operator unblocks the deletion by changing the webhook's
+            # failurePolicy.
+            if reviewers_expect_restore or (
+                (is_controller or is_terminating) and not failure.is_permanent
+            ):
                 raise StoreUnwritableError(str(failure))
             lost = "the history could not be written"
         if lost and is_aside:
@@ -370,33 +388,39 @@ class HistoryRecorder:
         await asyncio.gather(*self._background_writes)
 
 
-def _is_cascade_covered(request: Request, status: JsonObject) -> bool:
+def _will_cascade_be_recorded(request: Request, change_request_status: JsonObject) -> bool:
     """Whether the history webhook will see the cascading deletions. The operator only sets the
     outcome `Approved` once it does.
     """
     return (
         not has_cascading_deletions(request.kind)
-        or read_progress(status).outcome in _READY_OUTCOMES
+        or read_change_request_progress(change_request_status).outcome in _READY_OUTCOMES
     )
 
 
-def _was_restore_promised(status: JsonObject) -> bool:
+def _were_reviewers_told_undo_is_possible(change_request_status: JsonObject) -> bool:
     """Whether reviewers were told that the objects can be restored. True if the status is unknown."""
-    if condition := read_conditions(status).get(HISTORY_WRITABLE):
+    if condition := read_conditions(change_request_status).get(HISTORY_WRITABLE):
         return condition.reason != NEVER_PROMISED
-    return not status or bool(read_retention(status).objects)
+    return not change_request_status or bool(
+        read_retention_from_status(change_request_status).objects
+    )
 
 
-def _gains_owner(request: Request) -> bool:
+def _gains_owner_reference(request: Request) -> bool:
     return request.operation is Operation.UPDATE and bool(
         {*_list_owner_uids(request.object)} - {*_list_owner_uids(request.old_object)}
     )
 
 
-def _is_real_approved_deletion(
-    approved: ChangeRequest | None, request: Request
+def _is_approved_non_dry_run_deletion(
+    approved_request: ChangeRequest | None, request: Request
 ) -> TypeGuard[ChangeRequest]:
-    return approved is not None and not request.dry_run and request.operation is Operation.DELETE
+    return (
+        approved_request is not None
+        and not request.dry_run
+        and request.operation is Operation.DELETE
+    )
 
 
 def _list_owner_uids(document: JsonObject | None) -> tuple[str, ...]:
@@ -405,9 +429,11 @@ def _list_owner_uids(document: JsonObject | None) -> tuple[str, ...]:
     )
 
 
-def _find_covering_environments(
-    place: ObjectLocation, snapshot: Snapshot
+def _find_environments_protecting_object(
+    object_location: ObjectLocation, cluster_state: Snapshot
 ) -> tuple[ProtectedEnvironment, ...]:
-    if namespace := snapshot.namespaces.get(place.effective_namespace):
-        return snapshot.covering.find_for_namespace(place.effective_namespace, namespace.labels)
-    return (snapshot.default_environment,) if snapshot.default_environment else ()
+    if namespace := cluster_state.namespaces.get(object_location.effective_namespace):
+        return cluster_state.covering.find_for_namespace(
+            object_location.effective_namespace, namespace.labels
+        )
+    return (cluster_state.default_environment,) if cluster_state.default_environment else ()

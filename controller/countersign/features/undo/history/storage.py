@@ -40,7 +40,7 @@ def generate_entry_name() -> str:
 
 
 def build_entry_config_map(
-    entry: HistoryEntry, packed: bytes, environments: str, labels: Mapping[str, str]
+    entry: HistoryEntry, compressed_body: bytes, environments: str, labels: Mapping[str, str]
 ) -> Json:
     metadata = entry.metadata()
     metadata["labels"] |= {**NO_BACKUP_LABELS, **({} if entry.sealed else labels)}
@@ -49,16 +49,23 @@ def build_entry_config_map(
         "apiVersion": "v1",
         "kind": "ConfigMap",
         "metadata": metadata,
-        "binaryData": {} if entry.sealed else _encode_body_data(packed),
+        "binaryData": {} if entry.sealed else _encode_body_data(compressed_body),
     }
 
 
-def build_body_secret(owner: JsonObject, packed: bytes, labels: Mapping[str, str]) -> Json:
-    """Build the Secret for a sealed body. `owner` is the entry's stored ConfigMap, so the garbage
+def build_secret_for_entry_body(
+    owner_config_map: JsonObject, compressed_body: bytes, labels: Mapping[str, str]
+) -> Json:
+    """Build the Secret for a sealed body. `owner_config_map` is the entry's stored ConfigMap, so the garbage
     collector deletes the Secret with it.
     """
-    name = owner["metadata"]["name"]
-    reference = {"apiVersion": "v1", "kind": "ConfigMap", "name": name, "uid": get_uid(owner)}
+    name = owner_config_map["metadata"]["name"]
+    reference = {
+        "apiVersion": "v1",
+        "kind": "ConfigMap",
+        "name": name,
+        "uid": get_uid(owner_config_map),
+    }
     return {
         "apiVersion": "v1",
         "kind": "Secret",
@@ -69,12 +76,12 @@ def build_body_secret(owner: JsonObject, packed: bytes, labels: Mapping[str, str
             "labels": {HEADER_KEY: name, **NO_BACKUP_LABELS, **labels},
             "ownerReferences": [reference],
         },
-        "data": _encode_body_data(packed),
+        "data": _encode_body_data(compressed_body),
     }
 
 
-def _encode_body_data(packed: bytes) -> Json:
-    return {BODY_KEY: base64.b64encode(packed).decode("ascii")} if packed else {}
+def _encode_body_data(compressed_body: bytes) -> Json:
+    return {BODY_KEY: base64.b64encode(compressed_body).decode("ascii")} if compressed_body else {}
 
 
 def is_permanent_write_error(error: ApiError) -> bool:
@@ -87,15 +94,15 @@ def is_permanent_write_error(error: ApiError) -> bool:
 
 
 async def probe_history_store(
-    api: Api, store: str, now: datetime, *, timeout: float = _TIMEOUT_SECONDS
+    api: Api, history_namespace: str, now: datetime, *, timeout: float = _TIMEOUT_SECONDS
 ) -> str:
-    """Dry-run the write of an entry to the namespace `store`. Return why it failed, or "" if it
+    """Dry-run the write of an entry to the namespace `history_namespace`. Return why it failed, or "" if it
     succeeded.
 
     A dry run goes through RBAC, quotas, admission policies and webhooks like a real write.
     """
-    root, packed = f"/api/v1/namespaces/{store}", compress_body({})
-    place = ObjectLocation("", "v1", "secrets", store, "trial")
+    root, packed = f"/api/v1/namespaces/{history_namespace}", compress_body({})
+    place = ObjectLocation("", "v1", "secrets", history_namespace, "trial")
     entry = HistoryEntry(
         generate_entry_name(), now, now, DELETE, place, size=len(packed), sealed=True
     )
@@ -106,9 +113,12 @@ async def probe_history_store(
             timeout=timeout,
         )
         await api.create(
-            f"{root}/secrets?dryRun=All", build_body_secret(owner, packed, {}), timeout=timeout
+            f"{root}/secrets?dryRun=All",
+            build_secret_for_entry_body(owner, packed, {}),
+            timeout=timeout,
         )
     except ApiError as error:
-        # Remove the random name, so that the same failure always gives the same message.
+        # Remove the test object's random name from the error, so that the same failure always gives
+        # the same message.
         return " ".join(str(error).replace(entry.name, "trial").split())[:500]
     return ""

@@ -44,9 +44,9 @@ from countersign.policies.objects import (
     ResourceRule,
     build_client_config,
     build_label_object_selector,
-    build_match_condition_entry,
+    build_named_match_condition,
     build_operation_in_cel,
-    build_validating_configuration,
+    build_validating_webhook_configuration,
 )
 from countersign.policies.shards import AgentShard
 
@@ -94,22 +94,22 @@ class ApprovedDeletionTargets:
 _NO_DELETIONS: Final = ApprovedDeletionTargets()
 
 
-def build_history_path(snapshot: Snapshot, own_namespace: str) -> str:
+def build_history_webhook_url_path(cluster_state: Snapshot, own_namespace: str) -> str:
     """The URL path of the history webhook. It contains the UID of the history's namespace.
 
     So a pod without permissions in the cluster cannot post forged changes.
     """
-    store = snapshot.namespaces.get(get_history_namespace(own_namespace))
+    store = cluster_state.namespaces.get(get_history_namespace(own_namespace))
     return f"{PATH}/{store.meta.uid}" if store else ""
 
 
-def build_history_configuration(
-    cluster_config: ClusterConfig, owner_uid: str, entries: Sequence[Json]
+def build_history_webhook_configuration(
+    cluster_config: ClusterConfig, owner_uid: str, webhooks: Sequence[Json]
 ) -> Json:
     """Build the history's webhook configuration. It has an owner of its own, so that it is deleted
     on a rollback to a chart without the history.
     """
-    made = build_validating_configuration(cluster_config, entries).body
+    made = build_validating_webhook_configuration(cluster_config, webhooks).body
     return {
         **made,
         "metadata": {
@@ -120,31 +120,31 @@ def build_history_configuration(
     }
 
 
-def build_history_entries(
+def build_history_webhooks(
     cluster_config: ClusterConfig,
-    shards: Sequence[AgentShard],
+    agent_shards: Sequence[AgentShard],
     api_groups: Collection[str],
-    approved: ApprovedDeletionTargets,
+    approved_deletions: ApprovedDeletionTargets,
     *,
     path: str,
     protects_from_people: bool,
-    overdue: ApprovedDeletionTargets = _NO_DELETIONS,
+    fail_open_deletions: ApprovedDeletionTargets = _NO_DELETIONS,
 ) -> list[Json]:
     """Build the webhook entries that send changes to the history.
 
-    The deletions in `approved` wait until they are recorded; those in `overdue` proceed if
+    The deletions in `approved_deletions` wait until they are recorded; those in `fail_open_deletions` proceed if
     recording fails.
 
     The rules list `api_groups`, since a wildcard would make the API server evaluate our conditions
     for every Lease, Event and access review.
     """
     groups = sorted({*api_groups} - UNSEEN_GROUPS)
-    # Namespaces are left out: /validate already gets each namespace deletion by an agent, and
-    # records those that it allows. So an agent that repeats a denied one costs only one call.
-    deleted = _build_rules(
+    # The history webhook skips namespace deletions: /validate already gets each one by an agent,
+    # and records those that it allows. So a repeated denied deletion costs only one webhook call.
+    deleted = _build_webhook_rules(
         [each for each in RECORDED_CORE_RESOURCES if each != "namespaces"], groups, ["DELETE"]
     )
-    plain = _build_rules(
+    plain = _build_webhook_rules(
         [each for each in RECORDED_CORE_RESOURCES if each not in _LABELLED_KINDS[""]],
         [each for each in groups if each not in _LABELLED_KINDS],
         _WRITES,
@@ -153,11 +153,11 @@ def build_history_entries(
         ResourceRule(group, resources, _WRITES).render()
         for group, resources in _LABELLED_KINDS.items()
     ]
-    scales = [_SCALES.render(), *_build_custom_scale_rules(groups)]
+    scales = [_SCALES.render(), *_build_custom_resource_scale_rules(groups)]
     entries = []
-    for index, shard in enumerate(shards):
+    for index, shard in enumerate(agent_shards):
         entries.append(
-            _build_webhook_entry(
+            _build_history_webhook(
                 cluster_config,
                 f"agents-{index}",
                 [*deleted, *plain, *scales, _EVICTIONS.render()],
@@ -165,7 +165,7 @@ def build_history_entries(
             )
         )
         entries.append(
-            _build_webhook_entry(
+            _build_history_webhook(
                 cluster_config,
                 f"labelled-{index}",
                 labelled,
@@ -173,19 +173,22 @@ def build_history_entries(
                 objectSelector=build_label_object_selector(cluster_config),
             )
         )
-    no_agent = [negate(shards[0].match_cel)] if len(shards) == 1 else []
+    no_agent = [negate(agent_shards[0].match_cel)] if len(agent_shards) == 1 else []
     if protects_from_people:
         protected_selector = _build_label_selector(
             LABEL_PROTECTED,
-            protection_levels.list_enforced_label_values(
+            protection_levels.list_label_values_for_enforce_mode(
                 (ProtectFrom.PEOPLE, ProtectFrom.EVERYONE)
             ),
         )
         entries.append(
-            _build_webhook_entry(
+            _build_history_webhook(
                 cluster_config,
                 "people",
-                [*_build_rules(RECORDED_CORE_RESOURCES, groups, [*_WRITES, "DELETE"]), *scales],
+                [
+                    *_build_webhook_rules(RECORDED_CORE_RESOURCES, groups, [*_WRITES, "DELETE"]),
+                    *scales,
+                ],
                 build_is_human_cel(),
                 *no_agent,
                 namespaceSelector=protected_selector,
@@ -203,10 +206,12 @@ def build_history_entries(
         "failurePolicy": "Ignore" if cluster_config.may_hibernate else "Fail",
     }
     entries.append(
-        _build_webhook_entry(
+        _build_history_webhook(
             cluster_config,
             "aside",
-            _build_rules(RECORDED_CORE_RESOURCES, groups, ["UPDATE", "DELETE"], "Namespaced"),
+            _build_webhook_rules(
+                RECORDED_CORE_RESOURCES, groups, ["UPDATE", "DELETE"], "Namespaced"
+            ),
             build_is_human_cel(),
             by_undo,
             **aside,
@@ -216,15 +221,19 @@ def build_history_entries(
         {**each, "clientConfig": build_client_config(cluster_config, path)}
         for each in (
             *entries,
-            *_build_approved_deletion_entries(cluster_config, groups, approved, waits=True),
-            *_build_approved_deletion_entries(cluster_config, groups, overdue, waits=False),
+            *_build_approved_deletion_webhooks(
+                cluster_config, groups, approved_deletions, fail_closed=True
+            ),
+            *_build_approved_deletion_webhooks(
+                cluster_config, groups, fail_open_deletions, fail_closed=False
+            ),
         )
     ]
 
 
-def _build_custom_scale_rules(groups: Sequence[str]) -> list[Json]:
+def _build_custom_resource_scale_rules(api_groups: Sequence[str]) -> list[Json]:
     """Rules for the `scale` subresource of custom resources, since `*` matches no subresource."""
-    custom = [each for each in groups if is_custom_resource_group(each)]
+    custom = [each for each in api_groups if is_custom_resource_group(each)]
     return (
         [{**ResourceRule("", ["*/scale"], ["UPDATE"]).render(), "apiGroups": custom}]
         if custom
@@ -232,12 +241,12 @@ def _build_custom_scale_rules(groups: Sequence[str]) -> list[Json]:
     )
 
 
-def _build_approved_deletion_entries(
+def _build_approved_deletion_webhooks(
     cluster_config: ClusterConfig,
-    groups: Sequence[str],
-    approved: ApprovedDeletionTargets,
+    api_groups: Sequence[str],
+    approved_deletions: ApprovedDeletionTargets,
     *,
-    waits: bool,
+    fail_closed: bool,
 ) -> list[Json]:
     """Build the webhook entries for the objects that approved deletions remove.
 
@@ -245,17 +254,17 @@ def _build_approved_deletion_entries(
     empties the namespace.
     """
     ours, entries = {cluster_config.namespace, get_history_namespace(cluster_config.namespace)}, []
-    suffix = "" if waits else "-overdue"
-    terms = {"failurePolicy": "Fail", "timeoutSeconds": 10} if waits else {}
+    suffix = "" if fail_closed else "-overdue"
+    terms = {"failurePolicy": "Fail", "timeoutSeconds": 10} if fail_closed else {}
     deleted, namespaces, uids = (
-        _build_rules(
+        _build_webhook_rules(
             RECORDED_CORE_RESOURCES,
-            groups,
+            api_groups,
             ["DELETE"],
-            "*" if "" in approved.owner_namespaces else "Namespaced",
+            "*" if "" in approved_deletions.owner_namespaces else "Namespaced",
         ),
-        sorted(approved.namespaces - ours),
-        quote_string_list(sorted(approved.owners)),
+        sorted(approved_deletions.namespaces - ours),
+        quote_string_list(sorted(approved_deletions.owners)),
     )
     owners = "oldObject.metadata.?ownerReferences.orValue([])"
     lasting = negate(
@@ -265,9 +274,9 @@ def _build_approved_deletion_entries(
         )
     )
     if namespaces:
-        inside = _build_rules(RECORDED_CORE_RESOURCES, groups, ["DELETE"], "Namespaced")
+        inside = _build_webhook_rules(RECORDED_CORE_RESOURCES, api_groups, ["DELETE"], "Namespaced")
         entries.append(
-            _build_webhook_entry(
+            _build_history_webhook(
                 cluster_config,
                 f"namespaces{suffix}",
                 inside,
@@ -276,7 +285,7 @@ def _build_approved_deletion_entries(
                 **terms,
             )
         )
-    if around := approved.owner_namespaces - ours:
+    if around := approved_deletions.owner_namespaces - ours:
         where = (
             _build_label_selector(_NAMESPACE_NAME_LABEL, ours, "NotIn")
             if "" in around
@@ -284,7 +293,7 @@ def _build_approved_deletion_entries(
         )
         owned = f"{owners}.exists(owner, owner.uid in {uids})"
         entries.append(
-            _build_webhook_entry(
+            _build_history_webhook(
                 cluster_config,
                 f"dependents{suffix}",
                 deleted,
@@ -298,7 +307,7 @@ def _build_approved_deletion_entries(
     return entries
 
 
-def build_discard_entry(cluster_config: ClusterConfig) -> Json:
+def build_retained_data_discard_webhook(cluster_config: ClusterConfig) -> Json:
     """Build the webhook entry for discarding retained data. Where people need approval for a
     deletion, they need the same for discarding its data (decision/coverage.py).
     """
@@ -323,7 +332,7 @@ def build_discard_entry(cluster_config: ClusterConfig) -> Json:
             [cluster_config.namespace, get_history_namespace(cluster_config.namespace)],
         ),
     )
-    return _build_webhook_entry(
+    return _build_history_webhook(
         cluster_config,
         "discard",
         rules,
@@ -336,15 +345,15 @@ def build_discard_entry(cluster_config: ClusterConfig) -> Json:
     )
 
 
-def _build_rules(
+def _build_webhook_rules(
     core_resources: Sequence[str],
-    groups: Sequence[str],
+    api_groups: Sequence[str],
     operations: Sequence[str],
     scope: str = "*",
 ) -> list[Json]:
     return [
         ResourceRule("", core_resources, operations, scope).render(),
-        {**ResourceRule("", ["*"], operations, scope).render(), "apiGroups": list(groups)},
+        {**ResourceRule("", ["*"], operations, scope).render(), "apiGroups": list(api_groups)},
     ]
 
 
@@ -352,7 +361,7 @@ def _build_label_selector(label: str, values: Collection[str], operator: str = "
     return {"matchExpressions": [{"key": label, "operator": operator, "values": sorted(values)}]}
 
 
-def _build_webhook_entry(
+def _build_history_webhook(
     cluster_config: ClusterConfig,
     name: str,
     rules: Sequence[Json],
@@ -364,14 +373,14 @@ def _build_webhook_entry(
         "clientConfig": build_client_config(cluster_config),
         "rules": list(rules),
         "failurePolicy": "Ignore",
-        "matchPolicy": "Exact",  # the rules name all versions
+        "matchPolicy": "Exact",  # Exact is enough, since the webhook's rules match all API versions
         "namespaceSelector": {},
         "objectSelector": {},
         "sideEffects": "NoneOnDryRun",
         "timeoutSeconds": 2,
         "admissionReviewVersions": ["v1"],
         "matchConditions": [
-            build_match_condition_entry(f"condition-{number}", each)
+            build_named_match_condition(f"condition-{number}", each)
             for number, each in enumerate(conditions, 1)
         ],
         **overrides,

@@ -16,10 +16,10 @@ from countersign.decision.undo_window import has_cascading_deletions
 from countersign.features.undo.history.approved_deletions import parse_deletion_scope
 from countersign.features.undo.history.webhook_configuration import (
     ApprovedDeletionTargets,
-    build_discard_entry,
-    build_history_configuration,
-    build_history_entries,
-    build_history_path,
+    build_history_webhook_configuration,
+    build_history_webhook_url_path,
+    build_history_webhooks,
+    build_retained_data_discard_webhook,
 )
 from countersign.features.undo.volumes.store import RetentionStore
 from countersign.kube.api import Api, ApiError, Clock, NotFoundError
@@ -35,15 +35,16 @@ from countersign.kube.document import (
 from countersign.kube.errors import CannotDecideError
 from countersign.kube.owner import ChartRole
 from countersign.policies.objects import ClusterConfig, get_collection_path
-from countersign.policies.shards import AgentShard, assign_to_shards
+from countersign.policies.shards import AgentShard, split_identities_into_cel_shards
 
 _ROOT: Final = get_collection_path("ValidatingWebhookConfiguration")
 # seconds until every API server has loaded a new webhook configuration
 _PROPAGATION_DELAY: Final = 2.0
 _DISCOVERY_INTERVAL: Final = timedelta(seconds=4)  # how often to look for new API groups
-# Extra time after the approval expires, for an owner's finalizers and the garbage collector.
+# How long deletions are still recorded after the approval expires, so that finalizers and the
+# garbage collector can finish.
 _GARBAGE_COLLECTION_GRACE: Final = timedelta(hours=1)
-# the longest that a deletion in progress waits for the history
+# the maximum time for which a deletion in progress is blocked because the history cannot be written
 _MAX_WAIT_FOR_HISTORY: Final = timedelta(hours=1)
 
 
@@ -75,26 +76,29 @@ class HistoryWebhookReconciler:
         self._enabled = enabled
         self._deleted_at = deleted_at
         self._written: JsonObject = {}
-        self._covered_since: dict[str, float] = {}  # by the name of the deletion record
+        # for each approved deletion, by its record's name: since when the history webhook is
+        # configured to record it
+        self._covered_since: dict[str, float] = {}
         self._fault = ""
         self._groups: tuple[datetime, list[str]] | None = None
         self._cached_shards: tuple[object, tuple[AgentShard, ...]] = (None, ())
-        watches.add_listener(_ROOT, self._handle_configuration_event)
+        watches.add_listener(_ROOT, self._handle_webhook_configuration_event)
 
-    def is_deletion_covered(self, record: str) -> bool:
+    def will_webhook_record_deletion(self, deletion_record_name: str) -> bool:
         """Whether the API servers now send the history webhook the objects that are deleted under
         this record.
 
         Raises CannotDecideError if the webhook configuration cannot be written.
         """
-        if self._enabled and self._fault and record not in self._covered_since:
+        if self._enabled and self._fault and deletion_record_name not in self._covered_since:
             raise CannotDecideError(self._fault)
         return not self._enabled or (
-            record in self._covered_since
-            and self._clock.monotonic() >= self._covered_since[record] + _PROPAGATION_DELAY
+            deletion_record_name in self._covered_since
+            and self._clock.monotonic()
+            >= self._covered_since[deletion_record_name] + _PROPAGATION_DELAY
         )
 
-    def _handle_configuration_event(self, event: str, document: JsonObject) -> None:
+    def _handle_webhook_configuration_event(self, event: str, document: JsonObject) -> None:
         if get_name(document) == NAME and (
             event == "DELETED"
             or list(get_list(document, "webhooks")) != self._written.get("webhooks")
@@ -102,7 +106,7 @@ class HistoryWebhookReconciler:
             self._written = {}
             self._wake()
 
-    async def reconcile(self, snapshot: Snapshot) -> datetime | None:
+    async def reconcile(self, cluster_state: Snapshot) -> datetime | None:
         """Update the history's webhook configuration for the current agents and approved deletions.
         Raises CountersignError.
         """
@@ -110,10 +114,10 @@ class HistoryWebhookReconciler:
         cluster_config, now = self._get_cluster_config(), self._clock.now()
         if cluster_config is None:
             return now + timedelta(seconds=0.5)
-        records, waiting, overdue = self._classify_approved_deletions(snapshot, now)
+        records, waiting, overdue = self._classify_approved_deletions(cluster_state, now)
         holds_people = any(
             each.mode is Mode.ENFORCE and each.protect_from is not ProtectFrom.AGENTS
-            for each in snapshot.environments.values()
+            for each in cluster_state.environments.values()
         )
         if (
             self._groups is None
@@ -128,32 +132,34 @@ class HistoryWebhookReconciler:
                 ],
             )
         if self._cached_shards[0] != (
-            agents := (tuple(snapshot.identities.values()), cluster_config.agents_only)
+            agents := (tuple(cluster_state.identities.values()), cluster_config.agents_only)
         ):
             self._cached_shards = (
                 agents,
-                assign_to_shards(agents[0], agents_only=cluster_config.agents_only).shards,
+                split_identities_into_cel_shards(
+                    agents[0], agents_only=cluster_config.agents_only
+                ).shards,
             )
-        if not (path := build_history_path(snapshot, cluster_config.namespace)):
+        if not (path := build_history_webhook_url_path(cluster_state, cluster_config.namespace)):
             self._fault, self._covered_since = (
                 f"the namespace {get_history_namespace(cluster_config.namespace)} is missing: `helm upgrade` creates it",
                 {},
             )
             raise CannotDecideError(self._fault)
         entries = (
-            build_history_entries(
+            build_history_webhooks(
                 cluster_config,
                 self._cached_shards[1],
                 self._groups[1],
                 waiting,
-                overdue=overdue,
+                fail_open_deletions=overdue,
                 path=path,
                 protects_from_people=holds_people,
             )
             if self._enabled
             else []
         )
-        entries += [build_discard_entry(cluster_config)] if holds_people else []
+        entries += [build_retained_data_discard_webhook(cluster_config)] if holds_people else []
         if entries != self._written.get("webhooks"):
             try:
                 await self._write_webhook_configuration(cluster_config, entries)
@@ -167,22 +173,23 @@ class HistoryWebhookReconciler:
         return None
 
     async def _write_webhook_configuration(
-        self, cluster_config: ClusterConfig, entries: list[Json]
+        self, cluster_config: ClusterConfig, webhooks: list[Json]
     ) -> None:
-        # The configuration is owned by the history's ClusterRole, and that by the operator's. So
-        # uninstalling removes it, like our other admission objects.
+        # The webhook configuration is owned by the history's ClusterRole, which is owned by the
+        # operator's ClusterRole. So uninstalling garbage-collects it, like our other admission
+        # objects.
         owned = {
             "metadata": {"ownerReferences": await ChartRole(self._api).fetch_owner_references()}
         }
         owner = await self._api.patch(
             f"/apis/rbac.authorization.k8s.io/v1/clusterroles/{NAME}", owned
         )
-        wanted = build_history_configuration(cluster_config, get_uid(owner), entries)
+        wanted = build_history_webhook_configuration(cluster_config, get_uid(owner), webhooks)
         try:
             answer = await self._api.patch(f"{_ROOT}/{NAME}", wanted)
         except NotFoundError:
             answer = await self._api.create(_ROOT, wanted)
-        if list(get_list(answer, "webhooks")) != entries:
+        if list(get_list(answer, "webhooks")) != webhooks:
             self._covered_since = {}
             raise ApiError(
                 0,
@@ -191,19 +198,21 @@ class HistoryWebhookReconciler:
         self._written = wanted
 
     def _classify_approved_deletions(
-        self, snapshot: Snapshot, now: datetime
+        self, cluster_state: Snapshot, now: datetime
     ) -> tuple[set[str], ApprovedDeletionTargets, ApprovedDeletionTargets]:
         """Return the records whose deletions may begin, the deletions that must wait for the
         history, and those that are recorded without waiting.
         """
         records, waiting, overdue = set[str](), ApprovedDeletionTargets(), ApprovedDeletionTargets()
         by_uid = (
-            {each.meta.uid: each.meta for each in snapshot.namespaces.values()}
+            {each.meta.uid: each.meta for each in cluster_state.namespaces.values()}
             if self._objects.records
             else {}
         )
         for name, record in self._objects.records.items():
-            if (signed := parse_deletion_scope(record.details, unused=record.unused)) is None:
+            if (
+                signed := parse_deletion_scope(record.details, is_approval_unused=record.unused)
+            ) is None:
                 continue
             may_begin = (
                 not (record.unused or record.revoked or record.undo) and now <= signed.usable

@@ -9,7 +9,7 @@ from typing import Final
 
 from countersign.api.protected_kinds import NAMESPACES
 from countersign.api.retained_volumes import RetentionRecord
-from countersign.api.status import read_retention, write_retention
+from countersign.api.status import build_retention_status_fields, read_retention_from_status
 from countersign.api.types import Target
 from countersign.cache.views import LiveReader
 from countersign.decision.snapshot import Snapshot
@@ -18,9 +18,9 @@ from countersign.features.undo.history.entry import DELETE, HistoryEntry, Object
 from countersign.features.undo.history.inventory import (
     InventoryItem,
     build_inventory_item,
-    find_unrecorded_objects,
+    find_objects_missing_from_history,
 )
-from countersign.features.undo.history.kinds import CLAIMS, is_ephemeral
+from countersign.features.undo.history.kinds import CLAIMS, is_ephemeral_object
 from countersign.features.undo.volumes.store import RetentionStore
 from countersign.kube.api import Api, Clock
 from countersign.kube.document import get_name, get_string, get_uid
@@ -44,9 +44,11 @@ _INVENTORY_KINDS: Final = (
 )
 """The kinds that the operator may list. Never Secrets, since listing them returns their contents.
 """
-# a deletion record is one ConfigMap, which also holds the PVC manifests
+# The size limit of the list of objects in a deletion record. The record is one ConfigMap, which
+# also holds the PVC manifests.
 _MAX_INVENTORY_BYTES: Final = 512 * 1024
-_BYTES_PER_ITEM: Final = 240  # the size of an inventory item, besides its name and namespace
+# the bytes that one listed object takes in a deletion record, besides its name and namespace
+_BYTES_PER_ITEM: Final = 240
 _TIMEOUT_SECONDS: Final = 10.0
 # A history write that fails this soon before a namespace disappears may have lost its last objects.
 _FINAL_DELETIONS_WINDOW: Final = timedelta(seconds=10)
@@ -55,7 +57,9 @@ _MAX_LOSSES_IN_STATUS: Final = 5
 _UNKNOWN_LOSSES_MESSAGE: Final = "perhaps Secrets and other objects, since the history missed deletions (the webhook's log may name them)"
 
 
-async def take_inventory(api: Api, live: LiveReader, target: Target) -> list[InventoryItem]:
+async def list_objects_deleted_with_target(
+    api: Api, live_reader: LiveReader, target: Target
+) -> list[InventoryItem]:
     """List the target and the objects in it. PVCs are left out, since the deletion record has
     copies of them. Raises ApiError.
     """
@@ -65,10 +69,14 @@ async def take_inventory(api: Api, live: LiveReader, target: Target) -> list[Inv
     found = []
     if place.qualified_resource not in ("secrets", CLAIMS):
         try:
-            document = await live.read_target(target, timeout=_TIMEOUT_SECONDS)
+            document = await live_reader.read_target(target, timeout=_TIMEOUT_SECONDS)
         except CannotDecideError:
             document = None  # the operator lacks permission to read some kinds
-        if document and get_uid(document) == target.uid and not is_ephemeral(place, document):
+        if (
+            document
+            and get_uid(document) == target.uid
+            and not is_ephemeral_object(place, document)
+        ):
             found.append(build_inventory_item(place, document))
     size = 0
     for group, resource in _INVENTORY_KINDS if target.kind == NAMESPACES else ():
@@ -76,7 +84,7 @@ async def take_inventory(api: Api, live: LiveReader, target: Target) -> list[Inv
         async for part in api.list_pages(kind.collection_path, timeout=_TIMEOUT_SECONDS):
             for document in part.objects:
                 place = kind._replace(name=get_name(document))
-                if is_ephemeral(place, document) or get_string(
+                if is_ephemeral_object(place, document) or get_string(
                     document, "metadata", "deletionTimestamp"
                 ):
                     continue
@@ -111,33 +119,35 @@ class LossReportReconciler:
         self._entries = entries
         self._failed_at = failed_at
 
-    async def reconcile(self, snapshot: Snapshot) -> None:
+    async def reconcile(self, cluster_state: Snapshot) -> None:
         """Report the unrecorded objects of each namespace whose deletion has finished. Raises
         CountersignError.
         """
         self._objects.check()
-        for record in list(filter(_needs_loss_check, self._objects.records.values())):
-            namespace = snapshot.namespaces.get(get_string(record.details, "target", "name"))
+        for record in list(filter(_needs_check_for_lost_objects, self._objects.records.values())):
+            namespace = cluster_state.namespaces.get(get_string(record.details, "target", "name"))
             if namespace is None or namespace.meta.uid != get_string(
                 record.details, "target", "uid"
             ):
-                await self._report_unrecorded_objects(record, snapshot)
+                await self._report_unrecorded_objects(record, cluster_state)
 
     async def _report_unrecorded_objects(self, record: RetentionRecord, snapshot: Snapshot) -> None:
-        signed = parse_deletion_scope(record.details, unused=record.unused)
+        signed = parse_deletion_scope(record.details, is_approval_unused=record.unused)
         found = await self._entries(get_string(record.details, "target", "name"))
-        entries = [each for each in found if signed and signed.involves_target(each)]
+        entries = [each for each in found if signed and signed.involves_deleted_object(each)]
         whole = {each.uid for each in entries if each.operation == DELETE and not each.lost}
-        absent = find_unrecorded_objects(await self._objects.fetch_inventory(record), entries)
+        absent = find_objects_missing_from_history(
+            await self._objects.fetch_deleted_object_inventory(record), entries
+        )
         emptied = [
             each
             for each in entries
-            if signed and signed.includes_entry(each) and each.uid not in whole
+            if signed and signed.includes_history_entry(each) and each.uid not in whole
         ]
         places = [*(each.place for each in absent), *(each.place for each in emptied)]
         lost = list(dict.fromkeys(each.display_name for each in places))
-        # While the deletion waits for the history, a failing history loses nothing. So only a
-        # failure at the end of the deletion counts.
+        # A failed history write normally blocks the deletion, so nothing is lost. Only a failure
+        # just before the deletion finished may mean that objects went unrecorded.
         failed_at = self._failed_at()
         is_disturbed = absent or (
             failed_at and failed_at >= self._clock.now() - _FINAL_DELETIONS_WINDOW
@@ -148,24 +158,24 @@ class LossReportReconciler:
             status = self._statuses.get_cached_status(
                 "changerequests", record.name, request.meta.uid
             )
-            before = read_retention(status)
+            before = read_retention_from_status(status)
             named = dict.fromkeys(
                 (*before.lost, *_truncate_names(lost, _MAX_LOSSES_IN_STATUS), *unlisted)
             )
-            fields = write_retention(before._replace(lost=tuple(named)))
+            fields = build_retention_status_fields(before._replace(lost=tuple(named)))
             await self._statuses.write_status(
                 StatusReport("changerequests", request.meta, (), fields)
             )
-        await self._objects.write_lost_objects(
+        await self._objects.record_lost_object_names(
             record, [*_truncate_names(lost, _MAX_LOSSES_IN_RECORD), *unlisted]
         )
 
 
-def _needs_loss_check(record: RetentionRecord) -> bool:
+def _needs_check_for_lost_objects(deletion_record: RetentionRecord) -> bool:
     return (
-        record.awaits_check
-        and not (record.unused or record.discard)
-        and get_string(record.details, "target", "resource") == NAMESPACES.resource
+        deletion_record.awaits_check
+        and not (deletion_record.unused or deletion_record.discard)
+        and get_string(deletion_record.details, "target", "resource") == NAMESPACES.resource
     )
 
 

@@ -11,16 +11,22 @@ from datetime import datetime
 from typing import Final
 
 from countersign.api.names import OWN_WORK_PREFIX, PERSON_PREFIX
-from countersign.api.retained_volumes import RETAIN, RetentionRecord, Volume, build_volume_entry
+from countersign.api.retained_volumes import (
+    RETAIN,
+    RetentionRecord,
+    Volume,
+    build_retention_record_entry,
+)
 from countersign.cache.views import LiveReader, LiveReadQuery
 from countersign.decision.snapshot import Snapshot
-from countersign.decision.undo_window import get_own_work_periods
+from countersign.decision.undo_window import get_creator_grace_and_retention_periods
 from countersign.features.undo.volumes.store import RetentionStore
 from countersign.kube.api import Clock
 from countersign.kube.document import get_string
 from countersign.kube.times import render_time
 
-# retained disks of deleted PVCs: cloud providers limit the number of disks
+# the maximum number of deleted PVCs' disks that are retained per creator, since cloud providers
+# limit the number of disks
 _MAX_DISKS_PER_CREATOR: Final = 50
 # The time limit for one call, so that the other reconcilers get their turn.
 _TIME_BUDGET: Final = 1.0
@@ -32,10 +38,11 @@ class OwnWorkRetainer:
         self._clock = clock
         self._live = live
         self._objects = objects
-        self._not_own_work: set[Volume] = set()  # already checked; skipped until the volume changes
+        # volumes already found not to need retention; each is skipped until it changes
+        self._not_own_work: set[Volume] = set()
 
-    async def retain_own_work_volumes(
-        self, snapshot: Snapshot, is_paused: Callable[[str], bool]
+    async def retain_agent_created_volumes(
+        self, cluster_state: Snapshot, is_paused: Callable[[str], bool]
     ) -> None:
         """Retain each bound volume that its creator may delete without approval (own work).
 
@@ -45,12 +52,12 @@ class OwnWorkRetainer:
         bound = [
             each
             for each in self._objects.volumes.values()
-            if each.has_claim and each.policy != RETAIN
+            if each.has_bound_pvc and each.policy != RETAIN
         ]
         self._not_own_work &= set(bound)
         for volume in reversed(bound):
             namespace, name = (
-                snapshot.namespaces.get(volume.namespace),
+                cluster_state.namespaces.get(volume.namespace),
                 OWN_WORK_PREFIX + volume.claim_uid,
             )
             if (
@@ -60,25 +67,25 @@ class OwnWorkRetainer:
                 or is_paused(name)
             ):
                 continue
-            covering = snapshot.covering.find_for_namespace(volume.namespace, namespace.labels)
-            free, span = get_own_work_periods(covering)
+            covering = cluster_state.covering.find_for_namespace(volume.namespace, namespace.labels)
+            free, span = get_creator_grace_and_retention_periods(covering)
             if (
                 span
                 and now <= volume.created + free
                 and self._clock.monotonic() - began < _TIME_BUDGET
             ):
-                await self._retain_if_own_work(
+                await self._retain_volume_if_agent_created(
                     volume,
                     name,
                     volume.created + free + span,
                     [each.meta.name for each in covering],
                 )
-        await self._release_excess_volumes()
+        await self._release_oldest_volumes_over_limit()
 
-    async def _retain_if_own_work(
-        self, volume: Volume, name: str, until: datetime, environments: list[str]
+    async def _retain_volume_if_agent_created(
+        self, volume: Volume, name: str, retain_until: datetime, environments: list[str]
     ) -> None:
-        target = volume.claim_target
+        target = volume.pvc_as_target
         claim = await self._live.read_target(target, timeout=_TIMEOUT_SECONDS)
         if claim and not get_string(claim, "spec", "volumeName"):
             return  # Kubernetes is still binding the PVC to the volume
@@ -97,15 +104,15 @@ class OwnWorkRetainer:
             "requester": creator.removeprefix(PERSON_PREFIX),
             "signers": [],
             "approved": render_time(self._clock.now()),
-            "until": render_time(until),
-            "volumes": [build_volume_entry(volume)],
+            "until": render_time(retain_until),
+            "volumes": [build_retention_record_entry(volume)],
         }
-        await self._objects.write_record(name, contents, [claim], environments)
+        await self._objects.write_deletion_record(name, contents, [claim], environments)
         await self._objects.retain_volume(
-            self._objects.volumes.get(volume.name, volume), name, until, creator
+            self._objects.volumes.get(volume.name, volume), name, retain_until, creator
         )
 
-    async def _release_excess_volumes(self) -> None:
+    async def _release_oldest_volumes_over_limit(self) -> None:
         released: defaultdict[str, list[tuple[RetentionRecord, Volume, str]]] = defaultdict(list)
         for volume in self._objects.volumes.values():
             record = (
@@ -114,7 +121,7 @@ class OwnWorkRetainer:
             if (
                 volume.retention
                 and record
-                and record.is_own_work
+                and record.is_for_deletion_by_creator
                 and not record.undo
                 and volume.phase == "Released"
             ):
@@ -128,4 +135,4 @@ class OwnWorkRetainer:
                 await self._objects.patch_volume(
                     volume, {"persistentVolumeReclaimPolicy": policy}, None, version=volume.version
                 )
-                await self._objects.delete_record(record)
+                await self._objects.delete_deletion_record(record)

@@ -11,13 +11,13 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Final
 
-from countersign.api.protected_kinds import NAMESPACES, PVCS, get_static_losses
+from countersign.api.protected_kinds import NAMESPACES, PVCS, get_losses_known_without_counting
 from countersign.api.retained_volumes import (
     RETAIN,
     ListedVolume,
     RetentionRecord,
     Volume,
-    build_volume_entry,
+    build_retention_record_entry,
 )
 from countersign.api.retention import Retention
 from countersign.api.status_types import LossList
@@ -26,16 +26,16 @@ from countersign.cache.owners import is_ephemeral_pvc
 from countersign.cache.views import LiveReader
 from countersign.decision.snapshot import Snapshot
 from countersign.decision.undo_window import get_retention_period, has_cascading_deletions
-from countersign.features.undo.volumes.inventory import take_inventory
+from countersign.features.undo.volumes.inventory import list_objects_deleted_with_target
 from countersign.features.undo.volumes.own_work import OwnWorkRetainer
 from countersign.features.undo.volumes.release import IN_FLIGHT, VolumeReleaseReconciler
 from countersign.features.undo.volumes.status import (
-    count_volumes,
-    describe_recorded_objects,
+    describe_loss_if_history_unwritable,
+    describe_objects_saved_in_history,
     describe_unrestorable_objects,
     describe_unretainable_data,
-    describe_unwritable_history_loss,
     select_load_balancer_losses,
+    summarize_volume_count_and_size,
 )
 from countersign.features.undo.volumes.store import RetentionStore, run_in_batches
 from countersign.kube.api import Api, Clock
@@ -45,7 +45,7 @@ from countersign.kube.times import render_time
 from countersign.operator.status import StatusWriter
 
 _TIMEOUT_SECONDS: Final = 10.0
-_OWNED_PVC_REFRESH: Final = timedelta(seconds=10)  # how often to re-read which PVCs an owner has
+_OWNED_PVC_REFRESH: Final = timedelta(seconds=10)  # how often to re-read which PVCs an object owns
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,15 +84,15 @@ class RetentionReconciler:
         self._own_work = OwnWorkRetainer(clock, live, objects)
         self._release = VolumeReleaseReconciler(api, clock, live, statuses, objects, history.erase)
 
-    async def plan_retention(
-        self, request: ChangeRequest, snapshot: Snapshot, losses: LossList
+    async def plan_data_retention(
+        self, change_request: ChangeRequest, cluster_state: Snapshot, losses: LossList
     ) -> Retention:
         """What would be retained and what would be lost, assuming that the history can be written.
         Raises CountersignError.
         """
         self._objects.check()
-        span, target = get_retention_period(request, snapshot), request.target
-        if self._objects.is_retention_storage(target):
+        span, target = get_retention_period(change_request, cluster_state), change_request.target
+        if self._objects.does_target_store_retained_data(target):
             return Retention(
                 lost=("all that Countersign keeps under this name. Nobody can undo it then",)
             )
@@ -107,76 +107,87 @@ class RetentionReconciler:
                 history_enabled=self._history.enabled,
                 secrets=self._history.secrets,
             )
-        volumes = count_volumes(await self._find_affected_volumes(request))
+        volumes = summarize_volume_count_and_size(await self._find_affected_volumes(change_request))
         if not span:
-            return volumes._replace(lost=(*filter(None, [volumes.volumes]), *lost))
+            return volumes._replace(lost=(*filter(None, [volumes.volume_count_and_size]), *lost))
         return volumes._replace(
             span=render_duration(span),
             objects=self._describe_recorded_objects(target),
             lost=tuple(lost),
-            covers_all_objects=self._covers_all_objects(target),
+            covers_all_objects=self._accounts_for_all_cascaded_objects(target),
         )
 
     async def get_history_write_error(self) -> str:
         return await self._history.get_write_error()
 
-    def needs_history(self, request: ChangeRequest, snapshot: Snapshot) -> bool:
+    def should_history_record_deletion(
+        self, change_request: ChangeRequest, cluster_state: Snapshot
+    ) -> bool:
         """Whether the history is meant to record the objects of this deletion."""
         return bool(
-            self._describe_recorded_objects(request.target)
-            and not self._objects.is_retention_storage(request.target)
-            and get_retention_period(request, snapshot)
+            self._describe_recorded_objects(change_request.target)
+            and not self._objects.does_target_store_retained_data(change_request.target)
+            and get_retention_period(change_request, cluster_state)
         )
 
-    def adjust_for_history_health(
-        self, request: ChangeRequest, snapshot: Snapshot, retention: Retention, *, writable: bool
+    def adjust_retention_for_history_health(
+        self,
+        change_request: ChangeRequest,
+        cluster_state: Snapshot,
+        retention: Retention,
+        *,
+        is_history_writable: bool,
     ) -> Retention:
         """Update the retention so that it promises to restore objects only while the history can be
         written.
         """
-        warning = describe_unwritable_history_loss(request.target)
+        warning = describe_loss_if_history_unwritable(change_request.target)
         lost = tuple(each for each in retention.lost if each != warning)
-        if not writable:
+        if not is_history_writable:
             return retention._replace(objects="", lost=(warning, *lost), covers_all_objects=True)
         if lost == retention.lost:
             return retention
-        span = "" if retention.until else render_duration(get_retention_period(request, snapshot))
+        span = (
+            ""
+            if retention.until
+            else render_duration(get_retention_period(change_request, cluster_state))
+        )
         return retention._replace(
             span=span,
-            objects=self._describe_recorded_objects(request.target),
+            objects=self._describe_recorded_objects(change_request.target),
             lost=lost,
-            covers_all_objects=self._covers_all_objects(request.target),
+            covers_all_objects=self._accounts_for_all_cascaded_objects(change_request.target),
         )
 
     def _describe_recorded_objects(self, target: Target) -> str:
         return (
-            describe_recorded_objects(target, secrets=self._history.secrets)
+            describe_objects_saved_in_history(target, secrets=self._history.secrets)
             if self._history.enabled
             else ""
         )
 
-    def _covers_all_objects(self, target: Target) -> bool:
-        """Whether `describe_recorded_objects` or `describe_unrestorable_objects` accounts for all that the target takes along."""
+    def _accounts_for_all_cascaded_objects(self, target: Target) -> bool:
+        """Whether `describe_objects_saved_in_history` or `describe_unrestorable_objects` accounts for all that the target takes along."""
         return target.kind == NAMESPACES or (
             bool(self._describe_recorded_objects(target)) and has_cascading_deletions(target.kind)
         )
 
-    def is_ready_for_deletion(self, request: ChangeRequest, snapshot: Snapshot) -> bool:
-        """Whether the deletion may begin, once `retain_data` has returned. Raises
+    def is_ready_for_deletion(self, change_request: ChangeRequest, cluster_state: Snapshot) -> bool:
+        """Whether the deletion may begin, once `retain_data_of_approved_deletion` has returned. Raises
         CannotDecideError.
         """
-        if not self.needs_history(request, snapshot):
+        if not self.should_history_record_deletion(change_request, cluster_state):
             return True
-        return not has_cascading_deletions(request.target.kind) or self._history.covers_deletion(
-            request.meta.name
-        )
+        return not has_cascading_deletions(
+            change_request.target.kind
+        ) or self._history.covers_deletion(change_request.meta.name)
 
-    async def retain_data(
+    async def retain_data_of_approved_deletion(
         self,
-        request: ChangeRequest,
-        signers: Sequence[str],
-        usable_until: datetime,
-        snapshot: Snapshot,
+        change_request: ChangeRequest,
+        approvers: Sequence[str],
+        approval_expiry: datetime,
+        cluster_state: Snapshot,
         planned_retention: Retention,
         *,
         is_promised: bool,
@@ -187,21 +198,21 @@ class RetentionReconciler:
         told that its objects can be restored. Raises CountersignError.
         """
         self._objects.check()
-        name, span = request.meta.name, get_retention_period(request, snapshot)
+        name, span = change_request.meta.name, get_retention_period(change_request, cluster_state)
         if (
             not span
-            or self._objects.is_retention_storage(request.target)
-            or self._release.was_recently_discarded(name)
+            or self._objects.does_target_store_retained_data(change_request.target)
+            or self._release.was_record_recently_discarded(name)
         ):
             return planned_retention
         record = self._objects.records.get(name)
         if record and record.undo:
             # somebody is undoing the deletion, and new PVCs are bound to the volumes
             return planned_retention
-        affected_volumes = await self._find_affected_volumes(request)
-        if not affected_volumes and not self._describe_recorded_objects(request.target):
+        affected_volumes = await self._find_affected_volumes(change_request)
+        if not affected_volumes and not self._describe_recorded_objects(change_request.target):
             return planned_retention
-        until = max(record.until, usable_until + span) if record else usable_until + span
+        until = max(record.until, approval_expiry + span) if record else approval_expiry + span
         listed = {each.name for each in record.volumes} if record else set()
         if (
             record is None
@@ -213,28 +224,29 @@ class RetentionReconciler:
         ):
             owned = [
                 each.meta.uid
-                for each in snapshot.namespaces.values()
-                if request.target.uid in each.owners
+                for each in cluster_state.namespaces.values()
+                if change_request.target.uid in each.owners
             ]
-            # Widen the time window at both ends, also to allow for clock skew.
+            # Widen the period in which deletions count as part of the approved one at both ends,
+            # also to allow for clock skew.
             since, usable = (
-                (request.meta.created or self._clock.now()) - IN_FLIGHT,
-                usable_until + IN_FLIGHT,
+                (change_request.meta.created or self._clock.now()) - IN_FLIGHT,
+                approval_expiry + IN_FLIGHT,
             )
             history = {
-                "uids": [request.target.uid, *owned],
+                "uids": [change_request.target.uid, *owned],
                 "since": render_time(since),
                 "usable": render_time(usable),
                 **({} if is_promised else {"promised": False}),
             }
             await self._write_deletion_record(
-                request,
-                {"signers": list(signers), "until": render_time(until), "history": history},
+                change_request,
+                {"signers": list(approvers), "until": render_time(until), "history": history},
                 record,
                 affected_volumes,
             )
         await run_in_batches(
-            [each for each in affected_volumes if self._needs_retaining(each, name, until)],
+            [each for each in affected_volumes if self._volume_needs_retaining(each, name, until)],
             lambda volume: self._objects.retain_volume(volume, name, until),
         )
         retained = [
@@ -242,19 +254,19 @@ class RetentionReconciler:
             for each in self._objects.volumes.values()
             if each in affected_volumes or (each.retention and each.retention.record == name)
         ]
-        return count_volumes(retained)._replace(
+        return summarize_volume_count_and_size(retained)._replace(
             until=until.date(),
-            objects=self._describe_recorded_objects(request.target),
+            objects=self._describe_recorded_objects(change_request.target),
             lost=planned_retention.lost,
-            covers_all_objects=self._covers_all_objects(request.target),
+            covers_all_objects=self._accounts_for_all_cascaded_objects(change_request.target),
         )
 
-    def is_data_retained(self, request: ChangeRequest) -> bool:
+    def is_data_retained(self, change_request: ChangeRequest) -> bool:
         """Whether a deletion's data is retained now: there is a deletion record, and all its
         volumes are on Retain. Raises CannotDecideError.
         """
         self._objects.check()
-        record = self._objects.records.get(request.meta.name)
+        record = self._objects.records.get(change_request.meta.name)
         volumes = (
             [self._objects.volumes.get(each.name) for each in record.volumes] if record else []
         )
@@ -262,41 +274,41 @@ class RetentionReconciler:
             volume is not None and volume.policy == RETAIN for volume in volumes
         )
 
-    async def _find_affected_volumes(self, request: ChangeRequest) -> list[Volume]:
+    async def _find_affected_volumes(self, change_request: ChangeRequest) -> list[Volume]:
         """The volumes whose PVCs would be deleted with the target. Raises CountersignError."""
         target, bound = (
-            request.target,
-            [each for each in self._objects.volumes.values() if each.has_claim],
+            change_request.target,
+            [each for each in self._objects.volumes.values() if each.has_bound_pvc],
         )
         if target.kind == NAMESPACES:
             return [each for each in bound if each.namespace == target.name]
         if target.kind == PVCS:
             return [each for each in bound if each.claim_uid == target.uid]
-        if get_static_losses(target) is not None:
+        if get_losses_known_without_counting(target) is not None:
             return []
         now = self._clock.now()
         read_at, claims = self._owned.get(
-            request.meta.name, (now - _OWNED_PVC_REFRESH, frozenset[str]())
+            change_request.meta.name, (now - _OWNED_PVC_REFRESH, frozenset[str]())
         )
         if now - read_at >= _OWNED_PVC_REFRESH:
             found = (await self._live.count_losses(target, timeout=_TIMEOUT_SECONDS)).claims
             claims = frozenset(
                 f"{target.namespace}/{claim}" if target.namespace else claim for claim in found
             )
-            self._owned[request.meta.name] = (now, claims)
-        return [each for each in bound if each.qualified_claim_name in claims]
+            self._owned[change_request.meta.name] = (now, claims)
+        return [each for each in bound if each.namespaced_pvc_name in claims]
 
     async def _write_deletion_record(
         self,
-        request: ChangeRequest,
+        change_request: ChangeRequest,
         extra_fields: Json,
-        record: RetentionRecord | None,
+        deletion_record: RetentionRecord | None,
         affected_volumes: Sequence[Volume],
     ) -> None:
         """Write the deletion record, or add to the existing one."""
         name, target, uids = (
-            request.meta.name,
-            request.target,
+            change_request.meta.name,
+            change_request.target,
             {each.claim_uid for each in affected_volumes},
         )
         claims = [
@@ -309,7 +321,8 @@ class RetentionReconciler:
             if get_uid(claim) in uids and (target.kind == PVCS or not is_ephemeral_pvc(claim))
         ]
         listed = {
-            each.name: _render_listed_volume(each) for each in (record.volumes if record else ())
+            each.name: _render_listed_volume(each)
+            for each in (deletion_record.volumes if deletion_record else ())
         }
         contents = {
             "request": name,
@@ -317,11 +330,12 @@ class RetentionReconciler:
                 member: getattr(target, member)
                 for member in ("group", "resource", "namespace", "name", "uid")
             },
-            "requester": request.requester.username,
+            "requester": change_request.requester.username,
             "approved": render_time(self._clock.now()),
             "volumes": list(
                 (
-                    listed | {each.name: build_volume_entry(each) for each in affected_volumes}
+                    listed
+                    | {each.name: build_retention_record_entry(each) for each in affected_volumes}
                 ).values()
             ),
             # Only older versions of the kubectl plugin show this field.
@@ -330,16 +344,21 @@ class RetentionReconciler:
             ],
             **extra_fields,
         }
-        # Take the inventory only once: a later one could miss what the deletion has already
-        # removed.
+        # List the objects to be deleted only once: a later list could miss what the deletion has
+        # already removed.
         inventory = (
-            await take_inventory(self._api, self._live, target)
-            if (record is None or record.unused) and self._describe_recorded_objects(target)
+            await list_objects_deleted_with_target(self._api, self._live, target)
+            if (deletion_record is None or deletion_record.unused)
+            and self._describe_recorded_objects(target)
             else []
         )
-        await self._objects.write_record(name, contents, claims, request.environments, inventory)
+        await self._objects.write_deletion_record(
+            name, contents, claims, change_request.environments, inventory
+        )
 
-    def _needs_retaining(self, volume: Volume, record: str, until: datetime) -> bool:
+    def _volume_needs_retaining(
+        self, volume: Volume, deletion_record_name: str, retain_until: datetime
+    ) -> bool:
         """Whether the volume must still be retained for this record.
 
         If several deletions cover it, such as those of its namespace and of its PVC alone, it
@@ -349,30 +368,31 @@ class RetentionReconciler:
             return True
         if volume.retention is None:
             return False
-        if volume.retention.record == record:
-            return volume.retention.until < until
+        if volume.retention.record == deletion_record_name:
+            return volume.retention.until < retain_until
         ours, other = (
-            self._objects.records.get(name) for name in (record, volume.retention.record)
+            self._objects.records.get(name)
+            for name in (deletion_record_name, volume.retention.record)
         )
         return (
             ours is None
             or other is None
-            or other.is_own_work
+            or other.is_for_deletion_by_creator
             or (other.approved, other.name) < (ours.approved, ours.name)
         )
 
-    async def reconcile(self, snapshot: Snapshot) -> None:
+    async def reconcile(self, cluster_state: Snapshot) -> None:
         """Process all deletion records and retained volumes. Raises CountersignError."""
         self._objects.check()
         self._owned = {
-            name: owned for name, owned in self._owned.items() if name in snapshot.requests
+            name: owned for name, owned in self._owned.items() if name in cluster_state.requests
         }
         try:
-            await self._own_work.retain_own_work_volumes(
-                snapshot, self._release.was_recently_discarded
+            await self._own_work.retain_agent_created_volumes(
+                cluster_state, self._release.was_record_recently_discarded
             )
         finally:
-            await self._release.reconcile(snapshot)
+            await self._release.reconcile(cluster_state)
 
 
 def _render_listed_volume(volume: ListedVolume) -> Json:

@@ -15,7 +15,7 @@ from countersign.api.outcomes import Outcome
 from countersign.api.protected_kinds import NAMESPACES
 from countersign.api.retained_volumes import ListedVolume, RetentionRecord, Volume
 from countersign.api.retention import Retention
-from countersign.api.status import read_progress, write_retention
+from countersign.api.status import build_retention_status_fields, read_change_request_progress
 from countersign.api.types import ChangeRequest, Target
 from countersign.cache.views import LiveReader
 from countersign.decision.snapshot import Snapshot
@@ -30,12 +30,13 @@ from countersign.operator.status import StatusWriter
 _log = logging.getLogger(__name__)
 _NOT_EXECUTED_OUTCOMES: Final = frozenset({Outcome.REJECTED, Outcome.EXPIRED})
 _TIMEOUT_SECONDS: Final = 10.0
-# After `discard`, the operator does not retain the volumes again for this long, so that people can
-# uninstall.
+# After the `discard` command, the operator waits this long before it retains the same volumes
+# again, so that people can uninstall Countersign.
 _PAUSE_AFTER_DISCARD: Final = timedelta(minutes=1)
 # The longest time between the webhook allowing a deletion and the deletion beginning.
 IN_FLIGHT: Final = timedelta(minutes=1)
-# While an undo is unfinished, its data is retained this much longer.
+# While an undo is unfinished, the retention of its volumes and saved objects is extended by this
+# time.
 _UNDO_GRACE_PERIOD: Final = timedelta(days=1)
 
 
@@ -59,27 +60,31 @@ class VolumeReleaseReconciler:
         self._discarded: dict[str, datetime] = {}
         self._ended_unexecuted_at: dict[
             str, datetime
-        ] = {}  # by change request: when it ended without a deletion
+        ] = {}  # for each change request that ended without a deletion: when it ended
 
-    def was_recently_discarded(self, record: str) -> bool:
+    def was_record_recently_discarded(self, deletion_record_name: str) -> bool:
         """Whether somebody has just discarded this record, so that its volumes must not be retained
         again yet.
         """
         return (
-            record in self._discarded
-            and self._clock.now() - self._discarded[record] < _PAUSE_AFTER_DISCARD
+            deletion_record_name in self._discarded
+            and self._clock.now() - self._discarded[deletion_record_name] < _PAUSE_AFTER_DISCARD
         )
 
-    async def reconcile(self, snapshot: Snapshot) -> None:
+    async def reconcile(self, cluster_state: Snapshot) -> None:
         """Process all deletion records and retained volumes. It tries every record, and then raises
         the last ApiError.
         """
         failed: ApiError | None = None
         self._discarded = {
-            name: at for name, at in self._discarded.items() if self.was_recently_discarded(name)
+            name: at
+            for name, at in self._discarded.items()
+            if self.was_record_recently_discarded(name)
         }
         self._ended_unexecuted_at = {
-            name: at for name, at in self._ended_unexecuted_at.items() if name in snapshot.requests
+            name: at
+            for name, at in self._ended_unexecuted_at.items()
+            if name in cluster_state.requests
         }
         marked: dict[str, list[Volume]] = {name: [] for name in self._objects.records}
         for volume in self._objects.volumes.values():
@@ -87,25 +92,27 @@ class VolumeReleaseReconciler:
                 marked.setdefault(volume.retention.record, []).append(volume)
         for name, volumes in marked.items():
             try:
-                await self._reconcile_record(name, volumes, snapshot.requests.get(name))
+                await self._reconcile_deletion_record(
+                    name, volumes, cluster_state.requests.get(name)
+                )
             except ApiError as error:
                 _log.warning("processing the kept data of %s failed: %s", name, error)
                 failed = error
         if failed is not None:
             raise failed
 
-    async def _reconcile_record(
-        self, name: str, volumes: list[Volume], request: ChangeRequest | None
+    async def _reconcile_deletion_record(
+        self, name: str, volumes: list[Volume], change_request: ChangeRequest | None
     ) -> None:
         record, now = self._objects.records.get(name), self._clock.now()
-        # If somebody has deleted the record, the annotations on the volumes still say when the
-        # retention ends.
+        # If somebody has deleted the retention record (a ConfigMap), the annotations on the volumes
+        # still say when the retention ends.
         until = (
             record.until
             if record
             else max(each.retention.until for each in volumes if each.retention)
         )
-        if record and request and (record.undo or record.revoked):
+        if record and change_request and (record.undo or record.revoked):
             ended = Condition(
                 UNDONE,
                 holds=True,
@@ -113,48 +120,55 @@ class VolumeReleaseReconciler:
                 message="The change was undone, so its approvals are no longer valid.",
             )
             await self._statuses.write_status(
-                StatusReport("changerequests", request.meta, (ended,), {})
+                StatusReport("changerequests", change_request.meta, (ended,), {})
             )
         if record and record.undo and not record.undone:
             until += _UNDO_GRACE_PERIOD
         if record and record.discard:
             self._discarded[name] = now
             await self._erase(record)
-            await run_in_batches(volumes, self._release_volume)
-            await self._close_record(record, request, Retention(released_at=render_time(now)))
+            await run_in_batches(volumes, self._restore_volume_reclaim_policy)
+            await self._close_deletion_record(
+                record, change_request, Retention(released_at=render_time(now))
+            )
         elif now >= until:
-            await run_in_batches(volumes, self._transfer_or_release_volume)
-            await self._close_record(record, request, Retention(released_at=render_time(now)))
+            await run_in_batches(volumes, self._release_volume_unless_still_retained)
+            await self._close_deletion_record(
+                record, change_request, Retention(released_at=render_time(now))
+            )
         elif record and record.undo:
             if not record.undone:
-                await self._free_volumes_for_undo(record, request, now)
+                await self._free_volumes_for_undo(record, change_request, now)
         elif (
-            request
+            change_request
             and not (record and record.unused)
-            and await self._has_ended_unexecuted(request, now)
+            and await self._was_rejected_or_expired_unused(change_request, now)
         ):
-            await self._cancel_retention(record, request, volumes)
+            await self._cancel_retention(record, change_request, volumes)
 
     async def _cancel_retention(
-        self, record: RetentionRecord | None, request: ChangeRequest, volumes: Sequence[Volume]
+        self,
+        deletion_record: RetentionRecord | None,
+        change_request: ChangeRequest,
+        volumes: Sequence[Volume],
     ) -> None:
         """Stop retaining the volumes whose PVCs were never deleted.
 
         The record of a namespace stays, since its approval also covered deleting the objects in it.
         """
         still_bound = [each for each in volumes if await self._is_bound_to_original_pvc(each)]
-        await run_in_batches(still_bound, self._transfer_or_release_volume)
+        await run_in_batches(still_bound, self._release_volume_unless_still_retained)
         if len(still_bound) < len(volumes):
             return
-        if record and request.target.kind == NAMESPACES:
-            await self._report_retention(request, Retention())
+        if deletion_record and change_request.target.kind == NAMESPACES:
+            await self._write_retention_status(change_request, Retention())
             await self._objects.annotate_record_with_time(
-                record, ANNOTATION_UNUSED, self._clock.now()
+                deletion_record, ANNOTATION_UNUSED, self._clock.now()
             )
         else:
-            await self._close_record(record, request, Retention())
+            await self._close_deletion_record(deletion_record, change_request, Retention())
 
-    async def _transfer_or_release_volume(self, volume: Volume) -> None:
+    async def _release_volume_unless_still_retained(self, volume: Volume) -> None:
         """End one record's retention of the volume. If another record still retains it, hand it to
         that record.
         """
@@ -171,33 +185,35 @@ class VolumeReleaseReconciler:
                     volume, {}, replace(mark, record=other.name, until=other.until)
                 )
                 return
-        await self._release_volume(volume)
+        await self._restore_volume_reclaim_policy(volume)
 
-    async def _has_ended_unexecuted(self, request: ChangeRequest, now: datetime) -> bool:
+    async def _was_rejected_or_expired_unused(
+        self, change_request: ChangeRequest, now: datetime
+    ) -> bool:
         """Whether the request was rejected or has expired, and its target was not deleted.
 
         False while that is unclear: deleting a namespace takes a while, and a reviewer may reject
         the request during that time.
         """
         status = self._statuses.get_cached_status(
-            "changerequests", request.meta.name, request.meta.uid
+            "changerequests", change_request.meta.name, change_request.meta.uid
         )
-        outcome = read_progress(status).outcome
+        outcome = read_change_request_progress(status).outcome
         if outcome not in _NOT_EXECUTED_OUTCOMES:
-            self._ended_unexecuted_at.pop(request.meta.name, None)
+            self._ended_unexecuted_at.pop(change_request.meta.name, None)
             return False
-        if now - self._ended_unexecuted_at.setdefault(request.meta.name, now) < IN_FLIGHT:
+        if now - self._ended_unexecuted_at.setdefault(change_request.meta.name, now) < IN_FLIGHT:
             return False
-        return await self._exists_and_is_not_terminating(request.target)
+        return await self._exists_and_is_not_terminating(change_request.target)
 
     async def _is_bound_to_original_pvc(self, volume: Volume) -> bool:
         """Whether the volume is still bound to the PVC in its retention annotation, and that PVC is
         not being deleted.
         """
         mark = volume.retention
-        if mark is None or not volume.has_claim or volume.claim_uid != mark.uid:
+        if mark is None or not volume.has_bound_pvc or volume.claim_uid != mark.uid:
             return False
-        return await self._exists_and_is_not_terminating(volume.claim_target)
+        return await self._exists_and_is_not_terminating(volume.pvc_as_target)
 
     async def _exists_and_is_not_terminating(self, target: Target) -> bool:
         try:
@@ -207,24 +223,24 @@ class VolumeReleaseReconciler:
         return get_uid(live) == target.uid and not get_string(live, "metadata", "deletionTimestamp")
 
     async def _free_volumes_for_undo(
-        self, record: RetentionRecord, request: ChangeRequest | None, now: datetime
+        self, deletion_record: RetentionRecord, change_request: ChangeRequest | None, now: datetime
     ) -> None:
         """Free the volumes, so that restored PVCs with the old names can bind to them.
 
         Only namespaces whose UID the undo names get the data.
         """
         unbound_count = 0
-        namespaces = {each.claim.partition("/")[0] for each in record.volumes}
+        namespaces = {each.claim.partition("/")[0] for each in deletion_record.volumes}
         allowed = {
-            namespace: await self._is_undo_target_namespace(namespace, record)
+            namespace: await self._is_undo_restoring_into_namespace(namespace, deletion_record)
             for namespace in namespaces
         }
-        for listed in record.volumes:
+        for listed in deletion_record.volumes:
             volume = self._objects.volumes.get(listed.name)
             if (
                 volume is None
-                or volume.qualified_claim_name != listed.claim
-                or self._is_in_later_deletion(volume, listed, record)
+                or volume.namespaced_pvc_name != listed.claim
+                or self._is_volume_in_later_deletion(volume, listed, deletion_record)
             ):
                 continue
             mark = volume.retention
@@ -235,7 +251,7 @@ class VolumeReleaseReconciler:
                 and volume.claim_uid
                 and (
                     volume.claim_uid != listed.uid
-                    or await self._exists_and_is_not_terminating(volume.claim_target)
+                    or await self._exists_and_is_not_terminating(volume.pvc_as_target)
                 )
             ):
                 # The volume stays on Retain: people may delete the restored PVC and run the undo
@@ -245,17 +261,18 @@ class VolumeReleaseReconciler:
                 continue
             unbound_count += 1
             if not volume.claim_uid:
-                if not allowed[volume.namespace]:  # the namespace was deleted again
+                # the restored namespace was deleted again during the undo
+                if not allowed[volume.namespace]:
                     await self._objects.patch_volume(
                         volume, {"claimRef": {"uid": listed.uid}}, mark
                     )
             # A volume that a new PVC has just bound may still have the phase Released.
             elif (
-                not volume.has_claim
+                not volume.has_bound_pvc
                 and allowed[volume.namespace]
                 and (
                     volume.claim_uid == listed.uid
-                    or not await self._exists_and_is_not_terminating(volume.claim_target)
+                    or not await self._exists_and_is_not_terminating(volume.pvc_as_target)
                 )
             ):
                 await self._objects.patch_volume(
@@ -265,34 +282,38 @@ class VolumeReleaseReconciler:
                     version=volume.version,
                 )
         if not unbound_count:
-            await self._objects.annotate_record_with_time(record, ANNOTATION_UNDONE, now)
-            await self._report_retention(request, Retention(restored_at=render_time(now)))
+            await self._objects.annotate_record_with_time(deletion_record, ANNOTATION_UNDONE, now)
+            await self._write_retention_status(
+                change_request, Retention(restored_at=render_time(now))
+            )
 
-    def _is_in_later_deletion(
-        self, volume: Volume, listed: ListedVolume, record: RetentionRecord
+    def _is_volume_in_later_deletion(
+        self, volume: Volume, listed_volume: ListedVolume, deletion_record: RetentionRecord
     ) -> bool:
         """Whether the volume was restored, and its new PVC is covered by a later deletion record."""
         later = (
             other
             for other in self._objects.records.values()
-            if other.approved > record.approved and not other.unused
+            if other.approved > deletion_record.approved and not other.unused
         )
         return any(
-            each.name == volume.name and each.uid != listed.uid
+            each.name == volume.name and each.uid != listed_volume.uid
             for other in later
             for each in other.volumes
         )
 
-    async def _is_undo_target_namespace(self, namespace: str, record: RetentionRecord) -> bool:
+    async def _is_undo_restoring_into_namespace(
+        self, namespace: str, deletion_record: RetentionRecord
+    ) -> bool:
         try:
             live = await self._api.get(f"/api/v1/namespaces/{namespace}")
         except NotFoundError:
             return False
-        return get_uid(live) in record.undo and not get_string(
+        return get_uid(live) in deletion_record.undo and not get_string(
             live, "metadata", "deletionTimestamp"
         )
 
-    async def _release_volume(self, volume: Volume) -> None:
+    async def _restore_volume_reclaim_policy(self, volume: Volume) -> None:
         """Restore the volume's previous reclaim policy.
 
         If its PVC is gone, the storage driver then deletes the disk.
@@ -304,43 +325,54 @@ class VolumeReleaseReconciler:
             return
         spec: Json = {"persistentVolumeReclaimPolicy": mark.policy}
         version = ""
-        if (volume.has_claim and volume.claim_uid != mark.uid) or not volume.claim:
+        if (volume.has_bound_pvc and volume.claim_uid != mark.uid) or not volume.claim:
             spec = {}
         # No new PVC has bound the volume. Restore the old UID in claimRef, since Kubernetes only
         # deletes a volume that counts as Released.
         elif not volume.claim_uid:
             spec["claimRef"] = {"uid": mark.uid}
-            version = volume.version  # the patch fails if a PVC binds the volume at this moment
+            # with this resourceVersion, the patch fails if a PVC binds the volume concurrently
+            version = volume.version
         await self._objects.patch_volume(volume, spec, None, version=version)
 
-    async def _reserve_unbound_volumes(self, record: RetentionRecord) -> None:
+    async def _block_binding_of_unclaimed_volumes(self, deletion_record: RetentionRecord) -> None:
         """Make the volumes unbindable again that an undo has freed, and that no PVC has bound.
 
         Volumes that were on Retain before have no retention annotation, and stay permanently.
         Without this, a later PVC with the old name would get their data.
         """
-        for listed in record.volumes:
+        for listed in deletion_record.volumes:
             volume = self._objects.volumes.get(listed.name)
             if (
                 volume
-                and volume.qualified_claim_name == listed.claim
+                and volume.namespaced_pvc_name == listed.claim
                 and not (volume.claim_uid or volume.retention)
             ):
                 await self._objects.patch_volume(
                     volume, {"claimRef": {"uid": listed.uid}}, None, version=volume.version
                 )
 
-    async def _close_record(
-        self, record: RetentionRecord | None, request: ChangeRequest | None, retention: Retention
+    async def _close_deletion_record(
+        self,
+        deletion_record: RetentionRecord | None,
+        change_request: ChangeRequest | None,
+        retention: Retention,
     ) -> None:
-        if record is not None:
-            if record.undo:
-                await self._reserve_unbound_volumes(record)
-            await self._objects.delete_record(record)
-        await self._report_retention(request, retention)
+        if deletion_record is not None:
+            if deletion_record.undo:
+                await self._block_binding_of_unclaimed_volumes(deletion_record)
+            await self._objects.delete_deletion_record(deletion_record)
+        await self._write_retention_status(change_request, retention)
 
-    async def _report_retention(self, request: ChangeRequest | None, retention: Retention) -> None:
-        if request is not None:
+    async def _write_retention_status(
+        self, change_request: ChangeRequest | None, retention: Retention
+    ) -> None:
+        if change_request is not None:
             await self._statuses.write_status(
-                StatusReport("changerequests", request.meta, (), write_retention(retention))
+                StatusReport(
+                    "changerequests",
+                    change_request.meta,
+                    (),
+                    build_retention_status_fields(retention),
+                )
             )

@@ -6,14 +6,14 @@ from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import Final
 
-from countersign.api.data_owners import describe_owned_data
+from countersign.api.data_owners import describe_data_deleted_with_object
 from countersign.api.history import UNSEEN_GROUPS
 from countersign.api.protected_kinds import (
     CRDS,
     NAMESPACES,
     RUNNING_KINDS,
     SHARED_INFRASTRUCTURE_KINDS,
-    get_static_losses,
+    get_losses_known_without_counting,
 )
 from countersign.api.quantity import parse_quantity_bytes
 from countersign.api.retained_volumes import RETAIN, Volume
@@ -32,14 +32,14 @@ _TIMEOUT_SECONDS: Final = 10.0
 _MAX_LISTED_NAMES: Final = 5
 
 
-def count_volumes(volumes: Sequence[Volume]) -> Retention:
+def summarize_volume_count_and_size(volumes: Sequence[Volume]) -> Retention:
     """A retention that has only the number and the total size of these volumes."""
     return Retention(
         volume_count=len(volumes), volume_size=_format_total_size(volumes) if volumes else ""
     )
 
 
-def describe_unwritable_history_loss(target: Target) -> str:
+def describe_loss_if_history_unwritable(target: Target) -> str:
     """Describe what is lost if the target is deleted while the history cannot be written."""
     what = (
         "every object in it, including Secrets"
@@ -49,7 +49,7 @@ def describe_unwritable_history_loss(target: Target) -> str:
     return f"{what}, because the history cannot be written"
 
 
-def describe_recorded_objects(target: Target, *, secrets: bool) -> str:
+def describe_objects_saved_in_history(target: Target, *, secrets: bool) -> str:
     """Describe what the history records of a deletion. Return "" if it records nothing, or if that
     is obvious.
     """
@@ -65,7 +65,8 @@ def describe_recorded_objects(target: Target, *, secrets: bool) -> str:
         or target.group in UNSEEN_GROUPS
     )
     if is_lost or (
-        get_static_losses(target) is not None and target.kind not in SHARED_INFRASTRUCTURE_KINDS
+        get_losses_known_without_counting(target) is not None
+        and target.kind not in SHARED_INFRASTRUCTURE_KINDS
     ):
         return ""
     return "the object and what it owns" if has_cascading_deletions(target.kind) else "a copy of it"
@@ -75,9 +76,9 @@ async def describe_unrestorable_objects(
     api: Api, target: Target, *, history_enabled: bool, secrets: bool
 ) -> list[str]:
     """Describe the objects that `undo` cannot restore after this deletion. Raises CountersignError."""
-    if get_static_losses(target) is not None:
+    if get_losses_known_without_counting(target) is not None:
         return []
-    if not history_enabled or not describe_recorded_objects(target, secrets=secrets):
+    if not history_enabled or not describe_objects_saved_in_history(target, secrets=secrets):
         return ["every object in it, with Secrets" if target.kind == NAMESPACES else "the object"]
     lost = [] if secrets or target.kind in RUNNING_KINDS else ["the contents of Secrets"]
     if target.kind != NAMESPACES:
@@ -142,7 +143,7 @@ async def describe_unretainable_data(
 ) -> tuple[str, ...]:
     """Name the target's data that cannot be retained. Raises ApiError."""
     if target.kind in UNRETAINABLE_KINDS:
-        return (describe_owned_data(target.kind, target.name),)
+        return (describe_data_deleted_with_object(target.kind, target.name),)
     if target.kind == _VOLUME:
         volume = volumes.get(target.name)
         return () if volume is None or volume.policy == RETAIN else (f"volume {target.name}",)
@@ -155,7 +156,10 @@ async def describe_unretainable_data(
     for kind in sorted(UNRETAINABLE_KINDS & served.keys(), key=str):
         path = f"{served[kind]}/namespaces/{target.name}/{kind.resource}"
         page = await api.get(path, query={"limit": str(_MAX_LISTED_NAMES)}, accept=METADATA_ONLY)
-        found += [describe_owned_data(kind, get_name(each)) for each in get_list(page, "items")]
+        found += [
+            describe_data_deleted_with_object(kind, get_name(each))
+            for each in get_list(page, "items")
+        ]
         if more := get_mapping(page, "metadata").get("remainingItemCount"):
             found.append(f"and {more} more {kind.resource}")
     return tuple(found)

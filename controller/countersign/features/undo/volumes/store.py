@@ -56,7 +56,7 @@ _log = logging.getLogger(__name__)
 
 T = TypeVar("T")
 
-_MAX_CONCURRENT_WRITES: Final = 50  # objects that are written at the same time
+_MAX_CONCURRENT_WRITES: Final = 50  # the maximum number of objects that are written concurrently
 _VOLUMES_PATH: Final = "/api/v1/persistentvolumes"
 
 
@@ -80,13 +80,13 @@ class RetentionStore:
         self.volumes: dict[str, Volume] = {}
         self.records: dict[str, RetentionRecord] = {}
         watches.add_listener(_VOLUMES_PATH, self._handle_volume_event)
-        watches.add_listener(self._path, self._handle_record_event)
+        watches.add_listener(self._path, self._handle_deletion_record_event)
 
     def check(self) -> None:
         """Raise CannotDecideError while the watches on volumes and records are not synced."""
         self._watches.check((_VOLUMES_PATH, self._path))
 
-    def is_retention_storage(self, target: Target) -> bool:
+    def does_target_store_retained_data(self, target: Target) -> bool:
         """Whether the target itself stores retained data: a deletion record, a history entry, or
         the namespace of either.
         """
@@ -109,12 +109,12 @@ class RetentionStore:
             ):
                 return  # a stale event: we already have a newer version from our own write
             self.volumes[name] = volume
-            if volume.has_claim and volume != before:
+            if volume.has_bound_pvc and volume != before:
                 self._wake()  # Its creator may need no approval to delete it: retain it now
         if before is not None and before.retention:
             self._wake()
 
-    def _handle_record_event(self, event: str, document: JsonObject) -> None:
+    def _handle_deletion_record_event(self, event: str, document: JsonObject) -> None:
         name, record = get_name(document), parse_retention_record(document)
         if event == "DELETED" or record is None:
             if self.records.pop(name, None) is None:
@@ -127,19 +127,19 @@ class RetentionStore:
         self,
         volume: Volume,
         spec: Json,
-        retention_mark: RetentionAnnotation | None,
+        retention_annotation: RetentionAnnotation | None,
         *,
         version: str = "",
     ) -> None:
         """Patch a volume's spec, and its retention label and annotation.
 
-        A `retention_mark` of None removes both. Raises ApiError.
+        A `retention_annotation` of None removes both. Raises ApiError.
         """
         metadata = {
             "uid": volume.uid,
-            "labels": {LABEL_KEPT: "true" if retention_mark else None},
+            "labels": {LABEL_KEPT: "true" if retention_annotation else None},
             "annotations": {
-                ANNOTATION_KEPT: retention_mark.serialize() if retention_mark else None
+                ANNOTATION_KEPT: retention_annotation.serialize() if retention_annotation else None
             },
             **({"resourceVersion": version} if version else {}),
         }
@@ -154,7 +154,7 @@ class RetentionStore:
         self._handle_volume_event("MODIFIED", answer)
 
     async def retain_volume(
-        self, volume: Volume, record: str, until: datetime, creator: str = ""
+        self, volume: Volume, deletion_record_name: str, retain_until: datetime, creator: str = ""
     ) -> None:
         """Set the volume to Retain, and save its previous reclaim policy in an annotation.
 
@@ -163,26 +163,35 @@ class RetentionStore:
         """
         policy = volume.policy
         if volume.retention:
-            policy, until = volume.retention.policy, max(until, volume.retention.until)
+            policy, retain_until = (
+                volume.retention.policy,
+                max(retain_until, volume.retention.until),
+            )
         mark = RetentionAnnotation(
-            volume.namespace, volume.claim, volume.claim_uid, policy, record, until, creator
+            volume.namespace,
+            volume.claim,
+            volume.claim_uid,
+            policy,
+            deletion_record_name,
+            retain_until,
+            creator,
         )
         await self.patch_volume(
             volume, {"persistentVolumeReclaimPolicy": RETAIN}, mark, version=volume.version
         )
 
-    async def write_record(
+    async def write_deletion_record(
         self,
         name: str,
         contents: Json,
-        claims: Iterable[JsonObject],
+        pvcs: Iterable[JsonObject],
         environments: Iterable[str],
         inventory: Sequence[InventoryItem] = (),
     ) -> None:
         """Create or update a deletion record. Manifests that it already has are preserved, since
         their objects may no longer exist.
 
-        `claims` are the PVCs as stored; `undo` recreates them to get the volumes back. Without an
+        `pvcs` are the PVCs as stored; `undo` recreates them to get the volumes back. Without an
         `inventory`, the record keeps its current one.
 
         Raises ApiError.
@@ -194,7 +203,7 @@ class RetentionStore:
         )
         manifests = [
             *(parse_json(gzip.decompress(base64.b64decode(before))) if before else ()),
-            *map(_build_pvc_manifest, claims),
+            *map(_build_pvc_manifest, pvcs),
         ]
         copies = compress_body(
             list(
@@ -227,43 +236,48 @@ class RetentionStore:
                 f"{self._path}/{name}",
                 {**body, "metadata": {"annotations": {**annotations, ANNOTATION_UNUSED: None}}},
             )
-        self._handle_record_event("MODIFIED", answer)
+        self._handle_deletion_record_event("MODIFIED", answer)
 
     async def annotate_record_with_time(
-        self, record: RetentionRecord, annotation: str, at: datetime
+        self, deletion_record: RetentionRecord, annotation: str, at: datetime
     ) -> None:
         """Set an annotation on the deletion record to a timestamp. Raises ApiError."""
         note = {annotation: render_time(at)}
         answer = await self._api.patch(
-            f"{self._path}/{record.name}", {"metadata": {"uid": record.uid, "annotations": note}}
+            f"{self._path}/{deletion_record.name}",
+            {"metadata": {"uid": deletion_record.uid, "annotations": note}},
         )
-        self._handle_record_event("MODIFIED", answer)
+        self._handle_deletion_record_event("MODIFIED", answer)
 
-    async def fetch_inventory(self, record: RetentionRecord) -> list[InventoryItem]:
+    async def fetch_deleted_object_inventory(
+        self, deletion_record: RetentionRecord
+    ) -> list[InventoryItem]:
         """Read a record's inventory from the API server, since inventories are too large to cache.
         Raises ApiError.
         """
-        live = await self._api.get(f"{self._path}/{record.name}")
+        live = await self._api.get(f"{self._path}/{deletion_record.name}")
         return parse_inventory(get_string(live, "data", INVENTORY_KEY))
 
-    async def write_lost_objects(self, record: RetentionRecord, lost: Sequence[str]) -> None:
+    async def record_lost_object_names(
+        self, deletion_record: RetentionRecord, lost_object_names: Sequence[str]
+    ) -> None:
         """Store in the deletion record which objects cannot be restored. Raises ApiError."""
         answer = await self._api.patch(
-            f"{self._path}/{record.name}",
+            f"{self._path}/{deletion_record.name}",
             {
-                "metadata": {"uid": record.uid},
-                "data": {LOST_KEY: render_canonical_json(list(lost))},
+                "metadata": {"uid": deletion_record.uid},
+                "data": {LOST_KEY: render_canonical_json(list(lost_object_names))},
             },
         )
-        self._handle_record_event("MODIFIED", answer)
+        self._handle_deletion_record_event("MODIFIED", answer)
 
-    async def delete_record(self, record: RetentionRecord) -> None:
+    async def delete_deletion_record(self, deletion_record: RetentionRecord) -> None:
         """Delete a deletion record, unless it is already gone. Raises ApiError."""
         try:
-            await self._api.delete(f"{self._path}/{record.name}", uid=record.uid)
+            await self._api.delete(f"{self._path}/{deletion_record.name}", uid=deletion_record.uid)
         except (NotFoundError, ConflictError):
-            _log.info("the record %s was gone already", record.name)
-        self.records.pop(record.name, None)
+            _log.info("the record %s was gone already", deletion_record.name)
+        self.records.pop(deletion_record.name, None)
 
 
 def _build_pvc_location(claim: JsonObject) -> ObjectLocation:
