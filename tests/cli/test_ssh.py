@@ -249,9 +249,9 @@ def test_signal_at_the_passphrase_prompt_removes_temp_files_and_restores_echo(ho
     # input again.
     script = f"""
 import os, pathlib, subprocess, sys
-from countersign.cli.ssh import load_local_key, sign_statement
+from countersign.cli.ssh import load_local_key, sign_request_text
 subprocess.Popen(["sh", "-c", "until stty -a | grep -q -- -echo\\ ; do sleep 0.1; done; kill -{int(number)} $0", str(os.getpid())])
-sign_statement("text", "{NAMESPACE}", load_local_key(pathlib.Path("{made.path}")))
+sign_request_text("text", "{NAMESPACE}", load_local_key(pathlib.Path("{made.path}")))
 """
     then = '"$0" -c "$1"; echo "status $?"; stty -a'
     ran = run_in_terminal(

@@ -59,7 +59,7 @@ def test_an_approved_deletion_names_its_reviewers():
     [
         (entry(1, UPDATE), True),
         (entry(-1, UPDATE), False),
-        (entry(3, UPDATE), False),
+        (entry(25, UPDATE), False),
         (entry(1, UPDATE)._replace(username="alice"), False),
         (entry(1, UPDATE)._replace(place=SHOP._replace(name="mail")), False),
     ],
@@ -68,7 +68,7 @@ def test_an_approved_deletion_names_its_reviewers():
 def test_undo_names_the_approving_reviewers_only_for_an_update_that_the_approval_covered(
     change, is_named
 ):
-    settled = {"type": "Settled", "lastTransitionTime": render_time(NOW + 2 * HOUR)}
+    settled = {"type": "Settled", "lastTransitionTime": render_time(NOW)}  # when it was approved
     request = {
         "metadata": {"name": "update-shop-1"},
         "spec": {"target": TOLD["target"], "requester": {"username": KIRO}},

@@ -11,8 +11,10 @@ from countersign.features.undo.history.entry import UPDATE, HistoryEntry
 from countersign.kube.document import get_list
 from countersign.presentation.request_view import RequestView, parse_change_request_view
 
-_ROUNDING: Final = timedelta(seconds=1)
-"""The times in a status have whole seconds."""
+_EXECUTED_WITHIN: Final = timedelta(days=1)
+"""A status does not say when its change was made, so any update this soon after the approval may
+be that change.
+"""
 
 
 def list_executed_requests(cluster: KubectlClient) -> list[RequestView]:
@@ -47,6 +49,5 @@ def _may_have_approved_entry(request: RequestView, entry: HistoryEntry) -> bool:
         and (target.kind, target.namespace, target.name)
         == (place.qualified_resource, place.namespace, place.name)
         and approved_at is not None
-        and request.settled_at is not None
-        and approved_at <= entry.at <= request.settled_at + _ROUNDING
+        and approved_at <= entry.at <= approved_at + _EXECUTED_WITHIN
     )
