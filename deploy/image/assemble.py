@@ -33,7 +33,7 @@ import countersign.app.webhook, countersign.app.operator, countersign.cli.comman
 from countersign.app.features import FEATURES, load_function
 for feature in FEATURES:
     for entry in feature.hooks.values():
-        load_function(feature.qualify(entry))
+        load_function(feature.build_import_path(entry))
 assert apprise.Apprise().add("json://localhost"), "apprise finds none of its services"
 """
 """What the image's commands import: a library that is missing shows when the image is built."""

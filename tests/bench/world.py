@@ -84,7 +84,7 @@ class InstantLiveReader:
     def __init__(self, memory: FreezableCache) -> None:
         self._memory = memory
 
-    async def look(self, question: LiveReadQuery, *, timeout: float) -> LiveReadResult:
+    async def read_live(self, question: LiveReadQuery, *, timeout: float) -> LiveReadResult:
         snapshot = self._memory.snapshot()
         return LiveReadResult(
             snapshot,
@@ -92,13 +92,13 @@ class InstantLiveReader:
             dict.fromkeys(question.losses, Losses(volumes=2, load_balancers=1)),
         )
 
-    async def losses(self, target: Target, *, timeout: float, makers: bool = False) -> Losses:
+    async def count_losses(self, target: Target, *, timeout: float) -> Losses:
         return Losses(volumes=2, load_balancers=1)
 
-    async def target(self, target: Target, *, timeout: float) -> JsonObject | None:
+    async def read_target(self, target: Target, *, timeout: float) -> JsonObject | None:
         return {"metadata": {"name": target.name, "uid": target.uid}}
 
-    async def claims(self, namespace: str, *, timeout: float) -> tuple[str, ...]:
+    async def list_pvc_names(self, namespace: str, *, timeout: float) -> tuple[str, ...]:
         return ()
 
 

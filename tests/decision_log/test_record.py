@@ -154,7 +154,7 @@ def test_unmodified_log_passes_verification():
     assert (result.chains[P1].first_seq, result.chains[P1].last_seq) == (0, 5)
 
 
-def test_verifying_an_empty_log_raises_no_record_error():
+def test_verifying_an_empty_log_raises_an_error_that_it_has_no_records():
     with pytest.raises(NoRecordError, match="It is empty"):
         verify_log(["", "  \n"])
 

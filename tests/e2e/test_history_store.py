@@ -77,7 +77,9 @@ def test_approved_deletion_is_denied_while_a_policy_blocks_saving_the_undo_histo
         assert (denied.ok, "cost-centre" in denied.message) == (False, True), denied.message
     cluster.delete_namespace("kiro", name).passed()
     cluster.api.wait_gone(path("namespaces", name), timeout=120)
-    assert "secrets" in {each.place.qualified_resource for each in list_history_entries(cluster, name)}
+    assert "secrets" in {
+        each.place.qualified_resource for each in list_history_entries(cluster, name)
+    }
 
 
 @pytest.mark.nightly(reason="waits for a namespace's deletion")

@@ -68,13 +68,13 @@ class _FakeRuleDependencies:
     async def read_target(self, *_, **__):
         return self.ask.read
 
-    async def consumers(self, *_, **__):
+    async def list_flux_consumers(self, *_, **__):
         return []
 
     async def get_privileged_accounts(self, _):
         return self.built.strength
 
-    async def check_account_live(self, *about):
+    async def check_privilege_by_access_review(self, *about):
         return await LivePrivilegedAccounts(
             RbacCache(ManualWatches()), self
         ).check_privilege_by_access_review(*about)

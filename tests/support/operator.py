@@ -97,12 +97,14 @@ class FakeProtectionWriters:
     def get_seconds_until_policies_loaded(self) -> float:
         return self.seconds
 
+    async def update_authorizer_files(
+        self, identities: Sequence[AgentIdentity], bundle: bytes
+    ) -> None:
+        if self.broken == "files":
+            raise ApiError(500, "no files")
+        self.files.append((identities, bundle))
+
     async def apply_admission_objects(self, identities: Sequence[AgentIdentity], *rest: Any) -> Any:
-        if len(rest) == 1:
-            if self.broken == "files":
-                raise ApiError(500, "no files")
-            self.files.append((identities, *rest))
-            return None
         self.guards.append((identities, *rest))
         return self.left_out
 

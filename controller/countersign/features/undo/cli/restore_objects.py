@@ -321,7 +321,7 @@ class ObjectRestorer:
                 )
                 return made
         raise KubectlError(
-            "Other Services now use its cluster IP or node ports. Free them, then run the same command again."
+            "Other Services now use its cluster IP or node ports (kubectl get services -A shows which). If their owners can move them to other addresses, run the same command again afterwards."
         )
 
     def _restore_status(self, step: UndoStep, written_object: JsonObject) -> JsonObject:
