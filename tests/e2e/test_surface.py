@@ -176,8 +176,14 @@ class TestWithTheWebhookDown:
             "the outage was to be told of",
             timeout=15,
         )
-        assert "countersign_webhook_unreachable 1.0" in cluster.operator_metrics()
-        assert cluster.events("default", "WebhookUnreachable")
+        waiting.until(
+            lambda: "countersign_webhook_unreachable 1.0" in cluster.operator_metrics(),
+            "the metric reports the outage",
+            timeout=30,
+        )
+        waiting.until(
+            lambda: cluster.events("default", "WebhookUnreachable"), "an Event reports the outage"
+        )
         assert "/nothing-was-changed/" in cluster.delete_namespace("kiro", outage["other"]).message
 
     def test_agents_namespace_deletion_is_denied_during_an_outage(self, cluster, outage):
