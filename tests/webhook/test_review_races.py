@@ -155,6 +155,25 @@ def test_stale_replica_protects_a_namespace_newly_labelled_into_an_environment(s
     assert not behind.ask(asked).allowed
 
 
+@pytest.mark.parametrize("plural", ["persistentvolumeclaims", "deployments", "services"])
+def test_stale_replica_opens_a_change_request_in_a_namespace_that_it_has_not_seen(
+    story, behind, plural
+):
+    behind.state.freeze()
+    story.add_namespace("new")
+    story.world.create(plural, "web", namespace="new", spec={})
+    asked = story.world.build_deletion_request(KIRO_USER, plural, "web", namespace="new")
+    assert behind.ask(asked).reason is Reason.PENDING
+
+
+def test_deletion_in_a_namespace_that_does_not_exist_is_denied(story):
+    story.world.create("persistentvolumeclaims", "data", namespace="invented", spec={})
+    asked = story.world.build_deletion_request(
+        KIRO_USER, "persistentvolumeclaims", "data", namespace="invented"
+    )
+    assert story.main.ask(asked).reason is Reason.UNABLE
+
+
 # ── a replica with a stale cache does not block approved changes ──────────────────────────────────
 
 

@@ -25,7 +25,7 @@ from countersign.decision.classify import Deletion, NamespaceRelabel
 from countersign.decision.identify import Actor, Agent, Human, Machine, subject_matches_user_exactly
 from countersign.decision.request import UserInfo
 from countersign.decision.snapshot import Snapshot
-from countersign.kube.errors import CannotDecideError
+from countersign.kube.errors import UnknownNamespaceError
 
 Environments: TypeAlias = tuple[ProtectedEnvironment, ...]
 
@@ -241,7 +241,7 @@ def find_reviewer_environments(
 def _find_namespace_environments(namespace: str, cluster_state: Snapshot) -> Environments:
     known = cluster_state.namespaces.get(namespace)
     if known is None:
-        raise CannotDecideError(f"The namespace {namespace!r} is not in the webhook's cache yet.")
+        raise UnknownNamespaceError(namespace)
     return cluster_state.covering.find_for_namespace(namespace, known.labels)
 
 

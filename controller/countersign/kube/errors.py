@@ -11,6 +11,14 @@ class CannotDecideError(CountersignError):
     """
 
 
+class UnknownNamespaceError(CannotDecideError):
+    """The snapshot lacks a namespace, so it is unknown which environments cover it."""
+
+    def __init__(self, namespace: str) -> None:
+        super().__init__(f"The namespace {namespace!r} is not in the webhook's cache yet.")
+        self.namespace = namespace
+
+
 class MalformedObjectError(CountersignError):
     """An object does not match the schema of its kind. The message names the object, the field, and
     what to write instead.

@@ -10,9 +10,11 @@ A review never raises: every error becomes a denial (invariant 1).
 """
 
 import logging
+from collections.abc import Mapping
 from dataclasses import replace
 
-from countersign.cache.views import LiveReadResult
+from countersign.api.types import Losses, Target
+from countersign.cache.views import LiveReadQuery, LiveReadResult
 from countersign.decision import denial
 from countersign.decision.classify import (
     ApprovalCreation,
@@ -29,7 +31,8 @@ from countersign.decision.classify import (
 from countersign.decision.decide import AllowVerdict, DenyVerdict
 from countersign.decision.request import Request
 from countersign.decision.response import AdmissionAnswer, Reason
-from countersign.kube.errors import CannotDecideError, CountersignError
+from countersign.decision.snapshot import Snapshot
+from countersign.kube.errors import CannotDecideError, CountersignError, UnknownNamespaceError
 from countersign.webhook.agent_rules import (
     AgentRuleEvaluator,
     add_rule_name_to_logs,
@@ -212,23 +215,33 @@ class AdmissionPipeline:
         """Step 2. For a new change request, the PVCs that would be lost determine which
         environments apply, so they are counted first.
         """
-        request, change, clock = (
-            protected_request.request,
-            protected_request.change,
-            self._dependencies.clock,
-        )
-        evaluation = self._evaluator.evaluate_change(
-            request, change, protected_request.snapshot, clock.now(), {}
-        )
+        evaluation = await self._evaluate(protected_request, {}, deadline)
         if not must_count_pvcs_before_deciding(evaluation):
             return evaluation
-        losses = {
-            change.target: await count_lost_volumes_and_load_balancers(
-                self._dependencies, evaluation, deadline
+        lost = await count_lost_volumes_and_load_balancers(self._dependencies, evaluation, deadline)
+        refreshed = replace(protected_request, snapshot=self._dependencies.state.snapshot())
+        return await self._evaluate(refreshed, {protected_request.change.target: lost}, deadline)
+
+    async def _evaluate(
+        self, protected: ProtectedRequest, losses: Mapping[Target, Losses], deadline: float
+    ) -> Evaluation:
+        """A request can arrive before the watch event of its new namespace. That namespace is then
+        read from the API server.
+        """
+
+        def evaluate(snapshot: Snapshot) -> Evaluation:
+            now = self._dependencies.clock.now()
+            return self._evaluator.evaluate_change(
+                protected.request, protected.change, snapshot, now, losses
             )
-        }
-        snapshot = self._dependencies.state.snapshot()
-        return self._evaluator.evaluate_change(request, change, snapshot, clock.now(), losses)
+
+        try:
+            return evaluate(protected.snapshot)
+        except UnknownNamespaceError as error:
+            query = LiveReadQuery(namespace=error.namespace)
+        timeout = self._dependencies.compute_step_timeout(deadline, LIVE_READ_TIMEOUT)
+        live_read = await self._dependencies.live.read_live(query, timeout=timeout)
+        return evaluate(live_read.snapshot)
 
     async def _confirm_verdict_with_uncached_read(
         self, request: Request, evaluation: Evaluation, deadline: float
