@@ -57,8 +57,8 @@ class Fault:
     """`act` injects the fault, and returns once its cause is gone. Recovery must finish `within`
     seconds of the start.
 
-    `gentle` marks planned maintenance, during which not a single request may get an unexpected
-    response.
+    `gentle` marks planned maintenance, during which the webhook must decide every request. An
+    approved deletion may be delayed while the leading operator changes (report.LONGEST_DELAY).
     """
 
     name: str

@@ -3,6 +3,7 @@
 This module uses neither a cluster nor a clock.
 """
 
+import re
 from dataclasses import dataclass, field
 from enum import StrEnum
 
@@ -10,7 +11,9 @@ import httpx
 
 from tests.controlplane.api import ApiResponse
 
-OURS = "countersign"
+# How the API server names our webhooks and policies when they fail or deny a request. Its own
+# errors can name our API group too, such as a 403 from RBAC that is not loaded yet.
+_OURS = re.compile(r"""webhook "[^"]*countersign|[Pp]olicy '?countersign-""")
 
 
 class TrafficKind(StrEnum):
@@ -27,6 +30,8 @@ class ResponseVerdict(StrEnum):
     # A protected request was denied because the webhook could not decide. A retry gets the right
     # response.
     UNABLE = "unable"
+    # An approved deletion was told to retry, because no operator had retained its data yet.
+    DELAYED = "delayed"
     BLOCKED = "blocked"  # An ordinary request failed because of Countersign.
     SERVER = "server"  # The API server itself failed, during a fault that targets it.
 
@@ -79,6 +84,16 @@ class Ledger:
     def count_requests(self, *who: TrafficKind) -> int:
         return sum(1 for each in self.asked if each.who in who)
 
+    def find_longest_delay(self) -> float:
+        """Returns the most seconds for which one approved deletion was told to retry."""
+        first: dict[str, float] = {}
+        longest = 0.0
+        for each in self.asked:
+            if each.verdict is ResponseVerdict.DELAYED:
+                begun = first.setdefault(each.what, each.begun)
+                longest = max(longest, each.ended - begun)
+        return longest
+
     # --- Classifying one response; None means that no response arrived ---
 
     def unsigned(self, answer: ApiResponse | None) -> ResponseVerdict:
@@ -105,11 +120,11 @@ class Ledger:
 
     def signed(self, answer: ApiResponse | None) -> ResponseVerdict:
         """Classifies the response to an agent's approved change. A denial only costs a retry."""
-        return (
-            ResponseVerdict.RIGHT
-            if answer is not None and answer.ok
-            else self._classify_failure(answer, ResponseVerdict.UNABLE)
-        )
+        if answer is not None and answer.ok:
+            return ResponseVerdict.RIGHT
+        if answer is not None and answer.outcome == "NotKept":
+            return ResponseVerdict.DELAYED
+        return self._classify_failure(answer, ResponseVerdict.UNABLE)
 
     def signature(self, answer: ApiResponse | None) -> ResponseVerdict:
         """Classifies the response to creating a reviewer's Approval.
@@ -139,7 +154,7 @@ class Ledger:
     def _classify_failure(
         self, answer: ApiResponse | None, ours: ResponseVerdict
     ) -> ResponseVerdict:
-        names_us = answer is not None and OURS in str(answer.body.get("message", "")).lower()
+        names_us = answer is not None and _OURS.search(str(answer.body.get("message", "")))
         return ResponseVerdict.SERVER if self.touches_server and not names_us else ours
 
 

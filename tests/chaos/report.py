@@ -13,6 +13,10 @@ FEWEST = 10
 """The minimum number of requests from agents, and from humans. With fewer, a fault's result proves
 too little.
 """
+LONGEST_DELAY = 30.0
+"""The seconds for which planned maintenance may delay an approved deletion. Only the leading
+operator retains data, and a rollout can change the leader twice.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,6 +52,7 @@ def summarize_fault(
         "people blocked": ledger.count(ResponseVerdict.BLOCKED, *PEOPLE),
         "agents' ordinary work blocked": ledger.count(ResponseVerdict.BLOCKED, *AGENTS),
         "refused because we could not decide": ledger.count(ResponseVerdict.UNABLE),
+        "approved deletions told to retry": ledger.count(ResponseVerdict.DELAYED),
         "failed with the API server": ledger.count(ResponseVerdict.SERVER),
         "approved changes done": f"{sum(change.done for change in ledger.changes)} of {len(ledger.changes)}",
         "time to recover": "nothing noticed" if trouble is None else f"{max(0.0, trouble):.1f} s",
@@ -69,6 +74,8 @@ def _find_violations(ledger: Ledger, *, gentle: bool) -> list[str]:
             found.append(
                 f"{len(of_it)} {verdict}, first: {of_it[0].who}: {of_it[0].what}: {of_it[0].said}"
             )
+    if gentle and (delay := ledger.find_longest_delay()) > LONGEST_DELAY:
+        found.append(f"an approved deletion was told to retry for {delay:.0f} s")
     for change in ledger.changes:
         if not change.done:
             stood = (
