@@ -21,7 +21,7 @@ from dataclasses import dataclass
 from itertools import permutations
 from pathlib import Path
 
-from tests.bench.measuring import misses_goal
+from tests.bench.measuring import misses_ratio
 from tests.controlplane import kubeconfig, people, up
 from tests.controlplane.api import Api, ApiResponse, Json, path
 from tests.controlplane.objects import MERGE, deployment, manifest
@@ -252,7 +252,7 @@ def print_report(paid: Mapping[tuple[str, str], RequestCost]) -> int:
         cpu = statistics.mean(ours.cpu / bare.cpu for bare, ours in rows)
         print(f"  on the mean: latency {latency:.3f}, CPU {cpu:.3f}")
         if name != _FLOOR:
-            missed += misses_goal("latency", latency, GOAL, "times")
+            missed += misses_ratio("latency", latency, GOAL, "that without Countersign")
     return int(missed > 0)
 
 

@@ -16,6 +16,7 @@ from countersign.features.undo.history.eviction import (
     choose_eviction_pool,
     compute_entry_storage_cost,
 )
+from tests.bench.measuring import BenchError
 from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.cluster import running_cluster
@@ -173,9 +174,9 @@ def namespace(cluster):
             .text
         )
     after = shop.read_user_written_fields(cluster, name, objects)
-    print(
-        f"{len(before)} objects of {len({kind for kind, _ in before})} kinds; not as before: {[key for key in before if before[key] != after.get(key)]}"
-    )
+    if wrong := [key for key in before if before[key] != after.get(key)]:
+        raise BenchError(f"undo did not restore these objects as they were: {wrong}")
+    print(f"{len(before)} objects of {len({kind for kind, _ in before})} kinds are as before")
 
 
 def undo(cluster):
@@ -192,11 +193,18 @@ def undo(cluster):
         ran = person.run(f"kubectl countersign undo --by kiro -n {name} --yes", timeout=900)
     seconds = time.perf_counter() - began
     right = sum(each["data"] == before for each in cluster.api.list(maps))
-    print(f"{ran.text.splitlines()[-1]}\n2,000 changes: {seconds:.0f} s; {right} of 200 as before")
+    if right != 200:
+        raise BenchError(f"undo reverted only {right} of 200 ConfigMaps:\n{ran.text[-2000:]}")
+    print(f"{ran.text.splitlines()[-1]}\n2,000 changes: {seconds:.0f} s")
+
+
+def main(names=()):
+    with running_cluster() as running:
+        for part in (latency, day, namespace, undo, memory):
+            if part.__name__ in names or not names:
+                part(running)
+    return 0
 
 
 if __name__ == "__main__":
-    with running_cluster() as running:
-        for part in (latency, day, namespace, undo, memory):
-            if part.__name__ in sys.argv or not sys.argv[1:]:
-                part(running)
+    sys.exit(main(sys.argv[1:]))

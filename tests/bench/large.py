@@ -19,7 +19,13 @@ from statistics import mean, median
 import aiohttp
 
 from tests.bench.bystanders import start_control_plane
-from tests.bench.measuring import BenchError, cpu_seconds, misses_goal, peak_megabytes
+from tests.bench.measuring import (
+    BenchError,
+    cpu_seconds,
+    misses_ratio,
+    peak_megabytes,
+    report_figure,
+)
 from tests.controlplane import kubeconfig, people, processes
 from tests.controlplane.api import Api, Json, path
 from tests.controlplane.objects import claim, deployment, manifest, pod
@@ -227,19 +233,16 @@ def cluster_main() -> int:
             rows.append(measure_cluster_size(cluster, size))
     (first, _), (last, peak) = rows[0], rows[-1]
     print()
-    times = f"times as much as with {SIZES[0]}"
+    baseline = f"that with {SIZES[0]} namespaces"
     # Use medians, since the operator queries the authorizers once a minute, which can affect any
     # row.
-    missed = [
-        misses_goal(
-            "the webhook's CPU", median(last.webhook) / median(first.webhook), GROWTH, times
-        ),
-        misses_goal(
-            "the operator's CPU", median(last.operator) / median(first.operator), GROWTH, times
-        ),
-        misses_goal("exec", median(last.exec_ms) / median(first.exec_ms), GROWTH, times),
-        misses_goal("memory", peak, MEMORY_LIMIT, "MiB"),
-    ]
+    growth = {
+        "the webhook's CPU": median(last.webhook) / median(first.webhook),
+        "the operator's CPU": median(last.operator) / median(first.operator),
+        "exec": median(last.exec_ms) / median(first.exec_ms),
+    }
+    missed = [misses_ratio(what, ratio, GROWTH, baseline) for what, ratio in growth.items()]
+    report_figure("memory", peak, MEMORY_LIMIT, "MiB")
     return int(any(missed))
 
 
@@ -269,4 +272,5 @@ def namespace_main() -> int:
     with _start_cluster(Progress(sys.stderr)) as cluster:
         waited = time_first_denials(cluster)
     print(f"\nA namespace with {DEPLOYMENTS} Deployments and {PODS} pods\n")
-    return int(misses_goal("its first denial, the worst of three", max(waited), FIRST_DENIAL, "s"))
+    report_figure("its first denial, the worst of three", max(waited), FIRST_DENIAL, "s")
+    return 0

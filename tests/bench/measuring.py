@@ -78,9 +78,17 @@ def peak_megabytes(process: int) -> float:
     return int(status.partition("VmHWM:")[2].split()[0]) / 1024
 
 
-def misses_goal(what: str, value: float, goal: float, unit: str) -> bool:
-    """Prints whether the value meets the goal, and returns True if it does not."""
-    print(
-        f"  {what}: {value:.2f} {unit}, {'within' if value <= goal else 'MISSES'} the goal of {goal}"
-    )
-    return value > goal
+def misses_ratio(what: str, ratio: float, most: float, baseline: str) -> bool:
+    """Prints a ratio to a baseline from the same run, and returns True if it is too high.
+
+    Only such a ratio may fail a benchmark, because any other figure depends on the machine.
+    """
+    verdict = "MISSES" if ratio > most else "within"
+    print(f"  {what}: {ratio:.2f} times {baseline}, {verdict} the limit of {most}")
+    return ratio > most
+
+
+def report_figure(what: str, value: float, goal: float, unit: str) -> None:
+    """Prints a figure that depends on the machine, beside its goal."""
+    verdict = "above" if value > goal else "within"
+    print(f"  {what}: {value:.2f} {unit}, {verdict} the goal of {goal} (reported only)")

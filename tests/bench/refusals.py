@@ -26,7 +26,14 @@ import aiohttp
 import uvloop
 
 from tests.bench.bystanders import BenchControlPlane, start_control_plane
-from tests.bench.measuring import Server, cpu_seconds, misses_goal, resident_megabytes, start_server
+from tests.bench.measuring import (
+    Server,
+    cpu_seconds,
+    misses_ratio,
+    report_figure,
+    resident_megabytes,
+    start_server,
+)
 from tests.bench.reviews import build_sample_reviews
 from tests.bench.world import NAMESPACE, NAMESPACE_UID, SIZES
 from tests.controlplane import kubeconfig, waiting
@@ -118,13 +125,11 @@ def main() -> int:
     ):
         _print_latencies(what, row)
     print(f"\n  again, {CROWD} clients: {_compute_ratio_to_policy(crowd):.2f} times the policy")
-    missed = [
-        misses_goal("again", _compute_ratio_to_policy(again), 2.0, "times the policy"),
-        misses_goal("for the first time", first["countersign"].p50, 40, "ms"),
-    ]
+    missed = misses_ratio("again", _compute_ratio_to_policy(again), 2.0, "the policy")
+    report_figure("for the first time", first["countersign"].p50, 40, "ms")
     print(f"\n  The webhook holds {sizes[0]:.0f} MB, the operator {sizes[1]:.0f} MB.")
     _benchmark_cluster_growth()
-    return int(any(missed))
+    return int(missed)
 
 
 def _benchmark_cluster_growth() -> None:
