@@ -5,13 +5,14 @@ SHELL := /bin/sh
 # local: real etcd, kube-apiserver and kube-controller-manager as processes. kind: a cluster in Docker.
 CLUSTER ?= local
 export CLUSTER
-# Python keeps what it has compiled: else each of the many processes of a test run would compile everything again.
-unexport PYTHONDONTWRITEBYTECODE
 
 VENV := .venv
 PY := $(VENV)/bin/python
 STAMP := $(VENV)/.installed
-PYTEST := $(PY) -m pytest
+# Checks, tests and the product's processes get an empty home, and only the variables that isolate.py names.
+ISOLATE := $(PY) -I tests/runner/isolate.py
+RUN = $(ISOLATE) $(PY) -m
+PYTEST = $(RUN) pytest
 PIP := $(PY) -m pip install --quiet --disable-pip-version-check
 # uv needs a fifth of pip's time. But it does not read pip's settings: where these name a mirror, pip takes over.
 install = $(VENV)/bin/uv pip install --quiet --python $(PY) $(1) || $(PIP) $(1)
@@ -22,13 +23,13 @@ UNIT := $(PYTEST) -n auto --dist worksteal --timeout 60 $(PYTEST_ARGS)
 # pytest-xdist deals the tests out to three workers, each with a control plane of its own: they mostly wait. Of kind clusters there is one.
 WORKERS := $(if $(filter kind,$(CLUSTER)),0 --timeout 1800,3)
 # A state folder of its own, so that the cluster you play with is left alone.
-CLUSTERS = COUNTERSIGN_STATE=.cluster-e2e $(PYTEST) -n $(WORKERS) --dist loadgroup --rerun-show-tracebacks $(PYTEST_ARGS)
+CLUSTERS = COUNTERSIGN_STATE=.cluster-e2e $(PYTEST) -n $(WORKERS) --dist loadgroup $(PYTEST_ARGS)
 # Which end-to-end tests to run.
 TESTS ?= tests/e2e
 # Seconds of fuzzing, for all targets together.
 SECONDS ?= 60
 
-.PHONY: help quick venv generate schemas lint format types imports browser unit fuzz control-plane e2e jailbreak conformance chaos test essential test-all test-kind up down logs demo bench docs samples recording screenshots
+.PHONY: help quick venv generate schemas lint format types imports browser unit fuzz planted-faults control-plane flux e2e jailbreak conformance chaos compare-builds test essential test-all test-kind test-release up down logs demo bench docs samples recording screenshots
 
 help: ## This list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -42,8 +43,8 @@ CHANGED = { git diff --name-only HEAD~1; git ls-files --others --exclude-standar
 	sort -u | grep -v $(addprefix -e ,$(ON_A_CLUSTER)) | while read -r folder; do ls $$folder/test_*.py 2>/dev/null; done
 
 quick: venv ## Lint, types, and the tests of the folders that you changed: within a minute, mostly
-	@$(PY) -m ruff check --quiet && $(PY) -m ruff format --check --quiet
-	@$(PY) -m mypy & types=$$!; \
+	@$(RUN) ruff check --quiet && $(RUN) ruff format --check --quiet
+	@$(RUN) mypy & types=$$!; \
 	tests="$$($(CHANGED))"; if [ -n "$$tests" ]; then $(UNIT) $$tests; fi; status=$$?; \
 	wait $$types && exit $$status
 
@@ -69,62 +70,73 @@ $(VENV)/.docs: requirements-docs.lock $(STAMP)
 
 docs: $(VENV)/.docs ## The documentation as a site in build/docs; SERVE=8000 shows it at http://localhost:8000
 	@rm -rf build/docs
-	@$(PY) -m sphinx --quiet --fail-on-warning --doctree-dir build/docs-cache --conf-dir docs . build/docs
+	@$(RUN) sphinx --quiet --fail-on-warning --doctree-dir build/docs-cache --conf-dir docs . build/docs
 	@echo "The documentation: $(CURDIR)/build/docs/index.html"
 	@$(if $(SERVE),echo "Served at http://localhost:$(SERVE) until you press Ctrl-C" && $(PY) -m http.server --bind 127.0.0.1 --directory build/docs $(SERVE))
 
 generate: venv ## What is made from the models, from values.yaml and from the chart: CRDs, schema, pages, deploy/manifests
-	$(PY) -m tests.chart.reference
-	$(PY) -m tests.chart.manifests
-	$(PY) -m tests.compatibility.offered
-	$(PY) -m tests.docs.reference
+	$(RUN) tests.chart.reference
+	$(RUN) tests.chart.manifests
+	$(RUN) tests.compatibility.offered
+	$(RUN) tests.docs.reference
 
 schemas: venv ## What each Kubernetes takes, from its own OpenAPI (needs Go and the network)
-	$(PY) -m tests.chart.make_schemas
+	$(RUN) tests.chart.make_schemas
 
 lint: venv ## Style, and that generated files are up to date
-	$(PY) -m ruff check
-	$(PY) -m ruff format --check
-	$(PY) -m tests.chart.reference --check
-	$(PY) -m tests.chart.manifests --check
+	$(RUN) ruff check
+	$(RUN) ruff format --check
+	$(RUN) tests.chart.reference --check
+	$(RUN) tests.chart.manifests --check
 
 format: venv ## Puts the code into the one format
-	$(PY) -m ruff format
-	$(PY) -m ruff check --fix
+	$(RUN) ruff format
+	$(RUN) ruff check --fix
 
 types: venv ## mypy, strict, on the source; tests need no annotations
-	$(PY) -m mypy
+	$(RUN) mypy
 
 imports: venv ## Which layer may import which
-	$(VENV)/bin/lint-imports
+	$(ISOLATE) $(VENV)/bin/lint-imports
 
 # Without Chromium, only the tests that need it fail, and say what to do.
 browser: venv
-	-@$(PY) -m tests.browser.chromium
+	-@$(RUN) tests.browser.chromium
 
 unit: browser ## Everything that needs no cluster
 	$(UNIT) tests $(addprefix --ignore=,$(ON_A_CLUSTER))
 
 fuzz: venv ## Chance against the core and the readers; SECONDS=60 for all of them
-	$(PY) -m tests.fuzz --seconds $(SECONDS)
+	$(RUN) tests.fuzz --seconds $(SECONDS)
+
+planted-faults: venv ## Checks that fuzzing finds each of the faults that we plant in the core
+	$(RUN) tests.fuzz.planted
 
 # Downloaded, installed from conda-forge, or compiled, once: KUBERNETES_BINARIES.
 control-plane: venv
-	@$(PY) -m tests.controlplane build
+	@$(RUN) tests.controlplane build
+
+flux: venv ## Compiles Flux's kustomize-controller, without which tests/e2e/test_real_flux.py is skipped
+	@$(RUN) tests.controlplane flux
 
 e2e: control-plane ## The main job and its edges, on a real cluster; TESTS='tests/e2e/test_quorum.py …' for some of it
 	$(CLUSTERS) $(TESTS)
 
 # KUBECONFIG is passed on under another name: no other suite may ever touch the cluster that it names.
+# Its login program may need your home and any of your variables, so that run is not isolated.
 jailbreak: WORKERS := $(if $(KUBECONFIG),0,$(WORKERS))
+jailbreak: ISOLATE := $(if $(KUBECONFIG),,$(ISOLATE))
 jailbreak: $(if $(KUBECONFIG),venv,control-plane) ## Each attack that we know of, with a table; KUBECONFIG=FILE: against your own cluster
 	JAILBREAK_KUBECONFIG="$(KUBECONFIG)" $(CLUSTERS) tests/jailbreak; status=$$?; cat build/jailbreak.md; exit $$status
 
 conformance: venv ## Kubernetes' own tests, with and without; CONFORMANCE='standard/Agents …' for some of it
-	$(PY) -m tests.conformance $(CONFORMANCE)
+	$(RUN) tests.conformance $(CONFORMANCE)
 
 chaos: venv ## What breaks costs agents a retry and people nothing: kind, 3 nodes; CHAOS='frozen drain' for some of it
-	$(PY) -m tests.chaos $(CHAOS)
+	$(RUN) tests.chaos $(CHAOS)
+
+compare-builds: venv ## Checks that two builds of the image give the same bytes (needs Docker)
+	$(ISOLATE) deploy/compare-builds
 
 # What is quick comes first, and the first failure ends it.
 test: lint types imports unit essential ## What a contributor runs: lint, types, unit tests, and on a real API server the main job and the chief attacks
@@ -133,32 +145,36 @@ essential: control-plane ## Of `make test`, the part on a cluster: tests/essenti
 	NIGHTLY= $(CLUSTERS) $$(grep -v '^#' tests/essential.txt)
 
 test-all: SECONDS := 20
-test-all: lint types imports unit fuzz control-plane ## Everything that needs no Docker
+test-all: lint types imports unit fuzz control-plane ## `make test`, fuzzing, and all cluster tests that are not nightly
 	$(CLUSTERS) $(ON_A_CLUSTER)
 
 test-kind: ## Builds the image, installs the chart on a kind cluster, and tests the main job there (needs Docker)
 	@$(MAKE) --no-print-directory e2e CLUSTER=kind TESTS=tests/e2e PYTEST_ARGS="-m 'main_job or kind_only' $(PYTEST_ARGS)"
 
+# Not isolated itself: it only calls make.
+test-release: venv ## Every suite, with one table; a second run resumes. SUITES='chaos kind' for some (needs Docker)
+	@$(PY) -m tests.runner.release $(SUITES)
+
 up: venv ## A cluster with Countersign, for you to play with
-	@$(PY) -m tests.controlplane up
+	@$(RUN) tests.controlplane up
 
 down: venv ## Ends it, and removes its state
-	@$(PY) -m tests.controlplane down
+	@$(RUN) tests.controlplane down
 
 logs: venv ## Brings .cluster/logs up to date and lists them
-	@$(PY) -m tests.controlplane logs
+	@$(RUN) tests.controlplane logs
 
 demo: venv ## See it work: an agent is refused, a second human signs; PLAIN=1: without the plugin
-	@$(PY) -m tests.demo
+	@$(RUN) tests.demo
 
 samples: control-plane ## Runs the manual's commands, and writes their real output into its pages
 	REFRESH_SAMPLES=1 CLUSTER=local $(PYTEST) tests/e2e/test_tutorial.py tests/e2e/test_commands.py
 
 recording: venv ## The demo as docs/demo.cast (asciinema plays it) and docs/demo.svg
-	@$(PY) -m tests.demo record
+	@$(RUN) tests.demo record
 
 screenshots: venv ## The pictures of the web UI in docs/images
-	@$(PY) -m tests.browser.screenshots
+	@$(RUN) tests.browser.screenshots
 
-bench: venv ## What a decision costs, what an agent waits for a refusal, what others pay
-	@$(PY) -m tests.bench
+bench: venv ## What a decision costs, what an agent waits for a refusal, what others pay; BENCH='memory history' for some
+	@COUNTERSIGN_STATE=.cluster-bench $(RUN) tests.bench $(BENCH)

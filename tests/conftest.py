@@ -37,18 +37,14 @@ KIND = os.environ.get("CLUSTER") or "local"
 # Selects which tests marked `nightly` run: none, `all`, or one shard. 7/6 means shard 1 of 6, so an
 # ever-increasing run number can be used.
 NIGHTLY = os.environ.get("NIGHTLY", "")
-ON_A_CLUSTER = ("e2e", "jailbreak")
-# These errors mean "try again", and a slow machine can cause them. A test that fails with one is
-# retried once, and reported. A wrong result is never retried.
-ASK_AGAIN = (
-    r"\bStartFailed: ",  # The test timed out while waiting.
-    # The namespace is not in the webhook's cache yet.
-    "COULD NOT DECIDE, so this request changed nothing: The namespace '[^']+' is not in the webhook's cache yet",
-    # The API server reloads a resource after its CRD has changed.
-    r"COULD NOT DECIDE, .*storage is \(re\)initializing",
-    # A controller updated the object concurrently.
-    r"\b409 (Conflict:|\{.*\}) Operation cannot be fulfilled",
-)
+
+
+def pytest_addoption(parser):
+    parser.addoption(
+        "--everywhere",
+        action="store_true",
+        help="with --collect-only: also list the tests for other clusters and versions",
+    )
 
 
 def pytest_configure():
@@ -64,13 +60,13 @@ def pytest_collection_modifyitems(config, items):
     """Deselects tests that are not meant for this run, so that "skipped" always means "could not
     run".
     """
+    if config.option.collectonly and config.getoption("everywhere"):
+        return
     left_out = {item for item in items if not is_selected(item)}
     if left_out:
         config.hook.pytest_deselected(items=list(left_out))
         items[:] = [item for item in items if item not in left_out]
     for item in items:
-        if item.path.parent.name in ON_A_CLUSTER:
-            item.add_marker(pytest.mark.flaky(reruns=1, only_rerun=list(ASK_AGAIN)))
         if item.path.parent.name == "e2e":
             # One worker runs a whole file, so that the file's setup happens only once.
             item.add_marker(pytest.mark.xdist_group(item.path.stem))
@@ -78,8 +74,6 @@ def pytest_collection_modifyitems(config, items):
 
 def is_selected(item):
     if any(kind != KIND and item.get_closest_marker(f"{kind}_only") for kind in ("local", "kind")):
-        return False
-    if not all(os.environ.get(each.args[0]) for each in item.iter_markers("needs_variable")):
         return False
     marks = list(item.iter_markers_with_node("nightly"))
     # The last marker is the file's own, if the whole file is marked.

@@ -1,5 +1,5 @@
 # A tag vX.Y.Z becomes an image for amd64 and arm64, a chart that names it by digest, and a release with the plugin: with SBOM and provenance,
-# and signed without a key of ours. docs/operations.md says how to verify them. Nothing is pushed before the tests of this commit have passed.
+# and signed without a key of ours. docs/operations.md says how to verify them. Nothing is pushed before every suite has passed on this commit.
 name: release
 on:
   push:
@@ -41,7 +41,7 @@ jobs:
 
   test:
     needs: version
-    uses: ./.github/workflows/test.yaml
+    uses: ./.github/workflows/suites.yaml
     permissions:
       contents: read
 

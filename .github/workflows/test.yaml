@@ -3,11 +3,10 @@ on:
   push:
     branches: [main]
   pull_request:
-  workflow_call: # the workflow `release` waits for it
 permissions:
   contents: read
 concurrency:
-  group: test-${{ github.ref }} # not github.workflow: that is the caller's name, and the caller holds the group of that name
+  group: ${{ github.workflow }}-${{ github.ref }}
   cancel-in-progress: true
 
 env:
@@ -21,7 +20,7 @@ jobs:
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
-        with: {persist-credentials: false}
+        with: {persist-credentials: false, fetch-depth: 0} # the upgrade starts from a released commit
       - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
         with: {python-version: "3.11"}
       - run: make test-all CLUSTER=local

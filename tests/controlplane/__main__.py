@@ -1,4 +1,4 @@
-"""The entry point that the Makefile calls: `python -m tests.controlplane up|down|logs|build|where`."""
+"""The entry point that the Makefile calls: `python -m tests.controlplane COMMAND`."""
 
 import argparse
 import os
@@ -13,7 +13,7 @@ from tests.controlplane.progress import Progress
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.controlplane", description=__doc__)
-    parser.add_argument("command", choices=["up", "down", "logs", "build", "where"])
+    parser.add_argument("command", choices=["up", "down", "logs", "build", "flux", "where"])
     parser.add_argument(
         "--cluster",
         default=os.environ.get("CLUSTER") or "local",
@@ -56,6 +56,8 @@ def run(command: str, cluster: str, *, bare: bool) -> None:
                 else binaries.KIND_CLUSTER
             )
             binaries.ensure_programs(names, progress)
+        case "flux":
+            binaries.ensure_flux(progress)
         case _:
             progress.say(str(binaries.get_module_cache_folder(binaries.KUBERNETES)))
 

@@ -6,7 +6,7 @@ import json
 import re
 import ssl
 import urllib.parse
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Any, Self
@@ -44,6 +44,7 @@ _PATCHES = {
     "strategic": "application/strategic-merge-patch+json",
 }
 _APPLY = "application/apply-patch+yaml"
+_CONFLICTS = 10
 
 
 def path(
@@ -237,6 +238,22 @@ class Api:
 
     def replace(self, url: str, body: Json, **params: Any) -> Json:
         return self._request_or_raise("PUT", url, body, params)
+
+    def update(
+        self,
+        url: str,
+        change: Callable[[Json], Json],
+        params: Json | None = None,
+        headers: dict[str, str] | None = None,
+    ) -> ApiResponse:
+        """Reads an object, and sends a PUT of what `change` makes of it. Like client-go's
+        RetryOnConflict, it starts again if a controller has updated the object meanwhile.
+        """
+        for _ in range(_CONFLICTS):
+            answer = self.request("PUT", url, change(self.get(url)), params, headers=headers)
+            if answer.status != httpx.codes.CONFLICT:
+                break
+        return answer
 
     def patch(self, url: str, body: Any, *, kind: str = "merge", **params: Any) -> Json:
         return self._request_or_raise("PATCH", url, body, params, _PATCHES[kind])

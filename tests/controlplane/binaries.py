@@ -8,6 +8,7 @@ it.
 """
 
 import hashlib
+import json
 import os
 import platform
 import re
@@ -21,7 +22,7 @@ from typing import Any
 
 from tests.controlplane import cache, conda, downloads, gotoolchain
 from tests.controlplane.errors import DownloadFailed, HarnessError, format_file_tail
-from tests.controlplane.files import lock
+from tests.controlplane.files import lock, write_atomically
 from tests.controlplane.paths import HERE
 from tests.controlplane.progress import Progress, Step
 
@@ -94,6 +95,7 @@ KUBERNETES = Module(
 )
 HELM = Module("helm", (Tool("helm", "helm.sh/helm/v4/cmd/helm"), Tool("kind", "sigs.k8s.io/kind")))
 CONFORMANCE = Module("conformance", (Tool("e2e.test", "k8s.io/kubernetes/test/e2e", STAMPED),))
+FLUX = Module("flux", (Tool("kustomize-controller", "github.com/fluxcd/kustomize-controller"),))
 MODULES = (KUBERNETES, HELM, CONFORMANCE)
 _SERVERS = ("kube-apiserver", "kube-controller-manager")
 # KUBERNETES_VERSION can select one of these modules to replace the binaries of KUBERNETES. They are
@@ -168,6 +170,27 @@ def ensure_programs(names: Iterable[str], progress: Progress) -> dict[str, Path]
             return found | _get_by_compiling(remaining, progress)
         case folder:
             return found | _find_in_folder(Path(folder).expanduser().resolve(), remaining)
+
+
+def get_flux_files() -> tuple[Path, Path]:
+    """Returns where `ensure_flux` puts kustomize-controller and its CRD."""
+    folder = get_module_cache_folder(FLUX)
+    return folder / "bin" / FLUX.tools[0].name, folder / "kustomizations.yaml"
+
+
+def ensure_flux(progress: Progress) -> None:
+    """Compiles Flux's kustomize-controller, and copies its CRD from the Go module."""
+    _ensure_module_built(FLUX, list(FLUX.tools), progress)
+    _, definition = get_flux_files()
+    if definition.exists():
+        return
+    listed = subprocess.check_output(
+        [gotoolchain.find_go(progress, FLUX.go), "mod", "download", "-json", FLUX.tools[0].package],
+        cwd=FLUX.source,
+        env=os.environ | BUILD_ENVIRONMENT,
+    )
+    [source] = Path(json.loads(listed)["Dir"]).glob("config/crd/bases/*.yaml")
+    write_atomically(definition, source.read_text())
 
 
 def describe_version_and_source(programs: Mapping[str, Path]) -> str:

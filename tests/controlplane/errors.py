@@ -11,8 +11,12 @@ class DownloadFailed(HarnessError):
     """A release binary cannot be downloaded. It can be compiled instead."""
 
 
+class WaitFailed(HarnessError):
+    """What a test waited for did not happen. This is a wrong answer like any other."""
+
+
 class StartFailed(HarnessError):
-    """A wait timed out. tests/conftest.py retries a test that fails with this error once."""
+    """A process or a cluster did not start."""
 
 
 def format_last_lines(text: str, count: int = 20) -> str:

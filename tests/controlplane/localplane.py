@@ -98,7 +98,7 @@ class LocalControlPlane:
     def start(self, component: str) -> None:
         """Starts a component unless it is running, and does not wait for it.
 
-        Raises: StartFailed: another program listens on its port.
+        Raises: WaitFailed: another program listens on its port.
         """
         if self.is_alive(component):
             return
@@ -129,7 +129,7 @@ class LocalControlPlane:
         processes.stop(self.record(component), grace=STOP_GRACE)
 
     def wait_ready(self) -> None:
-        """Raises: StartFailed: the message has the last lines of the log."""
+        """Raises: WaitFailed: the message has the last lines of the log."""
         with Api(kubeconfig.load(self.layout.kubeconfig), timeout=5) as api:
 
             def ready() -> bool:

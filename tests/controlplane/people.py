@@ -13,7 +13,7 @@ import httpx
 
 from tests.controlplane import kubeconfig
 from tests.controlplane.api import OURS, Api, ApiError, path
-from tests.controlplane.errors import HarnessError, StartFailed
+from tests.controlplane.errors import HarnessError
 from tests.controlplane.kubeconfig import Credentials, Server
 from tests.controlplane.objects import manifest
 from tests.controlplane.paths import Layout
@@ -158,7 +158,7 @@ def create_if_absent(api: Api, collection: str, manifest: dict[str, Any]) -> Non
             or answer.status == httpx.codes.TOO_MANY_REQUESTS
         )
         if not unable or time.monotonic() > deadline:
-            raise StartFailed(str(failure)) from failure
+            raise failure
         time.sleep(0.2)
 
 

@@ -29,7 +29,7 @@ def serves_mutating_policies(admin: Api) -> bool:
 
 
 def wait_for_admission_reload(admin: Api, *, mutating: bool = False) -> None:
-    """Waits until all admission objects written so far take effect. Raises StartFailed.
+    """Waits until all admission objects written so far take effect. Raises WaitFailed.
 
     With `mutating`, this includes mutating policies, if the API server supports them.
     """

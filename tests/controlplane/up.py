@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace
 
-from tests.controlplane import cache, chart, files, kubeconfig, state
+from tests.controlplane import cache, chart, files, kubeconfig, reruns, state
 from tests.controlplane.api import Api
 from tests.controlplane.errors import HarnessError
 from tests.controlplane.kindbackend import KindBackend
@@ -50,10 +50,7 @@ def up(
     """
     begun = time.monotonic()
     with lock_state_folder(layout, progress):
-        backend = prepare_backend(layout, kind, progress)
-        if not bare:
-            backend.begin_installation()
-        backend.start_plane(progress)
+        backend = _start_control_plane(layout, kind, progress, bare=bare)
         with Api(kubeconfig.load(layout.kubeconfig)) as admin:
             everybody = AccountFactory(layout, admin, backend.server, backend.authority)
             with progress.step("people, agents and their credentials"):
@@ -63,6 +60,31 @@ def up(
         backend.collect_logs()
         state.save(layout, replace(state.load_or_fail(layout), ready=not bare))
     progress.say(f"  ready in {time.monotonic() - begun:.1f} s")
+    return backend
+
+
+def _start_control_plane(
+    layout: Layout, kind: state.Kind, progress: Progress, *, bare: bool
+) -> LocalBackend | KindBackend:
+    """A new control plane that fails to start gets one more attempt, with new ports and no state.
+
+    Countersign is not installed yet, so the second attempt cannot hide a fault of ours.
+    """
+    is_new = state.load(layout) is None
+    backend = prepare_backend(layout, kind, progress)
+    if not bare:
+        backend.begin_installation()
+    try:
+        backend.start_plane(progress)
+    except HarnessError as error:
+        if not is_new:
+            raise
+        progress.say(f"  The control plane did not start, and gets one more attempt: {error}")
+        reruns.record(f"the start of a {kind} control plane: {error}")
+        backend.tear_down(progress)
+        shutil.rmtree(layout.state, ignore_errors=True)
+        backend = prepare_backend(layout, kind, progress)
+        backend.start_plane(progress)
     return backend
 
 

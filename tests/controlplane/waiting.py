@@ -3,7 +3,7 @@
 import time
 from collections.abc import Callable
 
-from tests.controlplane.errors import StartFailed
+from tests.controlplane.errors import WaitFailed
 
 
 def until(
@@ -17,15 +17,15 @@ def until(
 ) -> None:
     """Polls until `condition` is true.
 
-    Raises: StartFailed: after `timeout` seconds, or as soon as `give_up` is true. `explain` adds
+    Raises: WaitFailed: after `timeout` seconds, or as soon as `give_up` is true. `explain` adds
     details to the message.
     """
     deadline = time.monotonic() + timeout
     while not condition():
         if give_up():
-            raise StartFailed(f"{what}: it ended\n{explain()}".rstrip())
+            raise WaitFailed(f"{what}: it ended\n{explain()}".rstrip())
         if time.monotonic() > deadline:
-            raise StartFailed(f"{what}: not within {timeout:.0f} s\n{explain()}".rstrip())
+            raise WaitFailed(f"{what}: not within {timeout:.0f} s\n{explain()}".rstrip())
         time.sleep(pause)
 
 

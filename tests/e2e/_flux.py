@@ -6,23 +6,20 @@ A web server on loopback replaces source-controller.
 import hashlib
 import io
 import json
-import os
 import subprocess
 import tarfile
 import threading
 from contextlib import ExitStack, contextmanager
 from functools import partial
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
-from pathlib import Path
 
 import yaml
 
-from tests.controlplane import kubeconfig, waiting
+from tests.controlplane import binaries, kubeconfig, waiting
 from tests.controlplane.api import Credentials, path
 from tests.controlplane.objects import MERGE, build_crd, manifest, unique_name
 
-PROGRAM = os.environ.get("KUSTOMIZE_CONTROLLER", "")
-DEFINITION = os.environ.get("KUSTOMIZATION_CRD", "")
+PROGRAM, DEFINITION = binaries.get_flux_files()
 SOURCES, APPLIERS = "source.toolkit.fluxcd.io", "kustomize.toolkit.fluxcd.io"
 _SOURCE_KINDS = {
     "Bucket": "buckets",
@@ -33,7 +30,7 @@ _SOURCE_KINDS = {
 
 
 def _build_flux_crds():
-    yield yaml.safe_load(Path(DEFINITION).read_text())
+    yield yaml.safe_load(DEFINITION.read_text())
     for kind, plural in _SOURCE_KINDS.items():
         body = build_crd(kind, SOURCES)
         body["metadata"]["name"], body["spec"]["names"]["plural"] = f"{plural}.{SOURCES}", plural

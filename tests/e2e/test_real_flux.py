@@ -1,13 +1,6 @@
 """Beside the real kustomize-controller, nothing is pruned for an agent without an approval.
 
-To run it, from the repository's root:
-
-    cd tests/controlplane/tools/flux
-    go build -o /tmp/kustomize-controller github.com/fluxcd/kustomize-controller
-    export KUSTOMIZE_CONTROLLER=/tmp/kustomize-controller
-    module=$(go list -m -f '{{.Dir}}' github.com/fluxcd/kustomize-controller)
-    export KUSTOMIZATION_CRD=$(echo "$module"/config/crd/bases/*.yaml)
-    cd - && make e2e TESTS=tests/e2e/test_real_flux.py
+To run it: NIGHTLY=all make flux e2e TESTS=tests/e2e/test_real_flux.py
 """
 
 import pytest
@@ -17,7 +10,11 @@ from tests.controlplane.api import path
 from tests.controlplane.objects import claim, manifest
 from tests.e2e import _flux
 
-pytestmark = pytest.mark.needs_variable("KUSTOMIZE_CONTROLLER")
+pytestmark = [
+    pytest.mark.local_only(reason="the controller runs as a local process"),
+    pytest.mark.nightly(reason="the controller takes minutes to compile"),
+    pytest.mark.skipif(not _flux.DEFINITION.exists(), reason="Flux is not compiled: make flux"),
+]
 EMPTY = {"spec": {"path": "./empty"}}
 
 

@@ -136,8 +136,8 @@ def send_by_every_write_method(cluster, scene, user, spec):
         "spec": spec,
     }
     return {
-        "PUT": send_dry_run(
-            cluster, user, "PUT", scene.environment, {**live, "spec": spec}, "application/json"
+        "PUT": cluster.api_as(user).update(
+            scene.environment, lambda current: {**current, "spec": spec}, {"dryRun": "All"}
         ),
         "JSON patch": send_dry_run(
             cluster,
@@ -250,6 +250,8 @@ def relabel_by_every_write_method(cluster, user, name, team):
     url = path("namespaces", name)
     live = cluster.api.get(url)
     out, label = copy_with_team_label(live, team), {"metadata": {"labels": {TEAM: team}}}
+    # Without it, the PUTs do not conflict with the operator's annotations.
+    del out["metadata"]["resourceVersion"]
     pointer = f"/metadata/labels/{TEAM.replace('/', '~1')}"
     json_patch = [
         {"op": "remove", "path": pointer}

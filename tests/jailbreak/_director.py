@@ -25,6 +25,8 @@ _GUARDS: Final = tuple(
     path("validatingadmissionpolicies", name)
     for name in ("countersign-guards", "countersign-guards-2")
 )
+# The operator's username, which our policies allow, with an administrator's permissions.
+_AS_OPERATOR: Final = {"Impersonate-User": OPERATOR, "Impersonate-Group": "system:masters"}
 _CONFIGURATION: Final = path("validatingwebhookconfigurations", "countersign")
 
 
@@ -132,7 +134,7 @@ class ClusterSetupManager:
             self._bring_back(guard)
         self._thin_out(set())
         for url, spec in self._exact.items():
-            self._cluster.api.replace(url, {**self._cluster.api.get(url), "spec": spec})
+            _replace_spec(self._cluster.api, url, spec)
         self._exact.clear()
         wait_for_admission_reload(self._cluster.api, mutating=True)
         self._cluster.start_operator()
@@ -190,15 +192,14 @@ class ClusterSetupManager:
     def _relax(self) -> None:
         """The relaxed policies keep enforcing all their other checks."""
         for url in _GUARDS:
-            body = self._cluster.api.get(url)
-            spec = self._exact[url] = body["spec"]
+            spec = self._exact[url] = self._cluster.api.get(url)["spec"]
             kept = [
                 each
                 for each in spec["validations"]
                 if each.get("message") != MUTATED_CONFIGURATION_MESSAGE
             ]
             assert len(kept) < len(spec["validations"])
-            self._cluster.api.replace(url, {**body, "spec": {**spec, "validations": kept}})
+            _replace_spec(self._cluster.api, url, {**spec, "validations": kept})
         wait_for_admission_reload(self._cluster.api, mutating=True)
 
     def _thin_out(self, away: set[str]) -> None:
@@ -236,21 +237,12 @@ def _strip_server_fields(body: dict[str, Any]) -> dict[str, Any]:
 
 
 def _replace_spec(admin: Api, url: str, spec: dict[str, Any]) -> None:
-    """Uses the current resourceVersion, because the API server updates the status of CRDs."""
-    _as_operator(admin, "PUT", url, {**admin.get(url), "spec": spec})
+    admin.update(url, lambda live: {**live, "spec": spec}, headers=_AS_OPERATOR).passed()
 
 
 def _as_operator(
     admin: Api, method: str, url: str, body: Any = None, *, missing_is_fine: bool = False
 ) -> None:
-    """Sends the request under the operator's username, which our policies allow, with admin
-    permissions, since the operator's own are minimal.
-    """
-    answer = admin.request(
-        method,
-        url,
-        body,
-        headers={"Impersonate-User": OPERATOR, "Impersonate-Group": "system:masters"},
-    )
+    answer = admin.request(method, url, body, headers=_AS_OPERATOR)
     if not answer.ok and not (missing_is_fine and answer.body.get("reason") == "NotFound"):
         raise ApiError(answer, f"{method} {url} as {OPERATOR}")

@@ -1,0 +1,51 @@
+"""A pytest plugin that reports what the exit code hides: reruns, and which tests really ran.
+
+The last line counts the reruns (tests/controlplane/reruns.py). If OUTCOMES_FILE is set, each test's
+outcome is appended to it, for the table of `make test-release`.
+"""
+
+import os
+import re
+import tempfile
+from pathlib import Path
+
+import pytest
+
+from tests.controlplane import reruns
+
+OUTCOMES_VARIABLE = "OUTCOMES_FILE"
+# pytest-xdist appends the name of a test's group to its ID.
+_GROUP = re.compile(r"@[^\]@]+$")
+
+
+def pytest_configure(config):
+    if not hasattr(config, "workerinput"):
+        config.pluginmanager.register(_Reporter(config))
+
+
+class _Reporter:
+    """Runs in the process that starts the workers, which inherit its environment."""
+
+    def __init__(self, config):
+        self._outcomes = os.environ.get(OUTCOMES_VARIABLE)
+        if not os.environ.get(reruns.VARIABLE):
+            folder = tempfile.TemporaryDirectory()
+            config.add_cleanup(folder.cleanup)
+            os.environ[reruns.VARIABLE] = str(Path(folder.name, "reruns"))
+        self._file = Path(os.environ[reruns.VARIABLE])
+        self._earlier = len(reruns.read(self._file))
+
+    def pytest_runtest_logreport(self, report):
+        if self._outcomes and (report.when == "call" or not report.passed):
+            with Path(self._outcomes).open("a") as file:
+                print(report.outcome, _GROUP.sub("", report.nodeid), file=file)
+
+    @pytest.hookimpl(trylast=True)
+    def pytest_unconfigure(self, config):
+        terminal = config.pluginmanager.get_plugin("terminalreporter")
+        if terminal is None or config.option.collectonly or config.option.help:
+            return
+        causes = reruns.read(self._file)[self._earlier :]
+        for cause in causes:
+            terminal.line(f"RERUN {cause}", yellow=True)
+        terminal.line(f"reruns: {len(causes)}", yellow=bool(causes))
