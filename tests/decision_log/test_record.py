@@ -11,6 +11,7 @@ import pytest
 from hypothesis import assume, given
 from hypothesis import strategies as st
 
+from countersign.__main__ import main
 from countersign.decision.request import Operation, UserInfo
 from countersign.decision.response import AdmissionAnswer, Reason
 from countersign.decision_log.collector_formats import NoRecordError
@@ -361,3 +362,21 @@ def test_verify_detects_any_missing_line_except_the_first_and_last(lines, data):
     assert find_faults(data.draw(st.permutations(lines))) == [
         f"Record {number} of {P1} is missing."
     ]
+
+
+def test_log_with_both_spellings_of_a_bad_signature_is_verified_and_shown(tmp_path, capsys):
+    """b1e2c373 wrote `InvalidSshSignatureError`, and versions before and after it the other word."""
+    head = ChainHead("webhook-0", "p1")
+    lines = []
+    for fault in ("InvalidSshSignatureError", "SignatureRefused"):
+        fields = {"changeRequest": "delete-x", "verdict": "Approve", "fault": fault}
+        answer = AdmissionAnswer(allowed=False, reason=Reason.INVALID, chain=fields)
+        record = build_decision_record(build_request(), answer, now=NOW, milliseconds=1)
+        line, head = head.append(record)
+        lines.append(line + "\n")
+    log = tmp_path / "decisions.log"
+    log.write_text("".join(lines))
+    assert main(["log", "verify", str(log)]) == 0
+    capsys.readouterr()
+    assert main(["log", "show", str(log)]) == 0
+    assert capsys.readouterr().out.count("delete-x") == 2

@@ -78,7 +78,7 @@ def test_denied_approval_is_not_stored(story):
         (story.sign(request, "alice"), "IsASponsor"),
         (story.sign(request, creator=build_user_info("mallory")), "NotRegistered"),
         (story.sign(request, key=get_software_key("lost")), "KeyNotRegistered"),
-        (story.sign(request, text="something else"), "InvalidSshSignatureError"),
+        (story.sign(request, text="something else"), "SignatureRefused"),
         (story.sign("delete-namespace-none-00000000"), "NoSuchChangeRequest"),
     ):
         assert (answer.allowed, answer.reason, get_status_cause(answer, "fault")) == (

@@ -59,7 +59,7 @@ class ApprovalFault(StrEnum):
     UNKNOWN_KEY = "KeyNotRegistered"
     FOREIGN_PASSKEY = "PasskeyOfAnotherSite"
     EXPIRED_KEY = "KeyExpired"
-    SIGNATURE = "InvalidSshSignatureError"
+    SIGNATURE = "SignatureRefused"
     LATE = "TooLate"
     AGAIN = "SignedAlready"
     CROWDED = "TooManyApprovals"
