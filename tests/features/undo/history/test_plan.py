@@ -2,17 +2,24 @@
 
 import argparse
 import io
+import json
 
 import pytest
 import yaml
 
+from countersign.cli.kubectl import KubectlError
 from countersign.cli.terminal import Terminal
-from countersign.features.undo.cli.changes import show_changes
+from countersign.features.undo.cli.changes import UNDO_VALUES, show_changes
 from countersign.features.undo.cli.history_reader import HistoryFilter, add_history_filter_flags
 from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation
 from countersign.features.undo.history.evidence import RecordedChange
 from countersign.features.undo.history.fields import diff_fields
-from countersign.features.undo.history.plan import UndoAction, plan_undo_step
+from countersign.features.undo.history.plan import (
+    UndoAction,
+    UndoState,
+    assess_changes,
+    plan_undo_step,
+)
 from countersign.kube.errors import CountersignError
 from tests.support.objects import KIRO, NOW
 
@@ -122,6 +129,74 @@ def test_undo_status_keeps_its_stable_values_in_yaml_and_is_a_plain_sentence_in_
     [change] = yaml.safe_load(capsys.readouterr().out)["changes"]
     assert change["undo"] == "no: changed since"
     assert "no: somebody else changed the same fields since" in render_changes(kept)
+
+
+def read_undo_fields(kept, capsys):
+    capsys.readouterr()
+    show_changes(kept, Terminal(), HistoryFilter(), kept.world.now, output_format="json")
+    changes = json.loads(capsys.readouterr().out)["changes"]
+    return [(each["undo"], each["undoState"]) for each in changes]
+
+
+def test_every_undo_state_has_a_value_for_older_scripts():
+    assert set(UNDO_VALUES) == set(UndoState)
+
+
+def test_json_says_that_a_new_pvc_is_deleted_with_kubectl(kept, capsys):
+    kept.create("data", "persistentvolumeclaims", by=KIRO)
+    assert read_undo_fields(kept, capsys) == [("with kubectl", "MayHoldData")]
+    assert "no: it may hold data" in render_changes(kept)
+
+
+def test_json_says_that_an_update_is_back_also_if_it_may_never_have_been_stored(kept, capsys):
+    kept.create(data={"a": "1"})
+    kept.change(a="2")
+    assert read_undo_fields(kept, capsys) == [("yes", "Possible")]
+    kept.change(a="1", by="")
+    assert read_undo_fields(kept, capsys) == [("is back", "UndoneOrNeverApplied")]
+    assert "already undone, or never applied" in render_changes(kept)
+
+
+def test_json_has_no_advice_for_a_user_who_may_not_read_recorded_secrets(kept, capsys, monkeypatch):
+    kept.create("key", "secrets", data={"a": "1"})
+    kept.delete("key", "secrets")
+    send = kept.send_raw_request
+
+    def deny_recorded_secrets(verb, path):
+        if "countersign-history/secrets" in path:
+            raise KubectlError("", "(Forbidden)")
+        return send(verb, path)
+
+    monkeypatch.setattr(kept, "send_raw_request", deny_recorded_secrets)
+    undo = "no: you may not read the Secrets in countersign-history"
+    assert read_undo_fields(kept, capsys) == [(undo, "NotRecorded")]
+    assert f"{undo}, but a cluster administrator can" in render_changes(kept)
+
+
+@pytest.mark.parametrize(
+    ("resource", "old", "new", "undo"),
+    [
+        (
+            "persistentvolumes",
+            {"spec": {"persistentVolumeReclaimPolicy": "Delete"}},
+            {"spec": {"persistentVolumeReclaimPolicy": "Retain"}},
+            "by hand",
+        ),
+        (
+            "persistentvolumeclaims",
+            {"spec": {"resources": {"requests": {"storage": "1Gi"}}}},
+            {"spec": {"resources": {"requests": {"storage": "2Gi"}}}},
+            "no: a volume cannot shrink",
+        ),
+        ("configmaps", {"immutable": False}, {"immutable": True}, "no: it is immutable"),
+    ],
+)
+def test_json_says_why_an_update_is_not_reverted(resource, old, new, undo):
+    place = ObjectLocation("", "v1", resource, "shop", "db")
+    entry = HistoryEntry("change-1", NOW, NOW, "UPDATE", place, based_on="1")
+    changes = [RecordedChange(entry, {"fields": diff_fields(old, new)})]
+    [(_, state)] = assess_changes(plan_undo_step(changes, new), changes)
+    assert UNDO_VALUES[state] == undo
 
 
 def test_filters_select_the_listed_changes(kept):

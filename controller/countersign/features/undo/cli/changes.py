@@ -14,6 +14,7 @@ from countersign.cli.program_name import get_program_name
 from countersign.cli.terminal import Terminal, style_bold, style_green, style_red, style_yellow
 from countersign.features.undo.cli.history_health import read_history_write_error
 from countersign.features.undo.cli.history_reader import (
+    ADMINISTRATOR_HINT,
     HistoryFilter,
     HistoryStore,
     add_history_filter_flags,
@@ -30,7 +31,8 @@ from countersign.features.undo.history.fields import (
 )
 from countersign.features.undo.history.manifests import build_restore_manifest
 from countersign.features.undo.history.plan import (
-    describe_which_changes_can_be_undone,
+    UndoState,
+    assess_changes,
     group_changes_by_object,
     plan_undo,
 )
@@ -41,16 +43,37 @@ from countersign.kube.words import format_truncated_list
 from countersign.presentation.change_requests import format_short_duration
 
 _OPERATION_VERBS: Final = {CREATE: "created", UPDATE: "changed", DELETE: "deleted"}
-_SHOWN_VERDICTS: Final = {
-    "is back": "already undone",
-    "is back, or was never stored": "already undone, or never applied",
-    "gone": "no: the object no longer exists",
-    "in part": "partly: somebody else changed some fields since",
-    "no: changed since": "no: somebody else changed the same fields since",
-    "with --created": "yes, with --created",
-    "with --replace": "yes, with --replace",
+UNDO_VALUES: Final = {
+    UndoState.POSSIBLE: "yes",
+    UndoState.PARTIAL: "in part",
+    UndoState.NEEDS_CREATED: "with --created",
+    UndoState.NEEDS_REPLACE: "with --replace",
+    UndoState.UNDONE: "is back",
+    UndoState.UNDONE_OR_NEVER_APPLIED: "is back",
+    UndoState.GONE: "gone",
+    UndoState.CHANGED_SINCE: "no: changed since",
+    UndoState.MAY_HOLD_DATA: "with kubectl",
+    UndoState.MAY_DELETE_DATA: "by hand",
+    UndoState.WOULD_RUN_AGAIN: "no: it would run again",
+    UndoState.IMMUTABLE: "no: it is immutable",
+    UndoState.CANNOT_SHRINK: "no: a volume cannot shrink",
+    UndoState.NOT_RECORDED: "no: {lost}",
+    UndoState.UNREADABLE: "no: you may not read it",
 }
-"""`-o json` prints the keys, which scripts may compare. People read the values."""
+"""The field `undo` of `-o json`. Scripts compare these values, so they never change."""
+_SHOWN_VERDICTS: Final = UNDO_VALUES | {
+    UndoState.PARTIAL: "partly: somebody else changed some fields since",
+    UndoState.NEEDS_CREATED: "yes, with --created",
+    UndoState.NEEDS_REPLACE: "yes, with --replace",
+    UndoState.UNDONE: "already undone",
+    UndoState.UNDONE_OR_NEVER_APPLIED: "already undone, or never applied",
+    UndoState.GONE: "no: the object no longer exists",
+    UndoState.CHANGED_SINCE: "no: somebody else changed the same fields since",
+    UndoState.MAY_HOLD_DATA: "no: it may hold data",
+    UndoState.MAY_DELETE_DATA: "no: Kubernetes could delete data if this were reverted",
+    UndoState.UNREADABLE: f"no: you may not read it{ADMINISTRATOR_HINT}",
+}
+"""What people read. This wording may change."""
 _EXAMPLES: Final = """\
   {program} changes --by kiro --since 2h    list the changes, one row per object
   {program} changes change-3f9a1c0b77d2     show the diff of one change
@@ -102,29 +125,17 @@ def show_changes(
     )
     steps = plan_undo(changes, read_live_objects(cluster, (each.entry.place for each in changes)))
     of = {each[-1].entry.place: each for each in group_changes_by_object(changes)}
-    rows = sorted(
-        (
-            row
-            for step in steps
-            for row in describe_which_changes_can_be_undone(step, of[step.place])
-        ),
+    assessed = sorted(
+        (row for step in steps for row in assess_changes(step, of[step.place])),
         key=lambda row: row[0].entry.at,
     )
     changes = [each for each in changes if each.selected]
     reach = _summarize_history_time_range(store.read_eviction_times(), changes, history_filter)
     if output_format:
-        listed_changes = [
-            {
-                "name": each.entry.name,
-                **each.entry.render_header_annotation(),
-                "fields": _list_changed_fields(each),
-                "undo": verdict,
-            }
-            for each, verdict in rows
-        ]
+        listed_changes = [_render_change(each, state) for each, state in assessed]
         print_document({"changes": listed_changes, "reach": reach}, output_format)
         return
-    rows = [(change, _SHOWN_VERDICTS.get(verdict, verdict)) for change, verdict in rows]
+    rows = [(each, _SHOWN_VERDICTS[state].format(lost=each.entry.lost)) for each, state in assessed]
     if not store.is_on:
         terminal.print_line(
             style_yellow(
@@ -166,6 +177,18 @@ def show_changes(
                         "They are not listed and cannot be undone: restore them from your own manifests or backups."
                     )
                 )
+
+
+def _render_change(change: RecordedChange, state: UndoState) -> Json:
+    lost = change.entry.lost.removesuffix(ADMINISTRATOR_HINT)
+    return {
+        "name": change.entry.name,
+        **change.entry.render_header_annotation(),
+        "lost": lost,
+        "fields": _list_changed_fields(change),
+        "undo": UNDO_VALUES[state].format(lost=lost),
+        "undoState": state.value,
+    }
 
 
 def _summarize_history_time_range(

@@ -67,6 +67,8 @@ _KIND_SHORT_NAMES: Final = {
     "svc": "service",
 }
 _PAGE_SIZE: Final = 500
+ADMINISTRATOR_HINT: Final = ", but a cluster administrator can"
+"""Follows "you may not read …" in messages for people. `-o json` leaves it out."""
 _MAX_NAMES_PER_SELECTOR: Final = 200  # The maximum number of names in one label selector
 _MAX_NAMESPACED_LISTS: Final = 5  # With more namespaces than this, one cluster-wide list is faster
 
@@ -336,9 +338,7 @@ class HistoryStore:
         except KubectlError as error:
             if not error.is_forbidden:
                 raise
-            why = (
-                f"you may not read the Secrets in {self.namespace}, but a cluster administrator can"
-            )
+            why = f"you may not read the Secrets in {self.namespace}{ADMINISTRATOR_HINT}"
         bodies = ((each, decompress_body(self._bodies[each.name])) for each in history_entries)
         return [
             RecordedChange(each, body)

@@ -39,6 +39,8 @@ UNDO_FIELD_MANAGER: Final = "countersign-undo"
 _BOOKKEEPING: Final = (LAST_APPLIED_ANNOTATION, "deployment.kubernetes.io/revision")
 _ASSIGNED_SERVICE_FIELDS: Final = ("clusterIP", "clusterIPs", "nodePort", "healthCheckNodePort")
 _UNREADABLE: Final = "you may not read it, but a cluster administrator can"
+_IMMUTABLE: Final = "it is immutable"
+_CANNOT_SHRINK: Final = "a volume cannot shrink"
 _MAX_LISTED_FIELDS: Final = 5
 
 
@@ -61,6 +63,26 @@ WRITE_ACTIONS: Final = (
     UndoAction.FINISH,
     UndoAction.DELETE,
 )
+
+
+class UndoState(StrEnum):
+    """Whether one change can be undone. `changes -o json` prints it as `undoState`."""
+
+    POSSIBLE = "Possible"
+    PARTIAL = "Partial"
+    NEEDS_CREATED = "NeedsCreatedFlag"
+    NEEDS_REPLACE = "NeedsReplaceFlag"
+    UNDONE = "Undone"
+    UNDONE_OR_NEVER_APPLIED = "UndoneOrNeverApplied"
+    GONE = "Gone"
+    CHANGED_SINCE = "ChangedSince"
+    MAY_HOLD_DATA = "MayHoldData"
+    MAY_DELETE_DATA = "MayDeleteData"
+    WOULD_RUN_AGAIN = "WouldRunAgain"
+    IMMUTABLE = "Immutable"
+    CANNOT_SHRINK = "CannotShrink"
+    NOT_RECORDED = "NotRecorded"
+    UNREADABLE = "Unreadable"
 
 
 class UndoStep(NamedTuple):
@@ -271,11 +293,11 @@ def _plan_update_undo(
     if _could_revert_delete_data(desired_object, live_object):
         return UndoAction.CANNOT, f"Kubernetes could delete data if this were reverted: {fields}"
     if live_object.get("immutable") is True and any(path[0] != "metadata" for path in paths):
-        return UndoAction.CANNOT, "it is immutable"
+        return UndoAction.CANNOT, _IMMUTABLE
     if object_location.qualified_resource == CLAIMS and any(
         path[-1] == "storage" for path in paths
     ):
-        return UndoAction.CANNOT, "a volume cannot shrink"
+        return UndoAction.CANNOT, _CANNOT_SHRINK
     if (
         get_string(live_object, "spec", "type")
         == "LoadBalancer"
@@ -467,58 +489,66 @@ def plan_undo(
     return steps
 
 
-def describe_which_changes_can_be_undone(
+def assess_changes(
     step: UndoStep, changes: Sequence[RecordedChange]
-) -> Iterator[tuple[RecordedChange, str]]:
-    """Yield each stored change of a step, with a phrase that says whether it can be undone together
-    with the later changes.
+) -> Iterator[tuple[RecordedChange, UndoState]]:
+    """Yield each stored change of a step, and whether it can be undone together with the later
+    changes.
     """
     if step.note == _UNREADABLE:
-        yield from ((each, f"no: {_UNREADABLE}") for each in changes)
+        yield from ((each, UndoState.UNREADABLE) for each in changes)
         return
     rewind = _UndoSimulation(step.live)
     for change in reversed(select_changes_persisted_by_api_server(changes, step.live)):
         if not change.selected:
             continue
         if change.is_fully_undone:
-            yield change, "is back"
+            yield change, UndoState.UNDONE
             continue
-        entry, taken = change.entry, rewind.revert_change(change)
-        if entry.operation == CREATE:
-            yield (
-                change,
-                "gone"
-                if entry.uid != get_uid(step.live)
-                else "no: it may hold data"
-                if entry.place.qualified_resource in DATA_HOLDING_KINDS
-                else "with --created",
-            )
-        elif entry.lost:
-            yield change, f"no: {entry.lost}"
-        elif entry.operation == DELETE:
-            action, _ = _plan_deletion_undo(step.place, rewind, step.live, replace=False)
-            yield (
-                change,
-                {
-                    UndoAction.NOTHING: "is back",
-                    UndoAction.DIFFERS: "with --replace",
-                    UndoAction.STAYS: "no: it would run again",
-                }.get(action, "yes"),
-            )
-        elif (
-            taken
-            and (found := _plan_update_undo(step.place, rewind.state, step.live))[0]
-            is UndoAction.CANNOT
-        ):
-            yield change, f"no: {found[1]}"
-        elif taken:
-            yield change, "yes" if taken == len(_list_unreverted_fields(change)) else "in part"
+        reverted = rewind.revert_change(change)
+        if change.entry.operation == CREATE:
+            yield change, _assess_creation(step, change)
+        elif change.entry.lost:
+            yield change, UndoState.NOT_RECORDED
+        elif change.entry.operation == DELETE:
+            yield change, _assess_deletion(step, rewind)
+        elif reverted:
+            yield change, _assess_revert(step, change, rewind.state, reverted)
+        elif not rewind.state:
+            yield change, UndoState.GONE
+        elif step.action is not UndoAction.NOTHING:
+            yield change, UndoState.CHANGED_SINCE
+        elif change.proven:
+            yield change, UndoState.UNDONE
         else:
-            yield (
-                change,
-                "gone"
-                if not rewind.state
-                else ("is back" if change.proven else "is back, or was never stored")
-                if step.action is UndoAction.NOTHING
-                else "no: changed since",
-            )
+            yield change, UndoState.UNDONE_OR_NEVER_APPLIED
+
+
+def _assess_creation(step: UndoStep, change: RecordedChange) -> UndoState:
+    if change.entry.uid != get_uid(step.live):
+        return UndoState.GONE
+    if step.place.qualified_resource in DATA_HOLDING_KINDS:
+        return UndoState.MAY_HOLD_DATA
+    return UndoState.NEEDS_CREATED
+
+
+def _assess_deletion(step: UndoStep, rewind: _UndoSimulation) -> UndoState:
+    action, _ = _plan_deletion_undo(step.place, rewind, step.live, replace=False)
+    states = {
+        UndoAction.NOTHING: UndoState.UNDONE,
+        UndoAction.DIFFERS: UndoState.NEEDS_REPLACE,
+        UndoAction.STAYS: UndoState.WOULD_RUN_AGAIN,
+    }
+    return states.get(action, UndoState.POSSIBLE)
+
+
+def _assess_revert(
+    step: UndoStep, change: RecordedChange, wanted: JsonObject, reverted_fields: int
+) -> UndoState:
+    action, note = _plan_update_undo(step.place, wanted, step.live)
+    if action is UndoAction.CANNOT:
+        states = {_IMMUTABLE: UndoState.IMMUTABLE, _CANNOT_SHRINK: UndoState.CANNOT_SHRINK}
+        return states.get(note, UndoState.MAY_DELETE_DATA)
+    if reverted_fields < len(_list_unreverted_fields(change)):
+        return UndoState.PARTIAL
+    return UndoState.POSSIBLE
