@@ -24,6 +24,8 @@ from countersign.cli.commands.doctor import Finding
 from countersign.config import settings
 from countersign.decision.response import Reason
 from tests.chart.reference import CHART, SCHEMA, format_compact_json, resolve_ref
+from tests.compatibility.source import Source
+from tests.compatibility.values import collect_values
 from tests.controlplane.paths import ROOT
 from tests.docs import metrics
 from tests.support.objects import build_user_info
@@ -62,6 +64,8 @@ def collect_public_interface() -> Offered:
             for file in (ROOT / "deploy").iterdir()
             if file.is_file() and file.stat().st_mode & 0o100
         ],
+        "values of status fields": _list_status_values(),
+        **collect_values(Source(_SOURCE)),
     }
     return {
         "chart values": dict(_list_chart_values(json.loads(SCHEMA.read_text()))),
@@ -187,6 +191,15 @@ def _list_crd_fields(definition: Mapping[str, Any]) -> Iterator[tuple[str, Limit
                 yield path, limits if part == "spec" else {}
 
 
+def _list_status_values() -> Iterator[str]:
+    for made in crds.build_crds():
+        plural = made["spec"]["names"]["plural"]
+        for version in made["spec"]["versions"]:
+            status = version["schema"]["openAPIV3Schema"]["properties"]["status"]
+            for path, limits in _walk_schema(status, f"{plural}.status", lambda node: node):
+                yield from (f"{path}: {value}" for value in limits.get("enum", ()))
+
+
 def _walk_schema(
     node: Mapping[str, Any], path: str, follow: Callable[[Any], Any]
 ) -> Iterator[tuple[str, Limits]]:
@@ -285,17 +298,20 @@ def load_recorded_interface() -> Offered:
     return read
 
 
-def main() -> int:
-    before, now = load_recorded_interface(), collect_public_interface()
+def extend_record(before: Offered, now: Offered) -> Offered:
+    """Adds what is new. What is gone or narrower keeps its old entry, so that the test fails."""
+    record = {kind: dict(things) for kind, things in now.items()}
     for kind, things in before.items():
+        current = record.setdefault(kind, {})
         for name, limits in things.items():
-            if name not in now.setdefault(kind, {}) or _describe_narrowing(limits, now[kind][name]):
-                # Keep the old entry, so that the test fails and says what to do.
-                now[kind][name] = limits
-    NOTE.write_text(
-        format_compact_json({kind: dict(sorted(things.items())) for kind, things in now.items()})
-        + "\n"
-    )
+            if name not in current or _describe_narrowing(limits, current[name]):
+                current[name] = limits
+    return {kind: dict(sorted(things.items())) for kind, things in record.items()}
+
+
+def main() -> int:
+    record = extend_record(load_recorded_interface(), collect_public_interface())
+    NOTE.write_text(format_compact_json(record) + "\n")
     return 0
 
 

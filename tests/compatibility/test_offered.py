@@ -1,12 +1,14 @@
 """Tests backward compatibility: offered.json lists everything that was ever public, and the current
-code must still have it. Additions pass.
+code must still have it. `make generate` records additions.
 """
 
 import pytest
 
 from tests.compatibility.offered import (
     Limits,
+    Offered,
     collect_public_interface,
+    extend_record,
     find_breaking_changes,
     load_recorded_interface,
 )
@@ -16,19 +18,48 @@ WHAT_TO_DO = """Main offered this, and people rely on it (docs/upgrade.md):
   {}
 
 Keep it working. If it does nothing any more, go on accepting it, and say so in one sentence: a chart value goes into
-charts/countersign/files/without-effect.yaml, a field keeps its place in the schema, an option keeps its name."""
+charts/countersign/files/without-effect.yaml, a field keeps its place in the schema, an option keeps its name.
+A value keeps its spelling. If you only renamed an enum's class, rename it before the colon in offered.json."""
 
 
-def test_public_interface_of_earlier_releases_is_still_supported() -> None:
-    lost = find_breaking_changes(load_recorded_interface(), collect_public_interface())
+@pytest.fixture(scope="module")
+def interface() -> Offered:
+    return collect_public_interface()
+
+
+def test_public_interface_of_earlier_releases_is_still_supported(interface: Offered) -> None:
+    lost = find_breaking_changes(load_recorded_interface(), interface)
     assert not lost, WHAT_TO_DO.format("\n  ".join(lost))
 
 
-def test_compatibility_baseline_covers_every_category_of_the_public_interface() -> None:
+def test_every_new_value_is_recorded(interface: Offered) -> None:
+    """A value that is released without being recorded could be renamed unnoticed."""
+    recorded = load_recorded_interface()
+    new = [
+        f"{kind}: {name}"
+        for kind, things in interface.items()
+        for name in things
+        if name not in recorded.get(kind, {})
+    ]
+    assert not new, "Run `make generate`."
+
+
+def test_generating_keeps_what_is_gone_or_narrower_and_adds_what_is_new() -> None:
+    before: Offered = {"values": {"Old": {}, "x": {"maxItems": 64}}, "gone": {"y": {}}}
+    now: Offered = {"values": {"New": {}, "x": {"maxItems": 16}}}
+    assert extend_record(before, now) == {
+        "values": {"New": {}, "Old": {}, "x": {"maxItems": 64}},
+        "gone": {"y": {}},
+    }
+
+
+def test_compatibility_baseline_covers_every_category_of_the_public_interface(
+    interface: Offered,
+) -> None:
     """Otherwise an extractor that finds nothing would check nothing."""
     assert {
         kind: bool(things) for kind, things in load_recorded_interface().items()
-    } == dict.fromkeys(collect_public_interface(), True)
+    } == dict.fromkeys(interface, True)
 
 
 @pytest.mark.parametrize(
