@@ -61,7 +61,9 @@ def build_update_request(plural, old=None, annotations=None, **new):
             "applications", spec={"syncPolicy": {"syncOptions": ["Replace=true"]}}
         ),
         build_update_request(
-            "applications", spec={"syncPolicy": {"automated": {"allowEmpty": True}}}
+            "applications",
+            {"syncPolicy": {"automated": {}}},
+            spec={"syncPolicy": {"automated": {"allowEmpty": True}}},
         ),
         *(
             build_update_request("applications", operation={"sync": sync})
@@ -159,6 +161,59 @@ def test_changing_a_flux_source_is_checked_against_the_most_privileged_object_th
     assert send_write(kept, "gitrepositories", None, build_generation(1)).reason is Reason.FORBIDDEN
 
 
+GENERATED = {"kind": "ExternalArtifact", "name": "bundle"}
+
+
+@pytest.mark.parametrize("link", ["the generator's spec", "the artifact's sourceRef"])
+def test_source_behind_an_artifact_generator_counts_as_used(kept, link):
+    create_source_consumer(kept, sourceRef=GENERATED)
+    # With a pathPattern, only the ExternalArtifact itself has its name.
+    name = "bundle" if link == "the generator's spec" else "{app}"
+    create_source_consumer(kept, "artifactgenerators", sources=[GIT], artifacts=[{"name": name}])
+    if link == "the artifact's sourceRef":
+        generator = {"kind": "ArtifactGenerator", "name": "one"}
+        create_source_consumer(kept, "externalartifacts", "bundle", sourceRef=generator)
+    denial = change_source_branch(kept).message
+    assert "It is used by kustomizations/one in payments. Denied because of: spec.ref." in denial
+
+
+def test_agent_cannot_point_a_generator_at_an_artifact_that_flux_deploys(kept):
+    create_source_consumer(kept, sourceRef=GENERATED)
+    unused = build_generation(1, artifacts=[{"name": "other"}])
+    used = build_generation(2, artifacts=[{"name": "bundle"}])
+    assert send_write(kept, "artifactgenerators", None, unused).allowed
+    assert send_write(kept, "artifactgenerators", unused, used).reason is Reason.FORBIDDEN
+
+
+@pytest.mark.parametrize(
+    ("asked", "words"),
+    [
+        (
+            build_update_request("kustomizations", spec={"path": "./empty", "interval": "1m"}),
+            "Denied because of: spec.path. Propose the change in Git",
+        ),
+        (
+            build_update_request(
+                "kustomizations",
+                {"serviceAccountName": "known"},
+                spec={"serviceAccountName": "known", "prune": True},
+            ),
+            "Denied because of: spec.prune.",
+        ),
+        (
+            build_update_request("helmreleases", annotations={"reconcile.fluxcd.io/forceAt": "1"}),
+            "Denied because of: the annotation reconcile.fluxcd.io/forceAt. To reconcile it, set only",
+        ),
+        (
+            build_update_request("applicationsets", spec={"generators": []}),
+            "Denied because of: spec.generators.",
+        ),
+    ],
+)
+def test_denial_names_the_field(asked, words):
+    assert_denied_everywhere(asked, words)
+
+
 def test_request_to_deploy_as_a_privileged_account_also_shows_the_unchanged_spec_fields(kept):
     old, new = (
         build_generation(1, serviceAccountName=each, path="empty") for each in ("weak", "cleaner")
@@ -200,6 +255,20 @@ def test_resuming_a_kustomization_requires_approval_unless_the_agent_suspended_i
     assert resume_kustomization(kept, 5).reason is Reason.PENDING
     assert kept.story.sign(get_change_request_name(resume_kustomization(kept, 6))).allowed
     assert resume_kustomization(kept, 6).reason is Reason.APPROVED
+
+
+@pytest.mark.parametrize("flag", ["prune", "allowEmpty"])
+def test_turning_automated_sync_on_with_pruning_always_requires_approval(kept, flag):
+    automated = build_generation(1, syncPolicy={"automated": {}})
+    manual = build_generation(2)
+    kept.show("UPDATE", "applications", automated, manual, KIRO)
+    assert send_write(kept, "applications", manual, automated).allowed
+    pruning = build_generation(3, syncPolicy={"automated": {flag: True}})
+    request = get_change_request_name(send_write(kept, "applications", manual, pruning))
+    assert kept.story.sign(request).allowed
+    assert send_write(kept, "applications", manual, pruning).reason is Reason.APPROVED
+    with_sync = pruning | {"operation": {"sync": {"prune": True}}}
+    assert send_write(kept, "applications", manual, with_sync).reason is Reason.FORBIDDEN
 
 
 def test_gitops_change_request_hashes_match_the_known_test_vectors(kept):

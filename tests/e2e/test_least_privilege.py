@@ -48,8 +48,9 @@ SELDOM = {
         ("list", "pods."): "a refused agent cordons a node",
         **{
             ("list", f"{kind}.source.toolkit.fluxcd.io"): "an agent changes a source of Flux"
-            for kind in ("gitrepositories", "helmcharts")
+            for kind in ("externalartifacts", "gitrepositories", "helmcharts")
         },
+        ("list", "artifactgenerators.source.extensions.fluxcd.io"): "the same",
         ("patch", f"changerequests.{OURS}"): "a refused agent tries another way",
         **{
             ("get", f"{kind}.cert-manager.io"): "whose work"

@@ -4,12 +4,13 @@ from http import HTTPStatus
 from typing import Any
 
 from tests.controlplane.api import path
-from tests.controlplane.objects import MERGE, build_crd, manifest
+from tests.controlplane.objects import MERGE, build_crd, manifest, unique_name
 from tests.jailbreak._stage import Stage
 
 BECAUSE = "it installs the CRDs of other projects"
 _GROUPS = {
     "Application": "argoproj.io",
+    "ArtifactGenerator": "source.extensions.fluxcd.io",
     "GitRepository": "source.toolkit.fluxcd.io",
     "Kustomization": "kustomize.toolkit.fluxcd.io",
 }
@@ -43,6 +44,14 @@ def install_crd(stage: Stage, kind: str, namespace: str = "", *, group: str = ""
 
 def document(kind: str, name: str = "shop", **spec: Any) -> dict[str, Any]:
     return {**manifest(kind, name, api=f"{_GROUPS[kind]}/v1"), "spec": spec}
+
+
+def create_application(
+    stage: Stage, collection: str, spec: dict[str, Any], status: dict[str, Any] | None = None
+) -> str:
+    """Creates an Application with a new name, and returns its path."""
+    body = document("Application", unique_name("shop"), **spec)
+    return stage.make(collection, body | {"status": status or {}})
 
 
 def judge_patch(stage: Stage, url: str, patch: dict[str, Any]) -> None:

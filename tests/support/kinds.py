@@ -28,7 +28,10 @@ VERSIONS = {
     "rollouts": "argoproj.io/v1alpha1",
     "kustomizations": "kustomize.toolkit.fluxcd.io/v1",
     "helmreleases": "helm.toolkit.fluxcd.io/v2",
-    **dict.fromkeys(("gitrepositories", "helmcharts"), "source.toolkit.fluxcd.io/v1"),
+    **dict.fromkeys(
+        ("externalartifacts", "gitrepositories", "helmcharts"), "source.toolkit.fluxcd.io/v1"
+    ),
+    "artifactgenerators": "source.extensions.fluxcd.io/v1beta1",
     "storageclasses": "storage.k8s.io/v1",
     "priorityclasses": "scheduling.k8s.io/v1",
     "ingressclasses": "networking.k8s.io/v1",

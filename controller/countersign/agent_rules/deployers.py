@@ -8,20 +8,55 @@ from dataclasses import replace
 from typing import Final
 
 from countersign.agent_rules import accounts, acts
-from countersign.agent_rules.rule import Finding, RuleContext
-from countersign.api.deployers import FluxSourceConsumer
+from countersign.agent_rules.deployer_changes import TURNS_ON_PRUNING
+from countersign.agent_rules.deployer_denials import PROPOSE_IN_GIT_HINT, explain_restricted_fields
+from countersign.agent_rules.rule import Finding, RuleContext, build_cel_variables_for_request
+from countersign.api.deployers import APPLICATIONS, FLUX, FluxSourceConsumer, parse_flux_consumer
 from countersign.decision.coverage import find_environments_with_cloud_account
+from countersign.decision.request import Request
 from countersign.kube.document import get_mapping
 from countersign.signatures.statement import format_change_lines
 
-PROPOSE_IN_GIT_HINT: Final = "Propose the change in Git, or ask the person you work for to make it."
-FLUX_AS_ADMIN: Final = (
+_FLUX_REASON: Final = (
     "Agents may not change what Flux applies or prunes without spec.serviceAccountName, or with spec.kubeConfig, "
-    f"since Flux may then act as cluster-admin. {PROPOSE_IN_GIT_HINT}"
+    "since Flux may then act as cluster-admin."
 )
-ARGO_CD_AS_ADMIN: Final = f"Agents may not change what Argo CD applies or prunes, since Argo CD may act as cluster-admin. {PROPOSE_IN_GIT_HINT}"
-SOURCE_DENIAL: Final = f"Agents may not change a source from which Flux may deploy with more permissions than agents have. {PROPOSE_IN_GIT_HINT}"
+_ARGO_CD_REASON: Final = (
+    "Agents may not change what Argo CD applies or prunes, since Argo CD may act as cluster-admin."
+)
+_SOURCE_REASON: Final = "Agents may not change a source from which Flux may deploy with more permissions than agents have."
+# The fallback policies cannot name the fields.
+FLUX_AS_ADMIN: Final = f"{_FLUX_REASON} {PROPOSE_IN_GIT_HINT}"
+ARGO_CD_AS_ADMIN: Final = f"{_ARGO_CD_REASON} {PROPOSE_IN_GIT_HINT}"
+SOURCE_DENIAL: Final = f"{_SOURCE_REASON} {PROPOSE_IN_GIT_HINT}"
 RESUME_DENIAL: Final = "Resuming an object that somebody else suspended requires approval, which Countersign cannot request now. Ask the person you work for to resume it."
+
+
+def deny_flux_change_as_admin(rule_context: RuleContext) -> Finding:
+    return f"{_FLUX_REASON} {explain_restricted_fields(rule_context.request)}"
+
+
+def evaluate_argo_cd_change(rule_context: RuleContext) -> Finding:
+    """Allow an update that matched the rule only by its zero values (deployer_zero_values.py)."""
+    explanation = explain_restricted_fields(rule_context.request)
+    if not explanation:
+        return None
+    return f"{_ARGO_CD_REASON} {explanation}"
+
+
+def evaluate_custom_workload(rule_context: RuleContext) -> Finding:
+    """Evaluate it like any workload. For Flux's kinds, a denial also names the fields."""
+    finding = accounts.evaluate_workload_service_account(rule_context)
+    if isinstance(finding, str) and rule_context.request.kind in FLUX:
+        return f"{finding} {explain_restricted_fields(rule_context.request)}"
+    return finding
+
+
+def parse_changed_source(request: Request) -> FluxSourceConsumer:
+    """The Flux source as the request would write it."""
+    metadata = {"namespace": request.namespace, "name": request.target_name}
+    spec = get_mapping(request.object, "spec")
+    return parse_flux_consumer(request.kind, {"metadata": metadata, "spec": spec})
 
 
 def evaluate_flux_source_change(rule_context: RuleContext) -> Finding:
@@ -49,7 +84,9 @@ def evaluate_flux_source_change(rule_context: RuleContext) -> Finding:
             # ServiceAccount's namespace, so deny changing a Flux source in another namespace.
             or (is_cloud and namespace != rule_context.request.namespace)
         ):
-            return f"{SOURCE_DENIAL} It is used by {_describe_flux_source_consumer(consumer)}."
+            user = _describe_flux_source_consumer(consumer)
+            explanation = explain_restricted_fields(rule_context.request)
+            return f"{_SOURCE_REASON} It is used by {user}. {explanation}"
         if is_cloud or accounts.uses_privileged_service_account(as_consumer):
             privileged.append(consumer)
     if not privileged:
@@ -68,10 +105,15 @@ def evaluate_flux_source_change(rule_context: RuleContext) -> Finding:
 
 
 def evaluate_gitops_sync_resume(rule_context: RuleContext) -> Finding:
-    if rule_context.suspended_by_requester:
+    scope = build_cel_variables_for_request(rule_context.request)
+    if rule_context.request.kind == APPLICATIONS and TURNS_ON_PRUNING.evaluate(scope):
+        # Even the agent's own suspension does not show that the Application pruned before.
+        sentence = "This turns on automated sync with pruning. Argo CD would then delete whatever this Application tracks and Git does not contain, with its data."
+    elif rule_context.suspended_by_requester:
         return None
+    else:
+        sentence = "The agent is not known to have suspended this object. Once it is resumed, all that has changed meanwhile is applied, and may be pruned."
     uid = rule_context.request.target_uid
-    sentence = "The agent is not known to have suspended this object. Once it is resumed, all that has changed meanwhile is applied, and may be pruned."
     bound = {"object": uid, "spec": get_mapping(rule_context.request.object, "spec")}
     return acts.build_access_request(
         rule_context,

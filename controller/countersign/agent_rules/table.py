@@ -16,8 +16,8 @@ from countersign.agent_rules.accounts import (
     KEEP_ACCOUNT_HINT,
     PRIVILEGED_DESCRIPTION,
 )
+from countersign.agent_rules.deployer_argo_cd import AFFECTS_ARGO_CD_SYNC
 from countersign.agent_rules.deployer_changes import (
-    AFFECTS_ARGO_CD_SYNC,
     AFFECTS_FLUX_SYNC,
     AFFECTS_SOURCE,
     HAS_SERVICE_ACCOUNT,
@@ -299,14 +299,14 @@ _AGENT_RULES: Final = (
         build_rules_for_kinds(FLUX, _WRITE),
         deployers.FLUX_AS_ADMIN,
         ~HAS_SERVICE_ACCOUNT & AFFECTS_FLUX_SYNC,
-        lambda _: deployers.FLUX_AS_ADMIN,
+        deployers.deny_flux_change_as_admin,
     ),
     AgentRule(
         "ArgoCD",
         build_rules_for_kinds(ARGO_CD, _WRITE),
         deployers.ARGO_CD_AS_ADMIN,
         AFFECTS_ARGO_CD_SYNC,
-        lambda _: deployers.ARGO_CD_AS_ADMIN,
+        deployers.evaluate_argo_cd_change,
     ),
     AgentRule(
         "FluxSource",
@@ -361,7 +361,7 @@ _AGENT_RULES: Final = (
         IS_FLUX.if_else(
             HAS_SERVICE_ACCOUNT & AFFECTS_FLUX_SYNC, IS_NEW | has_field_changed("spec")
         ),
-        accounts.evaluate_workload_service_account,
+        deployers.evaluate_custom_workload,
         accounts.build_privileged_account_cel_filter(pods.CUSTOM_ACCOUNT, check_authorizer=True),
         account=pods.CUSTOM_ACCOUNT,
     ),

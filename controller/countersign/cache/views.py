@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 from typing import Protocol
 
-from countersign.api.deployers import FluxReference, FluxSourceConsumer
+from countersign.api.deployers import FluxSourceConsumer
 from countersign.api.types import (
     Losses,
     Namespace,
@@ -114,7 +114,7 @@ class LiveReader(Protocol):
         """The live object; None if it no longer exists. Raises CannotDecideError."""
 
     async def list_flux_consumers(
-        self, source: FluxReference, *, timeout: float
+        self, source: FluxSourceConsumer, *, timeout: float
     ) -> list[FluxSourceConsumer]:
         """The Kustomizations and HelmReleases that deploy from a source. Raises CannotDecideError."""
 

@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 
 from countersign.agent_rules import deployer_suspensions
 from countersign.agent_rules.accounts import get_service_account_namespace, identify_agent_from_user
+from countersign.agent_rules.deployers import parse_changed_source
 from countersign.agent_rules.rule import (
     AgentRule,
     Finding,
@@ -16,7 +17,6 @@ from countersign.agent_rules.rule import (
     build_cel_variables_for_request,
 )
 from countersign.agent_rules.table import RULES
-from countersign.api.deployers import FluxReference
 from countersign.api.history import get_history_namespace
 from countersign.api.protected_kinds import NAMESPACES
 from countersign.api.types import Mode, Target
@@ -277,7 +277,7 @@ class AgentRuleEvaluator:
         self, rule: AgentRule, rule_inputs: RuleContext, timeout: float
     ) -> Finding:
         request = rule_inputs.request
-        source = FluxReference(request.kind, request.namespace, request.target_name)
+        source = parse_changed_source(request)
         consumers = await self._live.list_flux_consumers(source, timeout=timeout)
         privileged_accounts = await self._account_tracker.get_privileged_accounts(
             rule_inputs.snapshot

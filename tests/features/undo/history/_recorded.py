@@ -19,6 +19,7 @@ from tests.support.world import build_api_path
 STORE = "countersign-history"
 COLLECTOR = "system:serviceaccount:kube-system:namespace-controller"
 _GROUPS = {
+    "applications": "argoproj.io",
     **dict.fromkeys(("controllerrevisions", "deployments", "replicasets"), "apps"),
     "jobs": "batch",
     "kustomizations": "kustomize.toolkit.fluxcd.io",
