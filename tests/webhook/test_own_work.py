@@ -326,6 +326,16 @@ def test_deletion_requires_approval_if_the_webhook_may_not_read_the_creators(sto
     assert story.delete("preview").reason is Reason.PENDING
 
 
+@pytest.mark.parametrize(
+    ("path", "status"),
+    [("", 503), ("/namespaces/preview/rabbitmqclusters", 500)],
+    ids=["aggregated API is down", "conversion webhook is down"],
+)
+def test_deletion_can_be_approved_if_a_third_party_kind_cannot_be_listed(story, path, status):
+    story.main.api.failing["GET", f"/apis/rabbitmq.com/v1beta1{path}"] = ApiError(status, "down")
+    assert story.delete("preview").reason is Reason.PENDING
+
+
 def test_namespace_with_a_thousand_owners_requires_approval_without_reading_them_all(story):
     for number in range(1000):
         create_object(story, "rabbitmqclusters", f"r{number}", within="preview")

@@ -11,7 +11,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final
 
+from countersign.api.deployers import APPLICATIONS, ARGO_CD_FINALIZERS
 from countersign.api.types import GroupResource
+from countersign.kube.document import JsonObject, get_list
 
 
 @dataclass(frozen=True, slots=True)
@@ -112,6 +114,14 @@ _KNOWN_OWNERS: Final = (
     _define_kind_that_owns_data("projects.management.cattle.io", "Rancher project"),
 )
 DATA_OWNERS: Final[Mapping[GroupResource, DataOwner]] = {row.resource: row for row in _KNOWN_OWNERS}
+
+
+def deletes_data_with_object(kind: GroupResource, document: JsonObject) -> bool:
+    """Without one of Argo CD's finalizers, deleting an Application leaves all that it has deployed."""
+    if kind != APPLICATIONS:
+        return True
+    finalizers = get_list(document, "metadata", "finalizers")
+    return any(each.startswith(ARGO_CD_FINALIZERS) for each in finalizers)
 
 
 def describe_data_deleted_with_object(kind: GroupResource, name: str) -> str:

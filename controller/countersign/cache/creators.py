@@ -5,17 +5,15 @@ A StatefulSet's PVCs are created by its controller, so the StatefulSet's creator
 is bound to an older volume has no known creator, because the volume may hold older data.
 """
 
-from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from datetime import datetime
 from typing import Final, TypeAlias
 
-from countersign.api.protected_kinds import CREATOR_TRACKED_KINDS, PVCS
+from countersign.api.protected_kinds import CREATOR_TRACKED_KINDS
 from countersign.api.retained_volumes import parse_volume
-from countersign.api.types import GroupResource
 from countersign.cache.owners import OwnerResolver, trim_to_ownership_fields
 from countersign.decision.own_work import get_creator
 from countersign.decision.statefulset_retention import select_stateful_set_pvcs
-from countersign.kube.api import Api
 from countersign.kube.document import (
     JsonObject,
     get_list,
@@ -28,10 +26,6 @@ from countersign.kube.document import (
 # The maximum number of objects to read, one after the other, to find who created something. If more
 # reads are needed, the creator counts as unknown.
 _MAX_READS: Final = 50
-_BUILT_IN_API_PATHS: Final[Mapping[str, str]] = {
-    "": "/api/v1",
-    **{group: f"/apis/{group}/v1" for group in ("apps", "batch", "networking.k8s.io")},
-}
 
 ReadByName: TypeAlias = Callable[[str], Awaitable[JsonObject | None]]
 
@@ -119,43 +113,6 @@ def trim_stateful_set(document: JsonObject) -> JsonObject:
         for each in get_list(document, "spec", "volumeClaimTemplates")
     ]
     return {**trim_to_ownership_fields(document), "spec": {"volumeClaimTemplates": names}}
-
-
-async def discover_api_paths(
-    api: Api, kinds: Collection[GroupResource] = CREATOR_TRACKED_KINDS - {PVCS}, *, timeout: float
-) -> Mapping[GroupResource, str]:
-    """The API path under which each kind is served. Custom resources that are not installed are
-    omitted.
-
-    Raises ApiError.
-    """
-    found = {
-        kind: _BUILT_IN_API_PATHS[kind.group] for kind in kinds if kind.group in _BUILT_IN_API_PATHS
-    }
-    others = {kind.group for kind in kinds} - {*_BUILT_IN_API_PATHS}
-    groups = [
-        group
-        for group in get_list(await api.get("/apis", timeout=timeout), "groups")
-        if get_string(group, "name") in others
-    ]
-    for root in [
-        f"/apis/{get_string(version, 'groupVersion')}"
-        for group in groups
-        for version in get_list(group, "versions")
-    ]:
-        served = {
-            get_string(each, "name")
-            for each in get_list(await api.get(root, timeout=timeout), "resources")
-        }
-        found = {
-            **{
-                kind: root
-                for kind in kinds
-                if root.startswith(f"/apis/{kind.group}/") and kind.resource in served
-            },
-            **found,
-        }
-    return found
 
 
 def _get_recorded_creator(document: JsonObject) -> str:

@@ -4,13 +4,12 @@ import asyncio
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final, NoReturn, TypeVar
 from urllib.parse import quote
 
 from countersign.api.data_owners import DATA_OWNERS, GITOPS_KINDS
 from countersign.api.deployers import (
     CONSUMERS,
-    FluxReference,
     FluxSourceConsumer,
     find_flux_objects_deploying_source,
     parse_flux_consumer,
@@ -26,7 +25,8 @@ from countersign.api.protected_kinds import (
 )
 from countersign.api.retained_volumes import RETAIN
 from countersign.api.types import GroupResource, Losses, Mode, Target
-from countersign.cache.creators import CreatorFinder, discover_api_paths, trim_stateful_set
+from countersign.cache.creators import CreatorFinder, trim_stateful_set
+from countersign.cache.discovery import BUILT_IN_API_PATHS, discover_namespaced_kinds
 from countersign.cache.owners import (
     OwnerResolver,
     find_owned_pvcs,
@@ -47,8 +47,22 @@ from countersign.kube.errors import CannotDecideError, MalformedObjectError
 
 _MAX_PARALLEL_READS: Final = 50  # The number of PersistentVolumes to read concurrently
 _FORBIDDEN: Final = 403
+_TOO_MANY_REQUESTS: Final = 429
 
 T = TypeVar("T")
+
+
+class _UnlistableKindError(ApiError):
+    """A third-party kind cannot be listed: its aggregated API server or its conversion webhook may
+    be down for days.
+    """
+
+
+def _raise_for_third_party_kind(error: ApiError) -> NoReturn:
+    """A timeout or a throttled request says nothing about the kind, so the requester retries."""
+    if error.status in (0, _TOO_MANY_REQUESTS):
+        raise error
+    raise _UnlistableKindError(error.status, str(error)) from error
 
 
 class ApiTargetReader:
@@ -99,17 +113,20 @@ class ApiTargetReader:
         return tuple(get_name(claim) for claim in found)
 
     async def list_flux_consumers(
-        self, source: FluxReference, *, timeout: float
+        self, source: FluxSourceConsumer, *, timeout: float
     ) -> list[FluxSourceConsumer]:
         """Raises CannotDecideError."""
         try:
-            served = await discover_api_paths(self._api, CONSUMERS, timeout=timeout)
+            served = await discover_namespaced_kinds(self._api, CONSUMERS, timeout=timeout)
+            # Any kind that is missing here could hide a privileged reader of the source.
+            for failure in served.errors.values():
+                raise failure
             found = await asyncio.gather(
                 *(
                     self._list_objects(
                         f"{root}/{kind.resource}", partial(parse_flux_consumer, kind), timeout
                     )
-                    for kind, root in served.items()
+                    for kind, root in served.paths.items()
                 )
             )
         except (ApiError, MalformedObjectError) as error:
@@ -220,8 +237,8 @@ class ApiTargetReader:
     ) -> Losses:
         """The losses, together with the creators of the lost objects.
 
-        If our ClusterRole lacks permissions, as before an upgrade, the creators count as unknown,
-        and reviewers can still approve.
+        If our ClusterRole lacks permissions, as before an upgrade, or a third-party kind cannot be
+        listed, the creators count as unknown, and reviewers can still approve.
 
         Raises the other errors of `_add_creators_to_losses`.
         """
@@ -230,7 +247,7 @@ class ApiTargetReader:
                 target, losses, timeout, extra_protected_kinds
             )
         except ApiError as error:
-            if error.status != _FORBIDDEN:
+            if error.status != _FORBIDDEN and not isinstance(error, _UnlistableKindError):
                 raise
             return replace(losses, creators=frozenset({""}), data_creators=frozenset({""}))
 
@@ -307,18 +324,22 @@ class ApiTargetReader:
                     timeout,
                     accept=METADATA_ONLY,
                 )
-            except NotFoundError:
-                if kind in CREATOR_TRACKED_KINDS:
+            except ApiError as error:
+                if kind.group not in BUILT_IN_API_PATHS:
+                    _raise_for_third_party_kind(error)
+                if kind in CREATOR_TRACKED_KINDS or not isinstance(error, NotFoundError):
                     raise
                 # A ProtectedEnvironment may list cluster-scoped kinds, which a namespace cannot
                 # contain
                 return []
 
-        served = await discover_api_paths(self._api, kinds, timeout=timeout)
+        served = await discover_namespaced_kinds(self._api, kinds, timeout=timeout)
+        for failure in served.errors.values():
+            _raise_for_third_party_kind(failure)
         found = await asyncio.gather(
-            *(list_objects_of_kind(kind, root) for kind, root in served.items())
+            *(list_objects_of_kind(kind, root) for kind, root in served.paths.items())
         )
-        return dict(zip(served, found, strict=True))
+        return dict(zip(served.paths, found, strict=True))
 
     async def _find_object_never_own_work(
         self,

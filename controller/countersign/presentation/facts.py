@@ -17,7 +17,11 @@ from countersign.presentation.contents import (
     may_namespace_contain_only_secrets,
     summarize_namespace_objects,
 )
-from countersign.presentation.recoverability import Recoverability, assess_recoverability
+from countersign.presentation.recoverability import (
+    Recoverability,
+    assess_recoverability,
+    spares_deployed_objects,
+)
 from countersign.presentation.request_view import RequestView
 from countersign.presentation.severity import get_usage_state
 from countersign.presentation.text import (
@@ -161,6 +165,8 @@ def _describe_object_recovery(
                 "Changing its type, such as to ClusterIP, also loses the address, so this approval covers that too.",
             )
         )
+    if spares_deployed_objects(change_request):
+        lines.append(("What it has deployed stays, because it has no finalizer of Argo CD.",))
     if not target.is_namespace:
         return lines
     if may_namespace_contain_only_secrets(change_request):

@@ -151,9 +151,20 @@ def _list_permanently_lost_resources(change_request: RequestView) -> tuple[str, 
         target.is_namespace
     ):  # without the history, the operator saved only the namespace's workloads
         lost += ["all Secrets", "any ServiceAccounts, policies, Jobs and custom resources"]
-    if not retention.lost and not _are_cascading_deletions_known(target):
+    is_known = _are_cascading_deletions_known(target) or spares_deployed_objects(change_request)
+    if not retention.lost and not is_known:
         lost.append("whatever its controller deletes with it")
     return tuple(lost)
+
+
+def spares_deployed_objects(change_request: RequestView) -> bool:
+    """Whether the target is an Argo CD Application without a finalizer. For any other Application,
+    the operator lists what it has deployed as lost.
+    """
+    target = change_request.target
+    retention = change_request.retention
+    is_application = (target.group, target.resource) == ("argoproj.io", "applications")
+    return is_application and bool(retention.restorable_items) and not retention.lost
 
 
 def _are_cascading_deletions_known(target: TargetView) -> bool:

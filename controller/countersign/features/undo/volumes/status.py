@@ -2,11 +2,16 @@
 goes into `status.kept` of a change request.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
-from contextlib import suppress
+import logging
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Final
 
-from countersign.api.data_owners import describe_data_deleted_with_object
+from countersign.api.data_owners import (
+    DATA_OWNERS,
+    deletes_data_with_object,
+    describe_data_deleted_with_object,
+)
+from countersign.api.deployers import APPLICATIONS
 from countersign.api.history import UNSEEN_GROUPS
 from countersign.api.protected_kinds import (
     CRDS,
@@ -20,16 +25,24 @@ from countersign.api.retained_volumes import RETAIN, Volume
 from countersign.api.retention import Retention
 from countersign.api.status_types import LossKind, LossList
 from countersign.api.types import GroupResource, Target
-from countersign.cache.creators import discover_api_paths
+from countersign.cache.discovery import discover_namespaced_kinds
 from countersign.decision.undo_window import UNRETAINABLE_KINDS, has_cascading_deletions
 from countersign.features.undo.history.kinds import RUN_ONCE
-from countersign.kube.api import METADATA_ONLY, Api, NotFoundError
-from countersign.kube.document import get_list, get_mapping, get_name, get_string
+from countersign.kube.api import METADATA_ONLY, Api, ApiError
+from countersign.kube.document import JsonObject, get_list, get_mapping, get_name, get_uid
+
+_log: Final = logging.getLogger(__name__)
 
 _VOLUME: Final = GroupResource("", "persistentvolumes")
 _SECRETS: Final = GroupResource("", "secrets")
 _TIMEOUT_SECONDS: Final = 10.0
 _MAX_LISTED_NAMES: Final = 5
+_UNLISTED: Final = "Countersign could not list them"
+_RUN_ONCE_KINDS: Final = [
+    GroupResource(group, resource)
+    for resource, _, group in (name.partition(".") for name in RUN_ONCE)
+    if group
+]
 
 
 def summarize_volume_count_and_size(volumes: Sequence[Volume]) -> Retention:
@@ -99,24 +112,40 @@ async def describe_unrestorable_objects(
         else []
     )
     lost += [*pods[:_MAX_LISTED_NAMES], *more]
-    served = {
-        get_string(each, "name"): get_list(each, "versions")[0]
-        for each in get_list(await api.get("/apis"), "groups")
-        if get_list(each, "versions")
-    }
-    for kind, words in RUN_ONCE.items():
-        resource, _, group = kind.partition(".")
-        if group in served:
-            with suppress(NotFoundError):
-                path = f"/apis/{get_string(served[group], 'groupVersion')}/namespaces/{target.name}/{resource}"
-                lost += (
-                    [f"its {words}"]
-                    if get_list(
-                        await api.get(path, query={"limit": "1"}, accept=METADATA_ONLY), "items"
-                    )
-                    else []
-                )
+    pages = await _list_first_objects(api, _RUN_ONCE_KINDS, target.name)
+    for kind, page in pages.items():
+        words = RUN_ONCE[str(kind)]
+        if page is None:
+            lost.append(f"any {words} in it ({_UNLISTED})")
+        elif get_list(page, "items"):
+            lost.append(f"its {words}")
     return list(dict.fromkeys(lost))
+
+
+async def _list_first_objects(
+    api: Api, kinds: Collection[GroupResource], namespace: str
+) -> dict[GroupResource, JsonObject | None]:
+    """The first page of each installed kind in the namespace, or None if the kind cannot be listed.
+
+    Raises ApiError if discovery itself fails.
+    """
+    served = await discover_namespaced_kinds(api, kinds, timeout=_TIMEOUT_SECONDS)
+    pages: dict[GroupResource, JsonObject | None] = {}
+    errors = dict(served.errors)
+    for kind, root in served.paths.items():
+        try:
+            pages[kind] = await api.get(
+                f"{root}/namespaces/{namespace}/{kind.resource}",
+                query={"limit": str(_MAX_LISTED_NAMES)},
+                accept=METADATA_ONLY,
+                timeout=_TIMEOUT_SECONDS,
+            )
+        except ApiError as error:
+            errors[kind] = error
+    for kind, failure in errors.items():
+        _log.warning("listing %s in %s failed: %s", kind, namespace, failure)
+        pages[kind] = None
+    return {kind: pages[kind] for kind in sorted(pages, key=str)}
 
 
 def _format_total_size(volumes: Iterable[Volume]) -> str:
@@ -143,6 +172,8 @@ async def describe_unretainable_data(
 ) -> tuple[str, ...]:
     """Name the target's data that cannot be retained. Raises ApiError."""
     if target.kind in UNRETAINABLE_KINDS:
+        if not await _may_delete_data(api, target):
+            return ()
         return (describe_data_deleted_with_object(target.kind, target.name),)
     if target.kind == _VOLUME:
         volume = volumes.get(target.name)
@@ -151,15 +182,29 @@ async def describe_unretainable_data(
         return ("all objects of this kind, and what they own",)
     if target.kind != NAMESPACES:
         return ()
-    served = await discover_api_paths(api, timeout=_TIMEOUT_SECONDS)
     found = []
-    for kind in sorted(UNRETAINABLE_KINDS & served.keys(), key=str):
-        path = f"{served[kind]}/namespaces/{target.name}/{kind.resource}"
-        page = await api.get(path, query={"limit": str(_MAX_LISTED_NAMES)}, accept=METADATA_ONLY)
+    pages = await _list_first_objects(api, UNRETAINABLE_KINDS, target.name)
+    for kind, page in pages.items():
+        if page is None:
+            found.append(f"the data of any {DATA_OWNERS[kind].display_name} in it ({_UNLISTED})")
+            continue
         found += [
             describe_data_deleted_with_object(kind, get_name(each))
             for each in get_list(page, "items")
+            if deletes_data_with_object(kind, each)
         ]
         if more := get_mapping(page, "metadata").get("remainingItemCount"):
             found.append(f"and {more} more {kind.resource}")
     return tuple(found)
+
+
+async def _may_delete_data(api: Api, target: Target) -> bool:
+    """Whether the target's controller deletes data with it. True if that cannot be read."""
+    if target.kind != APPLICATIONS:
+        return True
+    path = f"/apis/{target.group}/{target.version}/namespaces/{target.namespace}/{target.resource}/{target.name}"
+    try:
+        live = await api.get(path, timeout=_TIMEOUT_SECONDS)
+    except ApiError:
+        return True
+    return get_uid(live) != target.uid or deletes_data_with_object(target.kind, live)

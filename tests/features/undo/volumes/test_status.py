@@ -1,0 +1,116 @@
+"""What reviewers read about third-party kinds. A kind that cannot be listed costs only that kind."""
+
+import pytest
+
+from countersign.api.deployers import APPLICATIONS
+from countersign.api.types import GroupResource, Target
+from countersign.features.undo.volumes.status import (
+    describe_unrestorable_objects,
+    describe_unretainable_data,
+)
+from countersign.kube.api import ApiError, ListPage
+
+NAMESPACE = Target("", "v1", "namespaces", "shop")
+FINALIZER = "resources-finalizer.argocd.argoproj.io"
+UNLISTED = "(Countersign could not list them)"
+
+
+class ServedKinds:
+    """Answers like the API server, which has no Status for a path that it does not serve."""
+
+    def __init__(self, *versions):
+        self.answers = {"/apis": {"groups": []}}
+        for version in versions:
+            self.serve(version)
+
+    def serve(self, version, resource="others", items=(), *, namespaced=True):
+        if f"/apis/{version}" not in self.answers:
+            groups = self.answers["/apis"]["groups"]
+            name = version.partition("/")[0]
+            if all(each["name"] != name for each in groups):
+                groups.append({"name": name, "versions": []})
+            [group] = [each for each in groups if each["name"] == name]
+            group["versions"].append({"groupVersion": version})
+        listed = self.answers.setdefault(f"/apis/{version}", {"resources": []})
+        listed["resources"].append({"name": resource, "namespaced": namespaced})
+        if namespaced:
+            collection = f"/apis/{version}/namespaces/shop/{resource}"
+            self.answers[collection] = {"items": [{"metadata": each} for each in items]}
+            for each in items:
+                self.answers[f"{collection}/{each['name']}"] = {"metadata": each}
+
+    async def get(self, path, **_):
+        answer = self.answers.get(path, ApiError(404, "404 page not found"))
+        if isinstance(answer, ApiError):
+            raise answer
+        return answer
+
+    async def list_pages(self, *_, **__):
+        yield ListPage([], "1")
+
+
+async def describe_losses(api):
+    return [
+        *await describe_unretainable_data(api, {}, NAMESPACE),
+        *await describe_unrestorable_objects(api, NAMESPACE, history_enabled=True, secrets=True),
+    ]
+
+
+async def test_group_that_is_served_without_the_kind_is_no_error():
+    api = ServedKinds("argoproj.io/v1alpha1", "tekton.dev/v1", "velero.io/v2alpha1")
+    api.serve("velero.io/v1", "backups", [{"name": "nightly"}])
+    assert await describe_losses(api) == ["its Velero Backups and Restores"]
+
+
+async def test_cluster_scoped_kind_is_not_listed_in_a_namespace():
+    api = ServedKinds()
+    api.serve("management.cattle.io/v3", "clusters", namespaced=False)
+    assert await describe_losses(api) == []
+
+
+@pytest.mark.parametrize(
+    ("path", "status"),
+    [("", 503), ("/namespaces/shop/KIND", 403), ("/namespaces/shop/KIND", 500)],
+    ids=["aggregated API is down", "forbidden", "conversion webhook is down"],
+)
+async def test_reviewers_are_told_of_a_kind_that_cannot_be_listed(path, status):
+    api = ServedKinds()
+    api.serve("rabbitmq.com/v1", "queues", [{"name": "orders"}])
+    api.serve("velero.io/v1", "backups", [{"name": "nightly"}])
+    for kind in (
+        GroupResource("kafka.strimzi.io", "kafkatopics"),
+        GroupResource("argoproj.io", "workflows"),
+    ):
+        api.serve(f"{kind.group}/v1", kind.resource)
+        failing = f"/apis/{kind.group}/v1{path.replace('KIND', kind.resource)}"
+        api.answers[failing] = ApiError(status, "no")
+    assert {
+        f"the data of any Kafka topic in it {UNLISTED}",
+        "RabbitMQ queue orders",
+        f"any Argo Workflows in it {UNLISTED}",
+        "its Velero Backups and Restores",
+    } <= set(await describe_losses(api))
+
+
+@pytest.mark.parametrize(
+    ("finalizers", "is_lost"),
+    [
+        ([], False),
+        (["example.com/other"], False),
+        ([FINALIZER], True),
+        ([f"{FINALIZER}/background"], True),
+        (["post-delete-finalizer.argocd.argoproj.io/cleanup"], True),
+    ],
+)
+async def test_applications_data_is_lost_only_with_a_finalizer_of_argo_cd(finalizers, is_lost):
+    api = ServedKinds()
+    metadata = {"name": "pay", "uid": "1", "finalizers": finalizers}
+    api.serve("argoproj.io/v1alpha1", APPLICATIONS.resource, [metadata])
+    application = Target("argoproj.io", "v1alpha1", "applications", "pay", "shop", "1")
+    for target in (application, NAMESPACE):
+        assert bool(await describe_unretainable_data(api, {}, target)) is is_lost
+
+
+async def test_application_that_cannot_be_read_counts_as_deleting_its_data():
+    application = Target("argoproj.io", "v1alpha1", "applications", "pay", "shop", "1")
+    assert await describe_unretainable_data(ServedKinds(), {}, application)
