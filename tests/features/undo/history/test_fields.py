@@ -2,6 +2,7 @@
 
 from copy import deepcopy
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -65,3 +66,29 @@ def test_reverting_restores_removed_data():
     emptied = {"metadata": {}}
     assert revert_field(emptied, *diff_fields({"data": {"key": "x"}}, emptied))
     assert emptied["data"] == {"key": "x"}
+
+
+@pytest.mark.parametrize(
+    ("old", "written", "stored"),
+    [
+        ({"syncPolicy": {"automated": {"prune": True}}}, {"syncPolicy": {}}, {}),
+        ({"syncPolicy": {"automated": {}, "retry": {"limit": 1}}}, {"syncPolicy": {}}, {}),
+        (
+            {"syncPolicy": {"automated": {"selfHeal": True}}},
+            {"syncPolicy": {"automated": {"selfHeal": False}}},
+            {"syncPolicy": {"automated": {}}},
+        ),
+    ],
+)
+def test_field_is_reverted_after_argo_cd_has_dropped_what_became_empty(old, written, stored):
+    live = {"spec": stored}
+    assert all(revert_field(live, each) for each in diff_fields({"spec": old}, {"spec": written}))
+    assert live == {"spec": old}
+
+
+def test_flag_is_not_reverted_after_somebody_has_turned_automated_sync_off():
+    old = {"spec": {"syncPolicy": {"automated": {"prune": True}}}}
+    [field] = diff_fields(old, {"spec": {"syncPolicy": {"automated": {"prune": False}}}})
+    live = {"spec": {}}
+    assert not revert_field(live, field)
+    assert live == {"spec": {}}

@@ -24,6 +24,13 @@ LAST_APPLIED_ANNOTATION: Final = "kubectl.kubernetes.io/last-applied-configurati
 _ABSENT: Final = object()
 # The API server omits these maps while they are empty.
 _OMIT_EMPTY_MAPS: Final = ("labels", "annotations", "data", "binaryData")
+# Argo CD removes these maps from an Application once they are empty.
+_DROPPED_WHEN_EMPTY: Final = (
+    ["spec", "syncPolicy"],
+    ["spec", "source", "directory"],
+    ["spec", "source", "helm"],
+    ["spec", "source", "kustomize"],
+)
 # The maximum length of a field's new value in a history entry, in characters. A longer one could
 # leave no space for the old value.
 _MAX_NEW_VALUE_LENGTH: Final = 8192
@@ -192,9 +199,14 @@ def revert_field(document: Json, field: JsonObject, *, force: bool = False) -> b
 
     Return False if it no longer has the value that the update gave it, unless `force` is set.
     """
-    if not (force or has_value_from_after_change(document, field)):
+    is_unchanged = has_value_from_after_change(document, field) or _was_false_dropped(
+        document, field
+    )
+    if not (force or is_unchanged):
         return False
     *above, last = field["path"]
+    if "old" in field and "became" not in field:
+        _restore_dropped_parents(document, field["path"])
     around = _get_at_path(document, above[:-1]) if above and above[-1] in _OMIT_EMPTY_MAPS else None
     parent = (
         around.setdefault(above[-1], {})
@@ -220,6 +232,31 @@ def revert_field(document: Json, field: JsonObject, *, force: bool = False) -> b
     if isinstance(holder, dict) and not parent:
         del holder[above[-1]]
     return True
+
+
+def _was_false_dropped(document: JsonObject, field: JsonObject) -> bool:
+    """Whether the update turned off a flag of Argo CD's automated sync, and Argo CD has since
+    rewritten the Application without it. Older versions omit such a flag when it is false.
+    """
+    return (
+        field["path"][:-1] == ["spec", "syncPolicy", "automated"]
+        and field["path"][-1] != "enabled"
+        and field.get("became") == compute_digest(value=False)
+        and _get_at_path(document, field["path"]) is _ABSENT
+    )
+
+
+def _restore_dropped_parents(document: Json, path: Sequence[Any]) -> None:
+    """Recreate the maps above a removed field, if a controller has dropped them for being empty.
+
+    Argo CD does that to `spec.syncPolicy`. Only the maps that `_DROPPED_WHEN_EMPTY` names return:
+    the history cannot tell whether somebody removed any other one on purpose.
+    """
+    parent = list(path[:-1])
+    if parent in _DROPPED_WHEN_EMPTY and isinstance(
+        holder := _get_at_path(document, parent[:-1]), dict
+    ):
+        holder.setdefault(parent[-1], {})
 
 
 def format_field_path(field: JsonObject) -> str:
