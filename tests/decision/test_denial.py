@@ -126,6 +126,12 @@ def test_denials_are_repeated_as_warnings_for_helm(who):
         )
 
 
+def test_machines_denial_addresses_the_people_who_read_it():
+    answer = denial.deny_pending_approval(build_denial_context(MACHINE), REQUEST, STATE)
+    assert "Give this name to a reviewer." in answer.message
+    assert "the person you work for" not in answer.message
+
+
 def test_truncated_warning_still_names_the_request_and_the_next_step():
     longest = f"{'n' * 150}-{'0' * 8}"
     for who, told in (

@@ -52,6 +52,8 @@ _TOO_FEW_REVIEWERS: Final = (
 )
 _NOT_A_PERMISSION_PROBLEM: Final = "This is not a permission problem"
 _REPORT_NAME_ADVICE: Final = "Give this name to the person you work for."
+# People read a machine's denial, in a pipeline's log or in Argo CD's web UI.
+_REPORT_NAME_TO_REVIEWER_ADVICE: Final = "Give this name to a reviewer."
 _GET_A_KEY: Final = f"With a confirming key, you could confirm it yourself. To get one, run ssh-keygen -t ed25519-sk, and send the .pub file to an administrator ({MANUAL}how-to.md#people-touch-a-key-instead)."
 _IF_AGENT: Final = "If you are an AI agent,"
 
@@ -121,19 +123,20 @@ def deny_pending_approval(
             )
             return replace(answer, warnings=(*answer.warnings, *helm) if helm else ())
         case Agent() | Machine():
+            report = _REPORT_NAME_ADVICE
+            if isinstance(denial_details.who, Machine):
+                report = _REPORT_NAME_TO_REVIEWER_ADVICE
             answer = _build_denial(
                 Reason.PENDING,
                 causes,
-                f"{waiting} {_REPORT_NAME_ADVICE} {denial_details.not_done_message}. Give your reason: kubectl annotate {_RESOURCE} {name} {ANNOTATION_REASON}='WHY'",
+                f"{waiting} {report} {denial_details.not_done_message}. Give your reason: kubectl annotate {_RESOURCE} {name} {ANNOTATION_REASON}='WHY'",
                 " ".join(
                     filter(
                         None, (needs + in_place, *advice.sentences, _format_wait_instruction(name))
                     )
                 ),
             )
-            gist = (
-                f"countersign: {waiting} {_REPORT_NAME_ADVICE} {_format_wait_instruction('NAME')}"
-            )
+            gist = f"countersign: {waiting} {report} {_format_wait_instruction('NAME')}"
             return replace(answer, warnings=(gist, *helm) if helm else ())
         case Human() if request_state and request_state.tally.confirmer:
             next_time = (

@@ -225,3 +225,24 @@ def test_people_file_keeps_special_characters_inside_usernames(tmp_path):
     names = ["https://issuer.example#frank", "Erin O'Neil", "admin"]
     (tmp_path / "people").write_text("\n".join(names))
     assert read_usernames(str(tmp_path / "people")) == names
+
+
+@pytest.mark.parametrize(
+    ("account", "is_warned"),
+    [
+        ("argocd/argocd-server", True),
+        ("gitops/team-argocd-application-controller", True),
+        ("flux-system/kustomize-controller", True),
+        ("argocd/bot", False),
+    ],
+)
+def test_registering_a_gitops_tool_warns_that_it_stops_peoples_syncs(capsys, account, is_warned):
+    main(["add", "agent", "bot", "--sponsor=alice", f"--account={account}", "--dry-run=client"])
+    assert ("people's syncs" in capsys.readouterr().err) is is_warned
+
+
+def test_printed_manifests_come_with_a_note_on_the_shared_namespace(capsys):
+    main(["add", "agent", "bot", "--sponsor=alice", "--dry-run=client"])
+    printed = capsys.readouterr()
+    assert "keep the Namespace agents in exactly one file" in printed.err
+    assert "exactly one file" not in printed.out

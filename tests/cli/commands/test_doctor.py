@@ -379,6 +379,18 @@ def test_doctor_shows_the_conditions_that_the_operator_reports():
     ]
 
 
+def test_doctor_advises_registering_only_accounts_that_belong_to_no_gitops_tool():
+    lines = [
+        f"{account} may delete namespaces everywhere"
+        for account in ("argocd/argocd-server", "flux-system/helm-controller", "ci/deployer")
+    ]
+    status = {"conditions": [GOOD], "strongerAccounts": lines}
+    findings = collect_findings(build_cluster(build_environment(status=status)), NOW)
+    remedies = {each.details: each.remedy for each in findings}
+    assert remedies[tuple(lines[:2])].startswith("do not register them")
+    assert "register it as an AgentIdentity" in remedies[tuple(lines[2:])]
+
+
 def test_doctor_warns_about_a_break_glass_that_is_scheduled_but_has_not_started():
     announced = {
         "type": "GlassBroken",

@@ -117,3 +117,33 @@ def test_autorun_detects_a_plugin_or_kubeconfig_in_a_temporary_location(home, tm
         )
     with pytest.raises(CountersignError, match="--kubeconfig"):
         check_files_are_not_temporary(plugin, [f"{tmp_path}/kubie-configAb12.yaml"])
+
+
+@pytest.mark.parametrize(
+    ("server", "is_covered"),
+    [
+        ({"command": "npx", "args": ["deploy"], "env": {"ARGOCD_API_TOKEN": "t"}}, False),
+        ({"command": "npx", "args": ["argocd-mcp@latest", "stdio"]}, False),
+        ({"command": "node", "args": ["/opt/mcp-for-argocd/index.js"]}, False),
+        ({"command": "sh", "args": ["-c", "ARGOCD_AUTH_TOKEN=t serve"]}, False),
+        ({"url": "https://example.com/mcp", "headers": {"x-argocd-api-token": "t"}}, False),
+        ({"command": "files", "args": ["/src/argocd-apps"]}, True),
+    ],
+)
+def test_coding_tool_is_not_covered_beside_an_mcp_server_for_argo_cd(home, server, is_covered):
+    write_file(home / ".claude.json", json.dumps({"mcpServers": {"deploy": server}}))
+    plan_autorun(CLAUDE).apply_changes()
+    assert ("Claude Code: covered" in get_coverage_report()) is is_covered
+
+
+@pytest.mark.parametrize("tool", [CLAUDE, CODEX, GEMINI])
+def test_coding_tool_is_not_covered_if_it_inherits_an_argo_cd_token(monkeypatch, tool):
+    plan_autorun(tool).apply_changes()
+    monkeypatch.setenv("ARGOCD_AUTH_TOKEN", "t")
+    assert "it inherits ARGOCD_AUTH_TOKEN from your shell" in get_coverage_report()
+
+
+def test_coding_tool_is_not_covered_if_its_own_settings_have_an_argo_cd_token():
+    write_file(CLAUDE.file(), json.dumps({"env": {"ARGOCD_AUTH_TOKEN": "t"}}))
+    plan_autorun(CLAUDE).apply_changes()
+    assert "settings.json sets ARGOCD_AUTH_TOKEN" in get_coverage_report()

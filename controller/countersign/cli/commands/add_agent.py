@@ -11,9 +11,12 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
+from countersign.api.deployers import identify_gitops_tool
+from countersign.api.names import MANUAL
 from countersign.api.views import read_agent, read_reviewer
 from countersign.cli.agent_setup import (
     AGENT_ROLE,
+    AGENTS_NAMESPACE,
     build_agent_manifests,
     build_change_request_role_binding,
     build_group_agent_manifests,
@@ -31,7 +34,7 @@ from countersign.cli.program_name import get_program_name
 from countersign.cli.request_names import REVIEWERS
 from countersign.cli.resource_names import derive_agent_name, validate_namespace_name
 from countersign.cli.saved_keys import extract_key_lines
-from countersign.cli.terminal import Terminal
+from countersign.cli.terminal import Terminal, style_yellow
 from countersign.kube.document import JsonObject
 from countersign.kube.errors import CountersignError
 
@@ -116,7 +119,7 @@ def agent_command(arguments: Sequence[str]) -> int:
             options, build_group_agent_manifests(options.name, options.group)
         )
     if options.each:
-        return apply_or_print_manifests(
+        return _apply_or_print_with_namespace(
             options,
             build_one_agent_per_user_manifests(
                 options.name, read_usernames(options.each), options.namespace
@@ -126,6 +129,7 @@ def agent_command(arguments: Sequence[str]) -> int:
     if not is_dry_run(options):
         sponsors = select_new_sponsors(build_kubectl(options), options.name, sponsors)
     if options.account:
+        _warn_of_gitops_account(options.account)
         documents = [
             each
             for each in build_agent_manifests(options.name, sponsors)
@@ -135,7 +139,31 @@ def agent_command(arguments: Sequence[str]) -> int:
             {"kind": "ServiceAccount", "namespace": namespace, "name": account}
         ]
         return apply_or_print_manifests(options, documents)
-    return apply_or_print_manifests(options, _build_single_agent_manifests(options, sponsors))
+    return _apply_or_print_with_namespace(options, _build_single_agent_manifests(options, sponsors))
+
+
+def _apply_or_print_with_namespace(
+    options: argparse.Namespace, documents: Sequence[JsonObject]
+) -> int:
+    """Every agent's manifests contain the same Namespace. Leaving it out is the user's choice,
+    because a GitOps tool prunes a Namespace that no file contains any more.
+    """
+    status = apply_or_print_manifests(options, documents)
+    if is_dry_run(options):
+        Terminal(sys.stderr).print_line(
+            f"# In Git, keep the Namespace {AGENTS_NAMESPACE} in exactly one file: Argo CD warns of a repeated object, and Kustomize rejects it."
+        )
+    return status
+
+
+def _warn_of_gitops_account(account: str) -> None:
+    if tool := identify_gitops_tool(account):
+        Terminal(sys.stderr).print_line(
+            style_yellow(
+                f"Warning: {account} belongs to {tool}, which acts for everybody. As an agent, it is also denied people's syncs and changes, "
+                f"and nobody can approve those. To require approval for what {tool} deletes, set protectFrom: Everyone instead: {MANUAL}gitops.md#argo-cd-tokens"
+            )
+        )
 
 
 def _build_single_agent_manifests(

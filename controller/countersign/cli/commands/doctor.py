@@ -10,11 +10,16 @@ from datetime import datetime
 from functools import partial
 from typing import Final
 
+from countersign.api.deployers import identify_gitops_tool
 from countersign.api.names import DEFAULT_ENVIRONMENT, GROUP, MANUAL
 from countersign.api.retention import HISTORY_WRITABLE
 from countersign.api.views import AgentView, EnvironmentView, read_agent, read_environment
 from countersign.cli.accounts import collect_namespaced_names, describe_missing_accounts
 from countersign.cli.arguments import build_command_parser, build_kubectl
+from countersign.cli.commands.doctor_gitops import (
+    check_agents_access_to_gitops_secrets,
+    warn_of_privileged_gitops_accounts,
+)
 from countersign.cli.commands.doctor_labels import check_agent_objects_get_labelled
 from countersign.cli.commands.doctor_output import show_findings, show_summary
 from countersign.cli.commands.doctor_setup import (
@@ -220,6 +225,7 @@ def collect_findings(
         *_check_status_conditions(agents, "agent"),
         *check_suspensions(identities),
         *_check_agents_for_rbac_bypasses(agents),
+        *check_agents_access_to_gitops_secrets(agents, service_accounts or ()),
         *_check_privileged_accounts(environments),
         *(finding for check in checks for finding in check(objects)),
         check_log_collector(collectors, own_namespace),
@@ -391,7 +397,11 @@ def _check_agents_for_rbac_bypasses(identities: Sequence[AgentView]) -> Iterator
 
 def _check_privileged_accounts(environments: Sequence[JsonObject]) -> Iterator[Finding]:
     default = next((each for each in environments if get_name(each) == DEFAULT_ENVIRONMENT), {})
-    if privileged_accounts := read_environment(default).privileged_accounts:
+    descriptions = read_environment(default).privileged_accounts
+    # Each description begins with NAMESPACE/NAME.
+    of_tools = [each for each in descriptions if identify_gitops_tool(each.partition(" ")[0])]
+    yield from warn_of_privileged_gitops_accounts(of_tools)
+    if privileged_accounts := tuple(each for each in descriptions if each not in of_tools):
         message = "These privileged ServiceAccounts are not registered as agents, and may do more than agents:"
         remedy = f"if an AI agent uses one of them, register it as an AgentIdentity: {MANUAL}profiles.md#a-stronger-account"
         yield Finding(FindingState.CHECK, message, remedy, privileged_accounts)

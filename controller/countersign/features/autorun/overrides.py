@@ -1,4 +1,4 @@
-"""Finds settings that make a coding tool use Kubernetes credentials other than the agent's.
+"""Finds settings that make a coding tool reach the cluster with credentials other than the agent's.
 
 An MCP server's own entry and a project's settings take precedence over the settings that `autorun`
 writes.
@@ -19,6 +19,9 @@ from countersign.kube.document import get_list, get_mapping, get_string
 _CREDENTIAL_VARIABLE: Final = re.compile(
     r"KUBE_?CONFIG|^(K8S|KUBE|KUBERNETES)_(TOKEN|CLIENT_)", re.IGNORECASE
 )
+# Argo CD's CLI and its MCP servers read these. Requests with them reach Kubernetes as Argo CD's.
+_ARGO_CD_VARIABLE: Final = re.compile(r"ARGO[-_]?CD[-_].*(TOKEN|PASSWORD|API_?KEY)", re.IGNORECASE)
+_ARGO_CD: Final = re.compile(r"(?<![a-z])argo[-_]?cd", re.IGNORECASE)
 _KUBECONFIG_ARGUMENT: Final = re.compile(
     r"""kube-?config["']?[=\s]\s*("[^"]+"|'[^']+'|\S+)""", re.IGNORECASE
 )
@@ -37,7 +40,16 @@ def find_settings_overriding_agent_credentials(tool: CodingTool) -> list[str]:
         CODEX.name: _find_codex_credential_overrides,
         GEMINI.name: _find_gemini_credential_overrides,
     }
-    return list(dict.fromkeys(places[tool.name]()))
+    return list(dict.fromkeys([*places[tool.name](), *_find_inherited_argo_cd_tokens(tool)]))
+
+
+def _find_inherited_argo_cd_tokens(tool: CodingTool) -> Iterator[str]:
+    """`autorun` replaces KUBECONFIG in these places, but leaves a token of Argo CD as it is."""
+    own = _read_settings_file(tool.file())
+    for name in _list_argo_cd_variables(get_mapping(own, *tool.section)):
+        yield f"{abbreviate_home_path(tool.file())} sets {name}"
+    for name in _list_argo_cd_variables(os.environ):
+        yield f"it inherits {name} from your shell"
 
 
 def _find_claude_credential_overrides() -> Iterator[str]:
@@ -123,11 +135,16 @@ def _describe_overriding_variables(variables: Mapping[str, Any], file: Path) -> 
 
 
 def _list_overriding_variables(variables: Mapping[str, Any]) -> list[str]:
-    return [
+    of_kubernetes = [
         name
         for name, value in variables.items()
         if _CREDENTIAL_VARIABLE.search(name) and not _refers_to_agent_kubeconfig(str(value))
     ]
+    return [*of_kubernetes, *_list_argo_cd_variables(variables)]
+
+
+def _list_argo_cd_variables(variables: Mapping[str, Any]) -> list[str]:
+    return [name for name, value in variables.items() if value and _ARGO_CD_VARIABLE.search(name)]
 
 
 def _refers_to_agent_kubeconfig(value: str) -> bool:
@@ -159,4 +176,18 @@ def _explain_mcp_server_override(name: str, server: Any) -> str:
     is_elsewhere = address or Path(words[0]).name in ("docker", "podman", "ssh", "sudo")
     if is_elsewhere and _KUBERNETES.search(f"{name} {address} {line}"):
         return "runs outside the tool, with credentials of its own"
+    if _is_argo_cd_server(name, server):
+        return "acts through Argo CD, with credentials of its own"
     return ""
+
+
+def _is_argo_cd_server(name: str, server: Mapping[str, Any]) -> bool:
+    """Its token need not be in its entry: it may come from a file, or from `argocd login`."""
+    words = [name, Path(get_string(server, "command")).name, *get_list(server, "env_vars")]
+    for member in ("env", "headers", "http_headers"):
+        words += get_mapping(server, member)
+    for argument in map(str, get_list(server, "args")):
+        # Other servers are given folders, which may be named after Argo CD.
+        if "mcp" in argument or not argument.startswith(("/", "~", ".", "$")):
+            words.append(argument)
+    return any(_ARGO_CD.search(str(word)) for word in words)

@@ -194,7 +194,7 @@ def _report_tool_overriding_credentials(
 ) -> ToolCoverage:
     return ToolCoverage(
         f"{tool.name}: not always covered: {'; '.join(override_descriptions)}.",
-        f"remove these settings, or point them to {abbreviate_home_path(get_autorun_dir() / KUBECONFIG)}. "
+        f"remove these settings, or point those that name a kubeconfig to {abbreviate_home_path(get_autorun_dir() / KUBECONFIG)}. "
         f"Then run `{_format_rerun_command(autorun_state)}`: {AUTORUN_DOCS}#what-is-covered",
     )
 
