@@ -29,7 +29,7 @@ TESTS ?= tests/e2e
 # Seconds of fuzzing, for all targets together.
 SECONDS ?= 60
 
-.PHONY: help quick venv generate schemas lint format types imports browser unit fuzz planted-faults control-plane flux e2e jailbreak conformance chaos compare-builds test essential test-all test-kind test-release up down logs demo bench docs samples recording screenshots
+.PHONY: help quick venv generate schemas lint format types imports browser unit fuzz planted-faults control-plane flux argo-cd e2e jailbreak conformance chaos compare-builds test essential test-all test-kind test-release up down logs demo bench docs samples recording screenshots
 
 help: ## This list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -119,7 +119,10 @@ control-plane: venv
 flux: venv ## Compiles Flux's kustomize-controller, without which tests/e2e/test_real_flux.py is skipped
 	@$(RUN) tests.controlplane flux
 
-e2e: control-plane ## The main job and its edges, on a real cluster; TESTS='tests/e2e/test_quorum.py …' for some of it
+argo-cd: venv ## Installs Argo CD from conda-forge; without a conda client, tests/e2e/test_real_argo_cd.py is skipped
+	@$(RUN) tests.controlplane argo-cd
+
+e2e: control-plane argo-cd ## The main job and its edges, on a real cluster; TESTS='tests/e2e/test_quorum.py …' for some of it
 	$(CLUSTERS) $(TESTS)
 
 # KUBECONFIG is passed on under another name: no other suite may ever touch the cluster that it names.
@@ -145,7 +148,7 @@ essential: control-plane ## Of `make test`, the part on a cluster: tests/essenti
 	NIGHTLY= $(CLUSTERS) $$(grep -v '^#' tests/essential.txt)
 
 test-all: SECONDS := 20
-test-all: lint types imports unit fuzz control-plane ## `make test`, fuzzing, and all cluster tests that are not nightly
+test-all: lint types imports unit fuzz control-plane argo-cd ## `make test`, fuzzing, and all cluster tests that are not nightly
 	$(CLUSTERS) $(ON_A_CLUSTER)
 
 test-kind: ## Builds the image, installs the chart on a kind cluster, and tests the main job there (needs Docker)

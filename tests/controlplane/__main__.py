@@ -4,7 +4,7 @@ import argparse
 import os
 import sys
 
-from tests.controlplane import binaries, state, up
+from tests.controlplane import binaries, conda, state, up
 from tests.controlplane.cluster import Cluster
 from tests.controlplane.errors import HarnessError
 from tests.controlplane.paths import Layout
@@ -13,7 +13,9 @@ from tests.controlplane.progress import Progress
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.controlplane", description=__doc__)
-    parser.add_argument("command", choices=["up", "down", "logs", "build", "flux", "where"])
+    parser.add_argument(
+        "command", choices=["up", "down", "logs", "build", "flux", "argo-cd", "where"]
+    )
     parser.add_argument(
         "--cluster",
         default=os.environ.get("CLUSTER") or "local",
@@ -58,6 +60,9 @@ def run(command: str, cluster: str, *, bare: bool) -> None:
             binaries.ensure_programs(names, progress)
         case "flux":
             binaries.ensure_flux(progress)
+        case "argo-cd":
+            if state.parse_cluster_kind(cluster) == "local" and conda.find_conda_client():
+                conda.ensure_programs(["argocd"], progress, conda.ARGO_CD)
         case _:
             progress.say(str(binaries.get_module_cache_folder(binaries.KUBERNETES)))
 

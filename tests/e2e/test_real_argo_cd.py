@@ -1,0 +1,314 @@
+"""Countersign beside the real Argo CD, which installs it with the Application of docs/gitops.md.
+
+The tests share a cluster of their own, and each has its own Application and namespace. A disk is a
+folder under /tmp, which kube-controller-manager deletes together with its volume.
+"""
+
+import json
+import shutil
+import tempfile
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+import yaml
+
+from tests.controlplane import chart, people, waiting
+from tests.controlplane.api import path
+from tests.controlplane.cluster import build_environment_label
+from tests.controlplane.objects import claim, deployment, manifest, unique_name, volume
+from tests.demo.person import ShellUser
+from tests.docs.pages import load_page
+from tests.e2e import _argo_cd, _life
+from tests.e2e._argo_cd import API, FINALIZER, IN_CLUSTER, ROOT, Repository, get_state, get_url
+
+pytestmark = [
+    pytest.mark.local_only(reason="Argo CD runs as local processes"),
+    pytest.mark.timeout(900),
+]
+AUTOMATED = {"prune": True, "selfHeal": True}
+
+
+def load_documented_application():
+    blocks = load_page("docs/gitops.md").blocks("yaml")
+    [block] = [each for each in blocks if "kind: Application" in each.text]
+    return yaml.safe_load(block.text)
+
+
+def install_countersign(argo):
+    cluster = argo.cluster
+    repository = argo.create_repository("countersign")
+    shutil.copytree(chart.CHART, repository.folder / "charts" / "countersign")
+    application = load_documented_application()
+    source = application["spec"]["source"]
+    source |= {"repoURL": repository.url, "targetRevision": repository.commit({})}
+    values = _life.get_chart_values(cluster)
+    source["helm"]["valuesObject"] |= values
+    cluster.api.create(f"{ROOT}/applications", application)
+    sync(argo, "alice", "countersign")
+    _life.build_user_registrar(cluster).register()
+    _life.run_processes(cluster, values)
+    cluster.wait_in_force()
+
+
+@pytest.fixture(scope="module")
+def argo(tmp_path_factory):
+    if reason := _argo_cd.explain_why_unavailable():
+        pytest.skip(reason)
+    with (
+        tempfile.TemporaryDirectory(prefix="countersign-argo-", dir="/tmp") as folder,
+        _life.bare_cluster(tmp_path_factory.mktemp("argo") / "cluster") as cluster,
+    ):
+        running = _argo_cd.ArgoCd(cluster, Path(folder))
+        running.start()
+        install_countersign(running)
+        running.grant(people.service_account(people.AGENTS, "kiro"), _argo_cd.CORE_RULES)
+        running.start_core_mode("kiro")
+        yield running
+
+
+@pytest.fixture
+def cluster(argo):
+    return argo.cluster
+
+
+@pytest.fixture
+def plugin(cluster, tmp_path):
+    def run(user, arguments):
+        """Returns the output in one line, since the plugin wraps it."""
+        person = ShellUser.at(cluster.paths, user, tmp_path / user)
+        ran = person.run(f"kubectl countersign {arguments}")
+        print(f"{user}$ kubectl countersign {arguments}\n{ran.text}")
+        return " ".join(ran.text.split())
+
+    return run
+
+
+@dataclass
+class Shop:
+    """An Application, and the namespace of the same name with a PVC and a Deployment."""
+
+    name: str
+    repository: Repository
+    disk: Path
+
+    @property
+    def url(self):
+        return get_url(self.name)
+
+    @property
+    def namespace_url(self):
+        return path("namespaces", self.name)
+
+    @property
+    def source(self):
+        return {"repoURL": self.repository.url, "targetRevision": "main", "path": "shop"}
+
+    def build_spec(self):
+        destination = {"server": IN_CLUSTER, "namespace": self.name}
+        return {"project": "default", "source": self.source, "destination": destination}
+
+
+def create_disk(argo, namespace):
+    """Creates a folder with data, and a volume that binds to the PVC `data`."""
+    disk = argo.folder / unique_name("disk")
+    disk.mkdir()
+    (disk / "ledger").write_text("what nobody has in Git")
+    body = volume(disk.name, policy="Delete", claimRef={"namespace": namespace, "name": "data"})
+    body["spec"]["hostPath"] = {"path": str(disk)}
+    argo.cluster.api.create(path("persistentvolumes"), body)
+    return disk
+
+
+def commit_shop(argo, labels=None):
+    name = unique_name("shop")
+    repository = argo.create_repository(name)
+    files = {
+        "shop/namespace.json": manifest("Namespace", name, labels=labels),
+        "shop/data.json": claim("data"),
+        "shop/checkout.json": deployment("checkout"),
+        # Automated sync does not prune an Application's last object.
+        "shop/note.json": manifest("ConfigMap", name)
+        | {"metadata": {"name": name, "namespace": "default"}},
+        "more/banner.json": manifest("ConfigMap", "banner"),
+    }
+    repository.commit(files)
+    return Shop(name, repository, create_disk(argo, name))
+
+
+def create_application(argo, shop, spec, *, finalizers=()):
+    application = manifest("Application", shop.name, spec, api=API)
+    application["metadata"]["finalizers"] = list(finalizers)
+    argo.cluster.api.create(f"{ROOT}/applications", application)
+    argo.refresh(shop.name)
+
+
+def deploy_shop(argo, *, labels=None, finalizers=(), **policy):
+    shop = commit_shop(argo, labels)
+    spec = shop.build_spec() | {"syncPolicy": {"automated": AUTOMATED, **policy}}
+    create_application(argo, shop, spec, finalizers=finalizers)
+    argo.wait_until_synced(shop.name)
+    wait_until_bound(argo, shop.name, shop.disk)
+    return shop
+
+
+def wait_until_bound(argo, namespace, disk):
+    def is_bound():
+        url = path("persistentvolumeclaims", "data", namespace=namespace)
+        found = argo.cluster.api.request("GET", url)
+        return (
+            found.ok
+            and found.body["status"]["phase"] == "Bound"
+            and found.body["spec"]["volumeName"] == disk.name
+        )
+
+    argo.wait_until(f"{namespace}/data was to be bound to {disk.name}", is_bound, namespace)
+    assert (disk / "ledger").exists()
+
+
+def wait_until_gone(argo, url, application):
+    argo.wait_until(f"{url} was to go", lambda: not argo.cluster.api.exists(url), application)
+
+
+def sync(argo, user, name, *flags):
+    ran = argo.run(user, "app", "sync", name, "--async", *flags)
+    assert ran.returncode == 0, ran.stdout
+    argo.wait_for_operation(name)
+
+
+def show_review(cluster, plugin, request):
+    cluster.wait_for_status(request, lambda status: "kept" in status, "what would be lost")
+    return plugin("bob", f"show {request}")
+
+
+def test_documented_application_installs_countersign_and_shows_no_drift(argo, cluster):
+    argo.refresh("countersign")
+    argo.wait_until_synced("countersign")
+    sync(argo, "alice", "countersign", "--prune")
+    cluster.delete_namespace("kiro", cluster.namespace()).held()
+
+
+@pytest.mark.parametrize("layout", ["one source", "two sources"])
+def test_agent_may_run_argocd_app_sync_unless_it_prunes_or_forces(argo, cluster, layout):
+    shop = commit_shop(argo)
+    spec = shop.build_spec() | {"syncPolicy": {"syncOptions": ["RespectIgnoreDifferences=true"]}}
+    # The first sync rewrites these values in the spec, as Go renders them.
+    spec["source"] |= {"directory": {"recurse": True, "exclude": ""}}
+    if layout == "two sources":
+        spec["sources"] = [spec.pop("source"), shop.source | {"path": "more"}]
+    create_application(argo, shop, spec)
+    sync(argo, "kiro", shop.name)
+    wait_until_bound(argo, shop.name, shop.disk)
+
+    shop.repository.commit({"shop/data.json": None})
+    argo.refresh(shop.name)
+    sync(argo, "kiro", shop.name)
+    for flag, field in (("--prune", "prune"), ("--force", "syncStrategy.hook.force")):
+        denied = argo.run("kiro", "app", "sync", shop.name, "--async", flag)
+        print(f"kiro$ argocd app sync {shop.name} {flag}\n{denied.stdout}")
+        assert f"Denied because of: operation.sync.{field}." in denied.stdout
+    wait_until_bound(argo, shop.name, shop.disk)
+
+
+def test_agents_sync_does_not_inherit_prune_from_the_last_one(argo, cluster):
+    shop = commit_shop(argo)
+    create_application(argo, shop, shop.build_spec())
+    sync(argo, "alice", shop.name, "--prune")
+    plain = {"operation": {"sync": {}}}
+    denied = cluster.patch("kiro", shop.url, plain)
+    assert "Denied because of: status.operationState." in denied.message
+
+    # This is why: Argo CD continues from the merged operation.
+    cluster.patch("alice", shop.url, plain).passed()
+    argo.wait_for_operation(shop.name)
+    assert get_state(argo.read(shop.name))["operation"]["sync"]["prune"]
+
+    cluster.patch("kiro", shop.url, plain | {"status": {"operationState": None}}).passed()
+    argo.wait_for_operation(shop.name)
+    assert "prune" not in get_state(argo.read(shop.name))["operation"]["sync"]
+
+
+def test_automated_sync_that_an_agent_turned_off_returns_by_undo_or_approval(argo, cluster, plugin):
+    shop = deploy_shop(argo)
+
+    def turn_off():
+        cluster.patch("kiro", shop.url, {"spec": {"syncPolicy": {"automated": None}}}).passed()
+        argo.refresh(shop.name)
+        argo.wait(shop.name, "lose its syncPolicy", lambda app: "syncPolicy" not in app["spec"])
+
+    turn_off()
+    target = f"applications.argoproj.io/{shop.name} -n argocd"
+    waiting.until(
+        lambda: "automated" in plugin("alice", f"changes {target}"), "the change was to be recorded"
+    )
+    plugin("alice", f"undo {target} --yes --privileged")
+    assert argo.read(shop.name)["spec"]["syncPolicy"] == {"automated": AUTOMATED}
+
+    turn_off()
+    turn_on = {"spec": {"syncPolicy": {"automated": AUTOMATED}}}
+    request = cluster.patch("kiro", shop.url, turn_on).held()
+    assert "automated sync with pruning" in plugin("bob", f"show {request}")
+    cluster.approve(request)
+    cluster.patch("kiro", shop.url, turn_on).passed()
+
+
+def test_reviewers_see_what_a_namespace_holds(argo, cluster, plugin):
+    shop = deploy_shop(argo)
+    review = show_review(cluster, plugin, cluster.delete_namespace("kiro", shop.name).held())
+    assert "1 MiB on 1 volume. Restorable" in review
+    assert "1 Deployment" in review
+
+
+def test_review_of_an_application_depends_on_its_finalizer(argo, cluster, plugin):
+    cascading = deploy_shop(argo, finalizers=[FINALIZER])
+    review = show_review(cluster, plugin, cluster.delete("kiro", cascading.url).held())
+    assert f"Permanently lost: all that Argo CD Application {cascading.name} has" in review
+
+    shop = deploy_shop(argo)
+    request = cluster.delete("kiro", shop.url).held()
+    review = show_review(cluster, plugin, request)
+    assert "What it has deployed stays" in review
+    assert "Permanently lost" not in review
+    cluster.approve(request)
+    cluster.wait_for(request, "Approved")
+    # This command adds the finalizer before it deletes.
+    denied = argo.run("kiro", "app", "delete", shop.name, "--yes")
+    assert "Denied because of: metadata.finalizers." in denied.stdout
+    cluster.delete("kiro", shop.url).passed()
+    wait_until_gone(argo, shop.url, shop.name)
+    wait_until_bound(argo, shop.name, shop.disk)
+
+
+def test_documented_retry_finishes_a_sync_that_is_approved_late(argo, cluster):
+    retry = load_documented_application()["spec"]["syncPolicy"]["retry"]
+    retry["backoff"]["maxDuration"] = "1s"
+    with cluster.protected(protect_from="Everyone") as environment:
+        shop = deploy_shop(argo, labels={build_environment_label(environment): "yes"}, retry=retry)
+        waiting.until_denied(
+            lambda: cluster.delete_namespace("admin", shop.name, dry_run=True), "a deletion"
+        )
+        shop.repository.commit({"shop/data.json": None})
+        argo.refresh(shop.name)
+
+        def has_outlasted_the_default_limit(app):
+            state = get_state(app)
+            return state.get("retryCount", 0) > 5 and "to a reviewer" in state["message"]
+
+        argo.wait(shop.name, "keep trying", has_outlasted_the_default_limit)
+        [request] = [
+            each["metadata"]["name"]
+            for each in cluster.list_requests_for_target("data")
+            if each["spec"]["target"]["namespace"] == shop.name
+        ]
+        cluster.approve(request, "bob", "carol")
+        wait_until_gone(
+            argo, path("persistentvolumeclaims", "data", namespace=shop.name), shop.name
+        )
+        assert (shop.disk / "ledger").exists()
+
+
+def test_doctor_does_not_advise_registering_argo_cd_as_an_agent(plugin):
+    findings = json.loads(plugin("alice", "doctor -o json"))["findings"]
+    [finding] = [each for each in findings if "argocd/argocd-server " in str(each["details"])]
+    assert finding["remedy"].startswith("do not register them as agents")
+    assert any("may access the Secrets of Argo CD" in each["message"] for each in findings)
