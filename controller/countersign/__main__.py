@@ -3,11 +3,12 @@ in the cluster.
 """
 
 import errno
+import io
 import os
 import sys
 from collections.abc import Sequence
 from contextlib import suppress
-from typing import Final
+from typing import Final, TextIO
 
 from countersign.app.features import (
     list_feature_commands,
@@ -114,6 +115,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     """Exit status: 0 on success, 1 if the command failed, 2 for a usage error, 130 if it was
     interrupted.
     """
+    _prepare_output_streams()
     try:
         try:
             return _dispatch_command(arguments)
@@ -131,6 +133,35 @@ def main(arguments: Sequence[str] | None = None) -> int:
             print(f"error: The output cannot be written: {error.strerror}", file=sys.stderr)
         _detach_output_streams()
     return 1
+
+
+class _FlushingStream(io.TextIOWrapper):
+    """Flushes after each write, so that no command has to.
+
+    Python buffers a pipe's output, and a terminal's unfinished line. A question would stay
+    invisible while we wait for its answer, and a child process's output would overtake ours.
+    """
+
+    def write(self, text: str) -> int:
+        length = super().write(text)
+        self.flush()
+        return length
+
+
+def _prepare_output_streams() -> None:
+    """Makes all output appear at once, also if the locale lacks some of its characters.
+
+    A stream that is closed, or that a caller has replaced, stays as it is.
+    """
+    if sys.stdout is sys.__stdout__ and sys.stdout:
+        sys.stdout = _wrap_stream(sys.stdout, errors="replace")
+    if sys.stderr is sys.__stderr__ and sys.stderr:
+        sys.stderr = _wrap_stream(sys.stderr, errors="backslashreplace")
+
+
+def _wrap_stream(stream: TextIO, errors: str) -> TextIO:
+    stream.flush()
+    return _FlushingStream(stream.buffer, stream.encoding, errors)
 
 
 def _detach_output_streams() -> None:
@@ -178,6 +209,7 @@ def _dispatch_command(arguments: Sequence[str] | None) -> int:
 
 def complete() -> int:
     """The entry point of `kubectl_complete-countersign`, which kubectl runs for shell completion."""
+    _prepare_output_streams()
     return _print_shell_completions(sys.argv[1:])
 
 

@@ -3,6 +3,7 @@
 The plugin may prompt the user. Here kubectl is a script that plays its part.
 """
 
+import select
 import subprocess
 import sys
 
@@ -25,12 +26,6 @@ fi
 [ ! -e missing ] || {{ rm missing; echo 'Error from server (NotFound): it is not there' >&2; exit 1; }}
 echo '{{}}'
 """
-THREE_CALLS = """\
-from countersign.cli.kubectl import Kubectl, run_concurrently
-kubectl = Kubectl()
-kubectl.run_json("config", "view")
-print(run_concurrently(*[lambda: kubectl.run_json("get", "something")] * 3))
-"""
 
 
 @pytest.fixture
@@ -47,17 +42,21 @@ def call_kubectl_three_times(kubectl):
     return run_concurrently(*[lambda: kubectl.run_json("get", "something")] * 3)
 
 
-def test_concurrent_calls_show_the_login_prompt_immediately_and_log_in_once(home):
+def test_concurrent_calls_show_the_login_prompt_immediately_and_log_in_once(home, monkeypatch):
+    monkeypatch.delenv("PYTHONUNBUFFERED", raising=False)
     with subprocess.Popen(
-        [sys.executable, "-c", THREE_CALLS],
+        [sys.executable, "-m", "countersign", "list"],
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,
         text=True,
     ) as command:
-        assert command.stderr.read(len(QUESTION)) == QUESTION
-        (home / "in").touch()
-        assert command.stdout.read() == "[{}, {}, {}]\n"
-        assert command.stderr.read() == ""
+        try:
+            has_asked = select.select([command.stderr], [], [], 30)[0]
+        finally:
+            (home / "in").touch()
+        printed = command.communicate()
+    assert has_asked, "the prompt was to appear while kubectl waits"
+    assert printed == ("No change requests are waiting for approval.\n", QUESTION)
     assert (home / "logins").read_text() == "\n"
 
 

@@ -157,6 +157,14 @@ def build_kubectl_per_context(options: argparse.Namespace) -> list[Kubectl]:
     ]
 
 
+def parse_text_argument(value: str) -> str:
+    """The argparse `type` for a name or a comment. In an ASCII locale, it is read as UTF-8.
+
+    Python leaves such bytes undecoded, so the cluster would store other characters than were typed.
+    """
+    return value.encode(errors="surrogateescape").decode(errors="surrogateescape")
+
+
 def parse_duration_argument(value: str) -> timedelta:
     """The argparse `type` for a flag such as --expire-in 30d."""
     try:

@@ -164,7 +164,6 @@ class Kubectl:
         return self._run_waiting_for_first_authentication(arguments)[0]
 
     def run_streaming(self, *arguments: str) -> None:
-        sys.stdout.flush()
         _show_warnings(self._run_waiting_for_first_authentication(arguments, stream_output=True)[1])
 
     def list_kubeconfig_files(self) -> Sequence[str]:
@@ -198,7 +197,7 @@ class Kubectl:
                 "There is no kubectl in the PATH. Install it: https://kubernetes.io/docs/tasks/tools/"
             )
         # If a flag is repeated, the later one wins, so `arguments` can override `flags`.
-        return [program, *self.flags, *arguments]
+        return [program, *self.flags, *map(_escape_for_locale, arguments)]
 
     def _run_waiting_for_first_authentication(
         self, arguments: Sequence[str], document: str = "", *, stream_output: bool = False
@@ -306,8 +305,14 @@ class _PipeReader(Thread):
             waiting = self._read.decode("utf-8", "replace")
 
 
+def _escape_for_locale(argument: str) -> str:
+    """Make Python pass the argument as UTF-8 in an ASCII locale, instead of raising an error."""
+    if sys.getfilesystemencoding() != "ascii":
+        return argument
+    return os.fsdecode(argument.encode(errors="surrogateescape"))
+
+
 def _show_warnings(stderr: str) -> None:
-    sys.stdout.flush()  # flush stdout, or kubectl's warnings would appear before earlier output
     sys.stderr.write(
         sanitize_for_display(
             "".join(

@@ -7,6 +7,7 @@ import shutil
 import subprocess
 import sys
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -143,7 +144,9 @@ def _build_ssh_config_flags() -> Sequence[str]:
 
 def _find_private_key_paths(settings: Sequence[tuple[str, str]]) -> Iterator[Path]:
     """Yield the private key path of each key pair for which the private or the public file exists."""
-    yield from map(_derive_private_key_path, map(str, sorted((Path.home() / ".ssh").glob("*.pub"))))
+    with suppress(PermissionError):  # after `su`, HOME may be another user's
+        public_files = sorted((Path.home() / ".ssh").glob("*.pub"))
+        yield from map(_derive_private_key_path, map(str, public_files))
     signs_commits = _capture_output_or_empty("git", "config", "user.signingkey").strip()
     named = [value for name, value in settings if name == "identityfile"]
     for file in (signs_commits, *named):

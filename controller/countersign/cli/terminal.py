@@ -61,7 +61,6 @@ def print_error(error: CountersignError) -> None:
     """Print an error to stderr. It is sanitized, since it may contain text from a third-party
     webhook or policy.
     """
-    sys.stdout.flush()  # flush stdout, or the error would appear before earlier output
     # Remove the prefix first, since kubectl's errors may already begin with "error: ".
     sys.stderr.write(f"error: {sanitize_for_display(str(error).removeprefix('error: '))}\n")
 

@@ -13,7 +13,12 @@ from countersign.cli.apply import (
     is_dry_run,
     merge_key_lists,
 )
-from countersign.cli.arguments import build_command_parser, build_kubectl, parse_duration_argument
+from countersign.cli.arguments import (
+    build_command_parser,
+    build_kubectl,
+    parse_duration_argument,
+    parse_text_argument,
+)
 from countersign.cli.kubectl import KubectlClient, list_objects
 from countersign.cli.program_name import get_program_name
 from countersign.cli.request_names import REVIEWERS
@@ -45,7 +50,10 @@ def reviewer_command(arguments: Sequence[str]) -> int:
         _REVIEWER_EXAMPLES,
     )
     parser.add_argument(
-        "name", metavar="NAME", help="the person's username, or the name of a Reviewer"
+        "name",
+        type=parse_text_argument,
+        metavar="NAME",
+        help="the person's username, or the name of a Reviewer",
     )
     which = parser.add_mutually_exclusive_group(required=True)
     which.add_argument(
@@ -66,6 +74,7 @@ def reviewer_command(arguments: Sequence[str]) -> int:
     )
     parser.add_argument(
         "--username",
+        type=parse_text_argument,
         action="append",
         default=[],
         metavar="NAME",

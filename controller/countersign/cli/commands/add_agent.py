@@ -25,7 +25,7 @@ from countersign.cli.apply import (
     get_existing_object,
     is_dry_run,
 )
-from countersign.cli.arguments import build_command_parser, build_kubectl
+from countersign.cli.arguments import build_command_parser, build_kubectl, parse_text_argument
 from countersign.cli.kubectl import KubectlClient, fetch_username, list_objects
 from countersign.cli.program_name import get_program_name
 from countersign.cli.request_names import REVIEWERS
@@ -68,6 +68,7 @@ def agent_command(arguments: Sequence[str]) -> int:
     )
     parser.add_argument(
         "--sponsor",
+        type=parse_text_argument,
         action="append",
         default=[],
         metavar="NAME",
@@ -90,6 +91,7 @@ def agent_command(arguments: Sequence[str]) -> int:
     )
     others.add_argument(
         "--group",
+        type=parse_text_argument,
         metavar="NAME",
         help="treat every user in this group as an agent, with that person's username and permissions",
     )

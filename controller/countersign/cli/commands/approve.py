@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Final
 
 from countersign.api.outcomes import ReviewerVerdict
-from countersign.cli.arguments import build_command_parser, build_kubectl
+from countersign.cli.arguments import build_command_parser, build_kubectl, parse_text_argument
 from countersign.cli.commands.signing import (
     ReviewSession,
     format_registered_keys,
@@ -67,7 +67,11 @@ def _run_approve_or_reject_command(
         "names", nargs="+", metavar="NAME", help="a change request, or a unique part of its name"
     )
     parser.add_argument(
-        "--comment", default="", metavar="TEXT", help="your reason, which the agent can read"
+        "--comment",
+        type=parse_text_argument,
+        default="",
+        metavar="TEXT",
+        help="your reason, which the agent can read",
     )
     parser.add_argument("--key", type=Path, metavar="FILE", help="sign with this SSH key")
     options = parser.parse_args(arguments)

@@ -17,7 +17,7 @@ from countersign.api import sentences
 from countersign.api.names import MANUAL
 from countersign.api.suspension import MAX_REASON, describe_suspension, is_suspended
 from countersign.api.types import Suspension
-from countersign.cli.arguments import build_command_parser, build_kubectl
+from countersign.cli.arguments import build_command_parser, build_kubectl, parse_text_argument
 from countersign.cli.commands.suspend_access import (
     AgentPermissions,
     find_operator_namespace,
@@ -70,6 +70,7 @@ def suspend_command(arguments: Sequence[str]) -> int:
     add_agent_arguments(parser, "suspend all registered agents")
     parser.add_argument(
         "--reason",
+        type=parse_text_argument,
         default="",
         metavar="TEXT",
         help="why the agent is suspended; it sees this text in each denial",
