@@ -1,4 +1,4 @@
-"""The completion scripts work in the real shells. A shell that is not installed is not tested."""
+"""The completion scripts work in the real shells. A shell that is not installed is skipped."""
 
 import os
 import shutil
@@ -25,7 +25,6 @@ ASKING = {
         "(TabExpansion2 $env:LINE $env:LINE.Length).CompletionMatches.CompletionText",
     ],
 }
-PROGRAMS = {shell: path for shell in ASKING if (path := shutil.which(shell))}
 
 
 @pytest.fixture
@@ -48,7 +47,7 @@ def save_script(name, environment, capsys):
     return str(script)
 
 
-@pytest.mark.parametrize("shell", PROGRAMS)
+@pytest.mark.parametrize("shell", ASKING)
 @pytest.mark.parametrize(
     ("line", "ending"),
     [
@@ -61,9 +60,10 @@ def save_script(name, environment, capsys):
     ],
 )
 def test_a_shell_suggests_exactly_the_matching_word(shell, line, ending, environment, capsys):
+    program = shutil.which(shell) or pytest.skip(f"{shell} is not installed")
     script = save_script("powershell" if shell == "pwsh" else shell, environment, capsys)
     printed = subprocess.check_output(
-        [PROGRAMS[shell], *ASKING[shell]],
+        [program, *ASKING[shell]],
         env={**environment, "SCRIPT": script, "LINE": line},
         cwd=environment["HOME"],
         text=True,
