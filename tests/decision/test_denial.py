@@ -150,11 +150,10 @@ def test_denial_of_a_label_change_names_the_environments_the_namespace_would_lea
         "The new labels take the namespace out of the ProtectedEnvironment prod, shop. If you keep its labels, the rest of your change needs no approval."
         in said
     )
-    assert "emptying it" not in said
-    assert (
-        "new labels"
-        not in denial.deny_pending_approval(build_denial_context(who), REQUEST, STATE).message
-    )
+    deletion = denial.deny_pending_approval(build_denial_context(who), REQUEST, STATE).message
+    assert "new labels" not in deletion
+    assert "Not deleted" in deletion
+    assert "Not deleted" not in said
 
 
 def test_denial_has_machine_readable_causes():

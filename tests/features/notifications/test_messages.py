@@ -112,16 +112,13 @@ def test_agent_text_cannot_add_lines_to_a_notification():
     assert len(escape_markup("a" * 10_000)) == 500
 
 
-def test_combined_notification_with_one_pending_request_does_not_suggest_batch_approval():
-    assert (
-        "one list"
-        not in combine_notifications(
-            [
-                Notification("Approved: a", "done"),
-                Notification("Approval needed: b", "sign", needs_action=True),
-            ]
-        ).text
-    )
+@pytest.mark.parametrize(("pending", "is_suggested"), [(1, False), (2, True)])
+def test_combined_notification_suggests_batch_approval_only_for_several_pending_requests(
+    pending, is_suggested
+):
+    waiting = [Notification("Approval needed: b", "sign", needs_action=True)] * pending
+    combined = combine_notifications([Notification("Approved: a", "done"), *waiting])
+    assert ("review related requests together" in combined.text) == is_suggested
 
 
 def test_large_combined_notification_lists_pending_requests_first_and_is_truncated():
