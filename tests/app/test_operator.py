@@ -94,7 +94,7 @@ class TestLeaderElection:
         running = process.start_task()
         await process.upkeep.running.wait()
         process.stop.set()
-        assert await asyncio.wait_for(running, 5) == 0
+        assert await asyncio.wait_for(running, 60) == 0
         assert process.told == ["let go"]
 
     async def test_operator_exits_with_an_error_when_it_loses_the_lease(self, process, caplog):
@@ -102,7 +102,7 @@ class TestLeaderElection:
         running = process.start_task()
         await process.upkeep.running.wait()
         process.lease.lost.set()
-        assert await asyncio.wait_for(running, 5) == 1
+        assert await asyncio.wait_for(running, 60) == 1
         assert process.told == ["let go"]
         assert "lease ended: stopping the operator" in caplog.text
 

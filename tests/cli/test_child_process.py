@@ -30,7 +30,8 @@ import signal, time
 heard = []
 signal.signal(signal.SIGINT, lambda *_: heard.append("x"))
 print("ready")
-time.sleep(0.5)
+while not heard: time.sleep(0.01)
+time.sleep(0.5)  # for a second signal, which must not come
 print("\\nheard", *heard)
 """
 STARTING = """\

@@ -1,5 +1,8 @@
 """Shared helpers for the tests of the adapters that call the Kubernetes API."""
 
+import asyncio
+from types import SimpleNamespace
+
 from tests.support.world import Json
 
 NAMESPACES = "/api/v1/namespaces"
@@ -25,3 +28,19 @@ RUBBISH: list[bytes] = [
     b'{"kind": "AnyList", "metadata": {"resourceVersion": "1"}, "items": [1]}',
     b'{"kind": "AnyList", "metadata": {"resourceVersion": "1", "continue": "more"}, "items": []}',
 ]
+
+
+def record_sleeps(monkeypatch, module, task=""):
+    """Returns a list that grows by the seconds of each `asyncio.sleep` that the module begins.
+
+    If `task` is given, only the task of this name counts.
+    """
+    pauses = []
+
+    async def sleep(seconds):
+        if task in ("", asyncio.current_task().get_name()):
+            pauses.append(seconds)
+        await asyncio.sleep(seconds)
+
+    monkeypatch.setattr(module, "asyncio", SimpleNamespace(**{**vars(asyncio), "sleep": sleep}))
+    return pauses

@@ -9,11 +9,12 @@ from urllib.parse import urlsplit
 
 import pytest
 
+from countersign.kube import client
 from countersign.kube.api import ApiError, ConflictError, GoneError, NotFoundError
 from countersign.kube.client import KubernetesApi
 from countersign.kube.errors import CannotDecideError, MalformedObjectError
 from countersign.webhook.change_request_client import ApiChangeRequestStore
-from tests.contract._apis import NAMESPACES, build_status_body
+from tests.contract._apis import NAMESPACES, build_status_body, record_sleeps
 from tests.contract.conftest import connect_client
 from tests.support.objects import build_change_request
 from tests.support.world import build_api_path
@@ -76,16 +77,18 @@ async def test_client_retries_once_after_the_retry_after_delay(api, server, code
     assert await api.get(f"{NAMESPACES}/payments", timeout=5) == {"kind": "Namespace"}
 
 
-@pytest.mark.parametrize(("pause", "asked"), [("1", 2), ("9", 1), ("", 1), ("soon", 1)])
-async def test_client_does_not_retry_twice_or_wait_beyond_its_timeout(api, server, pause, asked):
+@pytest.mark.parametrize(("pause", "slept"), [("1", [1]), ("90", []), ("", []), ("soon", [])])
+async def test_client_does_not_retry_twice_or_wait_beyond_its_timeout(
+    api, server, monkeypatch, pause, slept
+):
     server.queue_response(
         "/payments", 429, build_status_body(429), times=9, headers={"Retry-After": pause}
     )
-    begun = asyncio.get_running_loop().time()
+    pauses = record_sleeps(monkeypatch, client)
     with pytest.raises(ApiError, match="the API server says 429"):
-        await api.get(f"{NAMESPACES}/payments", timeout=5)
-    assert len(server.asked) == asked
-    assert asyncio.get_running_loop().time() - begun < 3
+        await api.get(f"{NAMESPACES}/payments", timeout=60)
+    assert pauses == slept
+    assert len(server.asked) == 1 + len(slept)
 
 
 async def test_dry_run_patch_returns_the_warning_headers(api, server):

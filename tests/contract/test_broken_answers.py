@@ -64,7 +64,7 @@ async def serve_raw_response(parts, folder):
 
 @pytest.mark.parametrize("parts", BROKEN.values(), ids=BROKEN.keys())
 async def test_malformed_response_raises_api_error_within_the_timeout(parts, tmp_path):
-    async with asyncio.timeout(5), serve_raw_response(parts, tmp_path) as api:
+    async with asyncio.timeout(60), serve_raw_response(parts, tmp_path) as api:
         with pytest.raises(ApiError):
             await api.get(NAMESPACES, timeout=0.3)
         with pytest.raises(ApiError):

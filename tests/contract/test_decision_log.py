@@ -3,8 +3,8 @@ tested against pipe failures.
 """
 
 import os
+import select
 import threading
-import time
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
@@ -65,7 +65,7 @@ class PipeReader:
         with suppress(BrokenPipeError):
             os.write(self.descriptor, b"END\n")
             with self._changed:
-                assert self._changed.wait_for(lambda: self._data.endswith(b"END\n"), timeout=5)
+                assert self._changed.wait_for(lambda: self._data.endswith(b"END\n"), timeout=60)
         return self._data.replace(b"END\n", b"").decode().splitlines()
 
     def hang_up(self):
@@ -134,7 +134,20 @@ def drain_pipe(reading):
         data += chunk
 
 
-def test_blocked_pipe_raises_within_the_timeout_and_the_chain_continues():
+class RecordingPoll:
+    """A `select.poll` that records how many milliseconds each call may wait."""
+
+    def __init__(self):
+        self._poll = select.poll()
+        self.register = self._poll.register
+        self.timeouts = []
+
+    def poll(self, timeout):
+        self.timeouts.append(timeout)
+        return self._poll.poll(timeout)
+
+
+def test_blocked_pipe_raises_within_the_timeout_and_the_chain_continues(monkeypatch):
     reading, writing = open_small_pipe()
     log = StreamDecisionLog(
         replica="r", version="0", clock=ManualClock(), descriptor=writing, patience=0.2
@@ -146,10 +159,11 @@ def test_blocked_pipe_raises_within_the_timeout_and_the_chain_continues():
 
     with pytest.raises(OSError, match="output is blocked"):
         fill()
-    began = time.monotonic()
+    poll = RecordingPoll()
+    monkeypatch.setattr(select, "poll", lambda: poll)
     with pytest.raises(OSError, match="output is blocked"):
         log.append({"n": "again"})
-    assert 0.1 < time.monotonic() - began < 2
+    assert poll.timeouts == [200]
     whole = drain_pipe(reading)
     log.append({"n": "after"})
     lines = (whole + drain_pipe(reading)).decode().splitlines()

@@ -217,9 +217,16 @@ async def test_live_read_fails_on_an_unparsable_approval(look, world):
         await ApiLiveReader(look._api, lambda: memory).read_live(ASKED, timeout=5)
 
 
-async def test_live_read_respects_its_timeout(look, server):
-    server.delay = 5
-    begun = asyncio.get_running_loop().time()
+async def test_live_read_respects_its_timeout(look, server, monkeypatch):
+    server.delay = 3600
+    timeouts = []
+    limit = asyncio.timeout
+
+    def record(seconds):
+        timeouts.append(seconds)
+        return limit(seconds)
+
+    monkeypatch.setattr(asyncio, "timeout", record)
     for reading in (
         look.read_live(ASKED, timeout=0.1),
         look.count_losses(SPACE, timeout=0.1),
@@ -227,7 +234,8 @@ async def test_live_read_respects_its_timeout(look, server):
     ):
         with pytest.raises(CannotDecideError):
             await reading
-    assert asyncio.get_running_loop().time() - begun < 3
+        assert min(filter(None, timeouts)) <= 0.1
+        timeouts.clear()
 
 
 @pytest.mark.parametrize("plural", ["persistentvolumeclaims", "services"])

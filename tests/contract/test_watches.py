@@ -11,12 +11,13 @@ from weakref import WeakSet
 import pytest
 
 from countersign.api.types import Cluster
+from countersign.cache import informer
 from countersign.cache.informer import Informer, WatchedState
 from countersign.cache.store import ClusterCache
 from countersign.kube.client import MAX_PAGE_OBJECTS
 from countersign.kube.document import get_string
 from countersign.kube.errors import CannotDecideError
-from tests.contract._apis import NAMESPACES, RUBBISH, build_status_body
+from tests.contract._apis import NAMESPACES, RUBBISH, build_status_body, record_sleeps
 from tests.support.background import run_in_background
 from tests.support.contracts import ENVIRONMENT, AdaptersUnderTest
 from tests.support.objects import NOW
@@ -194,32 +195,37 @@ async def test_expired_watch_triggers_a_relist(api, server, world):
         await wait_until(lambda: get_environment_names(site) == {"new"})
 
 
-async def test_repeatedly_expired_watch_backs_off_and_logs_once(api, server, world, caplog):
+def count_requests(server, *, watch):
+    return sum(
+        asked.path == NAMESPACES and ("watch" in asked.query) == watch for asked in server.asked
+    )
+
+
+async def test_repeatedly_expired_watch_backs_off_and_logs_once(
+    api, server, world, caplog, monkeypatch
+):
     caplog.set_level(logging.WARNING)
     server.forgets = 10**9
+    pauses = record_sleeps(monkeypatch, informer, task=f"watch {NAMESPACES}")
     async with AdaptersUnderTest(api, world=world).running() as site:
-        await wait_until(lambda: NAMESPACES in site.watches.watch_errors_by_path)
-        server.asked.clear()
-        await asyncio.sleep(1)
-        await wait_until(lambda: "too old" in site.watches.watch_errors_by_path.get(NAMESPACES, ""))
-    lists = [
-        asked for asked in server.asked if asked.path == NAMESPACES and "watch" not in asked.query
-    ]
-    assert len(lists) <= 20, "one in 0.05 s, the longest pause here"
+        await wait_until(lambda: count_requests(server, watch=False) >= 5)
+        assert "too old" in site.watches.watch_errors_by_path[NAMESPACES]
+    assert pauses[:4] == [0.02, 0.04, 0.05, 0.05]
     assert caplog.text.count("watching namespaces") == 1
 
 
-async def test_watches_that_end_early_are_reopened_with_a_delay(api, server, world):
+async def test_watches_that_end_early_are_reopened_with_a_delay(api, server, world, monkeypatch):
     server.queue_response(
         "watch=true",
         200,
         b'{"type": "BOOKMARK", "object": {"metadata": {"resourceVersion": "9"}}}\n',
         times=10**9,
     )
+    monkeypatch.setattr(informer, "_WATCHES_PER_STALE_PERIOD", 0.01)  # So every end is early.
+    pauses = record_sleeps(monkeypatch, informer, task=f"watch {NAMESPACES}")
     async with AdaptersUnderTest(api, world=world).running():
-        server.asked.clear()
-        await asyncio.sleep(1)
-    assert len(server.asked) <= 6 * 20
+        await wait_until(lambda: count_requests(server, watch=True) >= 5)
+    assert pauses[:4] == [0.02, 0.04, 0.05, 0.05]
 
 
 async def test_listener_exception_does_not_stop_the_watch(api, world):

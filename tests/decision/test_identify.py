@@ -2,7 +2,6 @@
 
 import json
 import re
-import time
 from fnmatch import translate
 
 import pytest
@@ -55,9 +54,8 @@ def test_globs_match_like_shell_globs_without_character_classes(pattern, text):
 
 
 def test_glob_with_many_stars_does_not_backtrack_exponentially():
-    begun = time.process_time()
+    """With backtracking, this match would never end, and the test would fail at its timeout."""
     assert not compile_glob("*a" * 30 + "b").fullmatch("a" * 3000)
-    assert time.process_time() - begun < 1
 
 
 @pytest.mark.parametrize(

@@ -2,7 +2,8 @@
 a warning.
 """
 
-import time
+import unicodedata
+from collections import Counter
 
 import pytest
 
@@ -160,7 +161,7 @@ def test_similar_usernames_of_one_reviewer_cause_no_warning():
     )
 
 
-def test_lookalike_check_is_fast_with_many_reviewers():
+def test_lookalike_check_does_not_normalize_each_pair_of_names(monkeypatch):
     crowd = [
         build_person(
             f"r-{number}", usernames=tuple(f"\u0430{number}-{n}" for n in range(64)), keys=()
@@ -168,8 +169,15 @@ def test_lookalike_check_is_fast_with_many_reviewers():
         for number in range(100)
     ]
     world = build_snapshot(build_environment(), *crowd)
-    began = time.perf_counter()
+    calls = Counter[str]()
+    normalize = unicodedata.normalize
+
+    def count(form, name):
+        calls[name] += 1
+        return normalize(form, name)
+
+    monkeypatch.setattr(unicodedata, "normalize", count)
     validate_reviewer(
         build_person("dan", usernames=tuple(f"\u0435{n}" * 300 for n in range(64))), world, NOW
     )
-    assert time.perf_counter() - began < 3
+    assert 0 < max(calls.values()) < 64, "not once for each of the 64 new usernames"

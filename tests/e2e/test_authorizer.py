@@ -7,7 +7,6 @@ import os
 import re
 import secrets
 import subprocess
-import time
 from typing import Any
 
 import httpx
@@ -214,7 +213,7 @@ def test_authorizer_outage_denies_only_restricted_agent_requests(cluster, author
             rogue.request("GET", path("secrets", namespace=NAMESPACE)),
         ):
             assert answer.status >= httpx.codes.BAD_REQUEST, answer
-        begun = time.monotonic()
+        # A call to the webhook is a denial now, so whatever succeeds has not waited for it.
         for agent in ("kiro", "rogue"):
             api = cluster.api_as(agent)
             api.create(
@@ -234,7 +233,6 @@ def test_authorizer_outage_denies_only_restricted_agent_requests(cluster, author
             )
             == "bob@example.com"
         )
-        assert time.monotonic() - begun < 5, "nobody waited for the webhook"
     finally:
         cluster.start_webhook()
     assert_denied(try_impersonation(cluster, "rogue"))

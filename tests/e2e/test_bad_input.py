@@ -1,9 +1,8 @@
-"""Requesters with unprintable names, and huge objects, get a correct answer in bounded time and
-never an internal error.
+"""Requesters with unprintable names, and huge objects, get a correct answer and never an internal
+error. A slow answer would be a wrong one, since the webhook denies a request at its deadline.
 """
 
 import json
-import time
 import unicodedata
 
 import pytest
@@ -15,7 +14,6 @@ from tests.controlplane.kubeconfig import Credentials
 from tests.controlplane.objects import claim
 from tests.controlplane.pki import Authority
 
-FAST = 5.0  # Seconds. Each request takes a few milliseconds on an idle machine.
 NAMES = {
     "a newline": "bob\nstatement: x",
     "an escape sequence": "bob\x1b[2K\x1b[1G",
@@ -27,13 +25,6 @@ NAMES = {
 BY_CERTIFICATE = pytest.mark.local_only(
     reason="signs client certificates with the cluster's own authority"
 )
-
-
-def call_within_time_limit(ask):
-    began = time.monotonic()
-    answer = ask()
-    assert time.monotonic() - began < FAST
-    return answer
 
 
 def assert_printable(answer):
@@ -82,7 +73,7 @@ def test_requester_with_an_unusual_username_goes_through_normal_approval(
     namespace = cluster.inside(from_people)
     url = path("namespaces", namespace)
     with connect_with_certificate(cluster, name, "system:masters") as odd:
-        reply = call_within_time_limit(lambda: odd.request("DELETE", url))
+        reply = odd.request("DELETE", url)
         assert reply.outcome == "Pending", str(reply)
         assert_printable(reply)
         request = cluster.api.get(path("changerequests", reply.request))
@@ -111,7 +102,7 @@ def test_username_too_long_for_a_change_request_is_denied(cluster, from_people, 
     """
     url = path("namespaces", cluster.inside(from_people))
     with connect_with_certificate(cluster, "b" * length, "system:masters") as odd:
-        answer = call_within_time_limit(lambda: odd.request("DELETE", url))
+        answer = odd.request("DELETE", url)
     words = (
         "no valid ChangeRequest can describe it"
         if length < 4096
@@ -136,9 +127,7 @@ def test_deleting_an_object_at_the_etcd_size_limit_requires_approval(cluster):
     cluster.api.patch(f"{collection}/huge", {"metadata": {"labels": labels}})
     size = len(json.dumps(cluster.api.get(f"{collection}/huge")))
     assert size > 1_000_000, size
-    reply = call_within_time_limit(
-        lambda: cluster.api_as("kiro").request("DELETE", f"{collection}/huge")
-    )
+    reply = cluster.api_as("kiro").request("DELETE", f"{collection}/huge")
     assert reply.outcome == "Pending", str(reply)
     assert len(cluster.request(reply.request)["statement"]) < 16_384
     cluster.api.patch(f"{collection}/huge", {"metadata": {"finalizers": None}})

@@ -6,8 +6,6 @@ import base64
 import socket
 import ssl
 import threading
-import time
-from collections import deque
 from contextlib import contextmanager
 from urllib.parse import urlsplit
 
@@ -28,7 +26,9 @@ AUTHORITY = path("secrets", "countersign-webhook-ca", namespace=NAMESPACE)
 @contextmanager
 def continuous_webhook_traffic(cluster):
     """Continuously checks that the webhook denies an agent's dry runs, and that its certificate
-    verifies against the CA bundle of two seconds ago. Failures are raised at the end of the block.
+    verifies against the CA bundle. Failures are raised at the end of the block.
+
+    Yields a function that returns the number of dry runs so far.
     """
     stop, failures, done = threading.Event(), list[str](), [0, 0]
 
@@ -41,22 +41,15 @@ def continuous_webhook_traffic(cluster):
                 failures.append(f"{answer.status} {answer.body.get('message')}")
 
     def perform_tls_handshakes():
-        bundles = deque[tuple[float, str]]()
         while not stop.wait(0.1):
-            now = time.monotonic()
-            bundles.append(
-                (
-                    now,
-                    base64.b64decode(
-                        chart.get_webhook_entries(cluster.api)[0]["clientConfig"]["caBundle"]
-                    ).decode(),
-                )
-            )
-            while len(bundles) > 1 and bundles[1][0] <= now - 2:
-                bundles.popleft()
+            bundle = read_ca_bundle(cluster)
             done[1] += 1
             try:
-                fetch_served_certificate(cluster, ssl.create_default_context(cadata=bundles[0][1]))
+                try:
+                    fetch_served_certificate(cluster, ssl.create_default_context(cadata=bundle))
+                except ssl.SSLCertVerificationError:
+                    if read_ca_bundle(cluster) == bundle:  # Otherwise ours was out of date.
+                        raise
             except OSError as error:  # This includes ssl.SSLError.
                 failures.append(f"handshake: {error}")
 
@@ -64,7 +57,7 @@ def continuous_webhook_traffic(cluster):
     for thread in threads:
         thread.start()
     try:
-        yield
+        yield lambda: done[0]
     finally:
         went_on = [thread.is_alive() for thread in threads]
         stop.set()
@@ -73,6 +66,11 @@ def continuous_webhook_traffic(cluster):
     assert failures == []
     assert all(went_on), "one of them had ended before"
     assert all(done)
+
+
+def read_ca_bundle(cluster):
+    encoded = chart.get_webhook_entries(cluster.api)[0]["clientConfig"]["caBundle"]
+    return base64.b64decode(encoded).decode()
 
 
 def get_webhook_url(cluster):
@@ -99,9 +97,10 @@ def get_certificate_condition(cluster):
 def test_ca_rotation_does_not_interrupt_admission_requests(cluster):
     """Rotates from one CA to another.
 
-    Renewal under the same CA is covered by a simulation of a year of rotations.
+    A simulation of a year of rotations covers renewal under the same CA, and API servers that load
+    the CA bundle late.
     """
-    with continuous_webhook_traffic(cluster):
+    with continuous_webhook_traffic(cluster) as count_dry_runs:
         before = fetch_served_certificate(cluster)
         for secret in (SERVED, AUTHORITY):
             cluster.api.delete(secret)
@@ -110,7 +109,8 @@ def test_ca_rotation_does_not_interrupt_admission_requests(cluster):
             "another certificate was to be served",
             timeout=60,
         )
-        time.sleep(3)
+        enough = count_dry_runs() + 50
+        waiting.until(lambda: count_dry_runs() >= enough, "the dry runs were to go on", timeout=60)
     waiting.until(
         lambda: get_certificate_condition(cluster)["status"] == "True",
         "default was to say that the certificate is good",

@@ -77,13 +77,14 @@ def test_change_request_records_the_requester_the_target_and_what_would_be_destr
     cluster.create_load_balancer(namespace)
     before = datetime.now(UTC)
     name = cluster.delete("kiro", path("namespaces", namespace)).held()
+    after = datetime.now(UTC)
     request = cluster.api.get(path("changerequests", name))
     spec = dict(request["spec"])
     statement, expires = spec.pop("statement"), datetime.fromisoformat(spec.pop("expiresAt"))
     digest = spec["change"].pop("old")
     assert re.fullmatch(rf"delete-namespace-{re.escape(namespace)}-[0-9a-f]{{8}}", name)
     assert re.fullmatch(r"sha256:[0-9a-f]{64}", digest)
-    assert timedelta(hours=23, minutes=59) < expires - before < timedelta(hours=24, seconds=30)
+    assert before - timedelta(minutes=1) < expires - timedelta(hours=24) <= after
     assert spec == {
         "cluster": {"name": cluster.name, "uid": cluster.uid},
         "operation": "DELETE",

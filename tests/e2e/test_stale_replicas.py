@@ -62,15 +62,16 @@ class TestStaleReplica:
         name, _ = cluster.create_approved_deletion()
         assert self.ask(cluster, extra, name)["allowed"] is True
         proxy.freeze_watches()
+        # The wait ends before the default of COUNTERSIGN_STALE_AFTER, which is a minute.
         waiting.until(
-            lambda: not extra.ready(), "the replica was to notice that it hears nothing", timeout=6
+            lambda: not extra.ready(), "the replica was to notice that it hears nothing", timeout=30
         )
         response = self.ask(cluster, extra, name)
         assert response["allowed"] is False
         assert "has received nothing" in response["status"]["message"], response
         assert response["status"]["code"] == 503
         proxy.thaw()
-        waiting.until(extra.ready, "the replica was to be in touch again", timeout=10)
+        waiting.until(extra.ready, "the replica was to be in touch again")
         assert self.ask(cluster, extra, name)["allowed"] is True
 
     def test_dropped_watch_connections_are_reestablished(self, cluster, short_sighted):
@@ -80,7 +81,7 @@ class TestStaleReplica:
             proxy.drop_connections()
             response = self.ask(cluster, extra, name)
             assert response["allowed"] is False
-        waiting.until(extra.ready, "the replica was to be in touch again", timeout=10)
+        waiting.until(extra.ready, "the replica was to be in touch again")
         later = cluster.namespace("later")
         waiting.until(
             lambda: (
@@ -100,10 +101,10 @@ class TestStaleReplica:
             "the approved deletion was to pass",
         )
         proxy.freeze()
-        begun = time.monotonic()
+        # This raises unless the decision ends first: the server answers a slower one with 408.
         response = self.ask(cluster, extra, name)
         assert response["allowed"] is False
-        assert time.monotonic() - begun < 9, "the API server gives up after 10 s"
+        assert response["status"]["code"] == 503, response
         proxy.thaw()
         waiting.until(extra.ready, "the replica was to be in touch again", timeout=20)
         waiting.until(

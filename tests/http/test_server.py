@@ -1,10 +1,10 @@
 """Tests the HTTPS server's limits and lifecycle over real connections."""
 
+import asyncio
 import os
 import signal
 import ssl
 import threading
-import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -14,6 +14,7 @@ from countersign.http import review_route, server
 from tests.support.pems import IssuedCertificate, generate_ec_key, generate_rsa_key
 from tests.support.webhook import (
     HEAD,
+    ScriptedService,
     WebhookServerHarness,
     build_admission_review,
     build_http_request,
@@ -31,21 +32,53 @@ def shared():
 
 @pytest.fixture(scope="module")
 def impatient():
-    with run_webhook_server(idle=1, seconds=0.5) as started:
+    with run_webhook_server(seconds=0.5) as started:
         yield started
 
 
 # --- timeouts
 
 
-def test_connection_without_a_complete_request_is_closed(impatient):
+IDLE = 0.125
+
+
+class StoppedClock:
+    """The server's clock, which only the test moves."""
+
+    def __init__(self):
+        self.now = 0.0
+        self.reads = threading.Semaphore(0)
+
+    def monotonic(self):
+        self.reads.release()
+        return self.now
+
+    def advance(self, seconds):
+        """Returns once the server has checked its open connections at the new time."""
+        self.now += seconds
+        self.reads = threading.Semaphore(0)
+        for _ in range(20):
+            assert self.reads.acquire(timeout=30), "the server has closed every connection"
+
+
+@pytest.fixture
+def clock(monkeypatch):
+    stopped = StoppedClock()
+    monkeypatch.setattr(server, "time", stopped)
+    return stopped
+
+
+@pytest.fixture
+def idling(clock):
+    with run_webhook_server(idle=IDLE) as started:
+        yield started
+
+
+def test_connection_without_a_complete_request_is_closed(idling, clock):
     """Sending bytes slowly does not extend the timeout."""
-    began = time.monotonic()
-    silent, stalled, *trickling = (
-        impatient.open_tls_connection(),
-        impatient.open_tcp_connection(),
-        *(impatient.open_tls_connection() for _ in range(3)),
-    )
+    silent = idling.open_tls_connection()
+    stalled = idling.open_tcp_connection()
+    trickling = [idling.open_tls_connection() for _ in range(3)]
     # Announces a ClientHello of 508 bytes, which never arrive.
     stalled.sendall(b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc")
     for connection, begun in zip(
@@ -54,21 +87,17 @@ def test_connection_without_a_complete_request_is_closed(impatient):
         strict=True,
     ):
         connection.sendall(begun)
-    while trickling and time.monotonic() - began < 5:
-        time.sleep(0.05)
-        trickling = [connection for connection in trickling if is_open(connection)]
-    assert trickling == []
+    clock.advance(0)
+    clock.advance(IDLE / 2)
+    for connection in trickling:
+        connection.sendall(b"\r")
+    clock.advance(IDLE / 4)
+    assert len(idling.web.open) == 5
+    clock.now = IDLE
+    for connection in trickling:
+        read_until_closed(connection)
     assert read_until_closed(silent) == b""
     assert stalled.recv(1) == b""
-    assert 0.9 < time.monotonic() - began < 3
-
-
-def is_open(connection):
-    try:
-        connection.sendall(b"\r")
-    except (ConnectionError, ssl.SSLError):
-        return False
-    return True
 
 
 def test_incomplete_body_times_out_with_408(impatient):
@@ -88,12 +117,12 @@ def test_slow_decision_times_out_with_408(impatient):
     )
 
 
-def test_connection_stays_open_while_in_use(impatient):
-    connection = impatient.open_tls_connection()
-    for _ in range(8):
+def test_connection_stays_open_while_in_use(idling, clock):
+    connection = idling.open_tls_connection()
+    for _ in range(3):
+        clock.advance(IDLE * 3 / 4)
         connection.sendall(build_http_request(build_admission_review()))
         assert b"connection: close" not in read_http_response(connection)[0]
-        time.sleep(0.15)
 
 
 def test_default_idle_timeout_exceeds_the_api_servers():
@@ -173,26 +202,35 @@ def arrived(monkeypatch):
     return event
 
 
-def test_admission_review_counts_against_the_memory_budget_until_answered(arrived):
-    with run_webhook_server(seconds=5) as started:
+def test_admission_review_counts_against_the_memory_budget_until_answered(arrived, monkeypatch):
+    may_answer = threading.Event()
+    answer = ScriptedService.answer_admission_request
+
+    async def answer_later(*arguments, **options):
+        await asyncio.to_thread(may_answer.wait, 60)
+        return await answer(*arguments, **options)
+
+    monkeypatch.setattr(ScriptedService, "answer_admission_request", answer_later)
+    with run_webhook_server(seconds=60) as started:
         first = started.open_tls_connection()
-        first.sendall(build_http_request(build_admission_review("sleep-3", padding=900_000)))
-        assert arrived.wait(10)
+        first.sendall(build_http_request(build_admission_review("first", padding=900_000)))
+        assert arrived.wait(60)
         assert (
             started.send_http_request("POST", "/validate", build_admission_review(padding=900_000))[
                 0
             ]
             == 429
         )
-        assert b"held: sleep-3" in read_http_response(first)[1]
+        may_answer.set()
+        assert b"held: first" in read_http_response(first)[1]
         assert started.get_admission_response("payments")["allowed"] is False
 
 
 def test_large_admission_review_gets_429_while_the_memory_budget_is_exhausted(arrived):
-    with run_webhook_server(seconds=5) as started:
+    with run_webhook_server(seconds=60) as started:
         first = started.open_tls_connection()
         first.sendall(build_http_request(build_admission_review(padding=900_000))[:-1])
-        assert arrived.wait(10)
+        assert arrived.wait(60)
         assert (
             started.send_http_request("POST", "/validate", build_admission_review(padding=900_000))[
                 0

@@ -121,12 +121,13 @@ async def test_failures_back_off_exponentially_and_one_success_resets_the_backof
     assert await rounds.run_once() == 0.2
 
 
-async def test_watch_events_wake_the_loop_and_are_coalesced_into_one_reconcile(rounds):
+async def test_watch_events_wake_the_loop_and_are_coalesced_into_one_reconcile(rounds, monkeypatch):
+    monkeypatch.setattr("countersign.operator.manager.PERIOD", 3600)
     async with run_in_background(rounds.run()):
         await rounds.requests.ran.wait()
         rounds.requests.ran.clear()
         for _ in range(10):
             rounds.woken.set()
-        await asyncio.wait_for(rounds.requests.ran.wait(), PERIOD / 2)
+        await asyncio.wait_for(rounds.requests.ran.wait(), 60)
         await asyncio.sleep(0.1)
         assert rounds.requests.rounds == 2

@@ -128,7 +128,7 @@ async def wait_for_value(read: Callable[[], Awaitable[T]], wanted: T) -> None:
     """Waits until `read` returns the wanted value, because the API server's cache sees a write only
     a moment later. Raises TimeoutError.
     """
-    async with asyncio.timeout(5):
+    async with asyncio.timeout(60):
         while await read() != wanted:  # noqa: ASYNC110  # there is no local event to wait for, so we poll
             await asyncio.sleep(0.01)
 

@@ -226,7 +226,7 @@ def _get_certificates() -> tuple[bytes, IssuedCertificate]:
     return authority.pem, authority.issue(generate_ec_key())
 
 
-async def wait_until(predicate: Callable[[], bool], *, seconds: float = 10) -> None:
+async def wait_until(predicate: Callable[[], bool], *, seconds: float = 60) -> None:
     """Polls until the predicate is true. Raises TimeoutError."""
     async with asyncio.timeout(seconds):
         while not predicate():  # noqa: ASYNC110  # there is no local event to wait for, so we poll

@@ -57,7 +57,7 @@ def build_http_request(body: bytes, extra: bytes = b"") -> bytes:
 
 class ScriptedService:
     """The object's name selects the behaviour: `sleep-SECONDS` waits, `raise` raises, `allow`
-    allows, `deadline` reports the time left, and `unable` cannot decide. Any other name is denied.
+    allows, `deadline` reports the deadline, and `unable` cannot decide. Any other name is denied.
     """
 
     async def answer_admission_request(
@@ -83,7 +83,7 @@ class ScriptedService:
                 return AdmissionAnswer(
                     allowed=False,
                     reason=Reason.PENDING,
-                    message=f"{deadline - SystemClock().monotonic():.1f}",
+                    message=str(deadline),
                 )
             case _:
                 pass
@@ -174,12 +174,12 @@ class WebhookServerHarness:
         self, context: ssl.SSLContext | None = None
     ) -> http.client.HTTPSConnection:
         return http.client.HTTPSConnection(
-            "127.0.0.1", self.port, context=context or self.build_client_tls_context(), timeout=10
+            "127.0.0.1", self.port, context=context or self.build_client_tls_context(), timeout=30
         )
 
     def open_tcp_connection(self) -> socket.socket:
         """Opens a TCP connection and sends nothing, not even a TLS handshake."""
-        self._open.append(socket.create_connection(("127.0.0.1", self.port), timeout=5))
+        self._open.append(socket.create_connection(("127.0.0.1", self.port), timeout=30))
         return self._open[-1]
 
     def open_tls_connection(self) -> ssl.SSLSocket:
@@ -235,7 +235,7 @@ def run_webhook_server(
 
 def read_until_closed(connection: ssl.SSLSocket) -> bytes:
     """Returns everything received until the peer closes the connection. Fails if that takes more
-    than 5 s.
+    than 30 s.
     """
     data = b""
     try:

@@ -4,10 +4,12 @@ the service allowed it.
 
 import json
 import re
+from types import SimpleNamespace
 
 import pytest
 
 from countersign.api.names import HEARTBEAT_RESPONSE
+from countersign.webhook import routes
 from tests.support.webhook import (
     build_admission_review,
     build_http_request,
@@ -80,9 +82,10 @@ def test_replica_that_cannot_decide_closes_the_api_servers_connection(shared, na
     assert (b"connection: close" in read_http_response(connection)[0]) == closes
 
 
-def test_admission_decision_gets_an_eight_second_deadline(shared):
+def test_admission_decision_gets_an_eight_second_deadline(shared, monkeypatch):
     """The deadline must be shorter than the 10 s after which the API server gives up."""
-    assert shared.get_admission_response("deadline")["status"]["message"] == "8.0"
+    monkeypatch.setattr(routes, "time", SimpleNamespace(monotonic=lambda: 100.0))
+    assert shared.get_admission_response("deadline")["status"]["message"] == "108.0"
 
 
 def get_received_review_count(webhook):

@@ -273,11 +273,19 @@ async def test_assessment_of_a_new_agent_waits_for_its_permissions(cluster, monk
 
     monkeypatch.setattr(reconciler, "asyncio", SimpleNamespace(**{**vars(asyncio), "sleep": pause}))
     cluster.world.delete("agentidentities", "kiro")
+    assessed = asyncio.Event()
+    reconcile = cluster.operator.postures.reconcile
+
+    async def reconcile_and_report():
+        await reconcile()
+        assessed.set()
+
+    monkeypatch.setattr(cluster.operator.postures, "reconcile", reconcile_and_report)
     running = asyncio.create_task(cluster.operator.postures.run())
-    await asyncio.sleep(0.2)  # The first assessment has finished by now.
+    await assessed.wait()
     cluster.story.add_agent("kiro")
     cluster.operator.postures.wake()
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(30):
         while not cluster.status():  # noqa: ASYNC110  # There is no event to await for a status write.
             await asyncio.sleep(0.01)
     running.cancel()
