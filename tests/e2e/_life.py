@@ -140,10 +140,8 @@ def install(cluster: Cluster) -> None:
     up.up(cluster.paths, cluster.kind, QUIET)
 
 
-def run_processes(cluster: Cluster, values: Mapping[str, Any]) -> None:
-    """Starts the webhook and the operator for a cluster where a tool other than our test harness
-    applied the chart.
-    """
+def prepare_processes(cluster: Cluster, values: Mapping[str, Any]) -> None:
+    """Writes the values and tokens with which the webhook and the operator start."""
     backend = cluster._require_local_backend("a process of its own")
     write_atomically(cluster.paths.values_file, json.dumps(values))
     for process in chart.PROCESSES:
@@ -151,7 +149,15 @@ def run_processes(cluster: Cluster, values: Mapping[str, Any]) -> None:
             backend.token_file(process),
             people.request_token(cluster.api, NAMESPACE, f"countersign-{process}"),
         )
-        backend.start(process, {})
+
+
+def run_processes(cluster: Cluster, values: Mapping[str, Any]) -> None:
+    """Starts the webhook and the operator for a cluster where a tool other than our test harness
+    applied the chart.
+    """
+    prepare_processes(cluster, values)
+    for process in chart.PROCESSES:
+        cluster._require_local_backend("a process of its own").start(process, {})
     state.save(cluster.paths, replace(state.load_or_fail(cluster.paths), ready=True))
 
 
@@ -231,12 +237,13 @@ def build_user_registrar(cluster: Cluster) -> people.AccountFactory:
 
 
 def run_documented_commands(
-    cluster: Cluster, user: str, name: str, *, section: str = "", given: str = ""
+    cluster: Cluster, user: str, name: str, *, section: str = "", given: str = "", only: str = ""
 ) -> list[str]:
     """Runs each `sh` block of a page, or of one section, at the repository root, and returns the
     outputs. Every block must succeed.
 
-    `given` is appended wherever a command names the chart, to pass this cluster's values.
+    `given` is appended wherever a command names the chart, to pass this cluster's values. With
+    `only`, just the blocks that begin with these words run.
     """
     homes = {
         f"HELM_{home}_HOME": str(cluster.paths.state / "helm")
@@ -250,6 +257,8 @@ def run_documented_commands(
     }
     printed = []
     for block in (load_page(name).section(section) if section else load_page(name)).blocks("sh"):
+        if not block.text.startswith(only):
+            continue
         script = block.text.replace(
             "helm template countersign charts/countersign ",
             f"helm template countersign charts/countersign {given} ",
