@@ -3,33 +3,65 @@
 api/sentences.py has the phrases. The plugins' source comes from this repository's history.
 """
 
-import json
-import subprocess
-import sys
-from dataclasses import replace
+from typing import NamedTuple
 
 import pytest
 
 from countersign.signatures.ssh_signature import CONFIRM
+from tests.compatibility.released import LATEST, unpack
 from tests.controlplane import chart, waiting
 from tests.controlplane.api import path
 from tests.controlplane.cluster import Cluster
 from tests.controlplane.objects import DEFAULT, approval, build_deletion_review, manifest
-from tests.controlplane.paths import ROOT, Layout
+from tests.controlplane.paths import Layout
 from tests.controlplane.progress import Progress
-from tests.demo.person import ShellUser
+from tests.e2e._versions import Plugin
 from tests.support.authenticator import SoftwareAuthenticator
 
-pytestmark = [
-    pytest.mark.local_only(reason="changes the settings of a control plane of its own"),
-    pytest.mark.nightly(reason="released plugins against today's cluster side"),
-]
-FIRST, SECOND, THIRD = RELEASES = ("588f86bd", "b34ebe07", "b96e007e")
-each_release = pytest.mark.parametrize("release", RELEASES)
-since_the_second = pytest.mark.parametrize("release", [SECOND, THIRD])
+pytestmark = pytest.mark.local_only(reason="changes the settings of a control plane of its own")
+EARLIER = ("588f86bd", "b34ebe07", "b96e007e")
+FIRST, SECOND, THIRD = EARLIER[:3]
 
-# Only the touch is replaced: the test creates the Approval, then writes a line to stdin.
-DELETE_WITHOUT_A_TOUCH = """
+
+def since(release):
+    """Runs a test with this release and each later one. Only the latest runs every time."""
+    nightly = pytest.mark.nightly(reason="earlier plugins against today's cluster side")
+    earlier = [pytest.param(each, marks=nightly) for each in EARLIER[EARLIER.index(release) :]]
+    return pytest.mark.parametrize("release", [*earlier, LATEST])
+
+
+each_release = since(FIRST)
+since_the_second = since(SECOND)
+
+
+class Dialect(NamedTuple):
+    """What a plugin prints, and the scripts that call its functions."""
+
+    reads_secrets: str
+    restorable: str
+    restored: str
+    lost: str
+    not_rejected: str
+    retention_failed: str
+    retaining: str
+    ask_a_person: str
+    delete_without_a_touch: str
+    """Only the touch is replaced: the test creates the Approval, then writes a line to stdin."""
+    classify_a_denial: str
+    write_as_an_agent: str
+    """With the username of a ServiceAccount, the plugin would not need the phrase."""
+
+
+OLD_DIALECT = Dialect(
+    reads_secrets="can read the old values of Secrets",
+    restorable="Can be brought back",
+    restored="Brought back at",
+    lost="Lost for good",
+    not_rejected="Nobody has said no",
+    retention_failed="and that failed. It tries again.",
+    retaining="first keeps the data",
+    ask_a_person="Agents cannot do this. Ask the person you work for",
+    delete_without_a_touch="""
 import sys
 from countersign.cli import confirm
 def touch(cluster, names, *rest):
@@ -37,39 +69,62 @@ def touch(cluster, names, *rest):
     return int(not sys.stdin.readline())
 confirm.confirm = touch
 sys.exit(confirm.delete_command(sys.argv[1:]))
-"""
-CLASSIFY_A_DENIAL = """
+""",
+    classify_a_denial="""
 import sys
 from countersign.cli.dry_deletion import Attempt
 print(Attempt(503, sys.argv[1]).outcome.name)
-"""
-# With the username of a ServiceAccount, the plugin would not need the phrase.
-WRITE_AS_AN_AGENT = """
+""",
+    write_as_an_agent="""
 import sys
 from countersign.cli import kept_records
 from countersign.workstation.kubectl import Kubectl
 kept_records.username_of = lambda cluster: "kiro@example.com"
 with kept_records.own_login(Kubectl([]), "undo"):
     Kubectl([]).text("annotate", "namespace", sys.argv[1], "note=x")
-"""
+""",
+)
+NEW_DIALECT = Dialect(
+    reads_secrets="can read the recorded previous values of Secrets",
+    restorable="Restorable",
+    restored="Restored at",
+    lost="Permanently lost",
+    not_rejected="nobody rejected it",
+    retention_failed="could not retain the data yet",
+    retaining="Waiting until Countersign has retained the data",
+    ask_a_person="Agents may not run this command. Ask the person you work for",
+    delete_without_a_touch="""
+import sys
+from countersign.cli.commands import confirm
+def touch(cluster, names, *rest):
+    print(*names, flush=True)
+    return int(not sys.stdin.readline())
+confirm.confirm_requests = touch
+sys.exit(confirm.delete_command(sys.argv[1:]))
+""",
+    classify_a_denial="""
+import sys
+from countersign.cli.dry_run_deletion import DeletionAttempt
+print(DeletionAttempt(503, sys.argv[1]).outcome.name)
+""",
+    write_as_an_agent="""
+import sys
+from countersign.cli.kubectl import Kubectl
+from countersign.features.undo.cli import retained_records
+retained_records.fetch_username = lambda cluster: "kiro@example.com"
+with retained_records.explain_permission_errors(Kubectl([]), "undo"):
+    Kubectl([]).run_text("annotate", "namespace", sys.argv[1], "note=x")
+""",
+)
+
+
+@pytest.fixture
+def dialect(release):
+    return OLD_DIALECT if release in (FIRST, SECOND, THIRD) else NEW_DIALECT
 
 
 @pytest.fixture(scope="module")
-def sources(tmp_path_factory):
-    folders = {}
-    for release in RELEASES:
-        command = ["git", "archive", release, "controller"]
-        archive = subprocess.run(command, cwd=ROOT, capture_output=True, check=False)
-        if archive.returncode:
-            pytest.skip(f"this checkout lacks the commit {release}: git fetch --unshallow")
-        folder = tmp_path_factory.mktemp(release)
-        subprocess.run(["tar", "-x", "-C", folder], input=archive.stdout, check=True)
-        folders[release] = folder / "controller"
-    return folders
-
-
-@pytest.fixture(scope="module")
-def own(sources, tmp_path_factory):
+def own(tmp_path_factory):
     quiet = Progress(quiet=True)
     cluster = Cluster.up(
         "local", progress=quiet, layout=Layout(tmp_path_factory.mktemp("plugins") / "cluster")
@@ -78,53 +133,17 @@ def own(sources, tmp_path_factory):
     cluster.down(quiet)
 
 
-class Plugin:
-    """One released plugin, which any user of the cluster can run."""
-
-    def __init__(self, cluster, source, folder):
-        self.cluster, self.source, self.folder = cluster, source, folder
-
-    def person(self, user):
-        person = ShellUser.at(self.cluster.paths, user, self.folder / user)
-        extra = {"PYTHONPATH": str(self.source), "PYTHONUNBUFFERED": "1"}
-        return replace(person, environment={**person.environment, **extra})
-
-    def run(self, user, command, **how):
-        return self.person(user).run(f"python -m countersign {command}", **how)
-
-    def start_script(self, user, script, *arguments):
-        return subprocess.Popen(
-            [sys.executable, "-c", script, *arguments],
-            env=dict(self.person(user).environment),
-            cwd=self.folder,
-            stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            text=True,
-        )
-
-    def run_script(self, user, script, *arguments):
-        with self.start_script(user, script, *arguments) as process:
-            return process.communicate(timeout=60)[0]
-
-    def show(self, request):
-        return " ".join(self.run("bob", f"show {request}").text.split())
-
-    def doctor(self):
-        return json.loads(self.run("admin", "doctor -o json 2>/dev/null").text)
-
-
 @pytest.fixture
-def plugin(own, sources, release, tmp_path):
-    plugin = Plugin(own, sources[release], tmp_path)
-    found = plugin.run_script("bob", "import countersign; print(countersign.__file__)")
-    assert found.startswith(str(sources[release])), "today's package must not shadow it"
-    return plugin
+def plugin(own, release, tmp_path, tmp_path_factory):
+    tree = tmp_path_factory.getbasetemp() / release  # The tests of one release share its bytecode.
+    if not tree.exists():
+        unpack(release, tree)
+    return Plugin(own, tree / "controller", tmp_path)
 
 
 @each_release
 def test_older_plugins_doctor_recognises_the_denial_and_shows_each_bypass_with_its_remedy(
-    own, plugin, release
+    own, plugin, release, dialect
 ):
     own.namespace("proven")
     waiting.until(
@@ -138,7 +157,7 @@ def test_older_plugins_doctor_recognises_the_denial_and_shows_each_bypass_with_i
     assert impersonation["remedy"] == "remove every verb that begins with impersonate."
     assert not any("CanEnterPods" in message for message in checks), "it is only indirect"
     if release != FIRST:
-        assert any("can read the old values of Secrets" in message for message in checks)
+        assert any(dialect.reads_secrets in message for message in checks)
 
 
 @each_release
@@ -162,7 +181,7 @@ def test_older_plugins_doctor_recognises_the_audit_mode_warning(own, plugin):
 
 
 @each_release
-def test_older_plugin_does_not_mistake_an_internal_error_for_a_policy_denial(own, plugin):
+def test_older_plugin_does_not_mistake_an_internal_error_for_a_policy_denial(own, plugin, dialect):
     review = build_deletion_review(manifest("PersistentVolumeClaim", "data"))
     review["request"]["oldObject"]["metadata"] |= {"uid": "1", "namespace": "unknown"}
     review["request"] |= {
@@ -171,11 +190,13 @@ def test_older_plugin_does_not_mistake_an_internal_error_for_a_policy_denial(own
         "kind": {"group": "", "version": "v1", "kind": "PersistentVolumeClaim"},
     }
     message = own.review(review).body["response"]["status"]["message"]
-    assert plugin.run_script("admin", CLASSIFY_A_DENIAL, message) == "UNDECIDED\n", message
+    assert plugin.run_script("admin", dialect.classify_a_denial, message) == "UNDECIDED\n", message
 
 
 @each_release
-def test_older_plugin_shows_what_can_be_restored_and_approves_the_request(own, plugin, release):
+def test_older_plugin_shows_what_can_be_restored_and_approves_the_request(
+    own, plugin, release, dialect
+):
     namespace = own.namespace()
     own.create_load_balancer(namespace)
     request = own.delete_namespace("kiro", namespace).held()
@@ -184,20 +205,20 @@ def test_older_plugin_shows_what_can_be_restored_and_approves_the_request(own, p
     if release == FIRST:
         assert "Kept for 7d after the deletion: every object in it" in shown
     else:
-        assert "Can be brought back" in shown
+        assert dialect.restorable in shown
         assert "any accounts, policies" not in shown, "it did not recognise `every object`"
-    assert f"load balancer {namespace}/front" in shown.partition("Lost for good")[2]
+    assert f"load balancer {namespace}/front" in shown.partition(dialect.lost)[2]
     ran = plugin.run("bob", f"approve {request}", answers=[("name of the target: ", namespace)])
     assert ran.code == 0, ran.text
     own.wait_for(request, "Approved")
     if release != FIRST:
-        assert "Can be brought back" in plugin.show(request)
+        assert dialect.restorable in plugin.show(request)
     ran = plugin.run("kiro", f"wait {request} -- kubectl delete namespace {namespace} --wait=false")
     assert ran.code == 0, ran.text
 
 
 @since_the_second
-def test_older_plugins_show_command_recognises_a_restored_deletion(own, plugin):
+def test_older_plugins_show_command_recognises_a_restored_deletion(own, plugin, dialect):
     namespace, request = own.create_approved_deletion()
     own.wait_for(request, "Approved")
     own.delete_namespace("kiro", namespace).passed()
@@ -206,21 +227,23 @@ def test_older_plugins_show_command_recognises_a_restored_deletion(own, plugin):
     assert ran.code == 0, ran.text
     own.wait_for_status(request, lambda status: status["retention"]["restoredAt"], "the restore")
     shown = plugin.show(request)
-    assert "Brought back at" in shown
-    assert "Lost for good" not in shown
+    assert dialect.restored in shown
+    assert dialect.lost not in shown
 
 
 @since_the_second
-def test_older_plugins_wait_command_recognises_that_the_target_was_deleted(own, plugin):
+def test_older_plugins_wait_command_recognises_that_the_target_was_deleted(own, plugin, dialect):
     namespace = own.namespace()
     request = own.delete_namespace("kiro", namespace).held()
     own.delete_namespace("admin", namespace).passed()
     assert own.wait_for(request, "Expired")["cause"] == "TargetDeleted"
-    assert "Nobody has said no" in plugin.run("kiro", f"wait {request}").text
+    assert dialect.not_rejected in plugin.run("kiro", f"wait {request}").text
 
 
 @since_the_second
-def test_older_plugins_approve_command_hides_the_raw_error_when_retaining_data_fails(own, plugin):
+def test_older_plugins_approve_command_hides_the_raw_error_when_retaining_data_fails(
+    own, plugin, dialect
+):
     quotas = f"/api/v1/namespaces/{chart.NAMESPACE}/resourcequotas"
     request = own.delete_namespace("kiro", own.namespace()).held()
     own.wait_for_status(request, lambda status: "review" in status, "its review")
@@ -241,19 +264,19 @@ def test_older_plugins_approve_command_hides_the_raw_error_when_retaining_data_f
         )
         shown = plugin.run("bob", f"approve {request}", answers=[("[y/N] ", "y")]).text
         assert own.wait_for(request, "Pending")["cause"] == "RetentionFailed"
-    assert "and that failed. It tries again." in shown
+    assert dialect.retention_failed in shown
     assert "quota" not in shown
 
 
 @since_the_second
-def test_older_plugin_tells_a_denied_agent_to_ask_a_person(plugin):
-    said = plugin.run_script("rogue", WRITE_AS_AN_AGENT, chart.NAMESPACE)
-    assert "Agents cannot do this. Ask the person you work for" in said
+def test_older_plugin_tells_a_denied_agent_to_ask_a_person(plugin, dialect):
+    said = plugin.run_script("rogue", dialect.write_as_an_agent, chart.NAMESPACE)
+    assert dialect.ask_a_person in said
 
 
 @each_release
 def test_older_plugins_delete_command_confirms_the_request_and_waits_until_data_is_retained(
-    own, plugin, release
+    own, plugin, release, dialect
 ):
     key, username = SoftwareAuthenticator(), f"dora-{release}@example.com"
     user = own.new_human(username, role="cluster-admin")
@@ -271,7 +294,7 @@ def test_older_plugins_delete_command_confirms_the_request_and_waits_until_data_
             "a touch was to be enough",
         )
         arguments = ("namespace", namespace, "--wait=false")
-        with plugin.start_script(user, DELETE_WITHOUT_A_TOUCH, *arguments) as deleting:
+        with plugin.start_script(user, dialect.delete_without_a_touch, *arguments) as deleting:
             request = next(line for line in deleting.stdout if line.startswith("delete-")).strip()
             body = approval(
                 request, user, own.signature(key, own.request(request)["statement"], CONFIRM)
@@ -285,13 +308,13 @@ def test_older_plugins_delete_command_confirms_the_request_and_waits_until_data_
                     "the webhook was to see the confirmation",
                 )
                 print(file=deleting.stdin, flush=True)
-                assert any("first keeps the data" in line for line in deleting.stdout)
+                assert any(dialect.retaining in line for line in deleting.stdout)
             finally:
                 own.start_operator()
             assert f'namespace "{namespace}" deleted' in deleting.stdout.read()
 
 
-@pytest.mark.parametrize("release", [THIRD])
+@since(THIRD)
 def test_older_plugins_suspend_and_doctor_commands_recognise_a_suspended_agent(own, plugin):
     url = path("agentidentities", "rogue")
     try:
