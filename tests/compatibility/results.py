@@ -15,17 +15,20 @@ from typing import Any, Final
 
 import yaml
 
+from tests.compatibility.released import unpack
+
 HERE: Final = Path(__file__).parent
 ROOT: Final = HERE.parents[1]
 RESULTS: Final = HERE / "results"
 SCRIPTS: Final[dict[str, str]] = yaml.safe_load((HERE / "scripts.yaml").read_text())
 _PLUGIN: Final = f'#!/bin/sh\nexec "{sys.executable}" -m countersign "$@"\n'
 _KUBECTL: Final = """#!/bin/sh
+[ -z "$STORED" ] || exec "$PYTHON" -IS "$STORED_KUBECTL" "$@"
 [ "$1" = get ] && [ -n "$OUTCOME" ] || { echo "The connection to the server localhost:8080 was refused" >&2; exit 1; }
 echo '{"metadata": {"name": "'$3'", "uid": "'${REQUEST_UID:-1}'"}, "status": {"outcome": "'$OUTCOME'", "message": "."}}'
 """
 """A fake kubectl that knows one change request, with the outcome $OUTCOME. If that is unset, the
-cluster is unreachable.
+cluster is unreachable. With $STORED, it is stored_kubectl.py.
 """
 
 
@@ -45,6 +48,8 @@ def run_script(script: str, source: Path, folder: Path) -> dict[str, Any]:
             "HOME": str(folder),
             "PATH": f"{folder}/bin{os.pathsep}{os.defpath}",
             "PYTHONPATH": str(source),
+            "PYTHON": sys.executable,
+            "STORED_KUBECTL": str(HERE / "stored_kubectl.py"),
             "TZ": "UTC",
             "LANG": "C.UTF-8",
         },
@@ -58,8 +63,7 @@ def run_script(script: str, source: Path, folder: Path) -> dict[str, Any]:
 
 def record_release_results(commit: str) -> None:
     with TemporaryDirectory() as folder:
-        archive = subprocess.check_output(["git", "archive", commit, "controller"], cwd=ROOT)
-        subprocess.run(["tar", "-x", "-C", folder], input=archive, check=True)
+        unpack(commit, Path(folder))
         results = {
             name: run_script(script, Path(folder, "controller"), Path(folder, str(number)))
             for number, (name, script) in enumerate(SCRIPTS.items())

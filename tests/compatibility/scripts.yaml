@@ -24,3 +24,44 @@ wait again after a success: |
 wait for a change that is made: OUTCOME=Executed countersign wait delete-shop-3f9a1c2e -- echo sent
 wait for a name that returns: |
   for uid in 1 2; do REQUEST_UID=$uid OUTCOME=Approved countersign wait delete-shop-3f9a1c2e -- echo sent; done
+# With $STORED, the cluster has that release's samples. What `undo` and `discard` print is for
+# people, so these scripts compare the exit code, and what the cluster has afterwards. b2xk is the
+# value that the samples' ConfigMaps and Secrets had before the agent changed them.
+list changes: STORED=b1e2c373 countersign changes --by kiro -n shop-changed -o json
+list what can be restored: STORED=b1e2c373 countersign undo >&2
+undo an agent's changes: |
+  export STORED=b1e2c373
+  countersign undo --by kiro -n shop-changed --yes >&2 || exit
+  kubectl get configmaps --namespace=shop-changed -o json | grep -o b2xk
+  kubectl get secret db --namespace=shop-changed -o json | grep -o b2xk
+undo an agent's creations: |
+  export STORED=b1e2c373
+  countersign undo --by kiro -n shop-changed --created --yes >&2 || exit
+  kubectl get configmap extra --namespace=shop-changed --ignore-not-found -o json
+undo twice: |
+  export STORED=b1e2c373
+  for _ in 1 2; do countersign undo --by kiro -n shop-changed --yes >&2 || exit; done
+undo a deletion: |
+  export STORED=b1e2c373
+  countersign undo shop-deleted --yes >&2 || exit
+  kubectl get persistentvolumeclaim data --namespace=shop-deleted -o json | grep -o Bound
+  kubectl get secret db --namespace=shop-deleted -o json | grep -o b2xk
+undo without confirmation: STORED=b1e2c373 countersign undo shop-deleted >&2
+undo nothing: STORED=b1e2c373 countersign undo --by nobody --yes >&2
+undo an unknown name: STORED=b1e2c373 countersign undo unknown --yes >&2
+undo without a cluster: countersign undo shop-deleted --yes >&2
+discard a deletion: |
+  export STORED=b1e2c373
+  countersign discard shop-unwanted --yes >&2 || exit
+  kubectl get persistentvolumes -o json | grep -o 'shop-[a-z]*' | sort -u
+discard all deletions: |
+  export STORED=b1e2c373
+  for _ in 1 2; do countersign discard --all --yes >&2 || exit; done
+  kubectl get persistentvolumes -o json
+discard a Secret's old values: |
+  export STORED=b1e2c373
+  countersign discard --secret shop-changed/db --yes >&2 || exit
+  countersign undo shop-changed/db --yes >&2 || echo "undo: $?"
+discard without confirmation: STORED=b1e2c373 countersign discard shop-unwanted >&2
+discard an unknown name: STORED=b1e2c373 countersign discard unknown --yes >&2
+discard without a name: STORED=b1e2c373 countersign discard --yes >&2

@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 import yaml
 
+from tests.compatibility.released import LATEST
 from tests.compatibility.results import RESULTS, ROOT, SCRIPTS, run_script
 
 RELEASES = {file.stem: json.loads(file.read_text()) for file in RESULTS.glob("*.json")}
@@ -22,7 +23,20 @@ CORRECTED = {
     "wait for a name that returns": {"code": 0, "output": "sent\nsent\n"},
 }
 """Corrections of a release's wrong results. Each has a row in docs/upgrade.md."""
-_NOT_YET_OFFERED = frozenset({("588f86bd", "add a cloud account")})
+_NOT_YET_OFFERED = frozenset(
+    ("588f86bd", name)
+    for name in (
+        "add a cloud account",
+        # These need the history.
+        "list changes",
+        "undo an agent's changes",
+        "undo an agent's creations",
+        "undo twice",
+        "undo a deletion",
+        "undo nothing",
+        "discard a Secret's old values",
+    )
+)
 
 
 def drop_new_fields(today: Any, recorded: Any) -> Any:
@@ -37,7 +51,7 @@ def drop_new_fields(today: Any, recorded: Any) -> Any:
 
 
 def test_every_release_has_a_recorded_result_for_every_compatibility_script() -> None:
-    assert RELEASES.keys() >= {"588f86bd", "b34ebe07"}
+    assert RELEASES.keys() >= {"588f86bd", "b34ebe07", LATEST}
     assert all(results.keys() == SCRIPTS.keys() for results in RELEASES.values())
 
 

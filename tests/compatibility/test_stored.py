@@ -17,12 +17,15 @@ import yaml
 
 from countersign.__main__ import main
 from countersign.api import v1alpha1
+from countersign.api.suspension import is_suspended, is_suspension_enforced
+from countersign.cli.suspended_agents import parse_suspension
 from countersign.decision.votes import verify_approval_signature
 from countersign.signatures import statement
 from tests.chart._validation import validate_documents
 from tests.chart.rendering import CHART, IMAGE, Chart
 from tests.chart.schemas import VERSIONS
-from tests.compatibility._stored import COMMITS, STORED, load_stored_objects
+from tests.compatibility._stored import COMMITS, SAMPLED, STORED, load_stored_objects
+from tests.compatibility.released import LATEST
 
 PARSERS = {
     "AgentIdentity": v1alpha1.parse_agent_identity,
@@ -65,7 +68,32 @@ def test_approval_signatures_made_with_earlier_versions_still_verify(commit: str
             approval, reviewer, request.statement.encode("ascii"), approval.meta.created, None
         )
         types.add((key.type, approval.verdict))
-    assert len(types) >= 8, "a key of each type, and a rejection"
+    assert len({verdict for _, verdict in types}) >= 2, "an approval and a rejection"
+    if commit == "0fcfe43":
+        assert len(types) >= 8, "a key of each type"
+
+
+def test_latest_release_has_stored_samples() -> None:
+    assert LATEST in COMMITS, "run: python -m tests.compatibility.samples"
+
+
+@pytest.mark.parametrize("commit", SAMPLED)
+def test_suspension_by_an_earlier_version_is_read_whole_and_counts_as_enforced(commit: str) -> None:
+    [identity] = filter(is_suspended, load_stored_objects(commit))
+    suspension = parse_suspension(identity)
+    assert (suspension.by, suspension.reason) == ("alice@example.com", "deletes everything")
+    assert is_suspension_enforced(identity["status"], suspension)
+    assert v1alpha1.parse_agent_identity(identity).suspension == suspension
+
+
+@pytest.mark.parametrize("commit", SAMPLED)
+def test_operator_records_of_earlier_versions_can_be_verified_and_shown(
+    commit: str, capsys: pytest.CaptureFixture[str]
+) -> None:
+    log = str(STORED / commit / "operator.log")
+    assert main(["log", "verify", log]) == 0, capsys.readouterr().err
+    assert main(["log", "show", log]) == 0
+    assert "shop-wild" in capsys.readouterr().out
 
 
 @pytest.mark.parametrize("commit", COMMITS)
@@ -96,7 +124,10 @@ def format_test_id(file: Path) -> str:
 @pytest.mark.parametrize("file", VALUES, ids=format_test_id)
 def test_current_chart_accepts_the_values_of_earlier_charts(chart: Chart, file: Path) -> None:
     """`helm upgrade --reset-then-reuse-values` carries such values over."""
-    kinds = {each["kind"] for each in chart.objects(yaml.safe_load(file.read_text()))}
+    values = yaml.safe_load(file.read_text())
+    if values.get("image", {}).get("repository") == "":  # That chart required users to set it.
+        values["image"]["repository"] = IMAGE
+    kinds = {each["kind"] for each in chart.objects(values)}
     assert kinds >= {"ClusterRole", "ProtectedEnvironment"}
 
 

@@ -3,17 +3,20 @@ wrote on a real API server.
 """
 
 import json
-from pathlib import Path
+import re
 
 import pytest
 
-from countersign.features.undo.cli.history_reader import HistoryFilter, HistoryStore
+from countersign.features.undo.cli.history_reader import LABEL_FINISHED, HistoryFilter, HistoryStore
 from countersign.features.undo.cli.retained_records import list_deletion_records
 from countersign.features.undo.history.manifests import build_restore_manifest
 from countersign.features.undo.history.plan import UndoAction, plan_undo
+from tests.compatibility._stored import SAMPLED, STORED
+from tests.compatibility.results import ROOT, run_script
 from tests.features.undo.cli._retained import FakeRetentionCluster
 
-STORED = Path(__file__).with_name("stored")
+NEW = "bmV3"
+"""The value that the agent wrote in the samples."""
 
 
 class StoredHistoryCluster(FakeRetentionCluster):
@@ -66,3 +69,48 @@ def test_undo_reverts_updates_and_creations_recorded_by_an_earlier_release(monke
         UndoAction.DELETE,
         {"pool": "5"},
     )
+
+
+def run_on_samples(commit, script, folder):
+    """Runs a script that must succeed, and returns the cluster's objects afterwards."""
+    ran = run_script(f"set -e; export STORED={commit}; {script}", ROOT / "controller", folder)
+    assert ran["code"] == 0, ran["output"]
+    return json.loads((folder / "cluster.json").read_text())
+
+
+def read_data(objects, namespace):
+    return {
+        each["metadata"]["name"]: each["data"]["value"]
+        for each in objects
+        if each["metadata"].get("namespace") == namespace and "data" in each
+    }
+
+
+@pytest.mark.parametrize("commit", SAMPLED)
+def test_every_history_entry_of_a_release_opens_with_its_body(commit, monkeypatch):
+    cluster = load_stored_cluster(commit, monkeypatch)
+    store = HistoryStore(cluster)
+    changes = store.load_entry_bodies(store.list_entries(HistoryFilter(), include_copies=True))
+    stored = {
+        name
+        for name, each in cluster.get_objects_by_name("configmaps").items()
+        if name.startswith("change-") and LABEL_FINISHED not in each["metadata"]["labels"]
+    }
+    assert {each.entry.name for each in changes} == stored
+    assert [each.entry.lost for each in changes if each.entry.lost] == []
+
+
+@pytest.mark.parametrize("commit", SAMPLED)
+def test_undo_by_a_release_is_reversed_from_its_own_entries(commit, tmp_path):
+    [run] = set(re.findall(r"undo-[0-9a-f]{12}", (STORED / commit / "history.json").read_text()))
+    objects = run_on_samples(commit, f"countersign undo {run} --created --yes 2>&1", tmp_path)
+    assert read_data(objects, "shop-undone") == {"settings": NEW, "db": NEW, "extra": NEW}
+
+
+@pytest.mark.parametrize("commit", SAMPLED)
+def test_changes_that_a_release_has_undone_stay_marked_as_undone(commit, tmp_path):
+    """After the undo is reversed, only its mark says that the changes must not be reverted again."""
+    script = """countersign undo --by alice@example.com -n shop-undone --created --yes 2>&1
+    countersign undo --by kiro -n shop-undone --yes 2>&1"""
+    objects = run_on_samples(commit, script, tmp_path)
+    assert read_data(objects, "shop-undone") == {"settings": NEW, "db": NEW, "extra": NEW}
