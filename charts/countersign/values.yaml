@@ -231,6 +231,11 @@ default:
   peopleConfirm: false
   # For how long kubectl countersign undo can restore agents' changes and approved deletions. 0s retains nothing.
   keepDeleted: 168h
+  # OnApproval retains the volumes of approved deletions and of own work. Always retains every bound volume in advance, so that its disk stays for
+  # keepDeleted whoever deletes its PVC (docs/undo.md).
+  retainVolumes: OnApproval
+  # StorageClasses whose volumes retainVolumes: Always leaves out.
+  excludedStorageClasses: []
   # Who must approve.
   approvals:
     # How many reviewers must approve.

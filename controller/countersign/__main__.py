@@ -93,6 +93,7 @@ Administer Countersign:
   report             count denials and approvals, and show how long approval took
   log                read a decision log, or verify its hash chain
   discard NAME       permanently delete the data that is retained for undo
+  unretain           give bound volumes their own reclaim policy back, after uninstalling
   page               open the web UI read-only, through a port-forward to its pod
 
 Other commands:

@@ -94,7 +94,7 @@ def _build_team_objects(number: int) -> Iterator[Creation]:
     yield path("services", namespace=name), service
 
 
-def _create_objects(objects: Iterable[Creation]) -> None:
+def create_objects(objects: Iterable[Creation]) -> None:
     """Creates the objects as an administrator, with several concurrent clients. Existing objects
     are left unchanged.
     """
@@ -126,19 +126,19 @@ def _create_objects(objects: Iterable[Creation]) -> None:
 
 
 def add_teams(numbers: range) -> None:
-    _create_objects((path("namespaces"), manifest("Namespace", f"team-{each}")) for each in numbers)
-    _create_objects(each for number in numbers for each in _build_team_objects(number))
+    create_objects((path("namespaces"), manifest("Namespace", f"team-{each}")) for each in numbers)
+    create_objects(each for number in numbers for each in _build_team_objects(number))
 
 
 def _create_namespace_with_pods(name: str, pods: int) -> None:
-    _create_objects([(path("namespaces"), manifest("Namespace", name))])
-    _create_objects(
+    create_objects([(path("namespaces"), manifest("Namespace", name))])
+    create_objects(
         [(path("serviceaccounts", namespace=name), manifest("ServiceAccount", "default"))]
     )
-    _create_objects((path("pods", namespace=name), pod(f"pod-{each}")) for each in range(pods))
+    create_objects((path("pods", namespace=name), pod(f"pod-{each}")) for each in range(pods))
 
 
-def _read_pid(process: str) -> int:
+def read_pid(process: str) -> int:
     return int((LAYOUT.run / process).read_text().split()[0])
 
 
@@ -173,7 +173,7 @@ def measure_binding_cost(
         return (time.perf_counter() - began) * 1000
 
     time_pod_exec()
-    used = {each: [cpu_seconds(_read_pid(each))] for each in _PROCESSES}
+    used = {each: [cpu_seconds(read_pid(each))] for each in _PROCESSES}
     for _ in range(WRITES):
         due = time.monotonic() + 1
         cluster.api.create(*binding(f"new-{next(_NUMBERS)}"))
@@ -181,7 +181,7 @@ def measure_binding_cost(
         waited.append(time_pod_exec())
         time.sleep(max(0, due - time.monotonic()))
         for process, readings in used.items():
-            readings.append(cpu_seconds(_read_pid(process)))
+            readings.append(cpu_seconds(read_pid(process)))
     webhook, operator = (
         [after - before for before, after in itertools.pairwise(used[each])] for each in _PROCESSES
     )
@@ -199,7 +199,7 @@ def measure_cluster_size(cluster: RunningCluster, size: int) -> tuple[RoleBindin
         measure_binding_cost(cluster, build_user_binding),
         measure_binding_cost(cluster, build_service_account_binding),
     )
-    peaks = [peak_megabytes(_read_pid(each)) for each in _PROCESSES]
+    peaks = [peak_megabytes(read_pid(each)) for each in _PROCESSES]
     costs = "".join(
         f" {mean(each.webhook):>10.3f} {mean(each.operator):>8.3f} {median(each.exec_ms):>7.0f}"
         for each in (person, account)
@@ -209,7 +209,7 @@ def measure_cluster_size(cluster: RunningCluster, size: int) -> tuple[RoleBindin
 
 
 @contextmanager
-def _start_cluster(progress: Progress) -> Iterator[RunningCluster]:
+def start_cluster(progress: Progress) -> Iterator[RunningCluster]:
     with start_control_plane("countersign", progress):
         processes.stop(LAYOUT.run / "kube-controller-manager")
         cluster = RunningCluster.current(LAYOUT)
@@ -221,7 +221,7 @@ def _start_cluster(progress: Progress) -> Iterator[RunningCluster]:
 
 def cluster_main() -> int:
     progress, rows = Progress(sys.stderr), []
-    with _start_cluster(progress) as cluster:
+    with start_cluster(progress) as cluster:
         print(
             "\nOne RoleBinding a second, each followed by an agent's exec (mean CPU seconds; p50)\n\n"
             "                for a person                for a privileged account    peak MiB\n"
@@ -251,7 +251,7 @@ def time_first_denials(cluster: RunningCluster) -> list[float]:
     change request.
     """
     _create_namespace_with_pods("large", PODS)
-    _create_objects(
+    create_objects(
         (path("deployments", namespace="large"), deployment(f"web-{each}"))
         for each in range(DEPLOYMENTS)
     )
@@ -269,7 +269,7 @@ def time_first_denials(cluster: RunningCluster) -> list[float]:
 
 
 def namespace_main() -> int:
-    with _start_cluster(Progress(sys.stderr)) as cluster:
+    with start_cluster(Progress(sys.stderr)) as cluster:
         waited = time_first_denials(cluster)
     print(f"\nA namespace with {DEPLOYMENTS} Deployments and {PODS} pods\n")
     report_figure("its first denial, the worst of three", max(waited), FIRST_DENIAL, "s")

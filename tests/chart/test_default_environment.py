@@ -96,6 +96,14 @@ def test_retention_of_deleted_data_defaults_to_seven_days_and_can_be_zero(chart:
     )
 
 
+def test_retain_volumes_is_rendered_only_if_it_is_always(chart: Chart) -> None:
+    """Pods from before an upgrade reject unknown fields."""
+    fields = {"retainVolumes": "Always", "excludedStorageClasses": ["local"]}
+    unasked = render_default_environment(chart, excludedStorageClasses=["local"])
+    assert fields.keys().isdisjoint(unasked["spec"])
+    assert fields.items() <= render_default_environment(chart, **fields)["spec"].items()
+
+
 def test_default_environment_protects_everything_unless_set_to_protect_only_data(
     chart: Chart,
 ) -> None:

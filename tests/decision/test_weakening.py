@@ -18,6 +18,7 @@ from countersign.api.types import (
     ProtectedEnvironment,
     ProtectFrom,
     Registration,
+    RetainVolumes,
     ReviewerKey,
     Selector,
     SelectorRequirement,
@@ -61,6 +62,7 @@ BASE = build_environment(
     hardware_keys_only=True,
     use_within=HOUR,
 )
+BASE = replace(BASE, retain_volumes=RetainVolumes.ALWAYS, excluded_storage_classes=("local",))
 
 
 def change_approval_rules(**changes):
@@ -88,6 +90,8 @@ WEAKER = [
     ({"own_work": 2 * HOUR}, "own work"),
     ({"protect": Protect.DATA}, "only data"),
     ({"keep_deleted": HOUR}, "for a shorter time"),
+    ({"retain_volumes": RetainVolumes.ON_APPROVAL}, "no longer always retained"),
+    ({"excluded_storage_classes": ("local", "fast")}, "fewer StorageClasses"),
     ({"cloud_accounts": ()}, "the cloud account payments/deployer"),
     ({"mode": Mode.AUDIT}, "changes to Audit mode"),
     ({"people_confirm": True}, "people confirm their own changes"),
@@ -112,6 +116,7 @@ NOT_WEAKER = [
     {"protect": Protect.EVERYTHING},
     {"own_work": timedelta(minutes=1)},
     {"keep_deleted": timedelta(days=30)},
+    {"excluded_storage_classes": ()},
     change_approval_rules(required=3),
     change_approval_rules(teams=("sre",)),
     change_approval_rules(use_within=timedelta(minutes=1)),

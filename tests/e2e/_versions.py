@@ -108,12 +108,16 @@ def replace_process(cluster: Cluster, process: chart.Process, tree: Path) -> Non
 def wait_until_working(cluster: Cluster, tree: Path) -> None:
     """Waits until the version in `tree` has applied its CRDs, and denies, labels and records."""
     waiting.until(cluster.create_operator_probe(), "the operator was to reconcile", timeout=60)
-    for file in (tree / "charts/countersign/crds").iterdir():
-        _wait_for_crd(cluster, yaml.safe_load(file.read_text()))
+    wait_for_crds(cluster, tree)
     cluster.wait_in_force()
     wait_for_admission_reload(cluster.api, mutating=True)
     chart.wait_labelled(cluster.api_as("kiro"))
     _wait_until_recording(cluster)
+
+
+def wait_for_crds(cluster: Cluster, tree: Path) -> None:
+    for file in (tree / "charts/countersign/crds").iterdir():
+        _wait_for_crd(cluster, yaml.safe_load(file.read_text()))
 
 
 def _wait_for_crd(cluster, crd):

@@ -265,6 +265,7 @@ def is_weakened(old: Json, new: Json) -> bool:
             parse_time_span(new.get("ownWork", "0s")) > parse_time_span(old.get("ownWork", "0s")),
             parse_time_span(new.get("keepDeleted", "168h"))
             < parse_time_span(old.get("keepDeleted", "168h")),
+            old.get("retainVolumes") == "Always" and new.get("retainVolumes") != "Always",
             new.get("protect") == "Data" and old.get("protect") != "Data",
             (mode(before), mode(after)) == ("Enforce", "Audit"),
             get_required_approvals(after) < get_required_approvals(before),

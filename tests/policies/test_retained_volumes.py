@@ -2,8 +2,11 @@
 policies/retained_volumes.py.
 """
 
+from datetime import timedelta
+
 import pytest
 
+from countersign.api.advance_retention import AdvanceRetention
 from countersign.api.names import LABEL_KEPT
 from tests.policies._cluster import ALICE, ALL, DEPLOYER, KIRO, OPERATOR, build_delete_request
 from tests.support.admission import SimulatedRequest, collect_denials
@@ -98,3 +101,24 @@ def test_operator_cannot_change_other_fields_of_a_volume(new):
     [refusal] = get_update_denials(OPERATOR, new, build_volume())
     assert "may change only the reclaim policy" in refusal
     assert get_update_denials(ALICE, new, build_volume()) == []
+
+
+@pytest.mark.parametrize(
+    ("phase", "policy", "saved", "is_denied"),
+    [
+        ("Released", "Retain", "Delete", True),
+        ("Available", "Retain", "Delete", True),
+        ("Bound", "Retain", "Delete", False),
+        ("Released", "Delete", "Delete", False),
+        ("Released", "Retain", "Retain", False),
+    ],
+)
+def test_volume_retained_in_advance_is_undeletable_only_where_that_would_orphan_its_disk(
+    phase, policy, saved, is_denied
+):
+    volume = build_volume(labels={LABEL_KEPT: "always"}, persistentVolumeReclaimPolicy=policy)
+    retention = AdvanceRetention(saved, timedelta(days=7), "", "payments", "ledger", "u1")
+    volume["metadata"]["annotations"] = {LABEL_KEPT: retention.serialize()}
+    volume["status"] = {"phase": phase}
+    denials = collect_denials(ALL, build_delete_request(DEPLOYER, "persistentvolumes", volume))
+    assert [each.endswith("discard pv-1") for each in denials] == [True] * is_denied

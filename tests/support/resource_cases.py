@@ -313,6 +313,10 @@ def _generate_environment_cases() -> Iterator[ValidationCase]:
         yield _build_case(kind, f"own work for {duration}", "ownWork", duration)
     yield _build_case(kind, "nothing kept", "keepDeleted", "0s", refused=False)
     yield _build_case(kind, "kept for ever", "keepDeleted", "forever")
+    yield _build_case(kind, "always retained", "retainVolumes", "Always", refused=False)
+    yield _build_case(kind, "never retained", "retainVolumes", "Never")
+    yield _build_case(kind, "a class left out", "excludedStorageClasses", ["gp3"], refused=False)
+    yield _build_case(kind, "a pattern of classes", "excludedStorageClasses", ["gp*"])
     yield _build_case(kind, "use within no time", "approvals.useWithin", "0h0m")
     yield _build_case(kind, "own work left out", "ownWork", GONE, refused=False)
     yield _build_case(

@@ -308,6 +308,26 @@ spec:
                 x-kubernetes-validations:
                 - rule: self.matches("^([0-9]{1,5}[dhms]){1,4}$")
                   message: write a duration such as 30m, 24h or 7d
+              retainVolumes:
+                description: 'OnApproval (the default): the volumes of approved deletions and of own work are retained. Always: every bound volume
+                  is set to Retain in advance, so that its disk stays for keepDeleted whoever deletes its PVC. This also applies in Audit mode.'
+                enum:
+                - OnApproval
+                - Always
+                type: string
+              excludedStorageClasses:
+                items:
+                  maxLength: 253
+                  minLength: 1
+                  type: string
+                  x-kubernetes-validations:
+                  - rule: self.matches("^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$")
+                    message: 'write the name that `kubectl get` lists, not a username: lowercase letters and digits, with ''-'' and ''.'' only
+                      between them, and no spaces'
+                maxItems: 64
+                type: array
+                description: 'StorageClasses whose volumes `retainVolumes: Always` leaves out. Approved deletions and own work still retain them.'
+                x-kubernetes-list-type: set
               resources:
                 description: 'Additional kinds whose deletion requires approval: in the environment''s namespaces, or everywhere when cluster-scoped.'
                 items:

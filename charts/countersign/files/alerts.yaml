@@ -163,6 +163,14 @@ groups:
       summary: 'Namespaces have left the environment {{ $labels.environment }}'
       description: 'Somebody changed their labels, or the environment''s selector. An Event on each namespace says what changed. Check that this was intended.'
       runbook: docs/operations.md#countersignnamespacesleft
+  - alert: CountersignManyReleasedVolumes
+    expr: max(countersign_released_volumes) > 50 or max(countersign_released_volumes_bytes) > 2 ^ 40
+    for: 1h
+    labels: {severity: warning}
+    annotations:
+      summary: 'More than 50 disks of deleted PVCs, or more than 1 TiB, are retained'
+      description: 'They cost money, and count towards your quota of disks. Restore those that were deleted by mistake, and discard the others.'
+      runbook: docs/operations.md#countersignmanyreleasedvolumes
   - alert: CountersignNotificationsFail
     expr: max(countersign_notification_addresses_failing) > 0
     for: 15m

@@ -41,6 +41,13 @@ spec:
   keepDeleted: {{ . | quote }}
   {{- end }}
   {{- end }}
+  {{- if eq (.retainVolumes | default "") "Always" }}
+  retainVolumes: Always
+  {{- with .excludedStorageClasses }}
+  excludedStorageClasses:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
+  {{- end }}
   mode: {{ .mode }}
   approvals:
     {{- toYaml .approvals | nindent 4 }}
@@ -76,6 +83,13 @@ spec:
   {{- with .keepDeleted }}
   {{- if ne . "168h" }}
   keepDeleted: {{ . | quote }}
+  {{- end }}
+  {{- end }}
+  {{- if eq (.retainVolumes | default "") "Always" }}
+  retainVolumes: Always
+  {{- with .excludedStorageClasses }}
+  excludedStorageClasses:
+    {{- toYaml . | nindent 4 }}
   {{- end }}
   {{- end }}
   {{- if .peopleConfirm }}

@@ -79,6 +79,10 @@ OWN_WORK_PREFIX: Final = "own-work-"
 """The name prefix of a retention record for own work, which nobody approved. The PVC's UID follows
 it.
 """
+RELEASED_PREFIX: Final = "released-"
+"""The name prefix of the retention record of a volume that was retained in advance, and whose PVC
+anybody may have deleted. The PVC's UID follows it.
+"""
 
 LABEL_HISTORY: Final = f"{GROUP}/history"
 """The label on each history entry (features/undo/history/entry.py)."""

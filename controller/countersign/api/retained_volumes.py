@@ -9,6 +9,11 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
 
+from countersign.api.advance_retention import (
+    AdvanceRetention,
+    has_advance_label,
+    read_advance_retention,
+)
 from countersign.api.names import (
     ANNOTATION_DISCARD,
     ANNOTATION_KEPT,
@@ -18,6 +23,7 @@ from countersign.api.names import (
     ANNOTATION_UNUSED,
     LABEL_KEPT,
     OWN_WORK_PREFIX,
+    RELEASED_PREFIX,
 )
 from countersign.api.types import Target
 from countersign.kube.document import (
@@ -97,8 +103,34 @@ class Volume:
     claim_uid: str
     """Empty if any PVC with that name can bind the volume."""
     retention: RetentionAnnotation | None
-    """None if Countersign does not retain the volume."""
+    """None unless a record retains the volume. At most one of `retention` and `advance` is set."""
     created: datetime | None
+    advance: AdvanceRetention | None = None
+    """None unless the volume has the annotation of `retainVolumes: Always`."""
+    has_advance_label: bool = False
+    storage_class: str = ""
+    policy_manager: str = ""
+    """The field manager that set the reclaim policy, if that is not Retain."""
+
+    @property
+    def original_policy(self) -> str:
+        """The reclaim policy that the volume would have without Countersign."""
+        saved = self.advance or self.retention
+        if saved is None or self.policy != RETAIN:
+            return self.policy
+        return saved.policy
+
+    @property
+    def is_retained_in_advance(self) -> bool:
+        return self.advance is not None and self.has_advance_label and self.policy == RETAIN
+
+    @property
+    def creator(self) -> str:
+        """The saved creator of the PVC that the volume is bound to; "" if there is none."""
+        saved = self.advance or self.retention
+        if saved is None or saved.uid != self.claim_uid:
+            return ""
+        return saved.creator
 
     @property
     def pvc_as_target(self) -> Target:
@@ -156,10 +188,15 @@ class RetentionRecord:
     def is_for_deletion_by_creator(self) -> bool:
         return self.name.startswith(OWN_WORK_PREFIX)
 
+    @property
+    def is_for_released_volume(self) -> bool:
+        return self.name.startswith(RELEASED_PREFIX)
+
 
 def parse_volume(document: JsonObject) -> Volume:
     spec, claim = get_mapping(document, "spec"), get_mapping(document, "spec", "claimRef")
     marked = LABEL_KEPT in get_string_map(document, "metadata", "labels")
+    advance = read_advance_retention(document)
     return Volume(
         name=get_name(document),
         uid=get_uid(document),
@@ -173,12 +210,25 @@ def parse_volume(document: JsonObject) -> Volume:
         retention=_parse_retention_annotation(
             get_string_map(document, "metadata", "annotations").get(ANNOTATION_KEPT, "")
         )
-        if marked
+        if marked and advance is None
         else None,
         created=parse_time(created)
         if (created := get_string(document, "metadata", "creationTimestamp"))
         else None,
+        advance=advance,
+        has_advance_label=has_advance_label(document),
+        storage_class=get_string(spec, "storageClassName"),
+        policy_manager=_find_policy_manager(document),
     )
+
+
+def _find_policy_manager(volume: JsonObject) -> str:
+    if get_string(volume, "spec", "persistentVolumeReclaimPolicy") == RETAIN:
+        return ""
+    for entry in get_list(volume, "metadata", "managedFields"):
+        if "f:persistentVolumeReclaimPolicy" in get_mapping(entry, "fieldsV1", "f:spec"):
+            return get_string(entry, "manager")
+    return ""
 
 
 def parse_retention_record(document: JsonObject) -> RetentionRecord | None:
@@ -246,11 +296,10 @@ def _parse_retention_annotation(annotation: str) -> RetentionAnnotation | None:
 
 def build_retention_record_entry(volume: Volume) -> Json:
     """Return the retention record's entry for a volume that is newly or already retained."""
-    policy = volume.retention.policy if volume.retention else volume.policy
     return {
         "name": volume.name,
         "claim": volume.namespaced_pvc_name,
         "size": volume.size,
         "uid": volume.claim_uid,
-        "policy": policy,
+        "policy": volume.original_policy,
     }

@@ -39,6 +39,13 @@ class Protect(StrEnum):
     DATA = "Data"
 
 
+class RetainVolumes(StrEnum):
+    """When the volumes of an environment are set to Retain."""
+
+    ON_APPROVAL = "OnApproval"
+    ALWAYS = "Always"
+
+
 class Profile(StrEnum):
     """The security profile that a team chooses. `HARDENED` denies agents more requests than
     `STANDARD` (docs/profiles.md).
@@ -251,6 +258,14 @@ class ProtectedEnvironment:
     people_confirm: bool = False
     """Whether people may confirm their own requests by touching a hardware key or passkey."""
     cloud_accounts: tuple[CloudAccount, ...] = ()
+    retain_volumes: RetainVolumes = RetainVolumes.ON_APPROVAL
+    excluded_storage_classes: tuple[str, ...] = ()
+    """The StorageClasses whose volumes are not retained in advance."""
+
+    @property
+    def retains_in_advance(self) -> bool:
+        """Whether bound volumes are retained, whoever deletes them. The mode does not matter."""
+        return self.retain_volumes is RetainVolumes.ALWAYS and bool(self.keep_deleted)
 
     @property
     def protected_cloud_accounts(self) -> tuple[CloudAccount, ...]:

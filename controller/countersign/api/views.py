@@ -84,6 +84,7 @@ class EnvironmentView(NamedTuple):
     teams: tuple[str, ...]
     conditions: ConditionsView
     privileged_accounts: tuple[str, ...]
+    retain_volumes: str
 
 
 def read_agent(document: JsonObject | None) -> AgentView:
@@ -129,6 +130,7 @@ def read_environment(document: JsonObject | None) -> EnvironmentView:
         teams=tuple(get_list(spec, "approvals", "teams")),
         conditions=_read_conditions(document),
         privileged_accounts=tuple(map(str, get_list(document, "status", "strongerAccounts"))),
+        retain_volumes=get_string(spec, "retainVolumes"),
     )
 
 

@@ -45,12 +45,13 @@ FEATURES: Final = (
             "changes": "cli.changes:changes_command",
             "undo": "cli.undo:undo_command",
             "discard": "cli.discard:discard_command",
+            "unretain": "cli.unretain:unretain_command",
         },
         completions=dict.fromkeys(("undo", "discard"), "cli.completion:list_restorable_names"),
         hooks={
             "webhook": "webhook_wiring:add_undo_to_webhook",
             "operator": "operator_wiring:add_undo_to_operator",
-            "cluster_check": "cli.doctor:check_history",
+            "cluster_check": "cli.doctor:check_undo",
         },
     ),
     Feature(

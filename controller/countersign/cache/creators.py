@@ -88,7 +88,10 @@ class CreatorFinder:
         if volume is not None and not _is_not_older_than(volume, pvc):
             return ""
         above = [each for each in self._sets if select_stateful_set_pvcs(each, [get_name(pvc)])]
-        mark = parse_volume(volume).retention if volume else None
+        mark = None
+        if volume:
+            parsed = parse_volume(volume)
+            mark = parsed.advance or parsed.retention
         if (
             mark
             and mark.creator

@@ -13,6 +13,7 @@ from countersign.api.types import (
     Protect,
     ProtectedEnvironment,
     Registration,
+    RetainVolumes,
     Reviewer,
     Selector,
     SelectorRequirement,
@@ -47,6 +48,7 @@ def list_changes_weakening_environment(
         for was in old.protected_cloud_accounts
         if not any(each.is_as_strict_as(was) for each in new.cloud_accounts)
     ]
+    retained_always = old.retain_volumes is RetainVolumes.ALWAYS
     rules = (
         (
             "fewer namespaces may match its selector",
@@ -84,6 +86,15 @@ def list_changes_weakening_environment(
         ),
         ("an approval may be used for longer", new.approvals.use_within > old.approvals.use_within),
         ("deleted data is retained for a shorter time", new.keep_deleted < old.keep_deleted),
+        (
+            "volumes are no longer always retained",
+            retained_always and new.retain_volumes is not RetainVolumes.ALWAYS,
+        ),
+        (
+            "the volumes of fewer StorageClasses are always retained",
+            retained_always
+            and _has_new_items(old.excluded_storage_classes, new.excluded_storage_classes),
+        ),
         (
             "people confirm their own changes, without a reviewer",
             new.people_confirm and not old.people_confirm,

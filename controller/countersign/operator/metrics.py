@@ -44,6 +44,13 @@ class OperatorMetrics:
         self._history_unwritable = gauge(
             "countersign_history_unwritable", "1 while a test write to the history fails."
         )
+        self._released_volumes = gauge(
+            "countersign_released_volumes",
+            "Volumes that retainVolumes: Always retains after their PVCs were deleted; 0 on standbys.",
+        )
+        self._released_bytes = gauge(
+            "countersign_released_volumes_bytes", "The total capacity of these released volumes."
+        )
         self._rounds = counter(
             "countersign_operator_reconciles_total", "Reconcile rounds, by result.", ["result"]
         )
@@ -117,6 +124,10 @@ class OperatorMetrics:
 
     def set_history_unwritable(self, is_unwritable: bool) -> None:
         self._history_unwritable.set(1 if is_unwritable else 0)
+
+    def set_released_volumes(self, count: int, size: float) -> None:
+        self._released_volumes.set(count)
+        self._released_bytes.set(size)
 
     def count_namespace_losing_protection(self, environment: str) -> None:
         self._left.labels(environment).inc()

@@ -9,6 +9,7 @@ volumes that it needs to retain them.
 from collections.abc import Sequence
 from typing import Final
 
+from countersign.api.advance_retention import LABEL_VALUE
 from countersign.api.names import ANNOTATION_KEPT, LABEL_KEPT
 from countersign.kube.cel import join_with_and, join_with_or, negate, quote_string
 from countersign.policies.matching import USERNAME, build_is_builtin_controller_cel
@@ -31,6 +32,7 @@ from countersign.policies.shards import AgentShard
 NAME: Final = "countersign-kept"
 _LABEL: Final = MetadataKey("labels", LABEL_KEPT)
 _ANNOTATION: Final = MetadataKey("annotations", ANNOTATION_KEPT)
+_IS_RETAINED_IN_ADVANCE: Final = f"{_LABEL.old_value} == {quote_string(LABEL_VALUE)}"
 _FIXED_SPEC_FIELDS: Final = (
     "accessModes",
     "capacity",
@@ -94,6 +96,7 @@ def build_retained_volume_policies(
                     join_with_or(
                         negate(build_operation_in_cel("DELETE")),
                         f'{_LABEL.old_value} == ""',
+                        _build_is_deletable_despite_advance_retention_cel(),
                         by_operator,
                         build_is_builtin_controller_cel(),
                     ),
@@ -119,11 +122,31 @@ def build_retained_volume_policies(
     return build_validating_policy(cluster_config, NAME, spec)
 
 
-def _build_deletion_record_name_cel() -> str:
-    """CEL: the name of the deletion record, read from the canonical JSON in the volume's
-    annotation.
+def _build_is_deletable_despite_advance_retention_cel() -> str:
+    """CEL: whether a volume is retained in advance, but may be deleted all the same.
+
+    `retainVolumes: Always` must not stop a pipeline that removes a bound volume, or a driver that
+    removes one whose policy somebody has changed. A volume whose own policy is Retain is deleted by
+    hand in any case. The policy is the last member of the annotation's canonical JSON.
     """
-    return f"""({_ANNOTATION.old_value} + '"record":"NAME"').split('"record":"')[1].split('"')[0]"""
+    return join_with_and(
+        _IS_RETAINED_IN_ADVANCE,
+        join_with_or(
+            'oldObject.?status.phase.orValue("") == "Bound"',
+            'oldObject.?spec.persistentVolumeReclaimPolicy.orValue("") != "Retain"',
+            f"""{_ANNOTATION.old_value}.endsWith('"policy":"Retain"}}')""",
+        ),
+    )
+
+
+def _build_deletion_record_name_cel() -> str:
+    """CEL: what `discard` takes for this volume. That is its own name if it is retained in advance,
+    and otherwise the name of the deletion record, read from the canonical JSON in its annotation.
+    """
+    record = (
+        f"""({_ANNOTATION.old_value} + '"record":"NAME"').split('"record":"')[1].split('"')[0]"""
+    )
+    return f"({_IS_RETAINED_IN_ADVANCE} ? string(oldObject.metadata.name) : {record})"
 
 
 def _build_only_retention_changed_cel() -> str:

@@ -276,3 +276,9 @@ def test_protect_tells_the_user_when_it_uses_the_default_number_of_approvals(
         monkeypatch.setattr(f"countersign.cli.{module}.build_kubectl", lambda _: cluster)
     assert main(["protect", "payments", "--yes", *flags]) == 0
     assert ("will require 2 approvals, the default" in capsys.readouterr().out) is is_named
+
+
+def test_retain_volumes_is_written_only_when_asked_for_and_then_stays():
+    assert "retainVolumes" not in build_environment_manifest("shop")["spec"]
+    old = build_environment_manifest("shop", retain_volumes="Always")
+    assert build_environment_manifest("shop", 3, old=old)["spec"]["retainVolumes"] == "Always"

@@ -17,6 +17,7 @@ from countersign.api.types import (
     ProtectedEnvironment,
     ProtectFrom,
     Registration,
+    RetainVolumes,
     Selector,
     SelectorRequirement,
 )
@@ -26,6 +27,7 @@ from countersign.api.v1alpha1.base import (
     API_GROUP,
     ATOMIC,
     DNS_LABEL,
+    DNS_SUBDOMAIN,
     LABEL_KEY,
     LABEL_VALUE,
     PLURAL,
@@ -51,6 +53,7 @@ from countersign.kube.errors import MalformedObjectError
 
 _DEFAULT_USE_WITHIN: Final = timedelta(hours=1)
 _LabelValue = Annotated[str, Field(max_length=63, pattern=LABEL_VALUE)]
+_StorageClassName = Annotated[str, Field(min_length=1, max_length=253, pattern=DNS_SUBDOMAIN)]
 _LabelKey = Annotated[str, Field(min_length=1, max_length=317, pattern=LABEL_KEY)]
 
 
@@ -300,6 +303,21 @@ class ProtectedEnvironmentSpec(Closed):
             f"{render_duration(DEFAULT_KEEP_DELETED)}. 0s retains nothing."
         ),
     ] = None  # no CRD default: it would alter stored ProtectedEnvironments, and so invalidate approvals of changes to them
+    retain_volumes: Annotated[
+        RetainVolumes | None,
+        Field(
+            description="OnApproval (the default): the volumes of approved deletions and of own work are retained. "
+            "Always: every bound volume is set to Retain in advance, so that its disk stays for keepDeleted whoever deletes its PVC. This also applies in Audit mode."
+        ),
+    ] = None  # no CRD default: older pods cannot read an environment that has this field
+    excluded_storage_classes: Annotated[
+        tuple[_StorageClassName, ...] | None,
+        Field(
+            max_length=64,
+            description="StorageClasses whose volumes `retainVolumes: Always` leaves out. Approved deletions and own work still retain them.",
+            json_schema_extra=SET,
+        ),
+    ] = None  # no CRD default: older pods cannot read an environment that has this field
     resources: Annotated[
         tuple[ResourceModel, ...],
         Field(
@@ -441,6 +459,8 @@ def parse_environment(obj: JsonObject) -> ProtectedEnvironment:
         glass=spec.glass.to_break_glass() if spec.glass else None,
         keep_deleted=DEFAULT_KEEP_DELETED if spec.keep_deleted is None else spec.keep_deleted,
         people_confirm=bool(spec.people_confirm),
+        retain_volumes=spec.retain_volumes or RetainVolumes.ON_APPROVAL,
+        excluded_storage_classes=spec.excluded_storage_classes or (),
     )
 
 

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
 from countersign.api.names import API_VERSION, DEFAULT_ENVIRONMENT, GROUP
-from countersign.api.types import ProtectFrom
+from countersign.api.types import ProtectFrom, RetainVolumes
 from countersign.api.views import read_environment, read_reviewer
 from countersign.cli.apply import (
     add_apply_flags,
@@ -38,6 +38,7 @@ that name.
 _EXAMPLES: Final = """\
   {program} protect payments --required 2 --team sre
   {program} protect payments --required 3                change only the number of approvals
+  {program} protect payments --retain-volumes Always     keep its disks for undo, whoever deletes them
   {program} protect vault --from People                  people need approval too
   {program} protect shop --people-confirm                people confirm their own deletions with a security key
   {program} protect production --selector tier=production --from People    protect all namespaces with this label
@@ -88,6 +89,11 @@ def protect_command(arguments: Sequence[str]) -> int:
         action="store_true",
         help="let people confirm their own changes by touching a security key, instead of waiting for approval",
     )
+    parser.add_argument(
+        "--retain-volumes",
+        choices=[each.value for each in RetainVolumes],
+        help="with Always, the disks of deleted PVCs stay for undo, whoever deletes them (default for a new environment: OnApproval)",
+    )
     add_apply_flags(parser)
     options = parser.parse_args(arguments)
     if options.people_confirm and options.protect_from == ProtectFrom.AGENTS:
@@ -106,6 +112,7 @@ def protect_command(arguments: Sequence[str]) -> int:
                     options.protect_from,
                     labels=labels,
                     allow_self_confirmation=options.people_confirm,
+                    retain_volumes=options.retain_volumes,
                 )
             ],
         )
@@ -119,6 +126,7 @@ def protect_command(arguments: Sequence[str]) -> int:
         old,
         labels,
         allow_self_confirmation=options.people_confirm,
+        retain_volumes=options.retain_volumes,
     )
     check_enough_reviewers(cluster, document)
     if labels:
@@ -153,6 +161,7 @@ def build_environment_manifest(
     labels: Mapping[str, str] | None = None,
     *,
     allow_self_confirmation: bool = False,
+    retain_volumes: str | None = None,
 ) -> Json:
     """Builds the ProtectedEnvironment to apply.
 
@@ -189,6 +198,7 @@ def build_environment_manifest(
             **(get_mapping(old, "spec") or new),
             **({"protectFrom": protect_from} if protect_from else {}),
             **({"peopleConfirm": True} if allow_self_confirmation else {}),
+            **({"retainVolumes": retain_volumes} if retain_volumes else {}),
             "approvals": {
                 **(
                     get_mapping(old, "spec", "approvals")

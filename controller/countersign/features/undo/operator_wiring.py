@@ -4,8 +4,12 @@ from countersign.features.undo.history.health import HistoryHealthReconciler
 from countersign.features.undo.history.label_writes import RecordedLabelWrites
 from countersign.features.undo.history.pruner import HistoryPruneReconciler
 from countersign.features.undo.history.webhook_reconciler import HistoryWebhookReconciler
+from countersign.features.undo.volumes.advance import AdvanceRetentionReconciler
+from countersign.features.undo.volumes.advance_report import AdvanceRetentionReporter
 from countersign.features.undo.volumes.inventory import LossReportReconciler
+from countersign.features.undo.volumes.labels import LabelCache
 from countersign.features.undo.volumes.reconciler import HistoryHooks, RetentionReconciler
+from countersign.features.undo.volumes.released import ReleasedVolumeRecorder
 from countersign.features.undo.volumes.store import RetentionStore
 from countersign.operator.context import OperatorContext
 from countersign.operator.extension import OperatorExtension
@@ -65,6 +69,17 @@ def add_undo_to_operator(
         pruner.erase_history_of_deleted_object,
         health.get_write_error,
     )
+    advance = AdvanceRetentionReconciler(
+        operator_context.clock,
+        objects,
+        LabelCache(operator_context.watches, operator_context.woken.set),
+        ReleasedVolumeRecorder(
+            operator_context.live, objects, pruner.fetch_namespace_history_entries
+        ),
+        AdvanceRetentionReporter(
+            operator_context.statuses, operator_context.metrics.set_released_volumes
+        ),
+    )
     retention = RetentionReconciler(
         operator_context.api,
         operator_context.clock,
@@ -72,6 +87,7 @@ def add_undo_to_operator(
         operator_context.statuses,
         objects,
         history,
+        advance=advance,
     )
     return OperatorExtension(
         before_requests=(health,),

@@ -24,6 +24,7 @@ from countersign.api.protected_kinds import (
     get_losses_known_without_counting,
 )
 from countersign.api.quantity import parse_quantity_bytes
+from countersign.api.retained_volumes import RETAIN, parse_volume
 from countersign.api.status_types import Loss, LossKind, LossList
 from countersign.api.types import ChangeRequest, Losses, ProtectFrom, Target
 from countersign.cache.views import LiveReader
@@ -460,7 +461,10 @@ def _describe_volume_as_data_loss(volume: JsonObject) -> _Loss:
 
 
 def _has_retain_reclaim_policy(volume: JsonObject) -> bool:
-    return get_string(volume, "spec", "persistentVolumeReclaimPolicy") == "Retain"
+    """Whether the volume's own policy is Retain. Countersign's Retain ends, so it does not count."""
+    if get_string(volume, "spec", "persistentVolumeReclaimPolicy") != RETAIN:
+        return False
+    return parse_volume(volume).original_policy == RETAIN
 
 
 def _describe_load_balancer_as_loss(service: JsonObject) -> _Loss | None:

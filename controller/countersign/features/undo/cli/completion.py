@@ -5,4 +5,9 @@ from countersign.features.undo.cli.retained_records import list_deletion_records
 
 
 def list_restorable_names(cluster: KubectlClient) -> list[str]:
-    return list(dict.fromkeys(record.display_name for record in list_deletion_records(cluster)))
+    names = []
+    for record in list_deletion_records(cluster):
+        names.append(record.display_name)
+        if record.is_for_released_volume:
+            names += record.namespaces
+    return list(dict.fromkeys(names))

@@ -6,11 +6,18 @@ import shlex
 from collections.abc import Mapping, Sequence
 from typing import Final
 
+from countersign.api.advance_retention import read_advance_retention
 from countersign.api.names import ANNOTATION_DISCARD, ANNOTATION_KEPT, LABEL_KEPT
 from countersign.cli.arguments import build_command_parser, build_kubectl
 from countersign.cli.kubectl import KubectlClient, KubectlError
 from countersign.cli.terminal import Terminal, style_bold, style_green, style_red
 from countersign.features.undo.cli.history_reader import HistoryFilter, HistoryStore
+from countersign.features.undo.cli.released_volumes import (
+    check_has_own_record,
+    choose_disk,
+    find_released_records,
+    list_disks,
+)
 from countersign.features.undo.cli.retained_records import (
     DeletionRecord,
     annotate_deletion_record,
@@ -23,6 +30,7 @@ from countersign.features.undo.cli.retained_records import (
     prompt_user,
     wait_until,
 )
+from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject, get_list, get_name, get_string
 from countersign.kube.errors import CountersignError
 
@@ -41,7 +49,7 @@ def discard_command(arguments: Sequence[str]) -> int:
         "name",
         nargs="?",
         metavar="NAME",
-        help="a deletion that `undo` lists, or a change or object that `changes` lists",
+        help="a deletion that `undo` lists, a retained volume, or a change or object that `changes` lists",
     )
     parser.add_argument(
         "--all",
@@ -79,20 +87,12 @@ def discard_retained_data(
     Returns once the disks are deleted. Raises CountersignError.
     """
     chosen = list_deletion_records(cluster)
+    retained = list_retained_volumes(cluster)
     if name:
-        if (found := find_newest_deletion_record(cluster, terminal, chosen, name)) is None:
+        chosen = _select_records(cluster, terminal, chosen, retained, name, may_ask=not yes)
+        if not chosen:
             return discard_history_entries(cluster, terminal, name, yes=yes)
-        chosen = [found]
-    volumes = {
-        volume: each
-        for volume, each in list_retained_volumes(cluster).items()
-        if not name
-        or any(
-            f'"record":"{record.name}"'
-            in get_string(each, "metadata", "annotations", ANNOTATION_KEPT)
-            for record in chosen
-        )
-    }
+    volumes = _select_volumes(retained, chosen, is_all=not name)
     if not volumes and not chosen:
         terminal.print_line(
             _describe_remaining_history(cluster) or "There is no retained data to delete."
@@ -108,11 +108,16 @@ def discard_retained_data(
         for each in get_list(record.details, "volumes")
         if get_string(each, "policy") == "Retain"
     ]
-    terminal.print_line(
-        style_bold(
-            f"Permanently delete the retained data of {chosen[0].target_description if name else 'all approved deletions'}"
-        )
-    )
+    title = "all deletions"
+    what = "the number of volumes to be deleted"
+    answer = str(len(released))
+    if name and len(chosen) == 1:
+        title = chosen[0].target_description
+        what = f"the name {chosen[0].display_name}"
+        answer = chosen[0].display_name
+    elif name:
+        title = f"namespace {name}"
+    terminal.print_line(style_bold(f"Permanently delete the retained data of {title}"))
     terminal.print_titled_rows(
         [
             (
@@ -122,11 +127,6 @@ def discard_retained_data(
             ("Not deleted (in use)", [_describe_volume(volumes[each]) for each in in_use]),
             ("Not deleted (own Retain policy)", format_volume_lines(own_policy)),
         ]
-    )
-    what, answer = (
-        (f"the name {chosen[0].display_name}", chosen[0].display_name)
-        if name
-        else ("the number of volumes to be deleted", str(len(released)))
     )
     if (
         not yes
@@ -149,6 +149,62 @@ def discard_retained_data(
             "If you are uninstalling Countersign, do that now."
         )
     return 0
+
+
+def _select_records(
+    cluster: KubectlClient,
+    terminal: Terminal,
+    records: Sequence[DeletionRecord],
+    volumes: Mapping[str, JsonObject],
+    name: str,
+    *,
+    may_ask: bool,
+) -> list[DeletionRecord]:
+    """The records that the name selects. Raises CountersignError."""
+    disks = [each for each in list_disks(records, volumes) if not each.is_bound]
+    released = find_released_records(records, name)
+    if any(name == each.display_name for each in released):
+        candidates = [each for each in disks if each.claim == name]
+        if candidates:
+            now = SystemClock().now()
+            return [choose_disk(terminal, candidates, "discard", now, may_ask=may_ask).record]
+    if found := find_newest_deletion_record(cluster, terminal, records, name):
+        return [found]
+    if released:
+        return released
+    if read_advance_retention(volumes.get(name, {})) is None:
+        return []
+    for disk in disks:
+        if disk.name == name:
+            check_has_own_record(disk, "discard")
+    raise CountersignError(
+        f"Nothing was changed: the volume {name} is bound, or Countersign's operator has not yet seen that it is released."
+    )
+
+
+def _select_volumes(
+    volumes: Mapping[str, JsonObject], records: Sequence[DeletionRecord], *, is_all: bool
+) -> dict[str, JsonObject]:
+    """The volumes that get their reclaim policy back when these records are discarded."""
+    listed = {
+        (get_string(each, "name"), uid)
+        for record in records
+        for each in get_list(record.details, "volumes")
+        for uid in ("", get_string(each, "uid"))
+    }
+    selected = {}
+    for name, volume in volumes.items():
+        advance = read_advance_retention(volume)
+        if advance:
+            is_released = get_string(volume, "status", "phase") != "Bound"
+            is_listed = (name, get_string(volume, "spec", "claimRef", "uid")) in listed
+            is_selected = is_released and is_listed and advance.policy != "Retain"
+        else:
+            annotation = get_string(volume, "metadata", "annotations", ANNOTATION_KEPT)
+            is_selected = is_all or any(f'"record":"{each.name}"' in annotation for each in records)
+        if is_selected:
+            selected[name] = volume
+    return selected
 
 
 def _describe_remaining_history(cluster: KubectlClient) -> str:

@@ -1,11 +1,14 @@
-"""What `doctor` checks about the history: who can read its Secrets, and whether it is writable."""
+"""What `doctor` checks for `undo`: who can read the history's Secrets, whether the history is
+writable, and whether disks survive a GitOps tool.
+"""
 
 from collections.abc import Iterator, Sequence
+from typing import Final
 
 from countersign.api.history import get_history_namespace
 from countersign.api.names import MANUAL
 from countersign.api.status_types import ReportedBypass
-from countersign.api.views import read_agent
+from countersign.api.views import read_agent, read_environment
 from countersign.cli.commands.doctor_setup import (
     MAX_NAMES_LISTED,
     ClusterObjects,
@@ -16,11 +19,38 @@ from countersign.features.undo.cli.history_health import check_history_writable
 from countersign.kube.document import JsonObject, get_name
 from countersign.kube.words import format_truncated_list
 
+_GITOPS_ACCOUNTS: Final = {
+    "argocd-application-controller": "Argo CD",
+    "kustomize-controller": "Flux",
+    "helm-controller": "Flux",
+}
+"""How the names of these tools' ServiceAccounts end. Charts put the release's name in front."""
 
-def check_history(objects: ClusterObjects) -> Iterator[Finding]:
+
+def check_undo(objects: ClusterObjects) -> Iterator[Finding]:
     store = get_history_namespace(objects.own_namespace)
     yield from check_agents_reading_secret_history(objects.identities, store)
     yield from check_history_writable(objects.environments, store)
+    yield from recommend_retaining_volumes(objects.environments, objects.service_accounts)
+
+
+def recommend_retaining_volumes(
+    environments: Sequence[JsonObject], service_accounts: Sequence[JsonObject]
+) -> Iterator[Finding]:
+    if any(read_environment(each).retain_volumes == "Always" for each in environments):
+        return
+    tools = {
+        tool
+        for account in service_accounts
+        for ending, tool in _GITOPS_ACCOUNTS.items()
+        if get_name(account).endswith(ending)
+    }
+    if tools:
+        yield Finding(
+            FindingState.CHECK,
+            f"{' and '.join(sorted(tools))} can delete disks after an agent's commit, which Countersign does not see, and no environment retains volumes always.",
+            f"let the disks survive any deletion: kubectl countersign protect NAMESPACE --retain-volumes Always. See {MANUAL}undo.md#retain-volumes-always",
+        )
 
 
 def check_agents_reading_secret_history(

@@ -21,8 +21,12 @@ def report_undo_result(
     rechecked_steps: Sequence[UndoStep],
     failed_objects: set[ObjectLocation],
     deletion_record: DeletionRecord | None,
+    *,
+    lost_data: Sequence[str] = (),
 ) -> int:
-    """Marks the verified changes as undone, and prints the totals. Returns the exit status."""
+    """Marks the verified changes as undone, and prints the totals. Returns the exit status, which
+    is about the objects. `lost_data` describes the data that did not return with them.
+    """
     if not run.journal.mark_undone(
         [each for each in rechecked_steps if each.place not in failed_objects]
     ):
@@ -48,7 +52,12 @@ def report_undo_result(
                 f"Missing from the history, so restore it from your own manifests or backups: {sentence}"
             )
         )
-    if deletion_record and not (left or lost):
+    for description in lost_data:
+        terminal.print_line(
+            style_yellow(f"The data is gone: this undo does not restore {description}."),
+            f" Restore it from your own backups. If the environment retains volumes always, `{get_program_name()} undo` lists their disks.",
+        )
+    if deletion_record and not (left or lost or lost_data):
         terminal.print_line(
             style_green(
                 f"{deletion_record.target_description[:1].upper()}{deletion_record.target_description[1:]} is restored."
@@ -70,7 +79,7 @@ def report_undo_result(
         else ""
     )
     terminal.print_line(
-        (style_yellow if left or lost else style_green)(
+        (style_yellow if left or lost or lost_data else style_green)(
             f"{sum(each in WRITE_ACTIONS for each in rest)} restored, {rest.count(UndoAction.NOTHING)} already in their previous state, "
             f"{rest.count(UndoAction.STAYS)} skipped, {len(left)} not undone{f' ({reasons})' if left else ''}."
             f"{' Part of this deletion is missing from the history (see above).' if lost else ''}"

@@ -5,6 +5,7 @@ that.
 import json
 from collections.abc import Mapping, Sequence
 
+from countersign.api.advance_retention import read_advance_retention
 from countersign.api.names import (
     ANNOTATION_DISCARD,
     ANNOTATION_UNDO,
@@ -228,7 +229,12 @@ def delete_conflicting_pvcs(
                 f"{user.place.display_name} uses a PVC that --replace would replace, and recreating the workload would delete its PVCs. Set its spec.persistentVolumeClaimRetentionPolicy.whenDeleted to Retain, then run the same command again."
             )
     for claim in claims:
-        if volume := get_volume_name(claim.live):
+        volume = get_volume_name(claim.live)
+        if volume and _is_retained_in_advance(cluster, volume):
+            terminal.print_line(
+                f"The newer data of PVC {claim.place.namespaced_name} remains in PersistentVolume {volume}, for as long as the environment's keepDeleted says. `undo` lists it."
+            )
+        elif volume:
             # Remove our label and annotation, so that the volume is retained permanently, even if
             # the operator was retaining it for a limited time because its creator may delete the
             # PVC without approval.
@@ -245,6 +251,14 @@ def delete_conflicting_pvcs(
     for each in (*users, *claims):
         restorer.back_up_and_delete(each)
     return users
+
+
+def _is_retained_in_advance(cluster: KubectlClient, volume_name: str) -> bool:
+    return any(
+        read_advance_retention(each)
+        and get_string(each, "spec", "persistentVolumeReclaimPolicy") == "Retain"
+        for each in get_existing_objects(cluster, "persistentvolumes", [volume_name])
+    )
 
 
 def uses_pvc(document: JsonObject, pvc_name: str) -> bool:

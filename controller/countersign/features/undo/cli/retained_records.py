@@ -21,6 +21,7 @@ from countersign.api.names import (
     ANNOTATION_UNUSED,
     GROUP,
     LABEL_KEPT,
+    RELEASED_PREFIX,
     UNDONE,
 )
 from countersign.api.quantity import parse_quantity_bytes
@@ -111,6 +112,15 @@ class DeletionRecord(NamedTuple):
         return self.resource == "namespaces"
 
     @property
+    def is_for_released_volume(self) -> bool:
+        """Whether `retainVolumes: Always` retains its one volume, whose deletion nobody approved."""
+        return self.name.startswith(RELEASED_PREFIX)
+
+    @property
+    def volume_names(self) -> list[str]:
+        return [get_string(each, "name") for each in get_list(self.details, "volumes")]
+
+    @property
     def display_name(self) -> str:
         """The name that users type: `payments`, or `payments/data` for an object in a namespace."""
         return "/".join(
@@ -169,9 +179,9 @@ class DeletionRecord(NamedTuple):
                 else f"{kind}s"
             )
             place = ObjectLocation(group, version, resource, get_namespace(each), get_name(each))
-            found.append(
-                RecordedChange(HistoryEntry(self.name, at, at, DELETE, place), {"object": each})
-            )
+            namespace_uid = get_string(self.details, "namespace", "uid")
+            entry = HistoryEntry(self.name, at, at, DELETE, place, namespace_uid=namespace_uid)
+            found.append(RecordedChange(entry, {"object": each}))
         return found
 
     def load_changes(self, store: HistoryStore) -> list[RecordedChange]:
@@ -264,11 +274,15 @@ def find_newest_deletion_record(
     all_records: Sequence[DeletionRecord],
     deleted_object_name: str,
 ) -> DeletionRecord | None:
-    """The record of the latest deletion of the object with this name.
+    """The record of the latest deletion of the object with this name, by approval or as own work.
 
     Raises CountersignError for a namespace from which nothing was deleted.
     """
-    found = [each for each in all_records if deleted_object_name in (each.name, each.display_name)]
+    found = [
+        each
+        for each in all_records
+        if deleted_object_name in (each.name, each.display_name) and not each.is_for_released_volume
+    ]
     if not found:
         return None
     unmade = find_approved_but_unexecuted_deletions(cluster, found)
@@ -299,6 +313,7 @@ def find_approved_but_unexecuted_deletions(
     An approved deletion of a namespace also allows deleting its objects one by one, so it counts as
     executed once one of them is gone.
     """
+    deletions = [each for each in deletions if not each.is_for_released_volume]
     asked: dict[tuple[str, str], list[str]] = {}
     for each in deletions:
         asked.setdefault((each.resource, get_string(each.target, "namespace")), []).append(
@@ -451,9 +466,10 @@ def get_existing_objects(
 
 
 def list_retained_volumes(cluster: KubectlClient) -> Mapping[str, JsonObject]:
+    """The volumes that have the label, whichever reason retains them."""
     return {
         get_name(each): each
-        for each in list_objects(cluster, "persistentvolumes", f"--selector={LABEL_KEPT}=true")
+        for each in list_objects(cluster, "persistentvolumes", f"--selector={LABEL_KEPT}")
     }
 
 

@@ -29,6 +29,7 @@ from countersign.features.undo.cli.history_reader import (
 )
 from countersign.features.undo.cli.report import list_kinds_not_saved_for_undo, report_undo_result
 from countersign.features.undo.cli.restore_claims import find_deleted_pvcs_needed_by_steps
+from countersign.features.undo.cli.restore_released import restore_disks, select_disks_to_restore
 from countersign.features.undo.cli.retained_records import (
     DeletionRecord,
     annotate_deletion_record,
@@ -75,7 +76,7 @@ _STEP_NAMES: Final = {
 _EXAMPLES: Final = """\
   {program} undo --by kiro --since 2h    undo everything that this agent deleted or changed
   {program} undo change-3f9a1c0b77d2     undo one change that `changes` lists
-  {program} undo                         list the approved deletions that can still be restored
+  {program} undo                         list the deletions and disks that can still be restored
   {program} undo payments                restore a deleted namespace with its volumes and objects
   {program} undo payments/data           restore one PVC or other object
 
@@ -92,7 +93,7 @@ def undo_command(arguments: Sequence[str]) -> int:
         "name",
         nargs="*",
         metavar="NAME",
-        help="what to undo: a namespace, an object as NAMESPACE/NAME or KIND/NAME, a change request, or names from `changes`",
+        help="what to undo: a namespace, an object as NAMESPACE/NAME or KIND/NAME, a change request, a retained volume, or names from `changes`",
     )
     add_history_filter_flags(parser)
     for flags, does in (
@@ -158,7 +159,7 @@ def print_restorable_deletions(cluster: KubectlClient, terminal: Terminal, now: 
             format_volume_count_and_size(get_list(each.details, "volumes")),
             describe_time_since_deletion(each, entries, volumes, now),
             get_string(each.details, "requester"),
-            ", ".join(get_list(each.details, "signers")) or "nobody (own work)",
+            _describe_approvers(each),
             format_short_duration(parse_time(get_string(each.details, "until")) - now),
         )
         for each in deletion_records
@@ -172,6 +173,16 @@ def print_restorable_deletions(cluster: KubectlClient, terminal: Terminal, now: 
         return
     terminal.print_table(("NAME", "RETAINED", "DELETED", "BY", "APPROVED BY", "TIME LEFT"), rows)
     terminal.print_line(f"\nTo restore one, run: {get_program_name()} undo NAME")
+    if any(each.is_for_released_volume for each in deletion_records):
+        terminal.print_line(
+            f"To restore all retained disks of a namespace, run: {get_program_name()} undo NAMESPACE"
+        )
+
+
+def _describe_approvers(record: DeletionRecord) -> str:
+    if record.is_for_released_volume:
+        return "nobody (always retained)"
+    return ", ".join(get_list(record.details, "signers")) or "nobody (own work)"
 
 
 def undo_changes(
@@ -193,16 +204,17 @@ def undo_changes(
         lambda: list_deletion_records(cluster), lambda: HistoryStore(cluster)
     )
     is_one = len(history_filter.names) == 1 and not (history_filter.by or history_filter.since)
-    record = (
-        find_newest_deletion_record(
-            cluster,
-            terminal,
-            deletion_records,
-            f"{history_filter.namespace}/{history_filter.names[0]}".lstrip("/"),
+    record = None
+    if is_one:
+        wanted = f"{history_filter.namespace}/{history_filter.names[0]}".lstrip("/")
+        disks = select_disks_to_restore(
+            cluster, terminal, deletion_records, wanted, now, may_ask=not undo_options.yes
         )
-        if is_one
-        else None
-    )
+        if disks:
+            return restore_disks(
+                cluster, terminal, store, deletion_records, disks, undo_options, now
+            )
+        record = find_newest_deletion_record(cluster, terminal, deletion_records, wanted)
     if record and record.approved_deletion and not store.namespace:
         store.use_history_left_by_helm_rollback(record.own_namespace)
     if record and ANNOTATION_DISCARD in record.annotations:
@@ -277,12 +289,13 @@ def undo_changes(
         for each in steps
         if not any(is_name_of_object(name, each.place) for name in undo_options.without)
     ]
+    lost_data = _list_lost_data(steps, signed)
     if record:  # Step 3: show the steps and ask for confirmation
         terminal.print_line(style_bold(f"Restore {record.target_description}"))
         when = describe_time_since_deletion(
             record, (each.entry for each in of_records), volumes, now
         )
-        terminal.print_titled_rows(_build_restore_summary(record, steps, when))
+        terminal.print_titled_rows(_build_restore_summary(record, steps, when, lost_data))
     _print_steps(
         terminal,
         [
@@ -302,11 +315,23 @@ def undo_changes(
     if not undo_options.privileged:
         _confirm_restoring_privileged_objects(cluster, terminal, steps, signed)
     failed = run.execute_steps(steps, signed)  # Step 4: execute the steps
-    return report_undo_result(terminal, run, steps, run.verify_steps(steps), failed, record)
+    rechecked = run.verify_steps(steps)
+    return report_undo_result(terminal, run, steps, rechecked, failed, record, lost_data=lost_data)
+
+
+def _list_lost_data(steps: Sequence[UndoStep], deletions: Sequence[DeletionRecord]) -> list[str]:
+    if not deletions:
+        return []
+    from countersign.features.undo.cli.lost_data import list_lost_data  # noqa: PLC0415  # Imported lazily: it is slow to load
+
+    return list_lost_data(steps)
 
 
 def _build_restore_summary(
-    deletion_record: DeletionRecord, steps: Sequence[UndoStep], deletion_age: str
+    deletion_record: DeletionRecord,
+    steps: Sequence[UndoStep],
+    deletion_age: str,
+    lost_data: Sequence[str],
 ) -> Iterator[tuple[str, Sequence[Part]]]:
     volumes = get_list(deletion_record.details, "volumes")
     coming = (
@@ -346,7 +371,7 @@ def _build_restore_summary(
     )
     yield (
         "Not restorable",
-        [style_red(each) for each in list_kinds_not_saved_for_undo(deletion_record)],
+        [style_red(each) for each in (*lost_data, *list_kinds_not_saved_for_undo(deletion_record))],
     )
     yield "Retained until", [get_string(deletion_record.details, "until")]
 

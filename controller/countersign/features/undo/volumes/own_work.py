@@ -22,7 +22,7 @@ from countersign.decision.snapshot import Snapshot
 from countersign.decision.undo_window import get_creator_grace_and_retention_periods
 from countersign.features.undo.volumes.store import RetentionStore
 from countersign.kube.api import Clock
-from countersign.kube.document import get_string
+from countersign.kube.document import get_list, get_string
 from countersign.kube.times import render_time
 
 # the maximum number of deleted PVCs' disks that are retained per creator, since cloud providers
@@ -52,7 +52,7 @@ class OwnWorkRetainer:
         bound = [
             each
             for each in self._objects.volumes.values()
-            if each.has_bound_pvc and each.policy != RETAIN
+            if each.has_bound_pvc and self._may_need_retaining(each)
         ]
         self._not_own_work &= set(bound)
         for volume in reversed(bound):
@@ -82,6 +82,14 @@ class OwnWorkRetainer:
                 )
         await self._release_oldest_volumes_over_limit()
 
+    def _may_need_retaining(self, volume: Volume) -> bool:
+        if volume.advance is None or volume.policy != RETAIN:
+            return volume.policy != RETAIN
+        # A volume that is retained in advance needs the record too: it limits how long the disk
+        # stays if its creator deletes it.
+        has_record = OWN_WORK_PREFIX + volume.claim_uid in self._objects.records
+        return volume.original_policy != RETAIN and not (has_record and volume.creator)
+
     async def _retain_volume_if_agent_created(
         self, volume: Volume, name: str, retain_until: datetime, environments: list[str]
     ) -> None:
@@ -106,6 +114,9 @@ class OwnWorkRetainer:
             "approved": render_time(self._clock.now()),
             "until": render_time(retain_until),
             "volumes": [build_retention_record_entry(volume)],
+            "owners": [
+                get_string(each, "uid") for each in get_list(claim, "metadata", "ownerReferences")
+            ],
         }
         await self._objects.write_deletion_record(name, contents, [claim], environments)
         await self._objects.retain_volume(

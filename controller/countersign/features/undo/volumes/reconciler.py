@@ -26,6 +26,7 @@ from countersign.cache.owners import is_ephemeral_pvc
 from countersign.cache.views import LiveReader
 from countersign.decision.snapshot import Snapshot
 from countersign.decision.undo_window import get_retention_period, has_cascading_deletions
+from countersign.features.undo.volumes.advance import AdvanceRetentionReconciler
 from countersign.features.undo.volumes.inventory import list_objects_deleted_with_target
 from countersign.features.undo.volumes.own_work import OwnWorkRetainer
 from countersign.features.undo.volumes.release import IN_FLIGHT, VolumeReleaseReconciler
@@ -72,12 +73,15 @@ class RetentionReconciler:
         statuses: StatusWriter,
         objects: RetentionStore,
         history: HistoryHooks,
+        *,
+        advance: AdvanceRetentionReconciler,
     ) -> None:
         self._api = api
         self._clock = clock
         self._live = live
         self._objects = objects
         self._history = history
+        self._advance = advance
         # By change request: the PVCs that would be deleted with its target, and when they were
         # read.
         self._owned: dict[str, tuple[datetime, frozenset[str]]] = {}
@@ -392,7 +396,11 @@ class RetentionReconciler:
                 cluster_state, self._release.was_record_recently_discarded
             )
         finally:
-            await self._release.reconcile(cluster_state)
+            # After own work, so that its record exists before its creator may delete the PVC.
+            try:
+                await self._advance.reconcile(cluster_state)
+            finally:
+                await self._release.reconcile(cluster_state)
 
 
 def _render_listed_volume(volume: ListedVolume) -> Json:

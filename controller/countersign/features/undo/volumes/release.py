@@ -128,6 +128,10 @@ class VolumeReleaseReconciler:
             self._discarded[name] = now
             await self._erase(record)
             await run_in_batches(volumes, self._restore_volume_reclaim_policy)
+            await run_in_batches(
+                [each for each in self._list_retained_in_advance(record) if not each.has_bound_pvc],
+                self._objects.end_advance_retention,
+            )
             await self._close_deletion_record(
                 record, change_request, Retention(released_at=render_time(now))
             )
@@ -160,6 +164,9 @@ class VolumeReleaseReconciler:
         await run_in_batches(still_bound, self._release_volume_unless_still_retained)
         if len(still_bound) < len(volumes):
             return
+        for volume in self._list_retained_in_advance(deletion_record):
+            if not await self._exists_and_is_not_terminating(volume.pvc_as_target):
+                return
         if deletion_record and change_request.target.kind == NAMESPACES:
             await self._write_retention_status(change_request, Retention())
             await self._objects.annotate_record_with_time(
@@ -167,6 +174,19 @@ class VolumeReleaseReconciler:
             )
         else:
             await self._close_deletion_record(deletion_record, change_request, Retention())
+
+    def _list_retained_in_advance(self, record: RetentionRecord | None) -> list[Volume]:
+        """The record's volumes that have the annotation of `retainVolumes: Always`, and that no
+        other PVC has bound since.
+        """
+        if record is None:
+            return []
+        found = []
+        for listed in record.volumes:
+            volume = self._objects.volumes.get(listed.name)
+            if volume and volume.advance and volume.claim_uid in ("", listed.uid):
+                found.append(volume)
+        return found
 
     async def _release_volume_unless_still_retained(self, volume: Volume) -> None:
         """End one record's retention of the volume. If another record still retains it, hand it to
@@ -324,16 +344,14 @@ class VolumeReleaseReconciler:
         if mark is None:
             return
         spec: Json = {"persistentVolumeReclaimPolicy": mark.policy}
-        version = ""
         if (volume.has_bound_pvc and volume.claim_uid != mark.uid) or not volume.claim:
             spec = {}
         # No new PVC has bound the volume. Restore the old UID in claimRef, since Kubernetes only
         # deletes a volume that counts as Released.
         elif not volume.claim_uid:
             spec["claimRef"] = {"uid": mark.uid}
-            # with this resourceVersion, the patch fails if a PVC binds the volume concurrently
-            version = volume.version
-        await self._objects.patch_volume(volume, spec, None, version=version)
+        # With the resourceVersion, the patch fails if a PVC binds the volume concurrently.
+        await self._objects.patch_volume(volume, spec, None, version=volume.version)
 
     async def _block_binding_of_unclaimed_volumes(self, deletion_record: RetentionRecord) -> None:
         """Make the volumes unbindable again that an undo has freed, and that no PVC has bound.

@@ -10,6 +10,7 @@ from collections.abc import Awaitable, Callable, Iterable, Sequence
 from datetime import datetime
 from typing import Final, TypeVar
 
+from countersign.api.advance_retention import LABEL_VALUE, AdvanceRetention
 from countersign.api.history import get_history_namespace
 from countersign.api.names import (
     ANNOTATION_ENVIRONMENTS,
@@ -111,7 +112,7 @@ class RetentionStore:
             self.volumes[name] = volume
             if volume.has_bound_pvc and volume != before:
                 self._wake()  # Its creator may need no approval to delete it: retain it now
-        if before is not None and before.retention:
+        if before is not None and (before.retention or before.advance):
             self._wake()
 
     def _handle_deletion_record_event(self, event: str, document: JsonObject) -> None:
@@ -133,16 +134,50 @@ class RetentionStore:
     ) -> None:
         """Patch a volume's spec, and its retention label and annotation.
 
-        A `retention_annotation` of None removes both. Raises ApiError.
+        A `retention_annotation` of None removes both, unless the volume is retained in advance.
+        Raises ApiError.
         """
-        metadata = {
-            "uid": volume.uid,
-            "labels": {LABEL_KEPT: "true" if retention_annotation else None},
-            "annotations": {
-                ANNOTATION_KEPT: retention_annotation.serialize() if retention_annotation else None
-            },
-            **({"resourceVersion": version} if version else {}),
-        }
+        if retention_annotation:
+            metadata = _build_metadata("true", retention_annotation.serialize())
+        elif volume.advance:
+            metadata = {}
+        else:
+            metadata = _build_metadata(None, None)
+        await self._send_patch(volume, spec, metadata, version)
+
+    async def retain_in_advance(self, volume: Volume, retention: AdvanceRetention) -> None:
+        """Set the volume to Retain, with this annotation. Raises ConflictError if the volume has
+        changed meanwhile, or another ApiError.
+        """
+        metadata = _build_metadata(LABEL_VALUE, retention.serialize())
+        spec = {"persistentVolumeReclaimPolicy": RETAIN}
+        await self._send_patch(volume, spec, metadata, volume.version)
+
+    async def end_advance_retention(self, volume: Volume) -> None:
+        """Restore the volume's reclaim policy. If its PVC is gone, its driver then deletes the disk.
+
+        Raises ConflictError if the volume has changed meanwhile, or another ApiError.
+        """
+        retention = volume.advance
+        if retention is None:
+            return
+        spec: Json = {"persistentVolumeReclaimPolicy": volume.original_policy}
+        if not volume.claim_uid:
+            if (volume.namespace, volume.claim) == (retention.namespace, retention.claim):
+                # An undo was not finished. Kubernetes deletes only a volume that counts as Released.
+                spec["claimRef"] = {"uid": retention.uid}
+            else:
+                spec = {}  # Somebody has prepared the volume for another PVC, so it stays on Retain.
+        await self._send_patch(volume, spec, _build_metadata(None, None), volume.version)
+
+    async def fetch_volume(self, volume: Volume) -> JsonObject:
+        """Read the whole volume from the API server. Raises ApiError."""
+        return await self._api.get(f"{_VOLUMES_PATH}/{volume.name}")
+
+    async def _send_patch(self, volume: Volume, spec: Json, metadata: Json, version: str) -> None:
+        metadata = {**metadata, "uid": volume.uid}
+        if version:
+            metadata["resourceVersion"] = version
         try:
             answer = await self._api.patch(
                 f"{_VOLUMES_PATH}/{volume.name}",
@@ -161,6 +196,13 @@ class RetentionStore:
         The patch fails if the volume has changed meanwhile, since the saved policy could then be
         wrong.
         """
+        if volume.advance:
+            # The record lists the volume, which retains it. Its annotation must get no deadline.
+            retention = volume.advance._replace(
+                policy=volume.original_policy, creator=creator or volume.advance.creator
+            )
+            await self.retain_in_advance(volume, retention)
+            return
         policy = volume.policy
         if volume.retention:
             policy, retain_until = (
@@ -278,6 +320,10 @@ class RetentionStore:
         except (NotFoundError, ConflictError):
             _log.info("the record %s was gone already", deletion_record.name)
         self.records.pop(deletion_record.name, None)
+
+
+def _build_metadata(label: str | None, annotation: str | None) -> Json:
+    return {"labels": {LABEL_KEPT: label}, "annotations": {ANNOTATION_KEPT: annotation}}
 
 
 def _build_pvc_location(claim: JsonObject) -> ObjectLocation:

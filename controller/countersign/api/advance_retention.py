@@ -1,0 +1,137 @@
+"""The annotation on a volume that is retained in advance, by `retainVolumes: Always`.
+
+It uses the key of the annotation in api/retained_volumes.py, so a volume has only one saved reclaim
+policy, and the admission policy of every version keeps agents from writing it.
+
+It must never have the member `until`. Earlier operators restore the reclaim policy at that time.
+Without it, they take the annotation for invalid, and leave the volume on Retain.
+"""
+
+from datetime import datetime, timedelta
+from typing import Final, NamedTuple
+
+from countersign.api.names import ANNOTATION_KEPT, LABEL_KEPT
+from countersign.kube.document import (
+    Json,
+    JsonObject,
+    get_mapping,
+    get_string,
+    get_string_map,
+    parse_json,
+    render_canonical_json,
+)
+from countersign.kube.times import parse_time, render_time
+
+LABEL_VALUE: Final = "always"
+"""The value of the label. Earlier plugins select volumes by the value `true`."""
+
+VOLUMES_RETAINED: Final = "VolumesRetained"
+"""A condition type on each environment that has `retainVolumes: Always`."""
+RELEASED_VOLUMES: Final = "ReleasedVolumesRetained"
+"""A condition type on the `default` environment, while released volumes are retained."""
+
+_MAX_PERIOD: Final = timedelta(days=400_000)  # more than the longest duration that can be written
+
+
+# a NamedTuple, because importing dataclasses would slow the kubectl plugin by 20 ms
+class AdvanceRetention(NamedTuple):
+    policy: str
+    """The reclaim policy that the volume had before."""
+    period: timedelta
+    """The environment's `keepDeleted`."""
+    storage_class: str
+    """The volume's StorageClass when it was first retained. Agents may change the volume's field."""
+    namespace: str
+    claim: str
+    uid: str
+    """The UID of the PVC."""
+    namespace_uid: str = ""
+    namespace_labels: str = "{}"
+    claim_labels: str = "{}"
+    """The labels are canonical JSON, which needs less memory than a dict."""
+    creator: str = ""
+    """The PVC's creator, if the PVC may be own work."""
+    not_before: datetime | None = None
+    """The end of a longer period that applied earlier."""
+    ended: datetime | None = None
+    """When the operator saw that no environment asks any more to retain the bound volume."""
+    released: datetime | None = None
+    """When the operator saw that the PVC is gone."""
+
+    @property
+    def deadline(self) -> datetime | None:
+        """When the volume may get its reclaim policy back. None if it has no deadline."""
+        start = self.released or self.ended
+        if start is None:
+            return None
+        return max(start + self.period, self.not_before or start)
+
+    def serialize(self) -> str:
+        always: Json = {
+            "seconds": int(self.period.total_seconds()),
+            "storageClass": self.storage_class,
+            "namespaceUid": self.namespace_uid,
+            "namespaceLabels": parse_json(self.namespace_labels),
+            "claimLabels": parse_json(self.claim_labels),
+        }
+        if self.creator:
+            always["creator"] = self.creator
+        times = {"notBefore": self.not_before, "ended": self.ended, "released": self.released}
+        for member, time in times.items():
+            if time:
+                always[member] = render_time(time)
+        claim = {"name": self.claim, "namespace": self.namespace, "uid": self.uid}
+        return render_canonical_json({"always": always, "claim": claim, "policy": self.policy})
+
+
+def read_advance_retention(volume: JsonObject) -> AdvanceRetention | None:
+    """Read the annotation of a PersistentVolume.
+
+    Return None if it is absent or invalid, since anybody but agents who may update volumes can
+    write it. The label is not required: if a tool has removed it, the saved policy is still right.
+    """
+    text = get_string(volume, "metadata", "annotations", ANNOTATION_KEPT)
+    if '"always"' not in text:
+        return None
+    try:
+        return _parse_annotation(parse_json(text))
+    except (ValueError, OverflowError):
+        return None
+
+
+def has_advance_label(volume: JsonObject) -> bool:
+    return get_string(volume, "metadata", "labels", LABEL_KEPT) == LABEL_VALUE
+
+
+def _parse_annotation(annotation: JsonObject) -> AdvanceRetention:
+    """Raises ValueError, OverflowError."""
+    always = get_mapping(annotation, "always")
+    seconds = always.get("seconds")
+    policy = get_string(annotation, "policy")
+    if not isinstance(seconds, int) or seconds <= 0 or not policy:
+        raise ValueError("the annotation lacks its period or its policy")
+    retention = AdvanceRetention(
+        policy=policy,
+        period=timedelta(seconds=seconds),
+        storage_class=get_string(always, "storageClass"),
+        namespace=get_string(annotation, "claim", "namespace"),
+        claim=get_string(annotation, "claim", "name"),
+        uid=get_string(annotation, "claim", "uid"),
+        namespace_uid=get_string(always, "namespaceUid"),
+        namespace_labels=render_canonical_json(get_string_map(always, "namespaceLabels")),
+        claim_labels=render_canonical_json(get_string_map(always, "claimLabels")),
+        creator=get_string(always, "creator"),
+        not_before=_parse_optional_time(always, "notBefore"),
+        ended=_parse_optional_time(always, "ended"),
+        released=_parse_optional_time(always, "released"),
+    )
+    if retention.period > _MAX_PERIOD:
+        raise ValueError("the period is longer than any duration in our resources")
+    return retention
+
+
+def _parse_optional_time(document: JsonObject, member: str) -> datetime | None:
+    """Raises ValueError."""
+    if member not in document:
+        return None
+    return parse_time(get_string(document, member))

@@ -1,0 +1,112 @@
+"""`kubectl countersign unretain`: gives bound volumes the reclaim policy back that they had before
+`retainVolumes: Always`.
+
+It writes with the user's own credentials, so it also works after an uninstallation or a rollback.
+"""
+
+import json
+import shlex
+from collections.abc import Sequence
+from typing import Final
+
+from countersign.api.advance_retention import LABEL_VALUE, AdvanceRetention, read_advance_retention
+from countersign.api.names import ANNOTATION_KEPT, LABEL_KEPT
+from countersign.cli.arguments import build_command_parser, build_kubectl
+from countersign.cli.kubectl import KubectlClient, KubectlError, list_objects
+from countersign.cli.terminal import Terminal, style_bold, style_red
+from countersign.features.undo.cli.retained_records import explain_permission_errors, is_terminating
+from countersign.features.undo.cli.run import require_confirmation
+from countersign.kube.document import JsonObject, get_name, get_string, get_uid
+
+_EXAMPLES: Final = """\
+  {program} unretain    after an uninstallation or a rollback"""
+
+
+def unretain_command(arguments: Sequence[str]) -> int:
+    parser = build_command_parser(
+        "unretain",
+        "Give all bound volumes the reclaim policy back that they had before `retainVolumes: Always`. No disk is deleted now, and released volumes are left as they are. While an environment has that setting, a running operator retains its volumes again.",
+        _EXAMPLES,
+    )
+    parser.add_argument(
+        "-y",
+        "--yes",
+        action="store_true",
+        help="change the volumes without asking for confirmation",
+    )
+    options = parser.parse_args(arguments)
+    cluster = build_kubectl(options)
+    command = shlex.join(["unretain", *(each for each in arguments if each not in ("-y", "--yes"))])
+    with explain_permission_errors(cluster, command):
+        return unretain_bound_volumes(cluster, Terminal(), yes=options.yes)
+
+
+def unretain_bound_volumes(cluster: KubectlClient, terminal: Terminal, *, yes: bool) -> int:
+    """Returns exit status 1 if a volume could not be changed. Raises CountersignError."""
+    volumes = list_objects(cluster, "persistentvolumes", f"--selector={LABEL_KEPT}={LABEL_VALUE}")
+    in_use = _list_uids_of_pvcs_in_use(cluster)
+    bound = []
+    for volume in volumes:
+        retention = read_advance_retention(volume)
+        if retention and get_string(volume, "spec", "claimRef", "uid") in in_use:
+            bound.append((volume, retention))
+    if len(bound) < len(volumes):
+        terminal.print_line(
+            f"Volumes that stay on Retain, because their PVCs are gone or being deleted: {len(volumes) - len(bound)}."
+        )
+    if not bound:
+        terminal.print_line("No bound volume is retained by retainVolumes: Always.")
+        return 0
+    terminal.print_line(style_bold("Give these volumes their reclaim policy back"))
+    terminal.print_table(
+        ("VOLUME", "PVC", "POLICY"),
+        [
+            (get_name(each), f"{saved.namespace}/{saved.claim}", saved.policy)
+            for each, saved in bound
+        ],
+    )
+    if not yes:
+        question = "With the policy Delete, deleting a PVC deletes its disk. Continue?"
+        require_confirmation(terminal, question, "--yes")
+    failures = 0
+    for volume, retention in bound:
+        try:
+            _restore_policy(cluster, volume, retention)
+        except KubectlError as error:
+            if error.is_rbac_denial:
+                raise
+            failures += 1
+            terminal.print_line(style_red(f"Not changed: {get_name(volume)}."), f" {error}")
+    terminal.print_line(f"Volumes with their own reclaim policy again: {len(bound) - failures}.")
+    if failures:
+        terminal.print_line("Fix the errors above, then run the same command again.")
+    return int(bool(failures))
+
+
+def _list_uids_of_pvcs_in_use(cluster: KubectlClient) -> set[str]:
+    """A volume's phase is still Bound while its PVC or its namespace is being deleted."""
+    namespaces = list_objects(cluster, "namespaces")
+    terminating = {get_name(each) for each in namespaces if is_terminating(each)}
+    return {
+        get_uid(each)
+        for each in list_objects(cluster, "persistentvolumeclaims", "--all-namespaces")
+        if not is_terminating(each) and get_string(each, "metadata", "namespace") not in terminating
+    }
+
+
+def _restore_policy(
+    cluster: KubectlClient, volume: JsonObject, retention: AdvanceRetention
+) -> None:
+    """The patch fails if the volume was released while the user read the question."""
+    metadata = {
+        "resourceVersion": get_string(volume, "metadata", "resourceVersion"),
+        "labels": {LABEL_KEPT: None},
+        "annotations": {ANNOTATION_KEPT: None},
+    }
+    policy = get_string(volume, "spec", "persistentVolumeReclaimPolicy")
+    if policy == "Retain":
+        policy = retention.policy
+    patch = json.dumps({"metadata": metadata, "spec": {"persistentVolumeReclaimPolicy": policy}})
+    cluster.run_text(
+        "patch", "persistentvolume", get_name(volume), "--type=merge", f"--patch={patch}"
+    )

@@ -1,0 +1,209 @@
+"""Retains the bound volumes of environments with `retainVolumes: Always`, before anybody deletes
+their PVCs (docs/undo.md, Retain volumes always).
+
+Everything that must outlive Countersign is in the volume's annotation (api/advance_retention.py).
+The reclaim policy Retain does the rest, so neither the webhook nor the operator has to run while a
+PVC is deleted.
+
+An approval or own work may retain the same volume. Their records then list it, but the annotation
+stays this one. The volume gets its policy back once its deadline has passed and no record lists it.
+
+Each write has the volume's resourceVersion as a precondition. If Kubernetes binds or releases the
+volume meanwhile, the write fails, and the next pass plans again.
+"""
+
+import logging
+from collections import defaultdict
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from datetime import datetime, timedelta
+from functools import cache, partial
+from typing import Final, NamedTuple
+
+from countersign.api.advance_retention import AdvanceRetention
+from countersign.api.retained_volumes import RETAIN, RetentionRecord, Volume
+from countersign.api.types import ProtectedEnvironment
+from countersign.decision.snapshot import Snapshot
+from countersign.features.undo.volumes.advance_plan import (
+    plan_bound_volume,
+    plan_released_volume,
+    select_retaining_environments,
+)
+from countersign.features.undo.volumes.advance_report import AdvanceRetentionReporter
+from countersign.features.undo.volumes.labels import LabelCache
+from countersign.features.undo.volumes.released import ReleasedVolumeRecorder
+from countersign.features.undo.volumes.resets import ResetTracker
+from countersign.features.undo.volumes.store import RetentionStore, run_in_batches
+from countersign.kube.api import Clock, ConflictError
+from countersign.kube.errors import CountersignError
+
+_log: Final = logging.getLogger(__name__)
+# More writes wait for the next pass, so that the other reconcilers get their turn. Each write wakes
+# the loop.
+_MAX_WRITES_PER_PASS: Final = 200
+
+
+class _Write(NamedTuple):
+    volume: Volume
+    run: Callable[[], Awaitable[None]]
+
+
+class AdvanceRetentionReconciler:
+    def __init__(
+        self,
+        clock: Clock,
+        store: RetentionStore,
+        labels: LabelCache,
+        recorder: ReleasedVolumeRecorder,
+        reporter: AdvanceRetentionReporter,
+    ) -> None:
+        self._clock = clock
+        self._store = store
+        self._labels = labels
+        self._recorder = recorder
+        self._reporter = reporter
+        self._resets = ResetTracker()
+
+    async def reconcile(self, snapshot: Snapshot) -> None:
+        """Raises CountersignError."""
+        now = self._clock.now().replace(microsecond=0)  # as in the annotation
+        is_asked = any(each.retains_in_advance for each in snapshot.environments.values())
+        unretained: list[tuple[Volume, list[ProtectedEnvironment]]] = []
+        if is_asked or any(each.advance for each in self._store.volumes.values()):
+            self._labels.check()
+            writes, unretained = self._plan_writes(snapshot, now)
+            await run_in_batches(writes[:_MAX_WRITES_PER_PASS], partial(self._try_write, now))
+        self._resets.forget_old_attempts({volume.uid for volume, _ in unretained}, now)
+        await self._recorder.delete_records_without_volume()
+        await self._reporter.report(snapshot, self._store.volumes, self._explain(unretained))
+
+    def _plan_writes(
+        self, snapshot: Snapshot, now: datetime
+    ) -> tuple[list[_Write], list[tuple[Volume, list[ProtectedEnvironment]]]]:
+        """The writes, the most urgent first, and the volumes that environments want retained, but
+        that are not.
+        """
+        find_environments = cache(partial(_find_covering_environments, snapshot))
+        records = _group_records_by_volume(self._store.records)
+        urgent = []
+        others = []
+        unretained = []
+        for volume in self._store.volumes.values():
+            environments = select_retaining_environments(
+                find_environments(volume.namespace), volume
+            )
+            period = max((each.keep_deleted for each in environments), default=timedelta())
+            listing = records.get(volume.name, ())
+            if not volume.has_bound_pvc:
+                others.append(self._plan_unbound(volume, period, listing, snapshot, now))
+                continue
+            namespace = self._labels.get_namespace(volume.namespace)
+            claim = self._labels.get_claim(volume.namespaced_pvc_name, volume.claim_uid)
+            wanted = plan_bound_volume(volume, period, namespace, claim, now)
+            if wanted is None:
+                continue
+            if wanted.ended or volume.is_retained_in_advance:
+                others.append(self._plan_update(volume, wanted, listing, now))
+                continue
+            unretained.append((volume, environments))
+            if not self._resets.is_paused_after_resets(volume, now):
+                urgent.append(_Write(volume, partial(self._retain, volume, wanted, now)))
+        # The newest volume comes first: it must not wait while thousands of old ones are retained.
+        writes = [
+            each
+            for each in (*reversed(urgent), *others)
+            if each and not self._resets.is_paused_after_error(each.volume, now)
+        ]
+        return writes, unretained
+
+    def _plan_update(
+        self,
+        volume: Volume,
+        wanted: AdvanceRetention,
+        records: Sequence[RetentionRecord],
+        now: datetime,
+    ) -> _Write | None:
+        """The write for a bound volume that is retained, or that no environment retains any more."""
+        if volume.policy != RETAIN or (_is_due(wanted, now) and not records):
+            return _Write(volume, partial(self._store.end_advance_retention, volume))
+        if wanted != volume.advance:
+            return _Write(volume, partial(self._store.retain_in_advance, volume, wanted))
+        return None
+
+    def _plan_unbound(
+        self,
+        volume: Volume,
+        period: timedelta,
+        records: Sequence[RetentionRecord],
+        snapshot: Snapshot,
+        now: datetime,
+    ) -> _Write | None:
+        """The write for a volume that is released, or that `undo` has made available."""
+        if volume.advance is None:
+            return None
+        end = _Write(volume, partial(self._store.end_advance_retention, volume))
+        if volume.policy != RETAIN:
+            return end  # Somebody has chosen to delete the disk, and its driver has begun.
+        wanted = plan_released_volume(volume, volume.advance, period, now)
+        if wanted != volume.advance:
+            return _Write(volume, partial(self._recorder.note_release, volume, wanted, records))
+        if _is_due(wanted, now):
+            if records:
+                return None
+            return end
+        if self._recorder.needs_record(wanted, records):
+            return _Write(
+                volume, partial(self._recorder.write_record, volume, wanted, records, snapshot)
+            )
+        return None
+
+    async def _retain(self, volume: Volume, retention: AdvanceRetention, now: datetime) -> None:
+        await self._store.retain_in_advance(volume, retention)
+        self._resets.count_attempt(volume, now)
+
+    async def _try_write(self, now: datetime, write: _Write) -> None:
+        """One volume's failure must not keep the others from being retained."""
+        try:
+            await write.run()
+        except ConflictError:
+            _log.info("the volume %s has changed meanwhile", write.volume.name)
+        except CountersignError as error:
+            _log.warning("retaining the volume %s failed: %s", write.volume.name, error)
+            self._resets.record_error(write.volume, str(error), now)
+
+    def _explain(
+        self, unretained: Sequence[tuple[Volume, Sequence[ProtectedEnvironment]]]
+    ) -> dict[str, dict[str, str]]:
+        """By environment and volume, why the volume is still not retained after this pass."""
+        reasons: defaultdict[str, dict[str, str]] = defaultdict(dict)
+        for planned, environments in unretained:
+            volume = self._store.volumes.get(planned.name)
+            if volume is None or volume.is_retained_in_advance:
+                continue
+            for environment in environments:
+                reason = self._resets.explain_why_unretained(volume)
+                reasons[environment.meta.name][volume.name] = reason
+        return reasons
+
+
+def _find_covering_environments(snapshot: Snapshot, name: str) -> Sequence[ProtectedEnvironment]:
+    namespace = snapshot.namespaces.get(name)
+    if namespace is None:
+        return ()
+    return snapshot.covering.find_for_namespace(name, namespace.labels)
+
+
+def _group_records_by_volume(
+    records: Mapping[str, RetentionRecord],
+) -> Mapping[str, Sequence[RetentionRecord]]:
+    """The records that retain each volume. volumes/release.py deletes those that have expired."""
+    grouped: defaultdict[str, list[RetentionRecord]] = defaultdict(list)
+    for record in records.values():
+        if not record.unused:
+            for listed in record.volumes:
+                grouped[listed.name].append(record)
+    return grouped
+
+
+def _is_due(retention: AdvanceRetention, now: datetime) -> bool:
+    # Times are stored without fractions of a second, so wait for the end of the deadline's second.
+    return retention.deadline is not None and now > retention.deadline

@@ -1,0 +1,116 @@
+"""The rules of `retainVolumes: Always`, as pure functions: which volumes are retained in advance,
+and what their annotation must say (docs/rules.md, Retention of deleted data).
+
+A volume is in one of three states. Only the last two have a deadline:
+
+- bound, and an environment asks to retain it;
+- `ended`: still bound, but no environment asks for it any more;
+- `released`: its PVC is gone.
+
+No change to an environment moves a deadline forward, because the commit that deletes a namespace
+may also change or delete its environment.
+"""
+
+from collections.abc import Iterable
+from datetime import datetime, timedelta
+from typing import NamedTuple
+
+from countersign.api.advance_retention import AdvanceRetention
+from countersign.api.retained_volumes import RETAIN, Volume
+from countersign.api.types import ProtectedEnvironment
+
+
+class SavedMetadata(NamedTuple):
+    """What `undo` needs to recreate a namespace or a PVC."""
+
+    uid: str
+    labels: str
+    """Canonical JSON."""
+    is_ephemeral: bool = False
+
+
+def select_retaining_environments(
+    environments: Iterable[ProtectedEnvironment], volume: Volume
+) -> list[ProtectedEnvironment]:
+    """Of the environments that cover the volume's namespace, those that retain it in advance."""
+    storage_class = volume.storage_class
+    if volume.advance:
+        storage_class = volume.advance.storage_class
+    return [
+        each
+        for each in environments
+        if each.retains_in_advance and storage_class not in each.excluded_storage_classes
+    ]
+
+
+def plan_bound_volume(
+    volume: Volume,
+    period: timedelta,
+    namespace: SavedMetadata | None,
+    claim: SavedMetadata | None,
+    now: datetime,
+) -> AdvanceRetention | None:
+    """The annotation that a bound volume must have; None if it is not retained in advance.
+
+    `period` is the longest `keepDeleted` of the environments that retain the volume, or zero.
+    `namespace` and `claim` are None if the cache lacks them.
+    """
+    if claim and claim.is_ephemeral:
+        period = timedelta()
+    retention = volume.advance
+    if retention is None:
+        if not period or claim is None:
+            return None
+        retention = _begin_retention(volume, period)
+    if volume.policy != RETAIN:
+        # Somebody has set the policy since we saved it, so theirs is the one to restore.
+        retention = retention._replace(policy=volume.policy)
+    retention = _follow_claim(retention, volume)._replace(released=None)
+    if namespace:
+        retention = retention._replace(
+            namespace_uid=namespace.uid, namespace_labels=namespace.labels
+        )
+    if claim:
+        retention = retention._replace(claim_labels=claim.labels)
+    if not period:
+        return retention._replace(ended=retention.ended or now)
+    if period < retention.period:
+        promised = (retention.ended or now) + retention.period
+        retention = retention._replace(not_before=max(promised, retention.not_before or promised))
+    return retention._replace(period=period, ended=None)
+
+
+def plan_released_volume(
+    volume: Volume, retention: AdvanceRetention, period: timedelta, now: datetime
+) -> AdvanceRetention:
+    """The annotation of a retained volume whose PVC is gone. The time counts from the first call."""
+    is_same_claim = volume.claim_uid in ("", retention.uid)
+    if retention.released and is_same_claim:
+        return retention
+    if not is_same_claim:
+        retention = _follow_claim(retention, volume)
+    return retention._replace(released=now, period=max(period, retention.period))
+
+
+def _begin_retention(volume: Volume, period: timedelta) -> AdvanceRetention:
+    """Take over the saved policy from an approval or from own work, if one retains the volume."""
+    retention = AdvanceRetention(
+        policy=volume.original_policy,
+        period=period,
+        storage_class=volume.storage_class,
+        namespace=volume.namespace,
+        claim=volume.claim,
+        uid=volume.claim_uid,
+    )
+    if volume.retention is None:
+        return retention
+    return retention._replace(creator=volume.creator, not_before=volume.retention.until)
+
+
+def _follow_claim(retention: AdvanceRetention, volume: Volume) -> AdvanceRetention:
+    """A volume that is bound to another PVC, as after `undo`, is nobody's own work."""
+    if retention.uid == volume.claim_uid:
+        return retention
+    return retention._replace(
+        namespace=volume.namespace, claim=volume.claim, uid=volume.claim_uid, creator="", ended=None
+    )

@@ -1,0 +1,116 @@
+"""Reports on `retainVolumes: Always`: whether each environment's volumes are retained, and how many
+released disks that leaves to pay for.
+"""
+
+from collections.abc import Callable, Mapping
+from typing import Final
+
+from countersign.api.advance_retention import RELEASED_VOLUMES, VOLUMES_RETAINED
+from countersign.api.names import DEFAULT_ENVIRONMENT
+from countersign.api.quantity import parse_quantity_bytes
+from countersign.api.retained_volumes import RETAIN, Volume
+from countersign.api.status import read_conditions
+from countersign.api.types import ProtectedEnvironment, RetainVolumes
+from countersign.decision.snapshot import Snapshot
+from countersign.features.undo.volumes.status import summarize_volume_count_and_size
+from countersign.kube.durations import render_duration
+from countersign.kube.words import format_truncated_list
+from countersign.operator.reports import Condition, StatusReport
+from countersign.operator.status import StatusWriter
+
+_MAX_NAMES_LISTED: Final = 3
+_PLURAL: Final = "protectedenvironments"
+
+
+class AdvanceRetentionReporter:
+    """`set_metrics` takes the number of released volumes, and their size in bytes."""
+
+    def __init__(self, statuses: StatusWriter, set_metrics: Callable[[int, float], None]) -> None:
+        self._statuses = statuses
+        self._set_metrics = set_metrics
+
+    async def report(
+        self,
+        snapshot: Snapshot,
+        volumes: Mapping[str, Volume],
+        unretained: Mapping[str, Mapping[str, str]],
+    ) -> None:
+        """`unretained` says, by environment and volume, why a volume is not retained, or "" if its
+        turn has not come yet. Raises ApiError.
+        """
+        # A volume whose own policy is Retain would stay without us.
+        released = [
+            each
+            for each in volumes.values()
+            if each.advance and not each.has_bound_pvc and each.original_policy != RETAIN
+        ]
+        self._set_metrics(len(released), sum(parse_quantity_bytes(each.size) for each in released))
+        for environment in list(snapshot.environments.values()):
+            name = environment.meta.name
+            conditions = []
+            if environment.retain_volumes is RetainVolumes.ALWAYS:
+                conditions.append(_build_retained_condition(environment, unretained.get(name, {})))
+            if released and name == DEFAULT_ENVIRONMENT:
+                conditions.append(_build_released_condition(released))
+            await self._write_conditions(environment, conditions)
+
+    async def _write_conditions(
+        self, environment: ProtectedEnvironment, conditions: list[Condition]
+    ) -> None:
+        """An environment that has none of these conditions, and needs none, is not written."""
+        meta = environment.meta
+        stored = read_conditions(self._statuses.get_cached_status(_PLURAL, meta.name, meta.uid))
+        wanted = {each.type for each in conditions}
+        removed = tuple(
+            each
+            for each in (VOLUMES_RETAINED, RELEASED_VOLUMES)
+            if each in stored and each not in wanted
+        )
+        if conditions or removed:
+            await self._statuses.write_status(
+                StatusReport(_PLURAL, meta, tuple(conditions), removed=removed)
+            )
+
+
+def _build_retained_condition(
+    environment: ProtectedEnvironment, unretained: Mapping[str, str]
+) -> Condition:
+    if not environment.keep_deleted:
+        return Condition(
+            VOLUMES_RETAINED,
+            holds=False,
+            reason="NoRetentionPeriod",
+            message="retainVolumes is Always, but keepDeleted is 0s, so this environment retains no volumes. Set keepDeleted to a longer time.",
+        )
+    failures = sorted(f"{name} ({reason})" for name, reason in unretained.items() if reason)
+    if failures:
+        return Condition(
+            VOLUMES_RETAINED,
+            holds=False,
+            reason="NotRetained",
+            message=f"These volumes are not retained: {format_truncated_list(failures, _MAX_NAMES_LISTED)}. "
+            "Let that program leave the volume alone, or set its reclaim policy to Retain there. The operator tries again within an hour.",
+        )
+    if unretained:
+        return Condition(
+            VOLUMES_RETAINED,
+            holds=None,
+            reason="Retaining",
+            message="The operator has not yet retained all bound volumes.",
+        )
+    return Condition(
+        VOLUMES_RETAINED,
+        holds=True,
+        reason="Retained",
+        message=f"The disks of bound volumes stay for {render_duration(environment.keep_deleted)} after their PVCs are deleted.",
+    )
+
+
+def _build_released_condition(released: list[Volume]) -> Condition:
+    summary = summarize_volume_count_and_size(released).volume_count_and_size
+    return Condition(
+        RELEASED_VOLUMES,
+        holds=True,
+        reason="Retained",
+        message=f"Retained after their PVCs were deleted: {summary}. To list them, run: kubectl countersign undo",
+    )

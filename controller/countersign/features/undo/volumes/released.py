@@ -1,0 +1,187 @@
+"""Handles the release of a volume that was retained in advance, and writes its retention record.
+
+`undo` and `discard` work with records. This record is derived from the volume, so the operator
+writes it again if it is lost, as when Countersign's namespace was deleted.
+
+A volume gets no record of this kind if an approval's record lists it, or if its creator has deleted
+it as own work. In the second case, the record of that own work takes the volume over.
+"""
+
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Final
+
+from countersign.api.advance_retention import AdvanceRetention
+from countersign.api.names import RELEASED_PREFIX
+from countersign.api.retained_volumes import (
+    RETAIN,
+    RetentionAnnotation,
+    RetentionRecord,
+    Volume,
+)
+from countersign.cache.views import LiveReader
+from countersign.decision.snapshot import Snapshot
+from countersign.features.undo.history.entry import DELETE, HistoryEntry
+from countersign.features.undo.volumes.store import RetentionStore, run_in_batches
+from countersign.kube.document import (
+    Json,
+    JsonObject,
+    get_list,
+    get_mapping,
+    get_string,
+    get_uid,
+    parse_json,
+)
+from countersign.kube.errors import CountersignError
+from countersign.kube.times import render_time
+
+_TIMEOUT_SECONDS: Final = 10.0
+_FIELDS_SHARED_WITH_PVC: Final = ("accessModes", "volumeAttributesClassName", "volumeMode")
+
+
+class ReleasedVolumeRecorder:
+    """`fetch_entries` returns the history entries of a namespace. Methods raise CountersignError."""
+
+    def __init__(
+        self,
+        live: LiveReader,
+        store: RetentionStore,
+        fetch_entries: Callable[[str], Awaitable[Sequence[HistoryEntry]]],
+    ) -> None:
+        self._live = live
+        self._store = store
+        self._fetch_entries = fetch_entries
+
+    async def note_release(
+        self, volume: Volume, retention: AdvanceRetention, records: Sequence[RetentionRecord]
+    ) -> None:
+        """Start the volume's deadline. `records` are those that list the volume."""
+        if volume.claim_uid:
+            claim = await self._live.read_target(volume.pvc_as_target, timeout=_TIMEOUT_SECONDS)
+            if get_uid(claim) == volume.claim_uid:
+                return  # A volume that a new PVC has just bound may still have the phase Released.
+        own_work = await self._find_deletion_by_creator(retention, records)
+        if own_work is None:
+            await self._store.retain_in_advance(volume, retention)
+            return
+        annotation = RetentionAnnotation(
+            retention.namespace,
+            retention.claim,
+            retention.uid,
+            retention.policy,
+            own_work.name,
+            own_work.until,
+            retention.creator,
+        )
+        await self._store.patch_volume(volume, {}, annotation, version=volume.version)
+
+    async def _find_deletion_by_creator(
+        self, retention: AdvanceRetention, records: Sequence[RetentionRecord]
+    ) -> RetentionRecord | None:
+        """The record of own work, if the history shows that the creator deleted the PVC, its
+        namespace or its owner. In case of doubt None, so that the volume is retained for longer.
+        """
+        if len(records) != 1 or not records[0].is_for_deletion_by_creator:
+            return None
+        record = records[0]
+        if get_string(record.details, "target", "uid") != retention.uid:
+            return None
+        try:
+            entries = await self._fetch_entries(retention.namespace)
+        except CountersignError:
+            return None
+        creator = get_string(record.details, "requester")
+        causes = {retention.uid, retention.namespace_uid, *get_list(record.details, "owners")}
+        for entry in entries:
+            if entry.operation == DELETE and entry.username == creator and entry.uid in causes:
+                return record
+        return None
+
+    def needs_record(self, retention: AdvanceRetention, records: Sequence[RetentionRecord]) -> bool:
+        """Whether none of the records that list the volume describes the deletion of this PVC."""
+        return not any(
+            listed.uid == retention.uid
+            for record in records
+            if not record.is_for_deletion_by_creator
+            for listed in record.volumes
+        )
+
+    async def write_record(
+        self,
+        volume: Volume,
+        retention: AdvanceRetention,
+        records: Sequence[RetentionRecord],
+        snapshot: Snapshot,
+    ) -> None:
+        """Write the record of a released volume. It replaces those of the volume's earlier releases,
+        and that of own work which somebody else has deleted.
+        """
+        if retention.released is None or retention.deadline is None:
+            return
+        labels = parse_json(retention.namespace_labels)
+        covering = snapshot.covering.find_for_namespace(retention.namespace, labels)
+        contents = {
+            "target": {
+                "group": "",
+                "resource": "persistentvolumeclaims",
+                "namespace": retention.namespace,
+                "name": retention.claim,
+                "uid": retention.uid,
+            },
+            "namespace": {"uid": retention.namespace_uid, "labels": labels},
+            "requester": "unknown",
+            "signers": [],
+            "approved": render_time(retention.released),
+            "until": render_time(retention.deadline),
+            "volumes": [
+                {
+                    "name": volume.name,
+                    "claim": f"{retention.namespace}/{retention.claim}",
+                    "size": volume.size,
+                    "uid": retention.uid,
+                    "policy": retention.policy,
+                }
+            ],
+        }
+        claim = _build_claim(await self._store.fetch_volume(volume), retention)
+        for record in records:
+            if record.is_for_released_volume or record.is_for_deletion_by_creator:
+                await self._store.delete_deletion_record(record)
+        await self._store.write_deletion_record(
+            RELEASED_PREFIX + retention.uid,
+            contents,
+            [claim],
+            [each.meta.name for each in covering],
+        )
+
+    async def delete_records_without_volume(self) -> None:
+        """Delete the records whose disk somebody has deleted, so that `undo` does not offer it."""
+        obsolete = [
+            record
+            for record in self._store.records.values()
+            if record.is_for_released_volume and not self._has_volume(record)
+        ]
+        await run_in_batches(obsolete, self._store.delete_deletion_record)
+
+    def _has_volume(self, record: RetentionRecord) -> bool:
+        volumes = (self._store.volumes.get(listed.name) for listed in record.volumes)
+        return any(volume and volume.policy == RETAIN for volume in volumes)
+
+
+def _build_claim(volume: JsonObject, retention: AdvanceRetention) -> Json:
+    """A PVC that Kubernetes binds to this volume, with the name and labels of the deleted one."""
+    spec = get_mapping(volume, "spec")
+    metadata = {
+        "name": retention.claim,
+        "namespace": retention.namespace,
+        "labels": parse_json(retention.claim_labels),
+    }
+    return {
+        "metadata": metadata,
+        "spec": {
+            **{member: spec[member] for member in _FIELDS_SHARED_WITH_PVC if member in spec},
+            "resources": {"requests": {"storage": get_string(spec, "capacity", "storage")}},
+            # An empty class must be written too, or Kubernetes would add the default class.
+            "storageClassName": get_string(spec, "storageClassName"),
+            "volumeName": get_string(volume, "metadata", "name"),
+        },
+    }

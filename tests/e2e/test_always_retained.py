@@ -1,0 +1,232 @@
+"""With `retainVolumes: Always`, a disk survives whoever deletes its PVC.
+
+The volumes are real: kube-controller-manager deletes the folder of a hostPath volume under /tmp
+together with the volume.
+"""
+
+import json
+from contextlib import contextmanager
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import pytest
+
+from tests.compatibility import released
+from tests.controlplane import waiting
+from tests.controlplane.api import OURS, path
+from tests.controlplane.objects import DEFAULT, claim, unique_name, volume
+from tests.controlplane.paths import ROOT
+from tests.demo.person import ShellUser
+from tests.e2e import _versions
+
+pytestmark = pytest.mark.local_only(
+    reason="looks at the folders that kube-controller-manager deletes"
+)
+KEPT = f"{OURS}/kept"
+
+
+class Disk:
+    """A folder with data, its volume, and the PVC `data` that `creator` makes for it."""
+
+    def __init__(self, cluster, parent, namespace, creator="admin"):
+        self.cluster = cluster
+        self.name = unique_name("disk")
+        self.url = path("persistentvolumes", self.name)
+        self.claim = path("persistentvolumeclaims", "data", namespace=namespace)
+        self.ledger = parent / self.name / "ledger"
+        self.ledger.parent.mkdir()
+        self.ledger.write_text("what nobody has in Git")
+        body = claim(labels={"app": "ledger"})
+        body["spec"]["volumeName"] = self.name
+        cluster.api_as(creator).create(path("persistentvolumeclaims", namespace=namespace), body)
+        reference = {"namespace": namespace, "name": "data"}
+        body = volume(self.name, policy="Delete", claimRef=reference)
+        body["spec"]["hostPath"] = {"path": str(self.ledger.parent)}
+        cluster.api.create(path("persistentvolumes"), body)
+        # Otherwise Kubernetes checks only every 15 seconds.
+        cluster.api.patch(self.claim, {"metadata": {"annotations": {"bind": "now"}}})
+        self.wait_for("Bound", "always")
+
+    def read(self):
+        """Returns the phase, the value of our label, and the reclaim policy."""
+        found = self.cluster.api.get(self.url)
+        label = found["metadata"].get("labels", {}).get(KEPT)
+        return found["status"]["phase"], label, found["spec"]["persistentVolumeReclaimPolicy"]
+
+    def wait_for(self, phase, label):
+        waiting.until(
+            lambda: self.read() == (phase, label, "Retain"),
+            f"the volume was to be {phase}, with the label {label}",
+            timeout=60,
+        )
+
+    def wait_for_record(self, prefix):
+        uid = self.cluster.api.get(self.url)["spec"]["claimRef"]["uid"]
+        url = path("configmaps", f"{prefix}-{uid}", namespace="countersign")
+        waiting.until(lambda: self.cluster.api.request("GET", url).ok, f"{url} was to exist")
+        return url
+
+    def wait_until_deleted(self):
+        waiting.until(lambda: not self.ledger.exists(), "the disk was to be deleted", timeout=60)
+
+
+@pytest.fixture
+def disks():
+    with TemporaryDirectory(prefix="countersign-always-", dir="/tmp") as folder:
+        yield Path(folder)
+
+
+@pytest.fixture
+def run(cluster, tmp_path):
+    def run_plugin(command, code=0):
+        ran = ShellUser.at(cluster.paths, "alice", tmp_path).run(f"kubectl countersign {command}")
+        assert ran.code == code, ran.text
+        return " ".join(ran.text.split())
+
+    return run_plugin
+
+
+@contextmanager
+def retaining_namespace(cluster, run):
+    """Yields the name of a namespace, and of the environment that retains its volumes."""
+    name = cluster.namespace("always")
+    cluster.api.patch(path("namespaces", name), {"metadata": {"labels": {"tier": "production"}}})
+    run(f"protect {name} --required 1 --retain-volumes Always --yes")
+    try:
+        yield name
+    finally:
+        cluster.api.request("DELETE", path("protectedenvironments", name))
+
+
+def test_disk_survives_the_pruning_of_its_namespace_and_environment_while_countersign_is_down(
+    cluster, disks, run
+):
+    with retaining_namespace(cluster, run) as name:
+        disk = Disk(cluster, disks, name)
+        for member in ("labels", "annotations"):
+            cluster.patch("kiro", disk.url, {"metadata": {member: {KEPT: None}}}).refused(KEPT)
+        cluster.delete("admin", disk.url, dry_run=True).passed()
+        cluster.stop_operator()
+        try:
+            cluster.delete("admin", path("protectedenvironments", name)).passed()
+            cluster.stop_webhook()
+            cluster.delete_namespace("admin", name).passed()
+            cluster.api.wait_gone(path("namespaces", name), timeout=120)
+            disk.wait_for("Released", "always")
+        finally:
+            cluster.start_webhook()
+            cluster.start_operator()
+    disk.wait_for_record("released")
+    cluster.delete("admin", disk.url).refused("would orphan its disk", f"discard {disk.name}")
+    assert f"{name}/data" in run("undo")
+    assert "Nothing else returns" in run(f"undo {name} --yes")
+    restored = cluster.api.get(disk.claim)
+    assert restored["spec"]["volumeName"] == disk.name
+    assert restored["metadata"]["labels"]["app"] == "ledger"
+    assert cluster.api.get(path("namespaces", name))["metadata"]["labels"]["tier"] == "production"
+    assert disk.ledger.exists()
+
+    cluster.delete("admin", disk.claim).passed()
+    disk.wait_for("Released", "always")
+    disk.wait_for_record("released")
+    run(f"discard {disk.name} --yes")
+    assert not disk.ledger.exists()
+
+
+def test_released_operator_lets_no_such_volume_expire(cluster, disks, run, tmp_path):
+    """Own work and an approval retain the volumes too, and their records expire under it."""
+    release = released.unpack(released.LATEST, tmp_path / "release")
+    with (
+        cluster.api.patch_temporarily(DEFAULT, {"ownWork": "24h"}),
+        retaining_namespace(cluster, run) as name,
+        retaining_namespace(cluster, run) as other,
+    ):
+        gone = Disk(cluster, disks, name)
+        bound = Disk(cluster, disks, other, creator="kiro")
+        request = cluster.delete("kiro", gone.claim).held()
+        cluster.approve(request)
+        cluster.wait_for(request, "Approved")
+        cluster.delete("kiro", gone.claim).passed()
+        gone.wait_for("Released", "always")
+        records = [
+            path("configmaps", request, namespace="countersign"),
+            bound.wait_for_record("own-work"),
+        ]
+        cluster.wait_for(request, "Executed")
+    try:
+        _versions.replace_process(cluster, "operator", release)
+        for record in records:
+            expire_record(cluster, record)
+            cluster.api.wait_gone(record, timeout=60)
+        assert gone.read() == ("Released", "always", "Retain")
+        assert bound.read() == ("Bound", "always", "Retain")
+        run("unretain --yes")
+        assert gone.read() == ("Released", "always", "Retain")
+        assert bound.read() == ("Bound", None, "Delete")
+    finally:
+        _versions.replace_process(cluster, "operator", ROOT)
+        _versions.wait_for_crds(cluster, ROOT)
+    gone.wait_for_record("released")
+    run(f"discard {gone.name} --yes")
+
+
+def expire_record(cluster, url):
+    written = json.loads(cluster.api.get(url)["data"]["record"])
+    expired = json.dumps({**written, "until": "2020-01-01T00:00:00Z"})
+    cluster.api.patch(url, {"data": {"record": expired}})
+
+
+@pytest.mark.nightly
+def test_disk_is_deleted_when_keep_deleted_has_passed(cluster, disks, run):
+    with retaining_namespace(cluster, run) as name:
+        url = path("protectedenvironments", name)
+        generation = cluster.api.patch(url, {"spec": {"keepDeleted": "5s"}})["metadata"][
+            "generation"
+        ]
+        waiting.until(
+            lambda: (
+                cluster.condition(url, "VolumesRetained").get("observedGeneration") == generation
+            ),
+            "the operator was to see keepDeleted",
+        )
+        disk = Disk(cluster, disks, name)
+        cluster.delete("admin", disk.claim).passed()
+        disk.wait_until_deleted()
+
+
+@pytest.mark.nightly
+def test_own_work_that_its_creator_deletes_goes_to_its_own_record(cluster, disks, run):
+    with (
+        cluster.api.patch_temporarily(DEFAULT, {"ownWork": "24h"}),
+        retaining_namespace(cluster, run) as name,
+    ):
+        cluster.api.patch(path("protectedenvironments", name), {"spec": {"ownWork": "24h"}})
+        disk = Disk(cluster, disks, name, creator="kiro")
+        disk.wait_for_record("own-work")
+        waiting.until_allowed(
+            lambda: cluster.delete("kiro", disk.claim, dry_run=True), "deleting own work"
+        )
+        cluster.delete("kiro", disk.claim).passed()
+        disk.wait_for("Released", "true")
+        run(f"discard {name}/data --yes")
+
+
+@pytest.mark.nightly
+def test_original_disk_replaces_the_empty_one_that_a_tool_has_made(cluster, disks, run):
+    with retaining_namespace(cluster, run) as name:
+        retained = []
+        for _ in range(2):
+            retained.append(Disk(cluster, disks, name))
+            cluster.delete("admin", retained[-1].claim).passed()
+            retained[-1].wait_for_record("released")
+        original, empty = retained
+        newest = Disk(cluster, disks, name)
+        said = run(f"undo {name} --yes", code=2)
+        assert original.name in said
+        assert empty.name in said
+        assert "--replace" in run(f"undo {original.name} --yes", code=1)
+        run(f"undo {original.name} --replace --yes")
+        assert cluster.api.get(original.claim)["spec"]["volumeName"] == original.name
+        newest.wait_for_record("released")
+        run(f"discard {name} --yes")
+        assert [each.ledger.exists() for each in (original, empty, newest)] == [True, False, False]

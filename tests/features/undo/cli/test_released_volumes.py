@@ -1,0 +1,231 @@
+"""`undo`, `discard`, `unretain` and `doctor` with volumes that `retainVolumes: Always` retains."""
+
+import json
+
+import pytest
+
+from countersign.api.advance_retention import AdvanceRetention
+from countersign.features.undo.cli.discard import discard_retained_data
+from countersign.features.undo.cli.doctor import recommend_retaining_volumes
+from countersign.features.undo.cli.undo import print_restorable_deletions
+from countersign.features.undo.cli.unretain import unretain_bound_volumes
+from countersign.kube.errors import CountersignError
+from countersign.kube.times import render_time
+from tests.features.undo.cli._retained import (
+    DISCARD,
+    LATER,
+    MARK,
+    FakeRetentionCluster,
+    build_manifest,
+    run_undo,
+)
+from tests.support.objects import HOUR, NOW
+
+CLAIMS = "persistentvolumeclaims"
+
+
+class Cluster(FakeRetentionCluster):
+    """Its operator finds a volume by the record that lists it, and it takes patches of volumes."""
+
+    def __init__(self, monkeypatch):
+        super().__init__(monkeypatch)
+        self.patches = {}
+
+    def add_released_disk(self, number=1, claim="data"):
+        """Returns the name of the volume. A higher number was released later."""
+        target = {"resource": CLAIMS, "namespace": "shop", "name": f"{claim}-0", "uid": "gone"}
+        written = self.add_retained_deletion(
+            "shop", claims=1, number=number, stem=claim, target=target, signers=[], notCopied=[]
+        )
+        record = self.objects.pop(("configmaps", "countersign", written))
+        name = record["metadata"]["name"] = f"released-{number}"
+        details = json.loads(record["data"]["record"])
+        details["namespace"] = {"uid": "old", "labels": {"tier": "production"}}
+        record["data"]["record"] = json.dumps(details)
+        self.put(record)
+        volume = f"pv-shop-{number}-0"
+        self.retain(volume, hint=name)
+        return volume
+
+    def retain(self, volume, hint=""):
+        """The fake operator looks for `hint`, the record's name, anywhere in the annotation."""
+        document = self.objects["persistentvolumes", "", volume]
+        claim = document["spec"]["claimRef"]
+        saved = AdvanceRetention("Delete", HOUR, hint, "shop", claim["name"], claim["uid"])
+        document["metadata"] |= {
+            "labels": {MARK: "always"},
+            "annotations": {MARK: saved.serialize()},
+            "resourceVersion": "7",
+        }
+
+    def add_bound_disk(self, name="data-0", **metadata):
+        claim = build_manifest("PersistentVolumeClaim", name, "shop", volumeName=f"new-{name}")
+        claim["metadata"] |= {"uid": f"uid-{name}", "resourceVersion": "7", **metadata}
+        self.put(claim | {"status": {"phase": "Bound"}})
+        reference = {"namespace": "shop", "name": name, "uid": f"uid-{name}"}
+        volume = build_manifest(
+            "PersistentVolume",
+            f"new-{name}",
+            claimRef=reference,
+            persistentVolumeReclaimPolicy="Retain",
+        )
+        self.put(volume | {"status": {"phase": "Bound"}})
+        self.retain(f"new-{name}")
+
+    def run_text(self, *arguments):
+        if arguments[:2] != ("patch", "persistentvolume"):
+            return super().run_text(*arguments)
+        self.patches[arguments[2]] = json.loads(arguments[-1].removeprefix("--patch="))
+        return "patched"
+
+    def undo(self, name, *typed, **flags):
+        return run_undo(self, self.build_interactive_terminal(*typed), name, LATER, **flags)
+
+    def discard(self, name=""):
+        return discard_retained_data(self, self.build_interactive_terminal(), name, yes=True)
+
+
+@pytest.fixture
+def cluster(monkeypatch):
+    return Cluster(monkeypatch)
+
+
+def test_undo_lists_the_disks_and_recreates_their_namespace_with_its_labels(cluster):
+    data = cluster.add_released_disk()
+    logs = cluster.add_released_disk(2, "logs")
+    print_restorable_deletions(cluster, cluster.build_interactive_terminal(), LATER)
+    assert "shop/data-0" in cluster.shown
+    assert "nobody (always retained)" in cluster.shown
+    assert cluster.undo("shop", yes=True) == 0
+    assert cluster.get_bound_pvcs() == {"data-0": data, "logs-0": logs}
+    labels = cluster.get_objects_by_name("namespaces")["shop"]["metadata"]["labels"]
+    assert labels["tier"] == "production"
+    assert "Nothing else returns" in cluster.shown
+    assert cluster.undo("shop", yes=True) == 0
+
+
+def test_undo_never_guesses_among_disks_of_one_name(cluster):
+    original = cluster.add_released_disk()
+    empty = cluster.add_released_disk(2)
+    for name in ("shop", "shop/data-0"):
+        with pytest.raises(CountersignError, match="undo VOLUME"):
+            cluster.undo(name, yes=True)
+    assert original in cluster.shown
+    assert empty in cluster.shown
+    assert cluster.get_objects_by_name("namespaces") == {}
+    assert cluster.undo("shop", original, "y") == 0
+    assert cluster.undo("shop", yes=True, replace=True) == 0, "repeating it must not swap them"
+    assert cluster.get_bound_pvcs() == {"data-0": original}
+
+
+def test_undo_takes_the_name_of_a_volume(cluster):
+    original = cluster.add_released_disk()
+    cluster.add_released_disk(2)
+    assert cluster.undo(original, yes=True) == 0
+    assert cluster.get_bound_pvcs() == {"data-0": original}
+
+
+def test_undo_asks_before_restoring_into_a_namespace_that_was_recreated_before_the_record(cluster):
+    cluster.add_released_disk()
+    cluster.namespace("shop", created=render_time(NOW - HOUR))
+    with pytest.raises(CountersignError, match="Cancelled"):
+        cluster.undo("shop", "n", yes=True)
+    assert cluster.get_bound_pvcs() == {}
+
+
+def test_existing_pvc_needs_replace_and_its_disk_keeps_its_saved_policy(cluster):
+    original = cluster.add_released_disk()
+    cluster.namespace("shop", uid="old")
+    cluster.add_bound_disk()
+    assert cluster.undo("shop", yes=True) == 1
+    assert "--replace" in cluster.shown
+    cluster.run_controllers()
+    assert "uid" in cluster.get_objects_by_name("persistentvolumes")[original]["spec"]["claimRef"]
+    assert cluster.undo("shop", yes=True, replace=True, accept_loss=True) == 0
+    assert (cluster.get_bound_pvcs(), cluster.patches) == ({"data-0": original}, {})
+
+
+def test_approved_deletion_of_the_namespace_comes_first_and_mentions_other_disks(cluster):
+    cluster.add_retained_deletion("shop", claims=1, number=3)
+    other = cluster.add_released_disk(claim="logs")
+    assert cluster.undo("shop", yes=True) == 0
+    assert list(cluster.get_bound_pvcs()) == ["data-0"]
+    assert f"undo {other}" in cluster.shown
+
+
+def test_discard_deletes_the_chosen_released_disk_and_touches_no_bound_one(cluster):
+    original = cluster.add_released_disk()
+    empty = cluster.add_released_disk(2)
+    cluster.add_bound_disk("live")
+    with pytest.raises(CountersignError, match="discard VOLUME"):
+        cluster.discard("shop/data-0")
+    with pytest.raises(CountersignError, match="is bound"):
+        cluster.discard("new-live")
+    assert cluster.discard(empty) == 0
+    assert list(cluster.get_objects_by_name("persistentvolumes")) == [original, "new-live"]
+    assert cluster.discard() == 0
+    assert list(cluster.get_objects_by_name("persistentvolumes")) == ["new-live"]
+    assert (
+        "Volumes deleted: 1. Volumes still in use, with their original reclaim policy restored: 0"
+        in cluster.shown
+    )
+
+
+def test_discard_of_one_volume_does_not_discard_the_approved_deletion_around_it(cluster):
+    record = cluster.add_retained_deletion("shop")
+    cluster.retain("pv-shop-1-0")
+    with pytest.raises(CountersignError, match=f"discard {record}"):
+        cluster.discard("pv-shop-1-0")
+    assert (
+        DISCARD not in cluster.get_objects_by_name("configmaps")[record]["metadata"]["annotations"]
+    )
+
+
+def test_unretain_changes_only_volumes_whose_pvcs_stay(cluster):
+    cluster.add_released_disk()
+    cluster.add_bound_disk("live")
+    cluster.add_bound_disk("going", deletionTimestamp=render_time(NOW))
+    assert unretain_bound_volumes(cluster, cluster.build_interactive_terminal("y"), yes=False) == 0
+    metadata = {"resourceVersion": "7", "labels": {MARK: None}, "annotations": {MARK: None}}
+    patch = {"metadata": metadata, "spec": {"persistentVolumeReclaimPolicy": "Delete"}}
+    assert cluster.patches == {"new-live": patch}
+
+
+@pytest.mark.parametrize(
+    ("account", "setting", "is_recommended"),
+    [
+        ("cd-argocd-application-controller", "OnApproval", True),
+        ("kustomize-controller", None, True),
+        ("kustomize-controller", "Always", False),
+        ("default", None, False),
+    ],
+)
+def test_doctor_recommends_the_setting_beside_a_gitops_tool(account, setting, is_recommended):
+    findings = recommend_retaining_volumes(
+        [{"spec": {"retainVolumes": setting}}], [{"metadata": {"name": account}}]
+    )
+    assert ["--retain-volumes Always" in each.remedy for each in findings] == [
+        True
+    ] * is_recommended
+
+
+@pytest.mark.parametrize(
+    ("finalizers", "is_gone"), [(["resources-finalizer.argocd.argoproj.io"], True), ([], False)]
+)
+def test_undo_of_an_application_says_whether_its_data_is_gone(cluster, finalizers, is_gone):
+    application = build_manifest(
+        "Application", "pay", "argocd", "argoproj.io/v1alpha1", project="x"
+    )
+    application["metadata"]["finalizers"] = finalizers
+    target = {
+        "group": "argoproj.io",
+        "resource": "applications",
+        "namespace": "argocd",
+        "name": "pay",
+        "uid": "gone",
+    }
+    cluster.namespace("argocd", created=render_time(NOW - HOUR))
+    cluster.add_retained_deletion(claims=0, target=target, copies=[application], notCopied=[])
+    assert cluster.undo("argocd/pay", yes=True) == 0
+    assert ("The data is gone" in cluster.shown) is is_gone
+    assert ("is restored." in cluster.shown) is not is_gone

@@ -1,0 +1,477 @@
+"""`retainVolumes: Always`: features/undo/volumes/advance.py and its parts."""
+
+import base64
+import gzip
+import json
+from datetime import timedelta
+from itertools import permutations
+
+import pytest
+
+from countersign.api.retained_volumes import _parse_retention_annotation
+from countersign.api.status import read_losses_from_status
+from countersign.features.undo.history.entry import DELETE, HistoryEntry, ObjectLocation
+from countersign.kube.api import ApiError
+from tests.features.undo.volumes._retaining import (
+    DAY,
+    RETENTION_KEY,
+    annotate_retention_record,
+    create_bound_pvc,
+    delete_namespace_with_approval,
+    get_retention_record,
+    get_retention_state,
+    reconcile_with_retention,
+    set_volume_phase,
+)
+from tests.support.objects import HOUR, MINUTE
+from tests.support.operator import OperatorHarness
+from tests.support.replicas import KIRO_USER, get_change_request_name
+from tests.support.world import build_api_path
+from tests.webhook._reviews import request_and_approve_deletion
+
+CLAIMS = "persistentvolumeclaims"
+RETAINED = ("Retain", True)
+FREED = ("Delete", False)
+OWN_WORK = {
+    "labels": {"kube-countersign.dev/agent": "kiro"},
+    "annotations": {"kube-countersign.dev/created-by": KIRO_USER.username},
+}
+
+
+def retain_always(story, **spec):
+    selector = {"matchLabels": {"tier": "production"}}
+    set_labels(story.world, "namespaces", "payments", tier="production")
+    story.add_environment("prod", retainVolumes="Always", namespaces={"selector": selector}, **spec)
+
+
+def set_labels(world, plural, name, namespace="", **labels):
+    def write(document):
+        document["metadata"].setdefault("labels", {}).update(labels)
+
+    world.update(plural, name, write, namespace=namespace)
+
+
+def set_spec(world, volume, **spec):
+    world.update("persistentvolumes", volume, lambda each: each["spec"].update(spec))
+
+
+def settle(operator, after=timedelta()):
+    """Runs enough passes for every write to have had its consequences."""
+    reconcile_with_retention(operator, after=after)
+    reconcile_with_retention(operator)
+
+
+def delete_pvc(world, volume):
+    world.delete(CLAIMS, volume.removeprefix("pv-"), namespace="payments")
+    set_volume_phase(world, volume, "Released")
+
+
+def get_annotation(world, volume):
+    return world.get("persistentvolumes", volume)["metadata"]["annotations"][RETENTION_KEY]
+
+
+def list_record_kinds(world):
+    records = world.list_objects("configmaps", namespace="countersign")
+    return sorted(each["metadata"]["name"].partition("-")[0] for each in records)
+
+
+def get_only_record(world):
+    [record] = world.list_objects("configmaps", namespace="countersign")
+    return record
+
+
+def get_condition(world, environment, kind):
+    conditions = world.get("protectedenvironments", environment).get("status", {})
+    return next((each for each in conditions.get("conditions", []) if each["type"] == kind), None)
+
+
+def assert_freed_after(operator, volume, period):
+    settle(operator, after=period - MINUTE)
+    assert get_retention_state(operator.world, volume) == RETAINED
+    settle(operator, after=2 * MINUTE)
+    assert get_retention_state(operator.world, volume) == FREED
+
+
+@pytest.fixture
+def volume(story, operator):
+    """A volume that is retained in advance."""
+    name = create_bound_pvc(story.world, labels={"app": "ledger"})
+    retain_always(story)
+    settle(operator)
+    return name
+
+
+# --- while the volume is bound ---
+
+
+def test_bound_volume_is_retained_without_a_deadline_and_without_further_writes(
+    story, operator, volume
+):
+    assert get_retention_state(story.world, volume) == RETAINED
+    assert get_condition(story.world, "prod", "VolumesRetained")["status"] == "True"
+    for process in (operator, OperatorHarness(story.world)):
+        process.api.calls.clear()
+        settle(process, after=400 * DAY)
+        assert process.api.writes() == []
+    assert get_retention_state(story.world, volume) == RETAINED
+
+
+def test_nothing_is_written_without_the_setting(story, operator):
+    volume = create_bound_pvc(story.world)
+    story.add_environment("prod", retainVolumes="OnApproval")
+    settle(operator)
+    assert (get_retention_state(story.world, volume), operator.api.writes()) == (FREED, [])
+
+
+def test_audit_mode_retains_too(story, operator):
+    volume = create_bound_pvc(story.world)
+    retain_always(story, mode="Audit")
+    settle(operator)
+    assert get_retention_state(story.world, volume) == RETAINED
+
+
+def test_ephemeral_volumes_and_excluded_classes_are_left_out(story, operator):
+    pod = {"apiVersion": "v1", "kind": "Pod", "name": "build", "uid": "pod"}
+    scratch = create_bound_pvc(story.world, "scratch", ownerReferences=[pod])
+    cache = create_bound_pvc(story.world, "cache")
+    set_spec(story.world, cache, storageClassName="local")
+    retain_always(story, excludedStorageClasses=["local"])
+    settle(operator)
+    assert [get_retention_state(story.world, each) for each in (scratch, cache)] == [FREED, FREED]
+
+
+def test_moving_a_volume_into_an_excluded_class_does_not_end_its_retention(story, operator, volume):
+    story.update_spec("protectedenvironments", "prod", excludedStorageClasses=["local"])
+    set_spec(story.world, volume, storageClassName="local")
+    for _ in range(2):
+        settle(operator, after=30 * DAY)
+    assert get_retention_state(story.world, volume) == RETAINED
+
+
+def test_huge_labels_do_not_prevent_the_retention(story, operator):
+    labels = {f"filler-{number}": "x" * 63 for number in range(5000)}
+    volume = create_bound_pvc(story.world, labels=labels)
+    set_labels(story.world, "namespaces", "payments", **labels, **{"pod-security.x/enforce": "a"})
+    retain_always(story)
+    settle(operator)
+    assert len(get_annotation(story.world, volume)) < 5000
+    assert "pod-security.x/enforce" in get_annotation(story.world, volume)
+
+
+def test_write_that_races_with_another_does_not_save_a_stale_policy(story, operator):
+    volume = create_bound_pvc(story.world)
+    retain_always(story)
+    operator.watches.deliver_pending_events()
+    set_spec(story.world, volume, persistentVolumeReclaimPolicy="Retain")
+    operator.reconcile_once(operator.keeping)
+    assert get_retention_state(story.world, volume) == ("Retain", False)
+    settle(operator)
+    delete_pvc(story.world, volume)
+    settle(operator)
+    settle(operator, after=8 * DAY)
+    assert get_retention_state(story.world, volume) == ("Retain", False)
+
+
+def test_tool_that_keeps_resetting_the_policy_is_named_and_not_fought(story, operator, volume):
+    def reset(document):
+        document["spec"]["persistentVolumeReclaimPolicy"] = "Delete"
+        fields = {"f:spec": {"f:persistentVolumeReclaimPolicy": {}}}
+        document["metadata"]["managedFields"] = [{"manager": "terraform", "fieldsV1": fields}]
+
+    policies = []
+    for pause in (MINUTE, MINUTE, MINUTE, MINUTE, HOUR, MINUTE):
+        story.world.update("persistentvolumes", volume, reset)
+        settle(operator, after=pause)
+        policies.append(get_retention_state(story.world, volume)[0])
+    assert policies == ["Retain", "Retain", "Delete", "Delete", "Retain", "Delete"]
+    condition = get_condition(story.world, "prod", "VolumesRetained")
+    assert condition["status"] == "False"
+    assert "pv-ledger (terraform keeps resetting the reclaim policy)" in condition["message"]
+
+
+def test_rejected_write_is_reported_and_does_not_stop_other_volumes(story, operator):
+    locked, other = (create_bound_pvc(story.world, name) for name in ("locked", "other"))
+    operator.api.failing["PATCH", f"/api/v1/persistentvolumes/{locked}"] = ApiError(403, "locked")
+    retain_always(story)
+    settle(operator)
+    assert get_retention_state(story.world, other) == RETAINED
+    assert (
+        "rejected the change: locked"
+        in (get_condition(story.world, "prod", "VolumesRetained")["message"])
+    )
+    operator.api.failing.clear()
+    settle(operator, after=MINUTE)
+    assert get_condition(story.world, "prod", "VolumesRetained")["status"] == "True"
+
+
+def test_saved_policy_outlasts_the_removal_of_the_label(story, operator, volume):
+    story.world.update("persistentvolumes", volume, lambda each: each["metadata"].pop("labels"))
+    settle(operator)
+    delete_pvc(story.world, volume)
+    settle(operator)
+    assert_freed_after(operator, volume, 7 * DAY)
+
+
+# --- after the release ---
+
+
+def test_disk_stays_for_keep_deleted_from_when_the_operator_sees_the_release(story, volume):
+    delete_pvc(story.world, volume)
+    story.world.delete("namespaces", "payments")
+    story.wait(30 * DAY)
+    restarted = OperatorHarness(story.world)
+    settle(restarted)
+    assert b"countersign_released_volumes 1.0" in restarted.metrics.render_metrics()[0]
+    released = get_condition(story.world, "default", "ReleasedVolumesRetained")
+    assert "1 volume, 50 GiB" in released["message"]
+    assert_freed_after(restarted, volume, 7 * DAY)
+    assert list_record_kinds(story.world) == []
+    assert get_condition(story.world, "default", "ReleasedVolumesRetained") is None
+
+
+def test_record_has_the_latest_labels_and_is_written_again_if_it_is_lost(story, operator, volume):
+    set_labels(story.world, CLAIMS, "ledger", "payments", backup="daily")
+    settle(operator)
+    delete_pvc(story.world, volume)
+    story.world.delete("namespaces", "payments")
+    settle(operator)
+    first = get_only_record(story.world)
+    story.world.delete("configmaps", first["metadata"]["name"], namespace="countersign")
+    settle(operator, after=DAY)
+    record = get_only_record(story.world)
+    assert record["data"] == first["data"]
+    assert json.loads(record["data"]["record"])["namespace"]["labels"]["tier"] == "production"
+    [claim] = json.loads(gzip.decompress(base64.b64decode(record["binaryData"]["objects.json.gz"])))
+    assert claim["metadata"]["labels"] == {"app": "ledger", "backup": "daily"}
+    assert claim["spec"]["volumeName"] == volume
+
+
+def test_restored_volume_keeps_its_saved_policy_and_loses_its_deadline(story, operator, volume):
+    world = story.world
+    delete_pvc(world, volume)
+    settle(operator)
+    name = get_only_record(world)["metadata"]["name"]
+    annotate_retention_record(
+        world, name, undo=world.get("namespaces", "payments")["metadata"]["uid"]
+    )
+    settle(operator)
+    assert "uid" not in world.get("persistentvolumes", volume)["spec"]["claimRef"]
+    claim = world.create(CLAIMS, "ledger", namespace="payments", spec={"volumeName": volume})
+    set_volume_phase(world, volume, "Released", uid=claim["metadata"]["uid"])
+    settle(operator)
+    assert get_retention_record(world, name), "the phase lags behind the binding"
+    set_volume_phase(world, volume, "Bound")
+    settle(operator)
+    settle(operator, after=30 * DAY)
+    delete_pvc(world, volume)
+    settle(operator)
+    assert_freed_after(operator, volume, 7 * DAY)
+
+
+def test_volume_of_an_abandoned_undo_is_freed_a_day_later(story, operator, volume):
+    world = story.world
+    delete_pvc(world, volume)
+    settle(operator)
+    name = get_only_record(world)["metadata"]["name"]
+    annotate_retention_record(
+        world, name, undo=world.get("namespaces", "payments")["metadata"]["uid"]
+    )
+    settle(operator)
+    assert_freed_after(operator, volume, 8 * DAY)
+    assert world.get("persistentvolumes", volume)["spec"]["claimRef"]["uid"]
+
+
+def test_discard_frees_a_released_volume(story, operator, volume):
+    delete_pvc(story.world, volume)
+    settle(operator)
+    annotate_retention_record(
+        story.world, get_only_record(story.world)["metadata"]["name"], discard="true"
+    )
+    settle(operator)
+    assert (get_retention_state(story.world, volume), list_record_kinds(story.world)) == (FREED, [])
+
+
+def test_person_who_sets_a_released_volume_to_delete_is_not_overruled(story, operator, volume):
+    delete_pvc(story.world, volume)
+    settle(operator)
+    set_spec(story.world, volume, persistentVolumeReclaimPolicy="Delete")
+    settle(operator)
+    assert (get_retention_state(story.world, volume), list_record_kinds(story.world)) == (FREED, [])
+
+
+# --- turning it off ---
+
+ENDINGS = {
+    "OnApproval": lambda story: story.update_spec(
+        "protectedenvironments", "prod", retainVolumes="OnApproval"
+    ),
+    "0s": lambda story: story.update_spec("protectedenvironments", "prod", keepDeleted="0s"),
+    "excluded class": lambda story: story.update_spec(
+        "protectedenvironments", "prod", excludedStorageClasses=["fast"]
+    ),
+    "deleted environment": lambda story: story.world.delete("protectedenvironments", "prod"),
+    "namespace leaves": lambda story: set_labels(story.world, "namespaces", "payments", tier="x"),
+}
+
+
+@pytest.mark.parametrize("is_deleted", [False, True])
+@pytest.mark.parametrize("ending", ENDINGS)
+def test_policy_returns_only_keep_deleted_after_the_setting_has_ended(
+    story, operator, ending, is_deleted
+):
+    volume = create_bound_pvc(story.world)
+    set_spec(story.world, volume, storageClassName="fast")
+    retain_always(story)
+    settle(operator)
+    ENDINGS[ending](story)
+    if is_deleted:
+        delete_pvc(story.world, volume)
+    settle(operator)
+    assert_freed_after(operator, volume, 7 * DAY)
+
+
+def test_shorter_keep_deleted_applies_only_after_the_longer_one_has_passed(story, operator, volume):
+    late = create_bound_pvc(story.world, "late")
+    settle(operator)
+    story.update_spec("protectedenvironments", "prod", keepDeleted="1h")
+    settle(operator)
+    delete_pvc(story.world, volume)
+    settle(operator)
+    assert_freed_after(operator, volume, 7 * DAY)
+    delete_pvc(story.world, late)
+    settle(operator)
+    assert_freed_after(operator, late, HOUR)
+
+
+def test_turning_it_on_again_removes_the_deadline(story, operator, volume):
+    for setting in ("OnApproval", "Always"):
+        story.update_spec("protectedenvironments", "prod", retainVolumes=setting)
+        settle(operator, after=DAY)
+    settle(operator, after=30 * DAY)
+    assert get_retention_state(story.world, volume) == RETAINED
+
+
+def test_stale_cache_does_not_free_a_volume_that_was_just_released(story, operator, volume):
+    story.world.delete("protectedenvironments", "prod")
+    settle(operator)
+    story.wait(8 * DAY)
+    delete_pvc(story.world, volume)
+    operator.reconcile_once(operator.keeping)
+    assert get_retention_state(story.world, volume) == RETAINED
+
+
+# --- other reasons to retain the same volume ---
+
+
+@pytest.mark.parametrize("order", list(permutations(("always", "approval", "own work"))), ids=str)
+def test_overlapping_reasons_share_one_saved_policy_that_earlier_operators_cannot_expire(
+    story, operator, order
+):
+    volume = create_bound_pvc(story.world, **OWN_WORK)
+    story.world.create("deployments", "of-somebody-else", namespace="payments", spec={})
+    reasons = {
+        "always": lambda: retain_always(story),
+        "approval": lambda: request_and_approve_deletion(story),
+        "own work": lambda: story.update_spec("protectedenvironments", "default", ownWork="24h"),
+    }
+    for reason in order:
+        reasons[reason]()
+        settle(operator)
+    for pause in (timedelta(), 2 * HOUR, 2 * MINUTE, 30 * DAY):
+        settle(operator, after=pause)
+        annotation = get_annotation(story.world, volume)
+        assert json.loads(annotation)["policy"] == "Delete"
+        assert _parse_retention_annotation(annotation) is None
+    story.world.delete("protectedenvironments", "prod")
+    settle(operator)
+    assert_freed_after(operator, volume, 7 * DAY)
+
+
+def test_approved_deletion_keeps_its_own_record_and_its_longer_period(story, operator):
+    volume = create_bound_pvc(story.world)
+    retain_always(story, keepDeleted="1h", mode="Audit")
+    settle(operator)
+    request = delete_namespace_with_approval(story, operator, volume)
+    settle(operator)
+    [listed] = json.loads(get_retention_record(story.world, request)["data"]["record"])["volumes"]
+    assert (listed["policy"], list_record_kinds(story.world)) == ("Delete", ["delete"])
+    assert_freed_after(operator, volume, 7 * DAY + HOUR - MINUTE)
+
+
+@pytest.mark.parametrize(("is_deleted", "state"), [(True, FREED), (False, RETAINED)])
+def test_discarding_an_approved_deletion_frees_only_released_volumes(
+    story, operator, volume, is_deleted, state
+):
+    request = request_and_approve_deletion(story)
+    settle(operator)
+    if is_deleted:
+        delete_pvc(story.world, volume)
+        settle(operator)
+    annotate_retention_record(story.world, request, discard="true")
+    operator.watches.deliver_pending_events()
+    operator.reconcile_once(operator.keeping)
+    assert get_retention_state(story.world, volume) == state
+
+
+def record_deletion(world, uid, username):
+    place = ObjectLocation("", "v1", CLAIMS, "payments", "ledger")
+    entry = HistoryEntry(
+        "change-1", world.now, world.now + 7 * DAY, DELETE, place, uid, username=username
+    )
+    path = build_api_path("configmaps", entry.name, namespace="countersign-history")
+    world.put(path, {"metadata": {**entry.metadata(), "namespace": "countersign-history"}})
+
+
+@pytest.mark.parametrize("is_always_first", [False, True])
+@pytest.mark.parametrize(
+    ("deleter", "record", "period"),
+    [
+        (KIRO_USER.username, "own", 2 * DAY),
+        ("argocd", "released", 7 * DAY),
+        ("", "released", 7 * DAY),
+    ],
+)
+def test_own_work_keeps_its_shorter_period_only_if_its_creator_deletes_it(
+    story, operator, is_always_first, deleter, record, period
+):
+    volume = create_bound_pvc(story.world, **OWN_WORK)
+    steps = [
+        lambda: retain_always(story, ownWork="24h"),
+        lambda: story.update_spec("protectedenvironments", "default", ownWork="24h"),
+    ]
+    if not is_always_first:
+        steps.reverse()
+    for step in steps:
+        step()
+        settle(operator)
+    assert (
+        json.loads(get_annotation(story.world, volume))["always"]["creator"] == KIRO_USER.username
+    )
+    if deleter:
+        claim = story.world.get(CLAIMS, "ledger", namespace="payments")
+        record_deletion(story.world, claim["metadata"]["uid"], deleter)
+    delete_pvc(story.world, volume)
+    settle(operator)
+    assert list_record_kinds(story.world) == [record]
+    assert_freed_after(operator, volume, period)
+
+
+@pytest.mark.parametrize(
+    ("policy", "reason", "stays"),
+    [("Delete", "always", False), ("Delete", "own work", False), ("Retain", "always", True)],
+)
+def test_reviewers_read_that_a_disk_stays_only_if_its_own_policy_is_retain(
+    story, operator, policy, reason, stays
+):
+    volume = create_bound_pvc(story.world, policy=policy, **OWN_WORK)
+    story.world.create("deployments", "of-somebody-else", namespace="payments", spec={})
+    if reason == "always":
+        retain_always(story)
+    else:
+        story.update_spec("protectedenvironments", "default", ownWork="24h")
+    settle(operator)
+    assert get_retention_state(story.world, volume) == RETAINED
+    assert get_change_request_name(story.delete())
+    status = reconcile_with_retention(operator)
+    [loss] = read_losses_from_status(status).items
+    assert loss.is_disk_retained is stays
