@@ -97,6 +97,8 @@ networkPolicy:
 staleAfter: 60s
 # Additional kinds that a namespace's ownerReferences may name, such as example.com/Tenant.
 namespaceOwners: []
+# Further labels and annotations that make a tool delete or spare an object, such as {tool: reaper, annotation: example.com/expires, deletes: ["*"]}. An agent needs approval to change them on other people's data.
+deletionTriggers: []
 # The level of the diagnostic log on stderr.
 logLevel: info
 

@@ -1292,6 +1292,8 @@ spec:
           value: "60s"
         - name: COUNTERSIGN_NAMESPACE_OWNERS
           value: ""
+        - name: COUNTERSIGN_DELETION_TRIGGERS
+          value: "[]"
         - name: COUNTERSIGN_PROFILE
           value: "standard"
         - name: COUNTERSIGN_AUTHORIZER
@@ -1463,6 +1465,8 @@ spec:
           value: "60s"
         - name: COUNTERSIGN_NAMESPACE_OWNERS
           value: ""
+        - name: COUNTERSIGN_DELETION_TRIGGERS
+          value: "[]"
         - name: COUNTERSIGN_PROFILE
           value: "standard"
         - name: COUNTERSIGN_AUTHORIZER

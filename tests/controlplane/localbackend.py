@@ -253,6 +253,7 @@ class LocalBackend:
         history = values.get("history", {})
         env["COUNTERSIGN_HISTORY"] = str(history.get("enabled", True)).lower()
         env["COUNTERSIGN_HISTORY_SECRETS"] = str(history.get("secrets", True)).lower()
+        env["COUNTERSIGN_DELETION_TRIGGERS"] = json.dumps(values.get("deletionTriggers", []))
         env["COUNTERSIGN_POLICY_JAIL"] = "true" if jailed else "false"
         return env
 

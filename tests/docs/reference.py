@@ -12,8 +12,9 @@ from collections.abc import Iterable, Iterator
 
 import yaml
 
-from countersign.agent_rules.table import RULES
+from countersign.agent_rules.deletion_triggers import list_rules
 from countersign.api.data_owners import DATA_OWNERS, GITOPS_KINDS, NAMESPACE_OWNER_KINDS
+from countersign.api.deletion_triggers import ANY, DELETION_TRIGGERS
 from countersign.api.protected_kinds import DELETIONS, RUNNING_KINDS, SHARED_INFRASTRUCTURE_KINDS
 from countersign.api.types import GroupResource
 from countersign.rbac.bypasses import BYPASSES, BlockedBy, Bypass
@@ -88,13 +89,17 @@ def _render_protected_kinds_page() -> Iterator[str]:
     yield "| Kind | What it is |\n|---|---|"
     for kind in sorted(DATA_OWNERS, key=lambda kind: (kind in GITOPS_KINDS, kind.group)):
         yield f"| {_format_kinds([kind])} | {DATA_OWNERS[kind].display_name} |"
+    yield "\n## Labels and annotations that delete\n"
+    yield "An agent [needs approval](rules.md#deletions-by-other-tools) to set a value that deletes, or to take away one that spares.\n"
+    yield "| Tool | Label or annotation | Deletes | Spares |\n|---|---|---|---|"
+    yield from map(_format_trigger, DELETION_TRIGGERS)
     yield "\n## Owners of namespaces\n"
     yield "A new namespace may name these kinds in its `ownerReferences`. The Helm value `namespaceOwners` [allows more kinds](rules.md#who-may-own-namespaces).\n"
     yield from (f"- `{kind}`" for kind in NAMESPACE_OWNER_KINDS)
     yield "\n" + format_heading("## Agent rules", "the-table-for-agents")
     yield "These rules stop an agent from deleting data indirectly, and from gaining more permissions. They apply in every namespace. The decision log names the rule that applied, and [approval can lift some of them](rules.md#access-that-reviewers-can-approve). In Audit mode, some rules still deny the request, and the others only warn.\n"
     yield "| Rule | In Audit mode | Message |\n|---|---|---|"
-    for row in RULES:
+    for row in list_rules():
         yield f"| `{row.name}` | {'denies' if row.denies_in_audit else 'warns'} | {escape(row.denial_message)} |"
     yield "\n" + format_heading("## Everyday tasks that need a person", "daily-work")
     yield "An agent can do these tasks after one approval:\n"
@@ -108,6 +113,21 @@ def _render_protected_kinds_page() -> Iterator[str]:
         for each in BYPASSES:
             if each.direct is is_direct:
                 yield f"| `{each.name}` | {each.lets} | {_describe_mitigations(each)} | {each.remedy} |"
+
+
+def _format_trigger(row) -> str:
+    def format_values(values):
+        return ", ".join("any value" if each == ANY else f"`{each}`" for each in values)
+
+    key = f"{row.member.removesuffix('s')} `{row.key}`"
+    if row.option:
+        key += f", option `{row.option}`"
+    deletes = format_values(row.deletes)
+    if row.names_application:
+        deletes = "the name of an Application in this cluster"
+    elif ANY in row.deletes and row.spares and ANY not in row.spares:
+        deletes = "any other value"
+    return f"| [{row.tool}]({row.source}) | {key} | {deletes} | {format_values(row.spares)} |"
 
 
 def _format_kinds(kinds: Iterable[GroupResource]) -> str:

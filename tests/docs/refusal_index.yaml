@@ -31,6 +31,8 @@ Flux and Argo CD:
 - Agents may not change what Argo CD applies or prunes
 - Agents may not change a source from which Flux may deploy
 - Resuming an object that somebody else suspended requires approval
+A label or annotation that deletes:
+- This label or annotation can make another tool delete data
 A Secret that is not recorded:
 - Deleting or emptying this Secret cannot be undone
 A privileged ServiceAccount:

@@ -15,7 +15,7 @@ from types import ModuleType
 import yaml
 
 from countersign.agent_rules import accounts
-from countersign.agent_rules.table import RULES
+from countersign.agent_rules.deletion_triggers import list_rules
 from countersign.api.types import BreakGlass, Suspension, Target
 from countersign.decision import classify, decide, denial, quorum, scale_to_zero, votes
 from countersign.decision.config_validation import validate_environment
@@ -114,7 +114,7 @@ def _collect_webhook_messages() -> Iterator[str]:
             *_extract_message_arguments("deny_unrecognized_request", review),
         )
     )
-    yield from (row.denial_message for row in RULES)
+    yield from (row.denial_message for row in list_rules())
     returned = (
         node.value
         for node in ast.walk(ast.parse(inspect.getsource(accounts)))

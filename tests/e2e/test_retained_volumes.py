@@ -92,6 +92,31 @@ def test_deleted_pvc_is_restored_and_its_retained_volume_is_undeletable(cluster,
     assert has_data(folder)
 
 
+@pytest.mark.parametrize("plural", ["persistentvolumeclaims", "namespaces"])
+def test_data_that_a_tool_deletes_after_an_approved_annotation_is_restored(
+    cluster, disks, tmp_path, plural
+):
+    name = cluster.namespace("kept")
+    folder = create_volume_with_data(cluster, disks, name)
+    url = path(plural, name) if plural == "namespaces" else path(plural, "data", namespace=name)
+    # As in a Helm upgrade. No Application has this name.
+    release = {"metadata": {"labels": {"app.kubernetes.io/instance": name}}}
+    cluster.patch("kiro", url, release).passed()
+    expiry = {"metadata": {"annotations": {"janitor/ttl": "1m"}}}
+    request = cluster.patch("kiro", url, expiry).held()
+    cluster.approve(request)
+    cluster.wait_for(request, "Approved")
+    cluster.patch("kiro", url, expiry).passed()
+    cluster.delete(
+        cluster.new_service_account("janitor", "cluster-admin", namespace="tools"), url
+    ).passed()
+    cluster.api.wait_gone(url)
+    cluster.wait_for(request, "Executed")
+    run_undo(cluster, request, tmp_path)
+    assert get_volume_phase(cluster, folder) == "Bound"
+    assert has_data(folder)
+
+
 def test_pvcs_deleted_with_their_statefulset_are_restored(cluster, disks, tmp_path):
     name = cluster.namespace("kept")
     folder = create_volume_with_data(cluster, disks, name, "data-db-0", claimed=False)

@@ -71,6 +71,9 @@ class _FakeRuleDependencies:
     async def list_flux_consumers(self, *_, **__):
         return []
 
+    async def list_application_labels(self, **_):
+        return frozenset()
+
     async def get_privileged_accounts(self, _):
         return self.built.strength
 

@@ -61,13 +61,13 @@ class FaultInjectingProxy:
     def __getattr__(self, name: str) -> Any:
         real = getattr(self._port, name)
 
-        async def call_with_faults(about: object, *, timeout: float) -> Any:
-            self.asked.append((name, about))
+        async def call_with_faults(*about: object, timeout: float) -> Any:
+            self.asked.append((name, next(iter(about), None)))
             self.meanwhile(name)
             self._clock.waited += min(self.seconds, timeout)
             if name == self.broken or self.seconds > timeout:
                 raise CannotDecideError(f"told to fail at {name}")
-            answer = await real(about, timeout=timeout)
+            answer = await real(*about, timeout=timeout)
             if name == self.lost:
                 raise CannotDecideError(f"told to lose the answer of {name}")
             return answer

@@ -121,7 +121,8 @@ spec:
                     - rule: self.matches("^(sha256:[0-9a-f]{64})?$")
                       message: 'write sha256: and 64 hex digits'
                   new:
-                    description: Digest of the object as it would be (UPDATE, CREATE).
+                    description: Digest of the object as it would be (UPDATE, CREATE), or of the labels and annotations that make a tool delete
+                      it (DELETE).
                     maxLength: 71
                     type: string
                     x-kubernetes-validations:

@@ -146,6 +146,8 @@ spec:
           value: {{ $root.Values.staleAfter | quote }}
         - name: COUNTERSIGN_NAMESPACE_OWNERS
           value: {{ join "," $root.Values.namespaceOwners | quote }}
+        - name: COUNTERSIGN_DELETION_TRIGGERS
+          value: {{ $root.Values.deletionTriggers | default list | toJson | quote }}
         - name: COUNTERSIGN_PROFILE
           value: {{ $root.Values.profile | quote }}
         - name: COUNTERSIGN_AUTHORIZER

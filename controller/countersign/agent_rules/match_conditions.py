@@ -12,6 +12,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final, NamedTuple
 
+from countersign.agent_rules.deletion_triggers import list_rules
 from countersign.agent_rules.rule import AgentRule, RuleFilterInputs
 from countersign.agent_rules.table import DATA, LABELLED_KINDS, RULES, STATUSES
 from countersign.api.names import AGENT_RULES_PATH, OUTAGE_HINT_PATH
@@ -110,6 +111,7 @@ def compile_agent_rules_to_admission_config(
         [kind for each in environments for kind in each.resources],
         _MAX_LIST_LENGTH_IN_ENTRY,
         _list_protected_cloud_accounts(environments),
+        cluster_config.observed,
     )
     clouds = {place for place, _ in known.cloud}
     placed = _assign_agent_rules_to_webhooks(cluster_config, environments)
@@ -304,7 +306,7 @@ def _assign_agent_rules_to_webhooks(
         name: [] for name in (_DATA_ENTRY, _ESCALATION_ENTRY, _CREDENTIALS_ENTRY, _PODS_ENTRY)
     }
     has_cloud = bool(_list_protected_cloud_accounts(environments))
-    for row in RULES:
+    for row in list_rules(cluster_config.deletion_triggers):
         if (row.cloud and not has_cloud) or (
             row.only_unrecorded_secrets and not cluster_config.history_omits_secrets
         ):

@@ -1,13 +1,14 @@
 """Defines an agent rule, and the inputs that it is evaluated and compiled with."""
 
 from collections.abc import Callable, Collection, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import Enum, auto
 from typing import TypeAlias
 
+from countersign.api.data_owners import ObservedOwners
 from countersign.api.deployers import FluxSourceConsumer
 from countersign.api.types import GroupResource, Target
-from countersign.decision.classify import AccessRequest
+from countersign.decision.classify import AccessRequest, Deletion
 from countersign.decision.coverage import find_environments_with_cloud_account
 from countersign.decision.identify import Agent, Human
 from countersign.decision.request import Request
@@ -37,6 +38,8 @@ class RuleContext:
     """Set for rules with `RuleLookup.CONSUMERS`."""
     suspended_by_requester: bool = False
     """Set for rules with `RuleLookup.SUSPENSION`."""
+    triggered_deletion: Deletion | None = None
+    """Set for rules with `RuleLookup.TRIGGERED_DELETION`."""
 
 
 class RuleLookup(Enum):
@@ -46,10 +49,12 @@ class RuleLookup(Enum):
     """The Kustomizations and HelmReleases that deploy from the requested source."""
     SUSPENSION = auto()
     """Who suspended the requested object."""
+    TRIGGERED_DELETION = auto()
+    """Whether another tool may delete data because of the update's labels and annotations."""
 
 
-Finding: TypeAlias = AccessRequest | str | None
-"""The result of a rule: an Access that reviewers can approve, a denial message if nobody can
+Finding: TypeAlias = AccessRequest | Deletion | str | None
+"""The result of a rule: a change that reviewers can approve, a denial message if nobody can
 approve it, or None if the rule allows the request.
 """
 
@@ -71,6 +76,7 @@ class RuleFilterInputs:
     """The maximum number of characters in one CEL list of names."""
     cloud: Collection[NamespacedName] = ()
     """The ServiceAccounts that a cloud provider trusts, and whose use requires approval."""
+    data_owners: ObservedOwners = field(default_factory=ObservedOwners)
 
     def render_in_list_cel(self, names: Collection[str], text: str = NAMESPACE.cel) -> str:
         """Return CEL that checks whether `expression` is one of the names. The name `*` matches

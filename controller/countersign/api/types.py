@@ -383,6 +383,11 @@ class ChangeRequest:
     def is_scale_to_zero(self) -> bool:
         return self.operation == "UPDATE" and self.target.group == "apps"
 
+    @property
+    def is_triggered_deletion(self) -> bool:
+        """Whether it asks for a label or annotation that makes another tool delete the target."""
+        return self.operation == "DELETE" and bool(self.change.new)
+
 
 @dataclass(frozen=True, slots=True)
 class Approval:

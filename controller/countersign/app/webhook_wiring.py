@@ -83,6 +83,7 @@ def build_webhook_services(settings: Settings, adapters: WebhookAdapters) -> Web
         LivePrivilegedAccounts(RbacCache(adapters.watches), AccessReviewClient(api)),
         clock,
         unkept=not settings.history_secrets,
+        extra_triggers=settings.deletion_triggers,
         namespace=settings.namespace,
     )
     attempts = AttemptLog(state, clock, log, namespace=settings.namespace, history=settings.history)

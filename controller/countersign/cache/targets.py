@@ -46,6 +46,8 @@ from countersign.kube.document import JsonObject, get_name, get_namespace, get_s
 from countersign.kube.errors import CannotDecideError, MalformedObjectError
 
 _MAX_PARALLEL_READS: Final = 50  # The number of PersistentVolumes to read concurrently
+_APPLICATIONS: Final = GroupResource("argoproj.io", "applications")
+_MAX_LABEL_LENGTH: Final = 63
 _FORBIDDEN: Final = 403
 
 T = TypeVar("T")
@@ -84,6 +86,28 @@ class ApiTargetReader:
     async def count_losses(self, target: Target, *, timeout: float) -> Losses:
         """Raises CannotDecideError."""
         return await self._compute_deletion_losses(target, timeout, allow_cached_reads=True)
+
+    async def list_application_labels(self, *, timeout: float) -> frozenset[str]:
+        """Raises CannotDecideError.
+
+        An Application outside Argo CD's own namespace is tracked as NAMESPACE_NAME.
+        """
+        try:
+            served = await discover_api_paths(self._api, [_APPLICATIONS], timeout=timeout)
+            if _APPLICATIONS not in served:
+                return frozenset()
+            path = f"{served[_APPLICATIONS]}/{_APPLICATIONS.resource}"
+            found = await self._list_objects(path, dict, timeout, accept=METADATA_ONLY)
+        except (ApiError, MalformedObjectError) as error:
+            raise CannotDecideError(
+                f"Argo CD's Applications could not be listed ({error})."
+            ) from error
+        labels = set()
+        for application in found:
+            name = get_name(application)
+            qualified = f"{get_string(application, 'metadata', 'namespace')}_{name}"
+            labels |= {each[:_MAX_LABEL_LENGTH].rstrip("-._") for each in (name, qualified)}
+        return frozenset(labels)
 
     async def list_pvc_names(self, namespace: str, *, timeout: float) -> tuple[str, ...]:
         """Raises CannotDecideError."""

@@ -118,5 +118,8 @@ class LiveReader(Protocol):
     ) -> list[FluxSourceConsumer]:
         """The Kustomizations and HelmReleases that deploy from a source. Raises CannotDecideError."""
 
+    async def list_application_labels(self, *, timeout: float) -> frozenset[str]:
+        """The label values by which Argo CD may track objects. Raises CannotDecideError."""
+
     async def list_pvc_names(self, namespace: str, *, timeout: float) -> tuple[str, ...]:
         """The names of all PVCs in a namespace. Raises CannotDecideError."""

@@ -12,7 +12,16 @@ from pathlib import Path
 from typing import Annotated, Final
 from urllib.parse import urlsplit
 
-from pydantic import Field, PlainValidator, ValidationError, ValidationInfo, field_validator
+from pydantic import (
+    BaseModel,
+    ConfigDict,
+    Field,
+    PlainValidator,
+    TypeAdapter,
+    ValidationError,
+    ValidationInfo,
+    field_validator,
+)
 from pydantic_core import ErrorDetails, PydanticCustomError
 from pydantic_settings import (
     BaseSettings,
@@ -21,6 +30,7 @@ from pydantic_settings import (
     SettingsConfigDict,
 )
 
+from countersign.api.deletion_triggers import DeletionTrigger, Member
 from countersign.api.types import Profile
 from countersign.decision.passkeys import WebUiConfig
 from countersign.kube.durations import parse_duration
@@ -103,6 +113,34 @@ def _parse_namespace_owner_kinds(text: str) -> tuple[str, ...]:
             "give GROUP/KIND, such as capsule.clastix.io/Tenant, with commas between several"
         )
     return owners
+
+
+class _TriggerRow(BaseModel):
+    """An item of the Helm value `deletionTriggers`."""
+
+    model_config = ConfigDict(extra="forbid")
+
+    tool: str = Field(pattern=r"^[ -~]{1,40}$")
+    label: str = ""
+    annotation: str = ""
+    deletes: tuple[str, ...] = ()
+    spares: tuple[str, ...] = ()
+
+
+def _parse_deletion_triggers(text: str) -> tuple[DeletionTrigger, ...]:
+    remedy = "give a JSON list of rows, each with `tool`, either `label` or `annotation`, and `deletes` or `spares`"
+    try:
+        rows = TypeAdapter(list[_TriggerRow]).validate_json(text)
+    except ValidationError as error:
+        raise ValueError(remedy) from error
+    triggers = []
+    for row in rows:
+        if bool(row.label) == bool(row.annotation) or not (row.deletes or row.spares):
+            raise ValueError(remedy)
+        member: Member = "labels" if row.label else "annotations"
+        key = row.label or row.annotation
+        triggers.append(DeletionTrigger(row.tool, member, key, row.deletes, row.spares))
+    return tuple(triggers)
 
 
 def _parse_profile(text: str) -> Profile:
@@ -216,6 +254,10 @@ class Settings(BaseSettings):
     """How long a server keeps answering requests after SIGTERM."""
     namespace_owners: Annotated[tuple[str, ...], PlainValidator(_parse_namespace_owner_kinds)] = ()
     """The kinds that may own namespaces, as `group/Kind`."""
+    deletion_triggers: Annotated[
+        tuple[DeletionTrigger, ...], PlainValidator(_parse_deletion_triggers)
+    ] = ()
+    """Further labels and annotations that make a tool delete or spare an object, as JSON."""
     profile: Annotated[Profile, PlainValidator(_parse_profile)] = Profile.STANDARD
     authorizer: _Switch = False
     """Whether the webhook answers the API server's SubjectAccessReviews."""

@@ -63,6 +63,11 @@ class Deletion:
     def kind(self) -> GroupResource:
         return self.target.kind
 
+    @property
+    def is_triggered(self) -> bool:
+        """Whether another tool would delete it (decision/deletion_triggers.py)."""
+        return bool(self.change.new)
+
 
 @dataclass(frozen=True, slots=True)
 class NamespaceRelabel:

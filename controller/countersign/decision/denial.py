@@ -102,6 +102,8 @@ def deny_pending_approval(
     if request.target.resource == "namespaces" and request.operation == "UPDATE":
         left = format_truncated_list(request.environments, _MAX_NAMES_LISTED)
         needs += f" The new labels take the namespace out of the ProtectedEnvironment {left}. If you keep its labels, the rest of your change needs no approval."
+    if request.is_triggered_deletion:
+        needs += f" A label or annotation in this update counts as a deletion: {''.join(request.change.lines[:1])} Without it, the rest needs no approval."
     if previous_outcome:
         needs += f" The previous round has ended: {previous_outcome}."
     # The change request's name comes first in the message, because the API server truncates long

@@ -30,7 +30,7 @@ def match_earlier_workload_deletion_request(
     replica count. If the request scales to zero, the result includes that change.
     """
     live = request.old_object
-    if live is None or deletion.kind not in SCALABLE_KINDS:
+    if live is None or deletion.kind not in SCALABLE_KINDS or deletion.is_triggered:
         return deletion
     earlier = (
         replace(each.change, lines=())
@@ -38,6 +38,7 @@ def match_earlier_workload_deletion_request(
             cluster_state.queues.list_unexpired(build_requester_queue_key(requester_key), now)
         )
         if each.operation == Operation.DELETE
+        and not each.is_triggered_deletion
         and each.target.uid == deletion.target.uid
         and matches_live_target(each, live)
     )

@@ -10,6 +10,7 @@ from typing import Any, Final
 from urllib.parse import urljoin
 
 from countersign.api.data_owners import ObservedOwners
+from countersign.api.deletion_triggers import DeletionTrigger
 from countersign.api.names import GROUP, LABEL_AGENT, OUTAGE_HINT_PATH
 from countersign.api.protected_kinds import CONFIG_KINDS
 from countersign.api.types import GroupResource, Profile
@@ -114,6 +115,8 @@ class ClusterConfig:
     """Whether our own namespace gets separate webhook entries (policies/webhook_split.py)."""
     history_omits_secrets: bool = False
     """Whether the history leaves the contents of Secrets out."""
+    deletion_triggers: tuple[DeletionTrigger, ...] = ()
+    """The rows that administrators have added to api/deletion_triggers.py."""
 
     @property
     def operator_username(self) -> str:

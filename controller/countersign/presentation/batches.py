@@ -68,6 +68,8 @@ def can_be_approved_in_batch(change_request: RequestView) -> bool:
     lines = change_request.change_lines
     if change_request.target.is_countersign_resource:
         return adds_only_self_confirmation_keys(change_request)
+    if change_request.is_triggered_deletion:
+        return False
     is_small_update = (
         change_request.operation == "UPDATE"
         and not change_request.target.is_namespace

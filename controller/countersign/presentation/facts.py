@@ -171,6 +171,8 @@ def _describe_object_recovery(
 
 def describe_changes(change_request: RequestView) -> Fact:
     """The signed lines, unless the title or a warning already shows them."""
+    if change_request.is_triggered_deletion:
+        return make_titled_fact(CHANGES, *change_request.change_lines[1:])
     if change_request.is_deletion or change_request.is_scale_to_zero:
         return Fact(CHANGES, [])
     if change_request.is_subresource_access:

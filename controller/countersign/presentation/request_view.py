@@ -139,6 +139,7 @@ class RequestView(NamedTuple):
     act: str
     """Equal for all rounds of the same change by the same requester."""
     change_lines: tuple[str, ...]
+    is_triggered_deletion: bool
     volumes: int
     load_balancers: int
     requester: RequesterView
@@ -241,6 +242,8 @@ def parse_change_request_view(document: JsonObject) -> RequestView:
         target=_read_target(get_mapping(spec, "target")),
         act=identify_requested_change(document),
         change_lines=tuple(get_list(spec, "change", "lines")),
+        is_triggered_deletion=get_string(spec, "operation") == "DELETE"
+        and bool(get_string(spec, "change", "new")),
         volumes=get_mapping(spec, "losses").get("volumes", 0),
         load_balancers=get_mapping(spec, "losses").get("loadBalancers", 0),
         requester=_read_requester(get_mapping(spec, "requester")),

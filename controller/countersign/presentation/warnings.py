@@ -18,6 +18,7 @@ from countersign.presentation.text import Alert, Code, Line, truncate
 _MAX_SIGNS: Final = 2
 _MAX_LABEL_LENGTH: Final = 60
 """Agents write labels, so they must not be able to fill a phone's screen with them."""
+_AFTER_RETENTION: Final = "If that happens after the retention has ended, the data is lost."
 _PROTECTION_CHANGES: Final = {
     "protectedenvironments": ("Removes protection", "It weakens a ProtectedEnvironment."),
     "agentidentities": ("Changes protection", "It changes who counts as an agent or its sponsor."),
@@ -83,6 +84,12 @@ def _warn_about_change(change_request: RequestView, now: datetime) -> Iterator[R
         yield RequestWarning(
             "Partly hidden",
             ("The change is too long to show in full. Reject it, and ask for smaller changes.",),
+        )
+    if change_request.is_triggered_deletion:
+        consequence = "".join(change_request.change_lines[:1])
+        yield RequestWarning(
+            "Another tool deletes it",
+            (f"A label or annotation changes. {consequence} {_AFTER_RETENTION}",),
         )
     if change_request.is_subresource_access:
         headline = "Irreversible" if target.subresource == "erase" else "Grants access"

@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 
 from countersign.agent_rules import deployer_suspensions
 from countersign.agent_rules.accounts import get_service_account_namespace, identify_agent_from_user
+from countersign.agent_rules.deletion_triggers import list_rules
 from countersign.agent_rules.rule import (
     AgentRule,
     Finding,
@@ -16,13 +17,14 @@ from countersign.agent_rules.rule import (
     build_cel_variables_for_request,
 )
 from countersign.agent_rules.table import RULES
+from countersign.api.deletion_triggers import DELETION_TRIGGERS, DeletionTrigger
 from countersign.api.deployers import FluxReference
 from countersign.api.history import get_history_namespace
 from countersign.api.protected_kinds import NAMESPACES
 from countersign.api.types import Mode, Target
 from countersign.cache.views import LiveReader, LiveReadQuery
 from countersign.decision import denial
-from countersign.decision.classify import AccessRequest
+from countersign.decision.classify import AccessRequest, Deletion
 from countersign.decision.coverage import (
     find_environments_with_cloud_account,
     select_applicable_environments,
@@ -39,8 +41,10 @@ from countersign.rbac.assess import build_service_account_user
 from countersign.rbac.privileged_accounts import BASELINE_PRIVILEGED_ACCOUNTS
 from countersign.rbac.privileged_cache import LivePrivilegedAccounts
 from countersign.webhook.annotations import add_audit_annotations_and_log_fields, add_log_fields
+from countersign.webhook.deletion_triggers import find_triggered_deletion
 
 _UNREGISTERED_AGENT_DENIAL = "This requires approval, and only a registered agent can request that. Ask the person you work for to register you with: kubectl countersign add agent"
+_TWO_APPROVALS_DENIAL = "This update also changes a label or annotation that can make another tool delete data, and each part requires its own approval. Make the two changes one after the other."
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,7 +54,7 @@ class ApprovableAccess:
     """
 
     rule: str
-    access: AccessRequest
+    access: AccessRequest | Deletion
     snapshot: Snapshot
 
 
@@ -81,22 +85,29 @@ class AgentRuleEvaluator:
         clock: Clock,
         *,
         unkept: bool = False,
+        extra_triggers: Sequence[DeletionTrigger] = (),
         namespace: str = "countersign",
     ) -> None:
         """`unkept` says whether the history omits the contents of Secrets. `namespace` is
         Countersign's own namespace.
         """
         self._history_namespace = get_history_namespace(namespace)
-        self._rules = [row for row in RULES if unkept or not row.only_unrecorded_secrets]
+        self._rules = [
+            row for row in list_rules(extra_triggers) if unkept or not row.only_unrecorded_secrets
+        ]
+        self._triggers = (*DELETION_TRIGGERS, *extra_triggers)
         self._clock = clock
         self._live = live
         self._account_tracker = account_tracker
+
+    def find_matching_rules(self, request: Request) -> list[AgentRule]:
+        return [row for row in self._rules if row.matches_request(request)]
 
     async def evaluate_rules(
         self, request: Request, *, timeout: float
     ) -> AdmissionAnswer | ApprovableAccess:
         """Evaluate the matching agent rules after a live read (invariant 6). Raises CannotDecideError."""
-        rows = [row for row in self._rules if row.matches_request(request)]
+        rows = self.find_matching_rules(request)
         try:
             async with asyncio.timeout(timeout):
                 live_read = await self._live.read_live(
@@ -136,11 +147,13 @@ class AgentRuleEvaluator:
             match await self._evaluate_rule(row, request, who, cluster_state, timeout):
                 case str() as sentence:
                     return _deny_or_warn(request, cluster_state, row, sentence)
-                case AccessRequest() if not isinstance(
+                case AccessRequest() | Deletion() if not isinstance(
                     cluster_state.directory.identify_user(request.user), Agent
                 ):
                     return _deny_or_warn(request, cluster_state, row, _UNREGISTERED_AGENT_DENIAL)
-                case AccessRequest() as access:
+                case Deletion() if signable:  # This rule is the last one.
+                    return _deny_or_warn(request, cluster_state, row, _TWO_APPROVALS_DENIAL)
+                case (AccessRequest() | Deletion()) as access:
                     # If several rules require approval, the last one is used. Rules about cloud
                     # access come last, since gaining a cloud role is more severe.
                     signable = ApprovableAccess(row.name, access, cluster_state)
@@ -178,7 +191,7 @@ class AgentRuleEvaluator:
             )
         elif all(each.mode is Mode.AUDIT for each in applicable.environments):
             verdict = AllowVerdict(Reason.AUDIT, applicable.environments)
-        elif isinstance(finding, AccessRequest):
+        elif not isinstance(finding, str):
             return ApprovableAccess(rule.name, finding, cluster_state)
         elif is_break_glass_active(cluster_state, self._clock.now()):
             verdict = AllowVerdict(Reason.GLASS_BROKEN, applicable.environments)
@@ -224,6 +237,11 @@ class AgentRuleEvaluator:
             return rule.evaluate_request(
                 await self._add_deployer_suspension_to_inputs(context, timeout)
             )
+        if rule.lookup is RuleLookup.TRIGGERED_DELETION:
+            deletion = await find_triggered_deletion(
+                self._live, request, self._triggers, cluster_state, timeout
+            )
+            return rule.evaluate_request(replace(context, triggered_deletion=deletion))
         if rule.lookup is RuleLookup.CONSUMERS:
             return await self._evaluate_rule_for_flux_source_users(rule, context, timeout)
         if (

@@ -257,14 +257,14 @@ def draft_change_request(
     """
     who, change = decision_inputs.who, decision_inputs.change_to_approve.change
     losses = Losses() if decision_inputs.scale_to_zero else losses
+    if losses.claims and not change.lines:
+        change = replace(change, lines=format_lost_pvc_lines(losses.claims))
     draft = ChangeRequest(
         meta=Meta(name=""),
         cluster=decision_inputs.snapshot.cluster,
         operation=get_change_operation(decision_inputs.change),
         target=decision_inputs.change.target,
-        change=replace(change, lines=format_lost_pvc_lines(losses.claims))
-        if losses.claims
-        else change,
+        change=change,
         losses=losses,
         requester=_convert_actor_to_requester(who),
         environments=tuple(sorted(environment.meta.name for environment in verdict.environments)),

@@ -25,7 +25,6 @@ from countersign.decision.classify import (
     NamespaceRelabel,
     ProtectedChange,
     is_load_balancer_removal,
-    is_only_scale_to_zero,
 )
 from countersign.decision.config_changes import (
     ConfigApprovalRequirement,
@@ -186,7 +185,8 @@ class ChangeEvaluator:
             applicable, closed_for_good = ApplicableEnvironments((), ()), False
         else:
             # Scaling to zero deletes no PVCs.
-            counted = None if is_only_scale_to_zero(request) else losses.get(change.target)
+            is_stop = isinstance(change, Deletion) and change.stop is not None
+            counted = None if is_stop else losses.get(change.target)
             applicable, closed_for_good = (
                 find_environments_requiring_approval(
                     change, who, request.user, cluster_state, self._settings.profile, counted

@@ -99,6 +99,9 @@ class AdmissionPipeline:
             return str(error)
         return ""
 
+    def matches_agent_rule(self, request: Request) -> bool:
+        return bool(self._agent_rules.find_matching_rules(request))
+
     async def answer_admission_request(
         self, request: Request, *, deadline: float, rules: bool = False
     ) -> AdmissionAnswer:

@@ -101,7 +101,10 @@ class ChangeModel(Closed):
         _Digest, Field(description="Digest of the object as it is (UPDATE, DELETE).")
     ] = ""
     new: Annotated[
-        _Digest, Field(description="Digest of the object as it would be (UPDATE, CREATE).")
+        _Digest,
+        Field(
+            description="Digest of the object as it would be (UPDATE, CREATE), or of the labels and annotations that make a tool delete it (DELETE)."
+        ),
     ] = ""
     lines: Annotated[
         tuple[Annotated[str, Field(max_length=512)], ...],

@@ -25,7 +25,7 @@ def add_undo_to_webhook(webhook_context: WebhookContext) -> WebhookExtension:
         webhook_context.metrics.registry,
         namespace=settings.namespace,
         is_decided=DecisionPredictor(
-            dependencies, evaluator, webhook_context.review, secrets=settings.history_secrets
+            dependencies, evaluator, webhook_context.review
         ).will_be_denied_or_use_approval,
         follow_up_denial=FollowUpDenier(
             webhook_context.api, dependencies, evaluator, namespace=settings.namespace

@@ -14,6 +14,7 @@ from typing import Final
 
 from countersign.agent_rules.match_conditions import compile_agent_rules_to_admission_config
 from countersign.api.data_owners import NAMESPACE_OWNER_KINDS, ObservedOwners
+from countersign.api.deletion_triggers import DeletionTrigger
 from countersign.api.types import AgentIdentity, Profile, ProtectedEnvironment, Reviewer
 from countersign.kube.api import Api, ApiError, Clock
 from countersign.kube.document import get_list, get_string
@@ -111,6 +112,7 @@ class AdmissionCompiler:
         jail: bool = False,
         split_webhooks: bool = False,
         unkept_secrets: bool = False,
+        deletion_triggers: tuple[DeletionTrigger, ...] = (),
         observed: Callable[[], ObservedOwners] = ObservedOwners,
     ) -> None:
         self._api = api
@@ -124,6 +126,7 @@ class AdmissionCompiler:
         self._jail = jail
         self._split_webhooks = split_webhooks
         self._unkept_secrets = unkept_secrets
+        self._deletion_triggers = deletion_triggers
         self._observed = observed
         self._label_policy = LabelPolicyWriter(writer, clock)
         # The compiled admission objects, cached with and without the MutatingAdmissionPolicy: while
@@ -171,6 +174,7 @@ class AdmissionCompiler:
             jail=self._jail,
             split_webhooks=self._split_webhooks,
             history_omits_secrets=self._unkept_secrets,
+            deletion_triggers=self._deletion_triggers,
             observed=self._observed(),
             older_webhooks=older,
             may_hibernate=bool(get_string(system, "metadata", "labels", "gardener.cloud/purpose")),

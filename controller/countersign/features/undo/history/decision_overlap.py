@@ -8,7 +8,6 @@ effects.
 from dataclasses import replace
 from typing import Final
 
-from countersign.agent_rules.table import RULES
 from countersign.api.protected_kinds import AUTOSCALERS
 from countersign.decision.classify import (
     Deletion,
@@ -43,11 +42,7 @@ class DecisionPredictor:
         dependencies: WebhookDependencies,
         evaluator: ChangeEvaluator,
         review: AdmissionPipeline,
-        *,
-        secrets: bool,
     ) -> None:
-        """`secrets`: whether the history records the contents of Secrets."""
-        self._rules = [row for row in RULES if not (secrets and row.only_unrecorded_secrets)]
         self._dependencies = dependencies
         self._evaluator = evaluator
         self._review = review
@@ -63,7 +58,7 @@ class DecisionPredictor:
             return False
         try:
             return await self._predict_validating_webhook_decision(request) or (
-                any(row.matches_request(request) for row in self._rules)
+                self._review.matches_agent_rule(request)
                 and await self._predict_decision_by_dry_run(request, rules=True)
             )
         except CountersignError:

@@ -235,7 +235,10 @@ class HistoryRecorder:
             )
         ):
             raise StoreUnwritableError(fault)
-        await self._record_change(request, is_approved=True, reviewers_expect_restore=is_promised)
+        if request.operation is Operation.DELETE:
+            await self._record_change(
+                request, is_approved=True, reviewers_expect_restore=is_promised
+            )
         return True
 
     async def _check_cascade_will_be_recorded(
@@ -419,7 +422,7 @@ def _is_approved_non_dry_run_deletion(
     return (
         approved_request is not None
         and not request.dry_run
-        and request.operation is Operation.DELETE
+        and (request.operation is Operation.DELETE or approved_request.is_triggered_deletion)
     )
 
 

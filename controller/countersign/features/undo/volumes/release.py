@@ -141,6 +141,8 @@ class VolumeReleaseReconciler:
                 await self._free_volumes_for_undo(record, change_request, now)
         elif (
             change_request
+            # Another tool may delete the target long after the approval has expired.
+            and not change_request.is_triggered_deletion
             and not (record and record.unused)
             and await self._was_rejected_or_expired_unused(change_request, now)
         ):
