@@ -60,3 +60,13 @@ async def discover_namespaced_kinds(
                 if resource.get("namespaced"):
                     paths[kind] = path
     return Discovery(paths, errors)
+
+
+async def discover_api_paths(
+    api: Api, kinds: Collection[GroupResource], *, timeout: float
+) -> Mapping[GroupResource, str]:
+    """For a decision that needs every one of the kinds. Raises ApiError if any group does not answer."""
+    found = await discover_namespaced_kinds(api, kinds, timeout=timeout)
+    for error in found.errors.values():
+        raise error
+    return found.paths

@@ -26,7 +26,11 @@ from countersign.api.protected_kinds import (
 from countersign.api.retained_volumes import RETAIN
 from countersign.api.types import GroupResource, Losses, Mode, Target
 from countersign.cache.creators import CreatorFinder, trim_stateful_set
-from countersign.cache.discovery import BUILT_IN_API_PATHS, discover_namespaced_kinds
+from countersign.cache.discovery import (
+    BUILT_IN_API_PATHS,
+    discover_api_paths,
+    discover_namespaced_kinds,
+)
 from countersign.cache.owners import (
     OwnerResolver,
     find_owned_pvcs,
@@ -46,6 +50,8 @@ from countersign.kube.document import JsonObject, get_name, get_namespace, get_s
 from countersign.kube.errors import CannotDecideError, MalformedObjectError
 
 _MAX_PARALLEL_READS: Final = 50  # The number of PersistentVolumes to read concurrently
+_APPLICATIONS: Final = GroupResource("argoproj.io", "applications")
+_MAX_LABEL_LENGTH: Final = 63
 _FORBIDDEN: Final = 403
 _TOO_MANY_REQUESTS: Final = 429
 
@@ -99,6 +105,28 @@ class ApiTargetReader:
         """Raises CannotDecideError."""
         return await self._compute_deletion_losses(target, timeout, allow_cached_reads=True)
 
+    async def list_application_labels(self, *, timeout: float) -> frozenset[str]:
+        """Raises CannotDecideError.
+
+        An Application outside Argo CD's own namespace is tracked as NAMESPACE_NAME.
+        """
+        try:
+            served = await discover_api_paths(self._api, [_APPLICATIONS], timeout=timeout)
+            if _APPLICATIONS not in served:
+                return frozenset()
+            path = f"{served[_APPLICATIONS]}/{_APPLICATIONS.resource}"
+            found = await self._list_objects(path, dict, timeout, accept=METADATA_ONLY)
+        except (ApiError, MalformedObjectError) as error:
+            raise CannotDecideError(
+                f"Argo CD's Applications could not be listed ({error})."
+            ) from error
+        labels = set()
+        for application in found:
+            name = get_name(application)
+            qualified = f"{get_string(application, 'metadata', 'namespace')}_{name}"
+            labels |= {each[:_MAX_LABEL_LENGTH].rstrip("-._") for each in (name, qualified)}
+        return frozenset(labels)
+
     async def list_pvc_names(self, namespace: str, *, timeout: float) -> tuple[str, ...]:
         """Raises CannotDecideError."""
         try:
@@ -117,16 +145,13 @@ class ApiTargetReader:
     ) -> list[FluxSourceConsumer]:
         """Raises CannotDecideError."""
         try:
-            served = await discover_namespaced_kinds(self._api, CONSUMERS, timeout=timeout)
-            # Any kind that is missing here could hide a privileged reader of the source.
-            for failure in served.errors.values():
-                raise failure
+            served = await discover_api_paths(self._api, CONSUMERS, timeout=timeout)
             found = await asyncio.gather(
                 *(
                     self._list_objects(
                         f"{root}/{kind.resource}", partial(parse_flux_consumer, kind), timeout
                     )
-                    for kind, root in served.paths.items()
+                    for kind, root in served.items()
                 )
             )
         except (ApiError, MalformedObjectError) as error:
