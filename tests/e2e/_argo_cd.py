@@ -29,8 +29,9 @@ NAMESPACE = "argocd"
 API = "argoproj.io/v1alpha1"
 ROOT = f"/apis/{API}/namespaces/{NAMESPACE}"
 IN_CLUSTER = "https://kubernetes.default.svc"
+CLUSTER_SECRET = path("secrets", "in-cluster", namespace=NAMESPACE)
 FINALIZER = "resources-finalizer.argocd.argoproj.io"
-PATIENCE = 180
+PATIENCE = 60
 """Seconds to wait for Argo CD on a busy machine."""
 
 _CONTROLLER = "argocd-application-controller"
@@ -166,6 +167,10 @@ class ArgoCd:
         secret = manifest("Secret", "argocd-secret", labels=_PART_OF)
         secret["stringData"] = {"server.secretkey": secrets.token_hex(16)}
         api.create(path("secrets", namespace=NAMESPACE), secret)
+        labels = {"argocd.argoproj.io/secret-type": "cluster"}
+        destination = manifest("Secret", "in-cluster", labels=labels)
+        destination["stringData"] = {"name": "in-cluster", "server": IN_CLUSTER}
+        api.create(path("secrets", namespace=NAMESPACE), destination)
 
     def grant(self, subject, rules):
         """Gives a ServiceAccount permissions in Argo CD's namespace."""

@@ -7,6 +7,7 @@ folder under /tmp, which kube-controller-manager deletes together with its volum
 import json
 import shutil
 import tempfile
+from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -20,12 +21,23 @@ from tests.controlplane.objects import claim, deployment, manifest, unique_name,
 from tests.demo.person import ShellUser
 from tests.docs.pages import load_page
 from tests.e2e import _argo_cd, _life
-from tests.e2e._argo_cd import API, FINALIZER, IN_CLUSTER, ROOT, Repository, get_state, get_url
+from tests.e2e._argo_cd import (
+    API,
+    CLUSTER_SECRET,
+    FINALIZER,
+    IN_CLUSTER,
+    ROOT,
+    Repository,
+    get_state,
+    get_url,
+)
 
 pytestmark = [
     pytest.mark.local_only(reason="Argo CD runs as local processes"),
     pytest.mark.timeout(900),
 ]
+TRACKING_ID = "argocd.argoproj.io/tracking-id"
+SYNC_OPTIONS = "argocd.argoproj.io/sync-options"
 AUTOMATED = {"prune": True, "selfHeal": True}
 
 
@@ -109,6 +121,10 @@ class Shop:
         return {"project": "default", "source": self.source, "destination": destination}
 
 
+def get_pvc_url(namespace):
+    return path("persistentvolumeclaims", "data", namespace=namespace)
+
+
 def create_disk(argo, namespace):
     """Creates a folder with data, and a volume that binds to the PVC `data`."""
     disk = argo.folder / unique_name("disk")
@@ -154,8 +170,7 @@ def deploy_shop(argo, *, labels=None, finalizers=(), **policy):
 
 def wait_until_bound(argo, namespace, disk):
     def is_bound():
-        url = path("persistentvolumeclaims", "data", namespace=namespace)
-        found = argo.cluster.api.request("GET", url)
+        found = argo.cluster.api.request("GET", get_pvc_url(namespace))
         return (
             found.ok
             and found.body["status"]["phase"] == "Bound"
@@ -301,9 +316,7 @@ def test_documented_retry_finishes_a_sync_that_is_approved_late(argo, cluster):
             if each["spec"]["target"]["namespace"] == shop.name
         ]
         cluster.approve(request, "bob", "carol")
-        wait_until_gone(
-            argo, path("persistentvolumeclaims", "data", namespace=shop.name), shop.name
-        )
+        wait_until_gone(argo, get_pvc_url(shop.name), shop.name)
         assert (shop.disk / "ledger").exists()
 
 
@@ -312,3 +325,147 @@ def test_doctor_does_not_advise_registering_argo_cd_as_an_agent(plugin):
     [finding] = [each for each in findings if "argocd/argocd-server " in str(each["details"])]
     assert finding["remedy"].startswith("do not register them as agents")
     assert any("may access the Secrets of Argo CD" in each["message"] for each in findings)
+
+
+def check_stays_restored(argo, application, namespace, disk):
+    """Argo CD would prune a restored object again if it still took it for a leftover."""
+    wait_until_bound(argo, namespace, disk)
+    if argo.cluster.api.exists(get_url(application)):
+        argo.refresh(application)
+        sync_when_idle(argo, application)
+    for url in (path("namespaces", namespace), get_pvc_url(namespace)):
+        assert "deletionTimestamp" not in argo.cluster.api.get(url)["metadata"]
+
+
+def sync_when_idle(argo, name):
+    """Automated sync may start an operation at any moment, and Argo CD then rejects another."""
+    argo.wait_until(
+        f"{name} was to accept a sync",
+        lambda: argo.run("alice", "app", "sync", name, "--async", "--prune").returncode == 0,
+        name,
+    )
+    argo.wait(name, "finish its operation", lambda app: "operation" not in app)
+
+
+def annotate_with_approval_and_undo(argo, plugin, shop, url, annotations):
+    cluster = argo.cluster
+    patch = {"metadata": {"annotations": annotations}}
+    request = cluster.patch("kiro", url, patch).held()
+    assert "Argo CD" in show_review(cluster, plugin, request)
+    cluster.approve(request)
+    cluster.wait_for(request, "Approved")
+    cluster.patch("kiro", url, patch).passed()
+    argo.refresh(shop.name)
+    wait_until_gone(argo, url, shop.name)
+    cluster.wait_for(request, "Executed")
+    argo.wait_until_synced(shop.name)
+    plugin("alice", f"undo {request} --yes")
+
+
+@pytest.mark.parametrize("kind", ["PersistentVolumeClaim", "Namespace"])
+def test_tracking_id_on_a_persons_data_requires_approval_and_can_be_undone(
+    argo, cluster, plugin, kind
+):
+    shop = deploy_shop(argo)
+    ledger = cluster.namespace("ledger")
+    disk = create_disk(argo, ledger)
+    cluster.create_pvc(ledger)
+    wait_until_bound(argo, ledger, disk)
+    url = get_pvc_url(ledger)
+    tracked = f"{ledger}/data"
+    if kind == "Namespace":
+        url = path("namespaces", ledger)
+        tracked = f"{shop.name}/{ledger}"
+    annotations = {TRACKING_ID: f"{shop.name}:/{kind}:{tracked}"}
+    annotate_with_approval_and_undo(argo, plugin, shop, url, annotations)
+    check_stays_restored(argo, shop.name, ledger, disk)
+
+
+def test_removing_prune_false_requires_approval_and_can_be_undone(argo, cluster, plugin):
+    shop = deploy_shop(argo)
+    url = get_pvc_url(shop.name)
+    cluster.api.patch(url, {"metadata": {"annotations": {SYNC_OPTIONS: "Prune=false"}}})
+    shop.repository.commit({"shop/data.json": None})
+    argo.refresh(shop.name)
+    sync_when_idle(argo, shop.name)
+    annotate_with_approval_and_undo(argo, plugin, shop, url, {SYNC_OPTIONS: None})
+    check_stays_restored(argo, shop.name, shop.name, shop.disk)
+
+
+def generate_shop(argo, labels):
+    """Deploys a shop by an ApplicationSet, which selects the cluster by a label of its Secret."""
+    shop = commit_shop(argo, labels)
+    selected = {shop.name: "yes"}
+    argo.cluster.api.patch(CLUSTER_SECRET, {"metadata": {"labels": selected}})
+    spec = shop.build_spec() | {"syncPolicy": {"automated": AUTOMATED}}
+    generated = {
+        "generators": [{"clusters": {"selector": {"matchLabels": selected}}}],
+        "template": {"metadata": {"name": shop.name}, "spec": spec},
+    }
+    application_set = manifest("ApplicationSet", shop.name, generated, api=API)
+    argo.cluster.api.create(f"{ROOT}/applicationsets", application_set)
+    wait_until_bound(argo, shop.name, shop.disk)
+    argo.wait_until_synced(shop.name)
+    return shop
+
+
+def wait_for_volume(argo, shop, phase):
+    def is_retained():
+        found = argo.cluster.api.get(path("persistentvolumes", shop.disk.name))
+        policy = found["spec"]["persistentVolumeReclaimPolicy"]
+        return (found["status"]["phase"], policy) == (phase, "Retain")
+
+    argo.wait_until(f"{shop.disk.name} was to be {phase} and retained", is_retained, shop.name)
+
+
+@contextmanager
+def countersign_stopped(cluster):
+    cluster.stop_operator()
+    cluster.stop_webhook()
+    try:
+        yield
+    finally:
+        cluster.start_webhook()
+        cluster.start_operator()
+        cluster.wait_in_force()
+
+
+@pytest.mark.parametrize("outage", [nullcontext, countersign_stopped])
+def test_disk_that_is_always_retained_survives_what_countersign_does_not_see(
+    argo, cluster, plugin, outage
+):
+    with cluster.protected() as environment:
+        always = {"spec": {"retainVolumes": "Always"}}
+        cluster.api.patch(path("protectedenvironments", environment), always)
+        labels = {build_environment_label(environment): "yes"}
+        committed = deploy_shop(argo, labels=labels)
+        deleted = deploy_shop(argo, labels=labels)
+        generated = generate_shop(argo, labels)
+        shops = (committed, deleted, generated)
+        for shop in shops:
+            wait_for_volume(argo, shop, "Bound")
+
+        with outage(cluster):
+            removed = (f"shop/{name}.json" for name in ("namespace", "data", "checkout"))
+            committed.repository.commit(dict.fromkeys(removed))
+            argo.refresh(committed.name)
+            ran = argo.run("alice", "app", "delete", deleted.name, "--yes")
+            assert ran.returncode == 0, ran.stdout
+            relabel = {"metadata": {"labels": {generated.name: "no"}}}
+            cluster.patch("kiro", CLUSTER_SECRET, relabel).passed()
+            for shop in shops:
+                wait_until_gone(argo, shop.namespace_url, shop.name)
+                wait_for_volume(argo, shop, "Released")
+            argo.wait_until_synced(committed.name)
+            for shop in (deleted, generated):
+                wait_until_gone(argo, shop.url, shop.name)
+
+        def lists_every_disk():
+            listed = plugin("alice", "undo")
+            return all(f"{shop.name}/data" in listed for shop in shops)
+
+        argo.wait_until("undo was to list the disks", lists_every_disk)
+        for shop in shops:
+            assert "Nothing else returns" in plugin("alice", f"undo {shop.name} --yes")
+        for shop in shops:
+            check_stays_restored(argo, shop.name, shop.name, shop.disk)

@@ -19,7 +19,6 @@ from typing import Final, NamedTuple
 
 from countersign.agent_rules.deployer_changes import (
     AUTOMATED,
-    ENDS_SUSPENSION,
     IS_APPLICATION,
     changes_fields_except,
     has_automated_sync,
@@ -34,6 +33,7 @@ from countersign.kube.terms import (
     CelTerm,
     has_field_changed,
     join_terms_with_or,
+    make_list_term,
 )
 
 _STATE: Final = "status.operationState"
@@ -147,9 +147,8 @@ _STARTS_SYNC: Final = has_field_changed("operation") & NEW.has_field("operation.
 _OMITS_OPTION: Final = _SPEC_OPTIONS.exists(
     "option", lambda option: ~option.is_in(_SYNC.get_field("syncOptions", []))
 )
-_INHERITS_OVERRIDE: Final = NEW.get_field(f"{_STATE}.operation.sync", {}).bind_to_cel_variable(
-    "last", _has_override
-)
+_LAST_SYNC: Final = NEW.get_field(f"{_STATE}.operation.sync", {})
+_TURNS_ON_AUTOMATED_SYNC: Final = has_automated_sync(NEW) & ~has_automated_sync(OLD)
 _PRUNES_AUTOMATICALLY: Final = has_automated_sync(NEW) & NEW.get_field(
     f"{AUTOMATED}.prune", default=False
 )
@@ -171,20 +170,16 @@ _FINALIZER_RESTRICTION: Final = Restriction(
     _FINALIZER_HINT,
 )
 
-APPLICATION_RESTRICTIONS: Final = (
+_UPDATE_RESTRICTIONS: Final = (
     _restrict_members("spec", _HARMLESS_SPEC_FIELDS),
     _restrict_members("spec.syncPolicy", _HARMLESS_POLICY_FIELDS),
     # Together with automated sync itself, these require approval instead (the rule `Resume`).
     *(
-        Restriction(flag, turns_on(flag) & ~ENDS_SUSPENSION)
+        Restriction(flag, turns_on(flag) & ~_TURNS_ON_AUTOMATED_SYNC)
         for flag in (f"{AUTOMATED}.prune", f"{AUTOMATED}.allowEmpty")
     ),
-    *(each._replace(when=_STARTS_SYNC & each.when) for each in _list_sync_overrides(_SYNC)),
-    Restriction("operation.sync.syncOptions", _STARTS_SYNC & _OMITS_OPTION, _OPTIONS_HINT),
-    Restriction(_STATE, _STARTS_SYNC & _INHERITS_OVERRIDE, _INHERITANCE_HINT),
     Restriction(_STATE, has_field_changed(_STATE) & ~_CLEARS_FINISHED_STATE, _STATUS_HINT),
     _restrict_members("status", ("operationState",), _STATUS_HINT),
-    _FINALIZER_RESTRICTION,
     *(
         Restriction(f"the annotation {prefix}{rest}", sets_annotation(prefix))
         for prefix, rest in (
@@ -194,12 +189,32 @@ APPLICATION_RESTRICTIONS: Final = (
         )
     ),
 )
+_SYNC_RESTRICTIONS: Final = (
+    *_list_sync_overrides(_SYNC),
+    Restriction("operation.sync.syncOptions", _OMITS_OPTION, _OPTIONS_HINT),
+    Restriction(_STATE, _has_override(_LAST_SYNC), _INHERITANCE_HINT),
+)
+APPLICATION_RESTRICTIONS: Final = (
+    *_UPDATE_RESTRICTIONS,
+    *(each._replace(when=_STARTS_SYNC & each.when) for each in _SYNC_RESTRICTIONS),
+    _FINALIZER_RESTRICTION,
+)
 APPLICATION_SET_RESTRICTIONS: Final = (
     Restriction("spec", has_field_changed("spec"), except_members=()),
     _FINALIZER_RESTRICTION,
 )
 
-AFFECTS_ARGO_CD_SYNC: Final = IS_NEW | IS_APPLICATION.if_else(
-    join_terms_with_or(*(each.when for each in APPLICATION_RESTRICTIONS)),
-    join_terms_with_or(*(each.when for each in APPLICATION_SET_RESTRICTIONS)),
+# Whether any of these restrictions applies. The length of a match condition is limited, so this
+# has each part only once.
+_HAS_OR_INHERITS_OVERRIDE: Final = make_list_term(_SYNC, _LAST_SYNC).exists("sync", _has_override)
+AFFECTS_ARGO_CD_SYNC: Final = join_terms_with_or(
+    IS_NEW,
+    _FINALIZER_RESTRICTION.when,
+    IS_APPLICATION.if_else(
+        join_terms_with_or(
+            *(each.when for each in _UPDATE_RESTRICTIONS),
+            _STARTS_SYNC & (_OMITS_OPTION | _HAS_OR_INHERITS_OVERRIDE),
+        ),
+        has_field_changed("spec"),
+    ),
 )

@@ -96,6 +96,6 @@ def is_sync_suspended(manifest: CelTerm) -> CelTerm:
     )
 
 
-ENDS_SUSPENSION: Final = is_sync_suspended(OLD) & ~is_sync_suspended(NEW)
-RESUMES: Final = ENDS_SUSPENSION | (IS_APPLICATION & ENDS_SKIPPING)
+_ENDS_SUSPENSION: Final = is_sync_suspended(OLD) & ~is_sync_suspended(NEW)
+RESUMES: Final = _ENDS_SUSPENSION | (IS_APPLICATION & ENDS_SKIPPING)
 TURNS_ON_PRUNING: Final = turns_on(f"{AUTOMATED}.prune") | turns_on(f"{AUTOMATED}.allowEmpty")

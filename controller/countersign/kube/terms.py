@@ -136,6 +136,13 @@ def make_variable_term(variable: str) -> CelTerm:
     return CelTerm(variable, lambda scope: scope[variable])
 
 
+def make_list_term(*items: CelTerm) -> CelTerm:
+    return CelTerm(
+        f"[{', '.join(each.cel for each in items)}]",
+        lambda scope: [each.evaluate(scope) for each in items],
+    )
+
+
 def make_constant_term(value: object) -> CelTerm:
     return (
         value
