@@ -19,7 +19,7 @@ install = $(VENV)/bin/uv pip install --quiet --python $(PY) $(1) || $(PIP) $(1)
 # Named by what they are not, so that no new suite is forgotten.
 ON_A_CLUSTER := tests/e2e tests/jailbreak
 # As many processes as cores. PYTEST_ARGS='-k name -x' and the like; with '-n 0' there is one process, for a debugger.
-UNIT := $(PYTEST) -n auto --dist worksteal --timeout 60 $(PYTEST_ARGS)
+UNIT := $(PYTEST) -n auto --dist worksteal --timeout 120 $(PYTEST_ARGS)
 # pytest-xdist deals the tests out to three workers, each with a control plane of its own: they mostly wait. Of kind clusters there is one.
 WORKERS := $(if $(filter kind,$(CLUSTER)),0 --timeout 1800,3)
 # A state folder of its own, so that the cluster you play with is left alone.

@@ -27,7 +27,8 @@ def short(cluster):
 
 
 def build_break_glass_patch(by=ALICE):
-    since = (datetime.now(UTC) + timedelta(seconds=5)).strftime("%Y-%m-%dT%H:%M:%SZ")
+    """It begins late enough for a slow kubectl to arrive within the notice period."""
+    since = (datetime.now(UTC) + timedelta(seconds=15)).strftime("%Y-%m-%dT%H:%M:%SZ")
     return {
         "spec": {"glass": {"from": since, "by": by, "why": "all reviewers have left the company"}}
     }

@@ -25,6 +25,7 @@ from countersign.cli.arguments import (
     build_kubectl,
     collect_kubectl_flags,
     fail_for_missing_double_dash,
+    parse_text_argument,
     split_at_double_dash,
 )
 from countersign.cli.commands.wait import wait_command
@@ -78,6 +79,7 @@ def cloud_command(arguments: Sequence[str]) -> int:
     )
     parser.add_argument(
         "--reason",
+        type=parse_text_argument,
         metavar="TEXT",
         default="",
         help="why you need the credentials; shown to the reviewers",
