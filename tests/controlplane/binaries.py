@@ -312,7 +312,7 @@ def _compile(go: Path, module: Module, tools: list[Tool], step: Step) -> None:
     finished.mkdir(exist_ok=True)
     packages = [tool.package for tool in tools]
     flags = [flag for tool in tools for flag in ("-ldflags", f"{tool.package}={tool.linker_flags}")]
-    verb = ("test", "-c") if tools[0].name.endswith(".test") else ("build",)
+    verb = ("test", "-c", "-vet=off") if tools[0].name.endswith(".test") else ("build",)
     log = unfinished / "log"
     where: Mapping[str, Any] = {
         "cwd": module.source,
