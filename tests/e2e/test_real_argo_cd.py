@@ -17,7 +17,7 @@ import yaml
 from tests.controlplane import chart, people, waiting
 from tests.controlplane.api import path
 from tests.controlplane.cluster import build_environment_label
-from tests.controlplane.objects import claim, deployment, manifest, unique_name, volume
+from tests.controlplane.objects import DEFAULT, claim, deployment, manifest, unique_name, volume
 from tests.demo.person import ShellUser
 from tests.docs.pages import load_page
 from tests.e2e import _argo_cd, _life
@@ -156,13 +156,18 @@ def create_application(argo, shop, spec, *, finalizers=()):
     application = manifest("Application", shop.name, spec, api=API)
     application["metadata"]["finalizers"] = list(finalizers)
     argo.cluster.api.create(f"{ROOT}/applications", application)
-    argo.refresh(shop.name)
+    argo.wait(shop.name, "be compared", lambda app: "reconciledAt" in app.get("status", {}))
 
 
-def deploy_shop(argo, *, labels=None, finalizers=(), **policy):
+def start_shop(argo, *, labels=None, finalizers=(), **policy):
     shop = commit_shop(argo, labels)
     spec = shop.build_spec() | {"syncPolicy": {"automated": AUTOMATED, **policy}}
     create_application(argo, shop, spec, finalizers=finalizers)
+    return shop
+
+
+def deploy_shop(argo, **options):
+    shop = start_shop(argo, **options)
     argo.wait_until_synced(shop.name)
     wait_until_bound(argo, shop.name, shop.disk)
     return shop
@@ -253,8 +258,8 @@ def test_automated_sync_that_an_agent_turned_off_returns_by_undo_or_approval(arg
 
     turn_off()
     target = f"applications.argoproj.io/{shop.name} -n argocd"
-    waiting.until(
-        lambda: "automated" in plugin("alice", f"changes {target}"), "the change was to be recorded"
+    argo.wait_until(
+        "the change was to be recorded", lambda: "automated" in plugin("alice", f"changes {target}")
     )
     plugin("alice", f"undo {target} --yes --privileged")
     assert argo.read(shop.name)["spec"]["syncPolicy"] == {"automated": AUTOMATED}
@@ -275,7 +280,7 @@ def test_reviewers_see_what_a_namespace_holds(argo, cluster, plugin):
 
 
 def test_review_of_an_application_depends_on_its_finalizer(argo, cluster, plugin):
-    cascading = deploy_shop(argo, finalizers=[FINALIZER])
+    cascading = start_shop(argo, finalizers=[FINALIZER])
     review = show_review(cluster, plugin, cluster.delete("kiro", cascading.url).held())
     assert f"Permanently lost: all that Argo CD Application {cascading.name} has" in review
 
@@ -300,7 +305,8 @@ def test_documented_retry_finishes_a_sync_that_is_approved_late(argo, cluster):
     with cluster.protected(protect_from="Everyone") as environment:
         shop = deploy_shop(argo, labels={build_environment_label(environment): "yes"}, retry=retry)
         waiting.until_denied(
-            lambda: cluster.delete_namespace("admin", shop.name, dry_run=True), "a deletion"
+            lambda: cluster.delete(_argo_cd.CONTROLLER, get_pvc_url(shop.name), dry_run=True),
+            "pruning",
         )
         shop.repository.commit({"shop/data.json": None})
         argo.refresh(shop.name)
@@ -320,7 +326,15 @@ def test_documented_retry_finishes_a_sync_that_is_approved_late(argo, cluster):
         assert (shop.disk / "ledger").exists()
 
 
-def test_doctor_does_not_advise_registering_argo_cd_as_an_agent(plugin):
+def test_doctor_does_not_advise_registering_argo_cd_as_an_agent(argo, cluster, plugin):
+    def has_reported():
+        accounts = cluster.api.get(DEFAULT).get("status", {}).get("strongerAccounts")
+        bypasses = (
+            cluster.api.get(path("agentidentities", "kiro")).get("status", {}).get("bypasses")
+        )
+        return "argocd/argocd-server" in str(accounts) and "CanReadSecrets" in str(bypasses)
+
+    argo.wait_until("the operator was to report permissions", has_reported)
     findings = json.loads(plugin("alice", "doctor -o json"))["findings"]
     [finding] = [each for each in findings if "argocd/argocd-server " in str(each["details"])]
     assert finding["remedy"].startswith("do not register them as agents")
@@ -384,10 +398,12 @@ def test_tracking_id_on_a_persons_data_requires_approval_and_can_be_undone(
 def test_removing_prune_false_requires_approval_and_can_be_undone(argo, cluster, plugin):
     shop = deploy_shop(argo)
     url = get_pvc_url(shop.name)
-    cluster.api.patch(url, {"metadata": {"annotations": {SYNC_OPTIONS: "Prune=false"}}})
+    spared = claim("data", annotations={SYNC_OPTIONS: "Prune=false"})
+    shop.repository.commit({"shop/data.json": spared})
+    argo.refresh(shop.name)
+    argo.wait_until_synced(shop.name)
     shop.repository.commit({"shop/data.json": None})
     argo.refresh(shop.name)
-    sync_when_idle(argo, shop.name)
     annotate_with_approval_and_undo(argo, plugin, shop, url, {SYNC_OPTIONS: None})
     check_stays_restored(argo, shop.name, shop.name, shop.disk)
 
@@ -404,8 +420,6 @@ def generate_shop(argo, labels):
     }
     application_set = manifest("ApplicationSet", shop.name, generated, api=API)
     argo.cluster.api.create(f"{ROOT}/applicationsets", application_set)
-    wait_until_bound(argo, shop.name, shop.disk)
-    argo.wait_until_synced(shop.name)
     return shop
 
 
@@ -438,12 +452,13 @@ def test_disk_that_is_always_retained_survives_what_countersign_does_not_see(
         always = {"spec": {"retainVolumes": "Always"}}
         cluster.api.patch(path("protectedenvironments", environment), always)
         labels = {build_environment_label(environment): "yes"}
-        committed = deploy_shop(argo, labels=labels)
-        deleted = deploy_shop(argo, labels=labels)
+        committed = start_shop(argo, labels=labels)
+        deleted = start_shop(argo, labels=labels)
         generated = generate_shop(argo, labels)
         shops = (committed, deleted, generated)
         for shop in shops:
             wait_for_volume(argo, shop, "Bound")
+            argo.wait_until_synced(shop.name)
 
         with outage(cluster):
             removed = (f"shop/{name}.json" for name in ("namespace", "data", "checkout"))
