@@ -31,10 +31,10 @@ ROOT = f"/apis/{API}/namespaces/{NAMESPACE}"
 IN_CLUSTER = "https://kubernetes.default.svc"
 CLUSTER_SECRET = path("secrets", "in-cluster", namespace=NAMESPACE)
 FINALIZER = "resources-finalizer.argocd.argoproj.io"
-PATIENCE = 60
+PATIENCE = 180
 """Seconds to wait for Argo CD on a busy machine."""
 
-_CONTROLLER = "argocd-application-controller"
+CONTROLLER = "argocd-application-controller"
 _SET_CONTROLLER = "argocd-applicationset-controller"
 _SERVER = "argocd-server"
 _REPO_SERVER = "argocd-repo-server"
@@ -46,7 +46,7 @@ _EVENTS = {"apiGroups": [""], "resources": ["events"], "verbs": ["create", "list
 CORE_RULES = [_OWN_KINDS, _SETTINGS, _EVENTS]
 """What `argocd --core` needs in Argo CD's namespace."""
 _CLUSTER_RULES = {
-    _CONTROLLER: [
+    CONTROLLER: [
         {"apiGroups": ["*"], "resources": ["*"], "verbs": ["*"]},
         {"nonResourceURLs": ["*"], "verbs": ["*"]},
     ],
@@ -124,7 +124,7 @@ class ArgoCd:
         server = kubeconfig.load(self.cluster.paths.kubeconfig).server
         reached = [urlsplit(server.url).port, self._redis, self._repo_server]
         self._launch_component(
-            _CONTROLLER,
+            CONTROLLER,
             f"--redis=127.0.0.1:{self._redis}",
             f"--repo-server=127.0.0.1:{self._repo_server}",
             wrapper=private_network.build_command(reached),
@@ -154,7 +154,7 @@ class ArgoCd:
                 f"{kind} was to be served",
                 timeout=PATIENCE,
             )
-        for name in (_CONTROLLER, _SET_CONTROLLER, _SERVER, _REPO_SERVER):
+        for name in (CONTROLLER, _SET_CONTROLLER, _SERVER, _REPO_SERVER):
             self.cluster.new_service_account(name, namespace=NAMESPACE)
         for name, rules in _CLUSTER_RULES.items():
             api.create(path("clusterroles"), manifest("ClusterRole", name, rules=rules))
@@ -295,7 +295,7 @@ class ArgoCd:
         def explain():
             found = self.cluster.api.request("GET", get_url(application)).body
             status = {**found.get("status", {}), "resources": None, "history": None}
-            return f"{str(status)[:3000]}\n{format_file_tail(self._get_log(_CONTROLLER))}"
+            return f"{str(status)[:3000]}\n{format_file_tail(self._get_log(CONTROLLER))}"
 
         waiting.until(condition, what, timeout=PATIENCE, pause=0.2, explain=explain)
 
