@@ -116,7 +116,7 @@ def test_disk_survives_the_pruning_of_its_namespace_and_environment_while_counte
         finally:
             cluster.start_webhook()
             cluster.start_operator()
-    disk.wait_for_record("released")
+    record = disk.wait_for_record("released")
     cluster.delete("admin", disk.url).refused("would orphan its disk", f"discard {disk.name}")
     assert f"{name}/data" in run("undo")
     assert "Nothing else returns" in run(f"undo {name} --yes")
@@ -125,6 +125,10 @@ def test_disk_survives_the_pruning_of_its_namespace_and_environment_while_counte
     assert restored["metadata"]["labels"]["app"] == "ledger"
     assert cluster.api.get(path("namespaces", name))["metadata"]["labels"]["tier"] == "production"
     assert disk.ledger.exists()
+    waiting.until(
+        lambda: f"{OURS}/undone" in cluster.api.get(record)["metadata"]["annotations"],
+        "the operator was to see that the undo is finished",
+    )
 
     cluster.delete("admin", disk.claim).passed()
     disk.wait_for("Released", "always")
@@ -221,7 +225,7 @@ def test_original_disk_replaces_the_empty_one_that_a_tool_has_made(cluster, disk
             retained[-1].wait_for_record("released")
         original, empty = retained
         newest = Disk(cluster, disks, name)
-        said = run(f"undo {name} --yes", code=2)
+        said = run(f"undo {name} --yes", code=1)
         assert original.name in said
         assert empty.name in said
         assert "--replace" in run(f"undo {original.name} --yes", code=1)

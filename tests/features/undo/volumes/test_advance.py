@@ -475,3 +475,15 @@ def test_reviewers_read_that_a_disk_stays_only_if_its_own_policy_is_retain(
     status = reconcile_with_retention(operator)
     [loss] = read_losses_from_status(status).items
     assert loss.is_disk_retained is stays
+
+
+def test_condition_is_not_true_for_an_environment_that_appeared_during_the_pass(story, operator):
+    volume = create_bound_pvc(story.world)
+    snapshot = story.world.snapshot()
+    story.add_environment("prod", retainVolumes="Always")
+    # A snapshot's mappings follow the cache, but its index of environments does not.
+    object.__setattr__(snapshot, "environments", story.world.snapshot().environments)
+    operator.watches.deliver_pending_events()
+    operator.reconcile_once(operator.keeping, snapshot)
+    assert get_condition(story.world, "prod", "VolumesRetained")["status"] == "True"
+    assert get_retention_state(story.world, volume) == RETAINED

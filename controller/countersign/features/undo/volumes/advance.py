@@ -22,7 +22,7 @@ from typing import Final, NamedTuple
 from countersign.api.advance_retention import AdvanceRetention
 from countersign.api.retained_volumes import RETAIN, RetentionRecord, Volume
 from countersign.api.types import ProtectedEnvironment
-from countersign.decision.snapshot import Snapshot
+from countersign.decision.snapshot import EnvironmentIndex, Snapshot
 from countersign.features.undo.volumes.advance_plan import (
     plan_bound_volume,
     plan_released_volume,
@@ -66,23 +66,25 @@ class AdvanceRetentionReconciler:
     async def reconcile(self, snapshot: Snapshot) -> None:
         """Raises CountersignError."""
         now = self._clock.now().replace(microsecond=0)  # as in the annotation
-        is_asked = any(each.retains_in_advance for each in snapshot.environments.values())
+        # The cache changes during a pass. The conditions must describe what this pass has checked.
+        environments = list(snapshot.environments.values())
+        retaining = [each for each in environments if each.retains_in_advance]
         unretained: list[tuple[Volume, list[ProtectedEnvironment]]] = []
-        if is_asked or any(each.advance for each in self._store.volumes.values()):
+        if retaining or any(each.advance for each in self._store.volumes.values()):
             self._labels.check()
-            writes, unretained = self._plan_writes(snapshot, now)
+            writes, unretained = self._plan_writes(snapshot, EnvironmentIndex(retaining), now)
             await run_in_batches(writes[:_MAX_WRITES_PER_PASS], partial(self._try_write, now))
         self._resets.forget_old_attempts({volume.uid for volume, _ in unretained}, now)
         await self._recorder.delete_records_without_volume()
-        await self._reporter.report(snapshot, self._store.volumes, self._explain(unretained))
+        await self._reporter.report(environments, self._store.volumes, self._explain(unretained))
 
     def _plan_writes(
-        self, snapshot: Snapshot, now: datetime
+        self, snapshot: Snapshot, retaining: EnvironmentIndex, now: datetime
     ) -> tuple[list[_Write], list[tuple[Volume, list[ProtectedEnvironment]]]]:
         """The writes, the most urgent first, and the volumes that environments want retained, but
         that are not.
         """
-        find_environments = cache(partial(_find_covering_environments, snapshot))
+        find_environments = cache(partial(_find_covering_environments, snapshot, retaining))
         records = _group_records_by_volume(self._store.records)
         urgent = []
         others = []
@@ -185,11 +187,13 @@ class AdvanceRetentionReconciler:
         return reasons
 
 
-def _find_covering_environments(snapshot: Snapshot, name: str) -> Sequence[ProtectedEnvironment]:
+def _find_covering_environments(
+    snapshot: Snapshot, index: EnvironmentIndex, name: str
+) -> Sequence[ProtectedEnvironment]:
     namespace = snapshot.namespaces.get(name)
     if namespace is None:
         return ()
-    return snapshot.covering.find_for_namespace(name, namespace.labels)
+    return index.find_for_namespace(name, namespace.labels)
 
 
 def _group_records_by_volume(

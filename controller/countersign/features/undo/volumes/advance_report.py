@@ -2,7 +2,7 @@
 released disks that leaves to pay for.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 
 from countersign.api.advance_retention import RELEASED_VOLUMES, VOLUMES_RETAINED
@@ -11,7 +11,6 @@ from countersign.api.quantity import parse_quantity_bytes
 from countersign.api.retained_volumes import RETAIN, Volume
 from countersign.api.status import read_conditions
 from countersign.api.types import ProtectedEnvironment, RetainVolumes
-from countersign.decision.snapshot import Snapshot
 from countersign.features.undo.volumes.status import summarize_volume_count_and_size
 from countersign.kube.durations import render_duration
 from countersign.kube.words import format_truncated_list
@@ -31,7 +30,7 @@ class AdvanceRetentionReporter:
 
     async def report(
         self,
-        snapshot: Snapshot,
+        environments: Sequence[ProtectedEnvironment],
         volumes: Mapping[str, Volume],
         unretained: Mapping[str, Mapping[str, str]],
     ) -> None:
@@ -45,7 +44,7 @@ class AdvanceRetentionReporter:
             if each.advance and not each.has_bound_pvc and each.original_policy != RETAIN
         ]
         self._set_metrics(len(released), sum(parse_quantity_bytes(each.size) for each in released))
-        for environment in list(snapshot.environments.values()):
+        for environment in environments:
             name = environment.meta.name
             conditions = []
             if environment.retain_volumes is RetainVolumes.ALWAYS:
