@@ -31,6 +31,8 @@ def matches(document, term):
     if ">" in term:
         key, least = term.split(">")
         return int(labels.get(key, 0)) > int(least)
+    if "=" not in term:
+        return term in labels
     key, value = term.split("=")
     return labels.get(key) == value
 
