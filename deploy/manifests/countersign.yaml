@@ -850,7 +850,8 @@ rules:
 - {apiGroups: [cert-manager.io], resources: [certificaterequests, certificates], verbs: [get]}
 - {apiGroups: [acme.cert-manager.io], resources: [challenges, orders], verbs: [get]}
 # Which of Flux's sources read the source that an agent changes.
-- {apiGroups: [source.toolkit.fluxcd.io], resources: [gitrepositories, helmcharts], verbs: [list]}
+- {apiGroups: [source.toolkit.fluxcd.io], resources: [externalartifacts, gitrepositories, helmcharts], verbs: [list]}
+- {apiGroups: [source.extensions.fluxcd.io], resources: [artifactgenerators], verbs: [list]}
 # Whether an agent may enter a pod; and what runs on a node that it cordons after a refusal.
 - apiGroups: [""]
   resources: [pods]
