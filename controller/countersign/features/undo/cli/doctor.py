@@ -3,8 +3,8 @@ writable, and whether disks survive a GitOps tool.
 """
 
 from collections.abc import Iterator, Sequence
-from typing import Final
 
+from countersign.api.deployers import identify_gitops_tool
 from countersign.api.history import get_history_namespace
 from countersign.api.names import MANUAL
 from countersign.api.status_types import ReportedBypass
@@ -19,13 +19,6 @@ from countersign.features.undo.cli.history_health import check_history_writable
 from countersign.kube.document import JsonObject, get_name
 from countersign.kube.words import format_truncated_list
 
-_GITOPS_ACCOUNTS: Final = {
-    "argocd-application-controller": "Argo CD",
-    "kustomize-controller": "Flux",
-    "helm-controller": "Flux",
-}
-"""How the names of these tools' ServiceAccounts end. Charts put the release's name in front."""
-
 
 def check_undo(objects: ClusterObjects) -> Iterator[Finding]:
     store = get_history_namespace(objects.own_namespace)
@@ -39,12 +32,7 @@ def recommend_retaining_volumes(
 ) -> Iterator[Finding]:
     if any(read_environment(each).retain_volumes == "Always" for each in environments):
         return
-    tools = {
-        tool
-        for account in service_accounts
-        for ending, tool in _GITOPS_ACCOUNTS.items()
-        if get_name(account).endswith(ending)
-    }
+    tools = {identify_gitops_tool(get_name(each)) for each in service_accounts} - {""}
     if tools:
         yield Finding(
             FindingState.CHECK,

@@ -5,15 +5,12 @@ The recreated object then starts empty.
 """
 
 from collections.abc import Sequence
-from typing import Final
 
-from countersign.api.data_owners import describe_data_deleted_with_object
+from countersign.api.data_owners import deletes_data_with_object, describe_data_deleted_with_object
 from countersign.api.types import GroupResource
 from countersign.decision.undo_window import UNRETAINABLE_KINDS
 from countersign.features.undo.history.plan import UndoAction, UndoStep
-from countersign.kube.document import JsonObject, get_list, get_mapping, get_uid
-
-_ARGO_CD_FINALIZER: Final = "resources-finalizer.argocd.argoproj.io"
+from countersign.kube.document import JsonObject, get_mapping, get_uid
 
 
 def list_lost_data(steps: Sequence[UndoStep]) -> list[str]:
@@ -36,9 +33,6 @@ def _deletes_data(kind: GroupResource, deleted: JsonObject) -> bool:
     """False where the deleted object told its controller to leave what it had deployed."""
     spec = get_mapping(deleted, "spec")
     match str(kind):
-        case "applications.argoproj.io":
-            finalizers = get_list(deleted, "metadata", "finalizers")
-            return any(each.startswith(_ARGO_CD_FINALIZER) for each in finalizers)
         case "applicationsets.argoproj.io":
             return not get_mapping(spec, "syncPolicy").get("preserveResourcesOnDeletion")
         case "kustomizations.kustomize.toolkit.fluxcd.io":
@@ -47,4 +41,4 @@ def _deletes_data(kind: GroupResource, deleted: JsonObject) -> bool:
                 return bool(spec.get("prune"))
             return bool(policy != "Orphan")
         case _:
-            return True
+            return deletes_data_with_object(kind, deleted)
