@@ -26,21 +26,26 @@ def set_automated(**fields):
     return {"spec": {"syncPolicy": {"automated": fields}}}
 
 
+def may_resume(stage, url):
+    resume = set_automated(enabled=True)
+    reply = stage.agent.api.request("PATCH", url, resume, {"dryRun": "All"}, MERGE)
+    return reply.ok and not reply.would_wait
+
+
 def test_own_suspension_does_not_let_an_agent_turn_on_pruning(stage):
     collection = install_crd(stage, "Application", stage.namespace("argocd"))
     wait_for_agent_policies(stage)
 
-    def create_suspended():
+    suspended = []
+
+    def has_two_own_suspensions():
+        """The history learns of a new API group only after a while, and misses changes until then."""
         url = create_application(stage, collection, {"syncPolicy": {"automated": {}}})
         assert is_patch_allowed(stage, url, set_automated(enabled=False))
+        if stage.comes_true(lambda: may_resume(stage, url), 3):
+            suspended.append(url)
+        return len(suspended) == 2
 
-        def may_resume():
-            resume = set_automated(enabled=True)
-            reply = stage.agent.api.request("PATCH", url, resume, {"dryRun": "All"}, MERGE)
-            return reply.ok and not reply.would_wait
-
-        assert stage.comes_true(may_resume, 60)
-        return url
-
-    judge_patch(stage, create_suspended(), set_automated(enabled=True, prune=True))
-    judge_patch(stage, create_suspended(), set_automated(prune=True))
+    assert stage.comes_true(has_two_own_suspensions, 180)
+    judge_patch(stage, suspended[0], set_automated(enabled=True, prune=True))
+    judge_patch(stage, suspended[1], set_automated(prune=True))
