@@ -74,7 +74,7 @@ def delete_namespace_after_uninstalling(own):
     refused = own.kubectl("alice", "delete", "namespace", NAMESPACE)
     assert refused.returncode != 0
     command = f"helm uninstall countersign --namespace {NAMESPACE}"
-    assert f"First: {command}" in refused.stderr
+    assert f"uninstall it first: {command}" in refused.stderr
     done = _life.run_helm_on_release(own, "alice", "uninstall")
     assert done.returncode == 0, done.stderr
     deleted = own.kubectl("alice", "delete", "namespace", NAMESPACE)
