@@ -239,6 +239,13 @@ class HistoryRecorder:
             await self._record_change(
                 request, is_approved=True, reviewers_expect_restore=is_promised
             )
+        elif request.kind == NAMESPACES:
+            # The history webhook does not see a tool delete the Namespace itself. So record that
+            # now; the entry only counts once the namespace is gone.
+            deletion = replace(request, operation=Operation.DELETE, object=None)
+            await self._record_change(
+                deletion, is_approved=True, reviewers_expect_restore=is_promised
+            )
         return True
 
     async def _check_cascade_will_be_recorded(
