@@ -7,6 +7,7 @@ from dataclasses import replace
 
 import pytest
 
+from countersign.api.deletion_triggers import DeletionTrigger
 from countersign.api.names import GROUP
 from countersign.api.types import AgentIdentity, Meta, Mode, Subject, SubjectKind
 from countersign.policies.shards import (
@@ -214,6 +215,30 @@ class TestShards:
             )
             < 100_000
         )
+
+    def test_rules_that_outgrow_one_match_condition_move_to_admission_policies(self):
+        """Each input is within its own limit."""
+        keys = [f"{index:03}".ljust(317, "x") for index in range(32)]
+        triggers = tuple(DeletionTrigger("x", "labels", key, ("*",), ("no",)) for key in keys)
+        names = frozenset(f"{index:024}" for index in range(130))
+        pairs = frozenset((name[12:], name[12:]) for name in names)
+        strength = PrivilegedAccounts(
+            accounts=BASELINE_PRIVILEGED_ACCOUNTS.accounts | pairs,
+            namespaces=names,
+            cross_namespace=names,
+            cluster_wide_roles=names,
+            any_namespace_roles=names,
+            roles=pairs,
+        )
+        site = replace(SITE, deletion_triggers=triggers)
+        agents = build_many_agents(720, length=32)
+        built = compile_admission_objects(site, agents, (DEFAULT,), strength=strength)
+        entries = find_webhook_configuration(built).body["webhooks"]
+        conditions = [each["expression"] for entry in entries for each in entry["matchConditions"]]
+        assert max(map(len, conditions)) <= 100_000
+        policies = {each.path.rpartition("/")[2] for each in built}
+        assert "countersign-agents-escalation" in policies
+        assert "countersign-agents-data" not in policies, "its condition still fits"
 
     def test_username_shared_by_two_agent_identities_maps_to_both(self):
         both = [build_identity(name, Subject(SubjectKind.USER, "u")) for name in ("b", "a")]

@@ -3,9 +3,9 @@ rule.
 
 Where the webhook cannot be called, admission policies deny the same requests instead:
 
-- while webhook pods of a version without the agent rules are running; - if the agents' names do not
-fit into one match condition; - on Gardener, for requests that a hibernated cluster needs in order
-to wake up (docs/clusters.md).
+- while webhook pods of a version without the agent rules are running;
+- if the agents' names and the rules do not fit into one match condition;
+- on Gardener, for requests that a hibernated cluster needs in order to wake up (docs/clusters.md).
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -64,8 +64,9 @@ _ENTRY_BY_RESOURCE: Final = dict.fromkeys(
 _RESOURCE_CEL: Final = (
     'request.resource.resource + (has(request.subResource) ? "/" + request.subResource : "")'
 )
-# The API server allows 100,000 characters in a CEL expression. A webhook entry has one expression
-# for all its rules, while a policy has one for each rule.
+# The API server limits the length of a CEL expression. A webhook entry has one expression for all
+# its rules, while a policy has one for each rule.
+_MAX_CEL_LENGTH: Final = 100_000
 _MAX_AGENT_CEL_LENGTH: Final = 45_000
 _MAX_LIST_LENGTH_IN_ENTRY: Final = 4_000
 _MAX_LIST_LENGTH_IN_POLICY: Final = 18_000
@@ -165,11 +166,13 @@ def compile_agent_rules_to_admission_config(
             else (rows, [])
         )
         if asked:
-            entries.append(
-                _build_agent_rules_webhook(
-                    cluster_config, name, asked, selectors, agent_shards[0], known
-                )
+            entry = _build_agent_rules_webhook(
+                cluster_config, name, asked, selectors, agent_shards[0], known
             )
+            if _fits_expression_limit(entry):
+                entries.append(entry)
+            else:
+                policy_rules = rows
         if policy_rules := [
             (row, asks) for row, asks in policy_rules if enforced or row.denies_in_audit
         ]:
@@ -182,6 +185,10 @@ def compile_agent_rules_to_admission_config(
                 replace(known, max_list_length=_MAX_LIST_LENGTH_IN_POLICY),
             )
     return CompiledAgentRules([*entries, *people], policies)
+
+
+def _fits_expression_limit(entry: Json) -> bool:
+    return all(len(each["expression"]) <= _MAX_CEL_LENGTH for each in entry["matchConditions"])
 
 
 def _list_protected_cloud_accounts(
