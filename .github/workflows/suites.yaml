@@ -54,6 +54,9 @@ jobs:
         run: |
           echo "$CONDA/condabin" >>"$GITHUB_PATH"
           sudo rm -f "$(command -v kind)"
+      - name: Allow the private network in which Argo CD's controller runs
+        if: startsWith(matrix.suite, 'e2e')
+        run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
       - run: make test-release SUITES="$SUITE"
         env:
           SUITE: ${{ matrix.suite }}
