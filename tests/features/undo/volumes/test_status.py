@@ -73,7 +73,7 @@ async def test_cluster_scoped_kind_is_not_listed_in_a_namespace():
     [("", 503), ("/namespaces/shop/KIND", 403), ("/namespaces/shop/KIND", 500)],
     ids=["aggregated API is down", "forbidden", "conversion webhook is down"],
 )
-async def test_reviewers_are_told_of_a_kind_that_cannot_be_listed(path, status):
+async def test_review_names_a_kind_that_cannot_be_listed(path, status):
     api = ServedKinds()
     api.serve("rabbitmq.com/v1", "queues", [{"name": "orders"}])
     api.serve("velero.io/v1", "backups", [{"name": "nightly"}])
