@@ -192,6 +192,25 @@ class ClusterScenario(ApprovalStateMachine):
                 self.delete(who=who, what=other, space=space, late=late, dry=False)
 
     @rule(
+        who=st.sampled_from(AGENTS),
+        what=st.sampled_from(choices.TARGETS),
+        space=st.sampled_from(SPACES),
+        people=st.permutations(PEOPLE),
+        is_first_signed=st.booleans(),
+    )
+    def approve_a_second_round(
+        self, who: str, what: str, space: str, people: list[str], is_first_signed: bool
+    ) -> None:
+        """Lets a change request expire, and approves the next one. Chance hardly ever gets there."""
+        request = self.deletion(USERS[who], what, space)
+        if request is None:
+            return
+        self.signed(request, people if is_first_signed else [], ("own",))
+        self.world.now += 500 * MINUTE
+        self.signed(request, people, ("own",))
+        self.ask(request, self.healthy)
+
+    @rule(
         who=st.sampled_from(["carol", "carol", "carol", "carol in capitals", "kiro"]),
         what=st.sampled_from(choices.TARGETS),
         space=st.sampled_from(SPACES),
