@@ -235,6 +235,12 @@ class TestWithTheWebhookDown:
     def test_agent_can_install_a_helm_release_during_an_outage(self, cluster, outage):
         install_and_upgrade_release(cluster, outage["own"])
 
+    @pytest.mark.kubernetes_1_36(reason="on older versions, the webhook sets the label")
+    def test_agents_objects_are_labelled_during_an_outage(self, cluster, outage):
+        deployments = DEPLOYMENTS.format(outage["own"])
+        made = cluster.api_as("kiro").create(deployments, deployment("labelled"))
+        assert made["metadata"]["labels"][AGENT] == "kiro"
+
     def test_no_op_apply_of_our_custom_resources_succeeds_during_an_outage(self, cluster):
         """The fail-closed webhook for our custom resources must not block re-applying them
         unchanged.
@@ -255,6 +261,8 @@ def test_agents_helm_install_never_reaches_the_webhook(cluster):
     before = cluster.count_webhook_requests()
     release = install_and_upgrade_release(cluster, name)
     assert cluster.count_webhook_requests() == before
+    made = cluster.api.get(f"{DEPLOYMENTS.format(name)}/{release}")
+    assert made["metadata"]["labels"][AGENT] == "kiro"
     answer = cluster.helm("kiro", "uninstall", release, "--namespace", name)
     assert answer.returncode == 0, answer.stderr
     cluster.api.wait_gone(f"{DEPLOYMENTS.format(name)}/{release}")
@@ -279,5 +287,4 @@ def install_and_upgrade_release(cluster, namespace):
         assert answer.returncode == 0, answer.stderr
         made = cluster.api.get(f"{DEPLOYMENTS.format(namespace)}/{release}")
         assert made["spec"]["replicas"] == replicas
-        assert made["metadata"]["labels"][AGENT] == "kiro"
     return release
