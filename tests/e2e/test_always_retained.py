@@ -157,19 +157,21 @@ def test_released_operator_lets_no_such_volume_expire(cluster, disks, run, tmp_p
             bound.wait_for_record("own-work"),
         ]
         cluster.wait_for(request, "Executed")
-    try:
-        _versions.replace_process(cluster, "operator", release)
-        for record in records:
-            expire_record(cluster, record)
-            cluster.api.wait_gone(record, timeout=60)
-        assert gone.read() == ("Released", "always", "Retain")
-        assert bound.read() == ("Bound", "always", "Retain")
-        run("unretain --yes")
-        assert gone.read() == ("Released", "always", "Retain")
-        assert bound.read() == ("Bound", None, "Delete")
-    finally:
-        _versions.replace_process(cluster, "operator", ROOT)
-        _versions.wait_for_crds(cluster, ROOT)
+    # After `unretain`, the operator would otherwise retain kiro's volume again, as own work.
+    with cluster.api.patch_temporarily(DEFAULT, {"ownWork": "0s"}):
+        try:
+            _versions.replace_process(cluster, "operator", release)
+            for record in records:
+                expire_record(cluster, record)
+                cluster.api.wait_gone(record, timeout=60)
+            assert gone.read() == ("Released", "always", "Retain")
+            assert bound.read() == ("Bound", "always", "Retain")
+            run("unretain --yes")
+            assert gone.read() == ("Released", "always", "Retain")
+            assert bound.read() == ("Bound", None, "Delete")
+        finally:
+            _versions.replace_process(cluster, "operator", ROOT)
+            _versions.wait_for_crds(cluster, ROOT)
     gone.wait_for_record("released")
     run(f"discard {gone.name} --yes")
 
