@@ -178,6 +178,9 @@ def test_every_granted_permission_is_used_or_justified(cluster, process):
     # A watch appears in the audit log only after it ends.
     (cluster.restart_webhook if process == "webhook" else cluster.restart_operator)()
     held = _list_granted_permissions(cluster, process)
+    usable = held
+    if not cluster.api.exists(path("mutatingadmissionpolicies")):  # before Kubernetes 1.36
+        usable = {right for right in held if not right[1].startswith("mutatingadmissionpolic")}
 
     def find_unused_permissions():
         used = {
@@ -185,7 +188,7 @@ def test_every_granted_permission_is_used_or_justified(cluster, process):
             for event in _list_process_requests(cluster, process)
             if _get_authorization_decision(event) == "allow"
         }
-        return held - used - SELDOM[process].keys()
+        return usable - used - SELDOM[process].keys()
 
     waiting.until(
         lambda: not find_unused_permissions(),
