@@ -11,6 +11,7 @@ from tests.e2e import _life
 
 pytestmark = pytest.mark.local_only(reason="takes all guards away from a control plane of its own")
 SELDOM = pytest.mark.nightly(reason="the last resort under other settings")
+STATIC = pytest.mark.kubernetes_1_36(reason="static admission manifests")
 
 
 @pytest.mark.parametrize(
@@ -18,7 +19,7 @@ SELDOM = pytest.mark.nightly(reason="the last resort under other settings")
     [
         ("People", ""),
         pytest.param("Everyone", "operator", marks=SELDOM),
-        pytest.param("Agents", "static manifest", marks=SELDOM),
+        pytest.param("Agents", "static manifest", marks=[SELDOM, STATIC]),
     ],
 )
 def test_emergency_shutoff_unblocks_everybody_and_helm_can_then_restore_or_uninstall(

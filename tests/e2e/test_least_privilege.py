@@ -7,6 +7,7 @@ from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.chart import NAMESPACE
 from tests.controlplane.objects import unique_name
+from tests.controlplane.sentinel import serves_mutating_policies
 
 PATIENCE = 30.0
 PROCESSES = ("webhook", "operator")
@@ -179,7 +180,7 @@ def test_every_granted_permission_is_used_or_justified(cluster, process):
     (cluster.restart_webhook if process == "webhook" else cluster.restart_operator)()
     held = _list_granted_permissions(cluster, process)
     usable = held
-    if not cluster.api.exists(path("mutatingadmissionpolicies")):  # before Kubernetes 1.36
+    if not serves_mutating_policies(cluster.api):
         usable = {right for right in held if not right[1].startswith("mutatingadmissionpolic")}
 
     def find_unused_permissions():
