@@ -44,6 +44,7 @@ def test_kuberc_defaults_do_not_affect_the_plugin(cluster, admin):
     assert f"username: system:serviceaccount:agents:{name}" in ran.text
 
 
+@pytest.mark.kubernetes_1_36(reason="kubectl 1.34 ignores credentialPluginPolicy")
 def test_run_reports_a_blocked_credential_plugin_before_starting_the_agent(admin):
     name = unique_name("policy")
     assert admin.run(f"kubectl countersign add agent {name} --sponsor alice --yes").code == 0
