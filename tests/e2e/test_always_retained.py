@@ -158,7 +158,7 @@ def test_released_operator_lets_no_such_volume_expire(cluster, disks, run, tmp_p
         ]
         cluster.wait_for(request, "Executed")
     # After `unretain`, the operator would otherwise retain kiro's volume again, as own work.
-    with cluster.api.patch_temporarily(DEFAULT, {"ownWork": "0s"}):
+    with cluster.api.patch_temporarily(DEFAULT, {"ownWork": None}):
         try:
             _versions.replace_process(cluster, "operator", release)
             for record in records:

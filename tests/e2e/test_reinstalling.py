@@ -56,11 +56,14 @@ def reinstall_another_version(own, tmp_path):
     start_and_wait_for_protection(own)
     wanted = {manifest["metadata"]["name"]: manifest["spec"] for manifest in build_crds()}
 
+    def is_applied(name, spec):
+        """The operator gives up its fields in a second write."""
+        live = own.api.get(path("customresourcedefinitions", name))
+        managers = {each["manager"] for each in live["metadata"]["managedFields"]}
+        return live["spec"] == spec and "countersign-operator" not in managers
+
     def brought():
-        return all(
-            own.api.get(path("customresourcedefinitions", name))["spec"] == spec
-            for name, spec in wanted.items()
-        )
+        return all(is_applied(name, spec) for name, spec in wanted.items())
 
     waiting.until(brought, "the operator was to bring its definitions", timeout=30)
     _life.uninstall(own)
