@@ -207,9 +207,9 @@ async def test_repeatedly_expired_watch_backs_off_and_logs_once(
     caplog.set_level(logging.WARNING)
     server.forgets = 10**9
     pauses = record_sleeps(monkeypatch, informer, task=f"watch {NAMESPACES}")
-    async with AdaptersUnderTest(api, world=world).running() as site:
+    async with AdaptersUnderTest(api, world=world).running():
         await wait_until(lambda: count_requests(server, watch=False) >= 5)
-        assert "too old" in site.watches.watch_errors_by_path[NAMESPACES]
+    assert "too old" in caplog.text
     assert pauses[:4] == [0.02, 0.04, 0.05, 0.05]
     assert caplog.text.count("watching namespaces") == 1
 

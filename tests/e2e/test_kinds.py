@@ -24,7 +24,9 @@ GROUP = "forms.example.com"
 def test_deleting_a_persistent_volume_requires_approval(cluster):
     name = unique_name("disk")
     url = path("persistentvolumes", name)
-    cluster.api.create(path("persistentvolumes"), volume(name))
+    # Binding to another test's PVC would change it, and its change request could not be approved.
+    reserved = volume(name, claimRef={"namespace": "default", "name": name})
+    cluster.api.create(path("persistentvolumes"), reserved)
     assert cluster.request(cluster.delete("kiro", url).held())["losses"]["volumes"] == 1
 
     def try_approved_deletion():

@@ -198,6 +198,8 @@ class Stage:
             ("mutatingadmissionpolicies", objects.mutating_policy(group, resource, name, patch)),
             ("mutatingadmissionpolicybindings", {"policyName": own}),
         )
+        # A deleted policy applies for up to a second, and would alter the next test's setup.
+        self.afterwards(lambda: wait_for_admission_reload(self.admin, mutating=True))
         for plural, spec in policy:
             self.clean(path(plural, own))
             self.agent.api.create(path(plural), {"metadata": {"name": own}, "spec": spec})
