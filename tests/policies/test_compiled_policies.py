@@ -488,16 +488,16 @@ class TestWhatReachesTheWebhook:
         spec = {"scaleTargetRef": {"kind": "StatefulSet", "name": "db"}}
         old, new = (
             build_object(spec=spec),
-            build_object(
-                spec=spec,
-                labels=AGENT_LABELS,
-                annotations={"autoscaling.keda.sh/paused-replicas": "0"},
-            ),
+            build_object(spec=spec, annotations={"autoscaling.keda.sh/paused-replicas": "0"}),
         )
         asked = SimulatedRequest(
             KIRO, "UPDATE", "scaledobjects", object=new, old=old, group="keda.sh", namespace="shop"
         )
-        assert list_called_webhooks(find_webhook_configuration(), asked) == ["agents-claims"]
+        assert list_called_webhooks(find_webhook_configuration(), asked) == ["agents-0"]
+        created = replace(asked, operation="CREATE", old=None)
+        assert list_called_webhooks(find_webhook_configuration(), created) == ["agents-0"]
+        relabelled = replace(asked, object=old, old=build_object(spec=spec, labels=PROD))
+        assert list_called_webhooks(find_webhook_configuration(), relabelled) == []
 
     def test_agent_scaling_down_a_statefulset_reaches_the_webhook(self):
         def match_scaling(user, before, after):

@@ -7,8 +7,10 @@ from dataclasses import replace
 
 import pytest
 
+from countersign.api.data_owners import ObservedOwners
 from countersign.api.deletion_triggers import DeletionTrigger
 from countersign.api.names import GROUP
+from countersign.api.protected_kinds import STATEFUL_SETS
 from countersign.api.types import AgentIdentity, Meta, Mode, Subject, SubjectKind
 from countersign.policies.shards import (
     MAX_SHARD_LENGTH,
@@ -230,8 +232,9 @@ class TestShards:
             any_namespace_roles=names,
             roles=pairs,
         )
-        site = replace(SITE, deletion_triggers=triggers)
-        agents = build_many_agents(720, length=32)
+        owners = frozenset((STATEFUL_SETS, f"{index:036}") for index in range(99))
+        site = replace(SITE, deletion_triggers=triggers, observed=ObservedOwners(objects=owners))
+        agents = build_many_agents(735, length=32)
         built = compile_admission_objects(site, agents, (DEFAULT,), strength=strength)
         entries = find_webhook_configuration(built).body["webhooks"]
         conditions = [each["expression"] for entry in entries for each in entry["matchConditions"]]

@@ -15,6 +15,7 @@ from typing import Final, NamedTuple
 from countersign.agent_rules.deletion_triggers import list_rules
 from countersign.agent_rules.rule import AgentRule, RuleFilterInputs
 from countersign.agent_rules.table import DATA, LABELLED_KINDS, RULES, STATUSES
+from countersign.api.built_in_groups import BUILT_IN_GROUPS
 from countersign.api.names import AGENT_RULES_PATH, OUTAGE_HINT_PATH
 from countersign.api.protected_kinds import DELETIONS, SHARED_INFRASTRUCTURE_KINDS
 from countersign.api.types import (
@@ -271,6 +272,7 @@ def _assign_agent_rules_to_webhooks(
     cost to those writes.
 
     Kinds that hold data are written rarely, so their protection does not depend on a label.
+    Nor does that of custom resources, since an update does not label them.
     """
     kinds = list_kinds_that_get_agent_label(cluster_config, environments)
     listed = [
@@ -287,7 +289,7 @@ def _assign_agent_rules_to_webhooks(
     statuses = [
         GroupResource(kind.group, f"{kind.resource}/status") for kind in (*protected_kinds, *listed)
     ]
-    labelled = set(kinds) - set(DATA)
+    labelled = {kind for kind in kinds if kind.group in BUILT_IN_GROUPS} - set(DATA)
 
     def assign_operations_to_webhooks(
         resource_rule: ResourceRule, *, in_any_namespace: bool

@@ -1,7 +1,9 @@
 """The webhook entries for agents. They select by the requester's name, in every namespace."""
 
 from collections.abc import Sequence
+from typing import Final
 
+from countersign.api.built_in_groups import BUILT_IN_GROUPS
 from countersign.api.protected_kinds import (
     AUTOSCALERS,
     CONFIG_KINDS,
@@ -26,6 +28,7 @@ from countersign.policies.objects import (
     build_named_match_condition,
     build_namespace_name_selector,
     build_operation_in_cel,
+    build_resource_in_cel,
     build_rules_for_kinds,
     build_subresource_is_cel,
 )
@@ -40,6 +43,10 @@ from countersign.policies.webhooks.destructive_requests import (
     protects_workloads,
 )
 from countersign.policies.webhooks.entry import build_webhook_entry, match_agents
+
+# An update does not label a custom resource, so their entry must not select by the label.
+_CUSTOM_AUTOSCALERS: Final = [kind for kind in AUTOSCALERS if kind.group not in BUILT_IN_GROUPS]
+_BUILT_IN_AUTOSCALERS: Final = [kind for kind in AUTOSCALERS if kind.group in BUILT_IN_GROUPS]
 
 
 def build_webhooks_for_agents(
@@ -70,7 +77,8 @@ def _build_agent_deletion_webhook(
     *,
     protect_workloads: bool,
 ) -> Json:
-    """Matches deletions, scale-downs of StatefulSets, and namespaces that leave an environment.
+    """Matches deletions, scale-downs of StatefulSets, their custom autoscalers, and namespaces that
+    leave an environment.
 
     `protect_workloads`: whether workloads are protected from agents.
     """
@@ -87,15 +95,21 @@ def _build_agent_deletion_webhook(
         *build_rules_for_kinds([*protected_kinds, *owner_kinds], ["DELETE"]),
         *([ResourceRule("", NAMESPACES, ["UPDATE"])] if can_leave else []),
         ResourceRule("apps", ["statefulsets/scale"], ["UPDATE"]),
+        *build_rules_for_kinds(_CUSTOM_AUTOSCALERS, ["CREATE", "UPDATE"]),
     ]
     is_destructive = join_with_or(
         join_with_and(build_operation_in_cel("DELETE"), owns_data),
         _build_scale_down_cel(),
         match_namespace_leaving_environment(environments),
     )
+    writes_autoscaler = join_with_and(
+        build_operation_in_cel("CREATE", "UPDATE"),
+        build_resource_in_cel([kind.resource for kind in _CUSTOM_AUTOSCALERS]),
+    )
+    matters = f"{writes_autoscaler} ? {_build_autoscales_statefulset_cel()} : {is_destructive}"
     conditions = [
         build_named_match_condition(AGENT_CONDITION_NAME, agent_shard.match_except_controllers_cel),
-        build_named_match_condition(RELEVANT_CHANGE_CONDITION_NAME, is_destructive),
+        build_named_match_condition(RELEVANT_CHANGE_CONDITION_NAME, matters),
     ]
     return build_webhook_entry(cluster_config, name, rules, conditions)
 
@@ -111,11 +125,23 @@ def _build_scale_down_cel() -> str:
     )
 
 
+def _build_autoscales_statefulset_cel() -> str:
+    # KEDA can also be made to scale a workload through an annotation.
+    is_changed = join_with_or(
+        "oldObject == null",
+        "object.spec != oldObject.spec",
+        "object.metadata.?annotations != oldObject.metadata.?annotations",
+    )
+    return join_with_and(
+        'object.?spec.scaleTargetRef.kind.orValue("") == "StatefulSet"', is_changed
+    )
+
+
 def _build_destructive_write_webhook(
     cluster_config: ClusterConfig, agent_shards: Sequence[AgentShard], *, protect_workloads: bool
 ) -> Json:
     """Matches writes that cause an outage, or that may delete a StatefulSet's PVCs: a new
-    StatefulSet with such a retention policy, and autoscalers of any StatefulSet.
+    StatefulSet with such a retention policy, and built-in autoscalers of any StatefulSet.
     """
     deletes_pvcs = join_with_or(
         *(
@@ -123,18 +149,9 @@ def _build_destructive_write_webhook(
             for when in ("whenDeleted", "whenScaled")
         )
     )
-    # KEDA can also be made to scale a workload through an annotation.
-    is_changed = join_with_or(
-        "oldObject == null",
-        "object.spec != oldObject.spec",
-        "object.metadata.?annotations != oldObject.metadata.?annotations",
-    )
-    autoscales = join_with_and(
-        'object.?spec.scaleTargetRef.kind.orValue("") == "StatefulSet"', is_changed
-    )
     rules = [
         ResourceRule("apps", ["statefulsets"], ["CREATE"]),
-        *build_rules_for_kinds(AUTOSCALERS, ["CREATE", "UPDATE"]),
+        *build_rules_for_kinds(_BUILT_IN_AUTOSCALERS, ["CREATE", "UPDATE"]),
         *(
             build_rules_for_kinds([*SCALABLE_KINDS, SERVICES], ["UPDATE"])
             if protect_workloads
@@ -143,7 +160,7 @@ def _build_destructive_write_webhook(
     ]
     is_destructive = join_with_or(
         join_with_and(build_operation_in_cel("CREATE"), deletes_pvcs),
-        autoscales,
+        _build_autoscales_statefulset_cel(),
         match_update_causing_outage() if protect_workloads else FALSE,
     )
     conditions = [
