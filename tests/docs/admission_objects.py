@@ -31,7 +31,7 @@ from tests.support.objects import NOW, build_environment, build_identity, build_
 # By configuration, a pattern for the names of its webhooks, and the requests that they match.
 _WEBHOOKS = {
     "countersign": {
-        "agents-N": "An agent deletes a protected object, scales a StatefulSet down, or takes a namespace out of an environment.",
+        "agents-N": "An agent deletes a protected object, scales a StatefulSet down, writes its KEDA autoscaler, or takes a namespace out of an environment.",
         "agents-claims": "An agent writes a workload, Service or autoscaler in a way that causes an outage or can delete PVCs.",
         "agents-scaling": "An agent scales a Deployment to zero, outside `kube-system`.",
         "agents-scaling-system": "An agent scales a Deployment in `kube-system` to zero. It fails open so that Gardener can hibernate the cluster.",
